@@ -24,11 +24,11 @@ FAST_SOURCES := $(wildcard lib/clock/*.c) \
     lib/leaf/leaf.c lib/leaf/request.c lib/node/handle.c \
     $(addprefix lib/state/,merge.c scan.c ttl.c view.c) \
     $(addprefix lib/replica/,apply.c common.c intent.c step.c supersede.c writeset.c) \
-    $(addprefix lib/secure/,crypto.c lanes.c lthash.c) \
+    $(addprefix lib/secure/,blake2b_avx2.c crypto.c lthash.c) \
     $(addprefix lib/store/,lmdb_guard.c lmdb_page.c lmdb_rows.c lmdb_step.c lmdb_tree.c store.c \
         store_lmdb.c memtable.c store_memory.c treap.c) \
-    $(addprefix lib/wire/,change_hash.c change_parse.c msgpack_check.c msgpack_put.c timed.c \
-        value.c)
+    $(addprefix lib/wire/,change_hash.c change_parse.c msgpack_check.c msgpack_put.c value.c \
+        value_ttl.c)
 ifneq ($(filter-out $(LIB_SOURCES),$(FAST_SOURCES)),)
 $(error FAST_SOURCES names files that do not exist: $(filter-out $(LIB_SOURCES),$(FAST_SOURCES)))
 endif

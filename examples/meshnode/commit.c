@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "admission_warnings.h"
 #include "durations.h"
-#include "refusals.h"
 #include "values/values.h"
 
 int read_timeout(struct cli_context *ctx, uint64_t default_ms, uint64_t *timeout_ms)

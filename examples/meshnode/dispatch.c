@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include "commands.h"
-#include "creation.h"
 #include "daemon/control.h"
+#include "node_creation.h"
 #include "streams.h"
 
 enum {

@@ -53,22 +53,22 @@ static meshsync_status access_leaf(struct msy_store_txn *txn, struct msy_leaf *l
 
 /* Visits the values that the change at *lsn wrote at a path, then sets *lsn to the previous change
  * that wrote the path. */
-static meshsync_status access_change(struct msy_back *back, meshsync_bytes path, uint64_t *lsn,
+static meshsync_status access_change(struct msy_pathlog *back, meshsync_bytes path, uint64_t *lsn,
                                      access_fn visit, void *user, bool *stop)
 {
-    struct msy_back_change *found = NULL;
-    const struct msy_back_op *ops = NULL;
+    struct msy_pathlog_change *found = NULL;
+    const struct msy_pathlog_op *ops = NULL;
     uint32_t count = 0;
     struct access_value value = {.lsn = *lsn, .past = true};
-    meshsync_status status = msy_back_change(back, *lsn, &found);
+    meshsync_status status = msy_pathlog_change(back, *lsn, &found);
     if (status != MESHSYNC_OK) {
         return status;
     }
     *lsn = 0;
-    msy_back_ops(found, msy_bytes(NULL, 0), path, &ops, &count);
+    msy_pathlog_ops(found, msy_bytes(NULL, 0), path, &ops, &count);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK && !*stop; i++) {
-        struct msy_back_said said;
-        msy_back_read(found, &ops[i], &said);
+        struct msy_pathlog_decoded said;
+        msy_pathlog_read(found, &ops[i], &said);
         *lsn = ops[i].before != 0 ? ops[i].before : *lsn;
         if (said.kind == MSY_OP_VALUE && msy_control_array(said.payload, &value.array)) {
             status = visit(user, &value, stop);
@@ -83,16 +83,16 @@ static meshsync_status access_past(const struct access_at *at, meshsync_bytes pa
                                    access_fn visit, void *user)
 {
     struct msy_alloc alloc;
-    struct msy_back back;
+    struct msy_pathlog back;
     bool stop = false;
     meshsync_status status = MESHSYNC_OK;
     msy_alloc_init(&alloc, NULL, NULL, 0);
-    msy_back_init(&back, &alloc, at->txn, at->space);
+    msy_pathlog_init(&back, &alloc, at->txn, at->space);
     for (uint32_t i = 0;
          (at->all || i < MSY_ACCESS_PAST_MAX) && lsn != 0 && status == MESHSYNC_OK && !stop; i++) {
         status = access_change(&back, path, &lsn, visit, user, &stop);
     }
-    msy_back_fini(&back);
+    msy_pathlog_fini(&back);
     return status;
 }
 
@@ -195,7 +195,7 @@ struct access_eval {
     struct msy_store_txn *txn;
     uint32_t space;
     const uint8_t *device;
-    struct msy_verified *verified;
+    struct msy_sig_cache *verified;
     struct msy_space_row_descriptor row;
     struct msy_access *access; /* The most favourable result so far. */
 };
@@ -213,8 +213,8 @@ static meshsync_status access_claim(struct access_eval *eval, const struct msy_j
         return status;
     }
     if (invite.good) {
-        bool proven = msy_ticket_check_once(eval->verified, eval->row.id, claim->invite,
-                                            claim->device, claim->proof);
+        bool proven = msy_ticket_check_cached(eval->verified, eval->row.id, claim->invite,
+                                              claim->device, claim->proof);
         why = proven ? MSY_ACCESS_INVITED : MSY_ACCESS_UNPROVEN;
     } else if (invite.lsn != 0) {
         why = MSY_ACCESS_LATE;
@@ -223,7 +223,7 @@ static meshsync_status access_claim(struct access_eval *eval, const struct msy_j
         *eval->access =
             (struct msy_access){.member = why == MSY_ACCESS_INVITED,
                                 .actions = why == MSY_ACCESS_INVITED ? MSY_ACTIONS_ALL : 0,
-                                .level = MSY_FOLD_LEVEL_OTHERS,
+                                .level = MSY_RULES_LEVEL_OTHERS,
                                 .why = why,
                                 .member_lsn = member_lsn,
                                 .invite_lsn = invite.lsn};
@@ -242,7 +242,7 @@ static meshsync_status access_see_member(void *user, const struct access_value *
     if (!msy_access_read_member(value->array, invite, proof)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_control_stamp(eval->txn, value->lsn, &hlc);
+    meshsync_status status = msy_control_timestamp(eval->txn, value->lsn, &hlc);
     if (status == MESHSYNC_OK && (value->past || eval->row.version == 2)) {
         status = msy_access_author(eval->txn, eval->space, value->lsn, author, &at_ms);
         if (status == MESHSYNC_OK && memcmp(author, eval->device, sizeof author) != 0) {
@@ -273,7 +273,8 @@ meshsync_status msy_access_row(struct msy_store_txn *txn, uint32_t space,
 /* Determines access from the device's member records alone, ignoring access decisions. */
 static meshsync_status access_records(struct access_eval *eval)
 {
-    *eval->access = (struct msy_access){.why = MSY_ACCESS_STRANGER, .level = MSY_FOLD_LEVEL_OTHERS};
+    *eval->access =
+        (struct msy_access){.why = MSY_ACCESS_STRANGER, .level = MSY_RULES_LEVEL_OTHERS};
     if (memcmp(eval->row.founder, eval->device, sizeof eval->row.founder) == 0) {
         *eval->access = (struct msy_access){
             .member = true, .actions = MSY_ACTIONS_ALL, .level = 1, .why = MSY_ACCESS_FOUNDER};
@@ -285,9 +286,9 @@ static meshsync_status access_records(struct access_eval *eval)
 
 /* The permission snapshot decides membership. If it knows nothing about the device, the member
  * records supply the reason for the refusal. */
-static meshsync_status access_by_perms(struct access_eval *records, struct msy_judge *perms)
+static meshsync_status access_by_perms(struct access_eval *records, struct msy_perms *perms)
 {
-    msy_judge_why(perms, records->device, records->access);
+    msy_perms_why(perms, records->device, records->access);
     if (records->access->why != MSY_ACCESS_STRANGER) {
         return MESHSYNC_OK;
     }
@@ -301,30 +302,30 @@ static meshsync_status access_by_perms(struct access_eval *records, struct msy_j
 }
 
 meshsync_status msy_access_may_by(struct msy_store_txn *txn, uint32_t space,
-                                  const uint8_t device[32], struct msy_verified *verified,
-                                  struct msy_judge *perms, struct msy_access *access)
+                                  const uint8_t device[32], struct msy_sig_cache *verified,
+                                  struct msy_perms *perms, struct msy_access *access)
 {
     struct access_eval records = {
         .txn = txn, .space = space, .device = device, .verified = verified, .access = access};
-    struct msy_judge *made = NULL;
+    struct msy_perms *made = NULL;
     struct msy_alloc alloc;
     *access = (struct msy_access){.why = MSY_ACCESS_STRANGER};
     msy_alloc_init(&alloc, NULL, NULL, 0);
     meshsync_status status = msy_access_row(txn, space, &records.row);
     if (status == MESHSYNC_OK && records.row.version == 2 && perms == NULL) {
-        status = msy_judge_new(&alloc, txn, space, verified, NULL, &made);
+        status = msy_perms_new(&alloc, txn, space, verified, NULL, &made);
         perms = made;
     }
     if (status == MESHSYNC_OK) {
         status = perms != NULL ? access_by_perms(&records, perms) : access_records(&records);
     }
-    msy_judge_free(made);
+    msy_perms_free(made);
     msy_wipe(&records.row, sizeof records.row); /* The row may hold an invitation's secret. */
     return status;
 }
 
 meshsync_status msy_access_may(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
-                               struct msy_verified *verified, struct msy_access *access)
+                               struct msy_sig_cache *verified, struct msy_access *access)
 {
     return msy_access_may_by(txn, space, device, verified, NULL, access);
 }
@@ -350,9 +351,9 @@ static meshsync_status access_has_decision(struct msy_store_txn *txn, uint32_t s
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_access_admits(struct msy_store_txn *txn, uint32_t space,
-                                  const uint8_t device[32], struct msy_verified *verified,
-                                  bool *admits)
+meshsync_status msy_access_accepts(struct msy_store_txn *txn, uint32_t space,
+                                   const uint8_t device[32], struct msy_sig_cache *verified,
+                                   bool *admits)
 {
     struct msy_access access;
     struct msy_access_terms terms;
@@ -379,7 +380,7 @@ meshsync_status msy_access_admits(struct msy_store_txn *txn, uint32_t space,
 
 meshsync_status msy_access_may_join(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_join_claim *claim,
-                                    struct msy_verified *verified, bool *may)
+                                    struct msy_sig_cache *verified, bool *may)
 {
     struct msy_access access = {.why = MSY_ACCESS_STRANGER};
     struct access_eval eval = {.txn = txn,

@@ -14,7 +14,7 @@
 
 #include "access/terms.h"
 #include "log/log.h"
-#include "secure/verified.h"
+#include "secure/signature_cache.h"
 
 /* Permission bits. The same values are stored in control records. */
 enum msy_action {
@@ -38,7 +38,7 @@ enum msy_access_why {
     MSY_ACCESS_RECOVERY = 6, /* The device is the recovery key. */
     MSY_ACCESS_DECIDED = 7,  /* An administrator granted access. */
     MSY_ACCESS_REMOVED = 8,  /* An administrator revoked the device. */
-    MSY_ACCESS_LET_IN = 9,   /* A member admitted the device. */
+    MSY_ACCESS_ADMITTED = 9, /* A member admitted the device. */
     MSY_ACCESS_CLOSED = 10   /* The invitation was valid but did not admit the device. */
 };
 
@@ -55,28 +55,28 @@ struct msy_access {
 /* Determines what a device may do. Nodes with the same records get the same result. In all
  * functions here, `verified` is a cache of valid proofs and may be NULL. */
 meshsync_status msy_access_may(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
-                               struct msy_verified *verified, struct msy_access *access);
+                               struct msy_sig_cache *verified, struct msy_access *access);
 /* Like msy_access_may(), using an existing permission snapshot (access/permissions.h). If `perms`
  * is NULL and the space needs a snapshot, a temporary one is built. */
-struct msy_judge;
+struct msy_perms;
 meshsync_status msy_access_may_by(struct msy_store_txn *txn, uint32_t space,
-                                  const uint8_t device[32], struct msy_verified *verified,
-                                  struct msy_judge *perms, struct msy_access *access);
+                                  const uint8_t device[32], struct msy_sig_cache *verified,
+                                  struct msy_perms *perms, struct msy_access *access);
 /*
  * Checks whether changes signed by a device are accepted into the log. Version 1 accepts the
  * changes of members. Version 2 also accepts those of any device that was ever admitted or was the
  * subject of a decision, even if they are not authorized. In version 2 a true result never becomes
  * false.
  */
-meshsync_status msy_access_admits(struct msy_store_txn *txn, uint32_t space,
-                                  const uint8_t device[32], struct msy_verified *verified,
-                                  bool *admits);
+meshsync_status msy_access_accepts(struct msy_store_txn *txn, uint32_t space,
+                                   const uint8_t device[32], struct msy_sig_cache *verified,
+                                   bool *admits);
 /* Checks a join claim that has no member record yet. The proof must be valid, and the invitation
  * must be on record and unexpired at claim->at_ms. In version 2 this suffices for the device's
  * changes to be accepted, but not for membership. */
 meshsync_status msy_access_may_join(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_join_claim *claim,
-                                    struct msy_verified *verified, bool *may);
+                                    struct msy_sig_cache *verified, bool *may);
 /* Reads the descriptor of a space. It may contain a secret, so wipe it after use. */
 meshsync_status msy_access_row(struct msy_store_txn *txn, uint32_t space,
                                struct msy_space_row_descriptor *row);

@@ -191,8 +191,8 @@ bool msy_decision_read(meshsync_bytes array, struct msy_decision *decision)
     if (!decision_take_version(&cursor, 1, DECISION_ELEMENTS)) {
         return false;
     }
-    decision->out = msy_mp_nil(&cursor);
-    if (!decision->out && !decision_take_actions(&cursor, &decision->actions)) {
+    decision->revokes = msy_mp_nil(&cursor);
+    if (!decision->revokes && !decision_take_actions(&cursor, &decision->actions)) {
         return false;
     }
     if (!decision_take_level(&cursor, &decision->level) ||
@@ -236,7 +236,7 @@ meshsync_status msy_decision_write(const struct msy_decision *decision, struct m
     size_t start = msy_buf_begin(array);
     (void)msy_mp_put_array(array, DECISION_ELEMENTS);
     (void)msy_mp_put_uint(array, 1);
-    (void)(decision->out ? msy_mp_put_nil(array) : msy_mp_put_uint(array, decision->actions));
+    (void)(decision->revokes ? msy_mp_put_nil(array) : msy_mp_put_uint(array, decision->actions));
     (void)msy_mp_put_uint(array, decision->level);
     decision_put_list(array, &decision->from);
     decision_put_list(array, &decision->parts);

@@ -22,7 +22,7 @@ struct msy_decision_part {
 };
 
 struct msy_decision {
-    bool out;         /* The decision revokes the device. */
+    bool revokes;     /* The decision revokes the device. */
     bool own;         /* The device belongs to the same owner as the author. */
     bool has_invite;  /* The device joined with the invitation whose key is `invite`. */
     uint32_t actions; /* Bitmask of enum msy_action; unknown bits are dropped. */

@@ -23,7 +23,7 @@ static bool name_is_control(const uint8_t *at, size_t left)
     return at[0] < 0x20 || at[0] == 0x7f;
 }
 
-bool msy_device_name_good(meshsync_bytes name)
+bool msy_device_name_valid(meshsync_bytes name)
 {
     bool good = name.len <= MESHSYNC_NAME_BYTES_MAX && msy_utf8_valid(name);
     for (size_t i = 0; i < name.len && good; i++) {
@@ -39,7 +39,7 @@ bool msy_device_name_read(meshsync_bytes array, meshsync_bytes *name)
     uint64_t version = 0;
     msy_cursor_init(&cursor, array);
     return msy_mp_array(&cursor, &count) && count >= 2 && msy_mp_uint(&cursor, &version) &&
-           version == 1 && msy_mp_str(&cursor, name) && msy_device_name_good(*name);
+           version == 1 && msy_mp_str(&cursor, name) && msy_device_name_valid(*name);
 }
 
 /* Picks the device's name among the siblings. Only records that the device wrote itself are valid.
@@ -98,12 +98,12 @@ meshsync_status msy_device_name(struct msy_store_txn *txn, uint32_t space, const
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-const char *msy_device_words(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
-                             char label[MSY_DEVICE_WORDS_BYTES])
+const char *msy_device_label(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
+                             char label[MSY_DEVICE_LABEL_BYTES])
 {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     const bool named = msy_device_name(txn, space, device, name) == MESHSYNC_OK && name[0] != '\0';
-    (void)snprintf(label, MSY_DEVICE_WORDS_BYTES, "%016llx%s%s%s",
+    (void)snprintf(label, MSY_DEVICE_LABEL_BYTES, "%016llx%s%s%s",
                    (unsigned long long)msy_get_be64(device), named ? " (" : "", named ? name : "",
                    named ? ")" : "");
     return label;

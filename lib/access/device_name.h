@@ -8,7 +8,7 @@
 #include "store/store.h"
 
 /* True if a name is short enough, valid UTF-8, and safe to print on a terminal. It may be empty. */
-bool msy_device_name_good(meshsync_bytes name);
+bool msy_device_name_valid(meshsync_bytes name);
 /* Parses the record array [1, name]. *name points into the array. Returns false if the record is
  * malformed or the name is invalid. */
 bool msy_device_name_read(meshsync_bytes array, meshsync_bytes *name);
@@ -16,10 +16,10 @@ bool msy_device_name_read(meshsync_bytes array, meshsync_bytes *name);
 meshsync_status msy_device_name(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
                                 char name[MESHSYNC_NAME_BYTES_MAX + 1]);
 
-enum { MSY_DEVICE_WORDS_BYTES = MESHSYNC_NAME_BYTES_MAX + 20 };
+enum { MSY_DEVICE_LABEL_BYTES = MESHSYNC_NAME_BYTES_MAX + 20 };
 /* Formats a device for a message: its id prefix and, if readable, its name, as in "8f0c1d2e3a4b5c6d
  * (anna-laptop)". Returns `label`. */
-const char *msy_device_words(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
-                             char label[MSY_DEVICE_WORDS_BYTES]);
+const char *msy_device_label(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
+                             char label[MSY_DEVICE_LABEL_BYTES]);
 
 #endif

@@ -12,10 +12,10 @@ enum { GUESTS_TRACE_MAX = 16384 };
 
 /* State for computing one set. */
 struct guests {
-    struct msy_judge *perms;
+    struct msy_perms *perms;
     struct msy_store_txn *txn;
     uint32_t space;
-    uint8_t bit;   /* The set's bit in judge_device.sets. */
+    uint8_t bit;   /* The set's bit in perms_device.sets. */
     uint32_t root; /* The device that the set is relative to. */
     bool keeps;    /* A granted role keeps a device out of the set. */
     bool *ignored; /* One flag per record; owned. */
@@ -26,28 +26,28 @@ static bool guests_in(const struct guests *at, uint32_t device)
     return (at->perms->answers[device].sets & at->bit) != 0;
 }
 
-static bool guests_granted(struct msy_judge *perms, uint32_t device)
+static bool guests_granted(struct msy_perms *perms, uint32_t device)
 {
     return perms->answers[device].now.member &&
-           msy_fold_why(perms->fold, device).decided != MSY_FOLD_NONE;
+           msy_rules_why(perms->rules, device).decided != MSY_RULES_NONE;
 }
 
 /* Evaluates the rules without the ignored records, and adds the members that drop out. */
 static meshsync_status guests_add_dropped(struct guests *at, bool *added)
 {
-    struct msy_judge *perms = at->perms;
-    struct msy_fold_input input = perms->input;
-    struct msy_fold *rules = NULL;
+    struct msy_perms *perms = at->perms;
+    struct msy_rules_input input = perms->input;
+    struct msy_rules *rules = NULL;
     input.ignored = at->ignored;
-    meshsync_status status = msy_fold_new(perms->alloc, &input, &rules);
+    meshsync_status status = msy_rules_new(perms->alloc, &input, &rules);
     for (uint32_t i = 0; i < perms->devices_count && status == MESHSYNC_OK; i++) {
         if (perms->answers[i].now.member && !guests_in(at, i) &&
-            !msy_fold_may(rules, i, NULL).member) {
+            !msy_rules_may(rules, i, NULL).member) {
             perms->answers[i].sets |= at->bit;
             *added = true;
         }
     }
-    msy_fold_free(rules);
+    msy_rules_free(rules);
     return status;
 }
 
@@ -57,17 +57,17 @@ static meshsync_status guests_add_dropped(struct guests *at, bool *added)
  * them. */
 static void guests_add_invited(struct guests *at)
 {
-    struct msy_judge *perms = at->perms;
+    struct msy_perms *perms = at->perms;
     for (bool added = true; added;) {
         added = false;
         for (uint32_t i = 0; i < perms->devices_count; i++) {
-            struct judge_device *device = &perms->answers[i];
+            struct perms_device *device = &perms->answers[i];
             if (!device->now.member || device->joined == 0 || guests_in(at, i) ||
                 i == perms->input.founder) {
                 continue;
             }
             const uint32_t made = perms->tickets[perms->records[device->joined - 1].subject].made;
-            if (made != 0 && guests_in(at, msy_judge_author(perms, made - 1)) &&
+            if (made != 0 && guests_in(at, msy_perms_author(perms, made - 1)) &&
                 !(at->keeps && guests_granted(perms, i))) {
                 device->sets |= at->bit;
                 added = true;
@@ -81,12 +81,12 @@ static void guests_add_invited(struct guests *at)
  * a stolen device can sign a new invitation for the key of a used ticket. */
 static meshsync_status guests_close(struct guests *at)
 {
-    struct msy_judge *perms = at->perms;
+    struct msy_perms *perms = at->perms;
     meshsync_status status = MESHSYNC_OK;
     for (bool added = true; added && status == MESHSYNC_OK;) {
         guests_add_invited(at);
-        for (uint32_t i = 0; i < perms->gather.records_count; i++) {
-            at->ignored[i] = at->ignored[i] || guests_in(at, msy_judge_author(perms, i));
+        for (uint32_t i = 0; i < perms->source.records_count; i++) {
+            at->ignored[i] = at->ignored[i] || guests_in(at, msy_perms_author(perms, i));
         }
         added = false;
         status = guests_add_dropped(at, &added);
@@ -143,7 +143,7 @@ static meshsync_status guests_trace_change(const struct guests *at, struct guest
     }
     /* A local change depends on every earlier record. A stub does not list its dependencies, so
      * assume the same for it. */
-    if ((record.flags & MSY_RECORD_LOCAL) != 0 || msy_record_forgotten(&record)) {
+    if ((record.flags & MSY_RECORD_LOCAL) != 0 || msy_record_is_stub(&record)) {
         trace->floor = lsn;
         return MESHSYNC_OK;
     }
@@ -168,19 +168,19 @@ static meshsync_status guests_trace_change(const struct guests *at, struct guest
  * withdrawal. Later permission snapshots inherit the results with the records. */
 static meshsync_status guests_compare(const struct guests *at, uint32_t key)
 {
-    struct msy_judge *perms = at->perms;
+    struct msy_perms *perms = at->perms;
     struct guests_trace *trace = msy_new(perms->alloc, sizeof *trace);
     if (trace == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     meshsync_status status = MESHSYNC_OK;
-    trace->top = perms->gather.records[perms->tickets[key].withdrawn - 1].lsn;
+    trace->top = perms->source.records[perms->tickets[key].withdrawn - 1].lsn;
     trace->floor = trace->top > GUESTS_TRACE_MAX ? trace->top - GUESTS_TRACE_MAX : 0;
     trace->cause[0] = true;
     uint64_t next = trace->top; /* The marks at this LSN and above are final. */
-    for (uint32_t i = 0; i < perms->gather.records_count && status == MESHSYNC_OK; i++) {
-        struct msy_gather_record *record = &perms->gather.records[i];
-        if (record->type != MSY_FOLD_MEMBER || perms->records[i].subject != key ||
+    for (uint32_t i = 0; i < perms->source.records_count && status == MESHSYNC_OK; i++) {
+        struct msy_records_entry *record = &perms->source.records[i];
+        if (record->type != MSY_RULES_MEMBER || perms->records[i].subject != key ||
             record->compared) {
             continue;
         }
@@ -199,19 +199,19 @@ static meshsync_status guests_compare(const struct guests *at, uint32_t key)
 
 static meshsync_status guests_find_late(struct guests *at, bool own)
 {
-    struct msy_judge *perms = at->perms;
+    struct msy_perms *perms = at->perms;
     meshsync_status status = MESHSYNC_OK;
     bool any = false;
-    for (uint32_t i = 0; i < perms->gather.records_count && status == MESHSYNC_OK; i++) {
-        const struct msy_gather_record *record = &perms->gather.records[i];
-        if (record->type != MSY_FOLD_MEMBER) {
+    for (uint32_t i = 0; i < perms->source.records_count && status == MESHSYNC_OK; i++) {
+        const struct msy_records_entry *record = &perms->source.records[i];
+        if (record->type != MSY_RULES_MEMBER) {
             continue;
         }
         const uint32_t key = perms->records[i].subject;
         const uint32_t withdrawn = perms->tickets[key].withdrawn;
-        const uint32_t device = msy_judge_author(perms, i);
-        if (withdrawn == 0 || perms->records[withdrawn - 1].counted ||
-            (own && msy_judge_author(perms, withdrawn - 1) != at->root) ||
+        const uint32_t device = msy_perms_author(perms, i);
+        if (withdrawn == 0 || perms->records[withdrawn - 1].limited ||
+            (own && msy_perms_author(perms, withdrawn - 1) != at->root) ||
             guests_granted(perms, device)) {
             continue; /* An explicit grant approves the device, and thereby its guests. */
         }
@@ -232,28 +232,28 @@ static meshsync_status guests_find_late(struct guests *at, bool own)
 /* Evaluates the rules as if the device were the founder. */
 static meshsync_status guests_find_expected(struct guests *at)
 {
-    struct msy_judge *perms = at->perms;
-    struct msy_fold_input input = perms->input;
-    struct msy_fold *rules = NULL;
+    struct msy_perms *perms = at->perms;
+    struct msy_rules_input input = perms->input;
+    struct msy_rules *rules = NULL;
     input.founder = at->root;
-    meshsync_status status = msy_fold_new(perms->alloc, &input, &rules);
+    meshsync_status status = msy_rules_new(perms->alloc, &input, &rules);
     for (uint32_t i = 0; i < perms->devices_count && status == MESHSYNC_OK; i++) {
-        if (msy_fold_may(rules, i, NULL).actions == MSY_ACTIONS_ALL &&
-            msy_fold_why(perms->fold, i).decided == MSY_FOLD_NONE) {
+        if (msy_rules_may(rules, i, NULL).actions == MSY_ACTIONS_ALL &&
+            msy_rules_why(perms->rules, i).decided == MSY_RULES_NONE) {
             perms->answers[i].sets |= at->bit;
         }
     }
-    msy_fold_free(rules);
+    msy_rules_free(rules);
     return status;
 }
 
 /* ---- Queries ---- */
 
-meshsync_status msy_guests_find(struct msy_judge *perms, struct msy_store_txn *txn, uint32_t space,
+meshsync_status msy_guests_find(struct msy_perms *perms, struct msy_store_txn *txn, uint32_t space,
                                 enum msy_guests_set set, const uint8_t *device)
 {
     struct guests at = {.perms = perms, .txn = txn, .space = space, .bit = (uint8_t)(1u << set)};
-    const size_t size = perms->gather.records_count + 1u;
+    const size_t size = perms->source.records_count + 1u;
     if ((perms->sets_known & at.bit) != 0 &&
         (device == NULL || memcmp(perms->sets_of[set], device, 32) == 0)) {
         return MESHSYNC_OK;
@@ -263,7 +263,7 @@ meshsync_status msy_guests_find(struct msy_judge *perms, struct msy_store_txn *t
         perms->answers[i].sets &= (uint8_t)~at.bit;
     }
     if (device != NULL) {
-        if (msy_judge_find(perms, device, &at.root) == NULL) {
+        if (msy_perms_find(perms, device, &at.root) == NULL) {
             return MESHSYNC_OK;
         }
         memcpy(perms->sets_of[set], device, 32);
@@ -283,59 +283,59 @@ meshsync_status msy_guests_find(struct msy_judge *perms, struct msy_store_txn *t
     return status;
 }
 
-bool msy_guests_has(const struct msy_judge *perms, enum msy_guests_set set,
+bool msy_guests_has(const struct msy_perms *perms, enum msy_guests_set set,
                     const uint8_t device[32])
 {
     uint32_t index = 0;
-    const struct judge_device *found = msy_judge_find(perms, device, &index);
+    const struct perms_device *found = msy_perms_find(perms, device, &index);
     return found != NULL && (found->sets >> set & 1) != 0;
 }
 
-const uint8_t *msy_guests_next(const struct msy_judge *perms, enum msy_guests_set set,
+const uint8_t *msy_guests_next(const struct msy_perms *perms, enum msy_guests_set set,
                                const uint8_t *after)
 {
     uint32_t index = 0;
-    if (after != NULL && msy_judge_find(perms, after, &index) != NULL) {
+    if (after != NULL && msy_perms_find(perms, after, &index) != NULL) {
         index += 1;
     }
     while (index < perms->devices_count && (perms->answers[index].sets >> set & 1) == 0) {
         index += 1;
     }
-    return msy_judge_device(perms, index);
+    return msy_perms_device(perms, index);
 }
 
-bool msy_guests_ticket(const struct msy_judge *perms, const uint8_t device[32],
+bool msy_guests_ticket(const struct msy_perms *perms, const uint8_t device[32],
                        struct msy_guests_ticket *ticket)
 {
     uint32_t index = 0;
-    const struct judge_device *found = msy_judge_find(perms, device, &index);
+    const struct perms_device *found = msy_perms_find(perms, device, &index);
     if (found == NULL || found->joined == 0) {
         return false;
     }
     const uint32_t key = perms->records[found->joined - 1].subject;
-    const struct judge_ticket *used = &perms->tickets[key];
+    const struct perms_ticket *used = &perms->tickets[key];
     const bool unlimited = used->made != 0 && used->uses == 0 && used->withdrawn == 0;
     ticket->key = perms->keys[key];
     ticket->expires_ms = unlimited ? perms->records[used->made - 1].time_ms : 0;
     return true;
 }
 
-bool msy_guests_authorized(const struct msy_judge *perms, const uint8_t invite[32])
+bool msy_guests_authorized(const struct msy_perms *perms, const uint8_t invite[32])
 {
-    const struct judge_ticket *ticket = msy_judge_ticket(perms, invite);
-    return ticket != NULL && ticket->made != 0 && msy_fold_opens(perms->fold, ticket->made - 1);
+    const struct perms_ticket *ticket = msy_perms_ticket(perms, invite);
+    return ticket != NULL && ticket->made != 0 && msy_rules_admits(perms->rules, ticket->made - 1);
 }
 
-uint64_t msy_guests_count(const struct msy_judge *perms, const uint8_t invite[32],
+uint64_t msy_guests_count(const struct msy_perms *perms, const uint8_t invite[32],
                           uint64_t *last_ms)
 {
-    const struct judge_ticket *ticket = msy_judge_ticket(perms, invite);
+    const struct perms_ticket *ticket = msy_perms_ticket(perms, invite);
     uint64_t count = 0;
     *last_ms = 0;
-    for (uint32_t i = 0; i < perms->gather.records_count; i++) {
-        const struct msy_fold_record *record = &perms->records[i];
-        if (record->type == MSY_FOLD_MEMBER && &perms->tickets[record->subject] == ticket) {
-            count += perms->answers[msy_judge_author(perms, i)].joined == i + 1 ? 1 : 0;
+    for (uint32_t i = 0; i < perms->source.records_count; i++) {
+        const struct msy_rules_record *record = &perms->records[i];
+        if (record->type == MSY_RULES_MEMBER && &perms->tickets[record->subject] == ticket) {
+            count += perms->answers[msy_perms_author(perms, i)].joined == i + 1 ? 1 : 0;
             *last_ms = record->time_ms > *last_ms ? record->time_ms : *last_ms;
         }
     }

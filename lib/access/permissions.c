@@ -48,7 +48,7 @@ static bool perms_find_key(const uint8_t (*keys)[32], uint32_t count, const uint
     return msy_array_find(keys, count, sizeof *keys, key, perms_order, at);
 }
 
-const struct judge_device *msy_judge_find(const struct msy_judge *perms, const uint8_t device[32],
+const struct perms_device *msy_perms_find(const struct msy_perms *perms, const uint8_t device[32],
                                           uint32_t *index)
 {
     return perms_find_key((const uint8_t(*)[32])perms->devices, perms->devices_count, device, index)
@@ -56,7 +56,7 @@ const struct judge_device *msy_judge_find(const struct msy_judge *perms, const u
                : NULL;
 }
 
-static meshsync_status perms_list_keys(struct msy_judge *perms, const uint8_t founder[32],
+static meshsync_status perms_list_keys(struct msy_perms *perms, const uint8_t founder[32],
                                        const struct msy_access_terms *terms)
 {
     bool good = perms_add_key(perms->alloc, &perms->devices, &perms->devices_count,
@@ -65,13 +65,13 @@ static meshsync_status perms_list_keys(struct msy_judge *perms, const uint8_t fo
         good = perms_add_key(perms->alloc, &perms->devices, &perms->devices_count,
                              &perms->devices_cap, terms->terms.recovery);
     }
-    for (uint32_t i = 0; i < perms->gather.records_count && good; i++) {
-        const struct msy_gather_record *record = &perms->gather.records[i];
+    for (uint32_t i = 0; i < perms->source.records_count && good; i++) {
+        const struct msy_records_entry *record = &perms->source.records[i];
         /* Records of one actor are adjacent, so skip a repeated author. */
         good = (i > 0 && memcmp(record->author, record[-1].author, sizeof record->author) == 0) ||
                perms_add_key(perms->alloc, &perms->devices, &perms->devices_count,
                              &perms->devices_cap, record->author);
-        if (good && record->type == MSY_FOLD_DECISION) {
+        if (good && record->type == MSY_RULES_DECISION) {
             good = perms_add_key(perms->alloc, &perms->devices, &perms->devices_count,
                                  &perms->devices_cap, record->subject);
         } else if (good) {
@@ -89,14 +89,14 @@ static meshsync_status perms_list_keys(struct msy_judge *perms, const uint8_t fo
 
 /* ---- Chains ---- */
 
-static uint32_t *perms_slot(struct msy_judge *perms, const struct msy_actor *id)
+static uint32_t *perms_slot(struct msy_perms *perms, const struct msy_actor *id)
 {
-    return &perms->slots[msy_get_be64(id->id) % JUDGE_SLOTS];
+    return &perms->slots[msy_get_be64(id->id) % PERMS_SLOTS];
 }
 
-static bool judge_chain(const struct msy_judge *perms, const struct msy_actor *id, uint32_t *index)
+static bool perms_chain(const struct msy_perms *perms, const struct msy_actor *id, uint32_t *index)
 {
-    uint32_t next = perms->slots[msy_get_be64(id->id) % JUDGE_SLOTS];
+    uint32_t next = perms->slots[msy_get_be64(id->id) % PERMS_SLOTS];
     while (next != 0 && !msy_actor_equal(&perms->named[next - 1].id, id)) {
         next = perms->named[next - 1].next;
     }
@@ -112,7 +112,7 @@ struct perms_step {
     struct msy_tip before;
 };
 
-static meshsync_status perms_step_back(struct msy_judge *perms, struct msy_store_txn *txn,
+static meshsync_status perms_step_back(struct msy_perms *perms, struct msy_store_txn *txn,
                                        uint32_t space, const struct msy_actor *id,
                                        struct perms_step *step)
 {
@@ -136,7 +136,7 @@ static meshsync_status perms_step_back(struct msy_judge *perms, struct msy_store
     return status;
 }
 
-static meshsync_status perms_add_chain(struct msy_judge *perms, const struct perms_step *step)
+static meshsync_status perms_add_chain(struct msy_perms *perms, const struct perms_step *step)
 {
     uint32_t before = 0;
     if (!msy_array_grow(perms->alloc, &perms->named, &perms->named_cap, perms->named_count + 1,
@@ -145,13 +145,13 @@ static meshsync_status perms_add_chain(struct msy_judge *perms, const struct per
                         sizeof *perms->chains)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    struct msy_fold_chain chain = {.device = step->device, .before = MSY_FOLD_NONE};
-    if (step->goes_on && judge_chain(perms, &step->before.actor, &before)) {
+    struct msy_rules_chain chain = {.device = step->device, .before = MSY_RULES_NONE};
+    if (step->goes_on && perms_chain(perms, &step->before.actor, &before)) {
         chain.before = (int32_t)before;
         chain.before_seq = step->before.seq;
     }
     uint32_t *slot = perms_slot(perms, &step->id);
-    perms->named[perms->named_count] = (struct judge_chain){.id = step->id, .next = *slot};
+    perms->named[perms->named_count] = (struct perms_chain){.id = step->id, .next = *slot};
     perms->named_count += 1;
     *slot = perms->named_count;
     perms->chains[perms->chains_count++] = chain;
@@ -160,14 +160,14 @@ static meshsync_status perms_add_chain(struct msy_judge *perms, const struct per
 
 /* Adds a chain and its predecessors, oldest first. Returns E_NOT_FOUND if the chain is
  * irrelevant. */
-static meshsync_status perms_follow(struct msy_judge *perms, struct msy_store_txn *txn,
+static meshsync_status perms_follow(struct msy_perms *perms, struct msy_store_txn *txn,
                                     uint32_t space, struct msy_actor id)
 {
     struct perms_step *steps = NULL;
     uint32_t count = 0;
     uint32_t cap = 0;
     uint32_t index = 0;
-    bool more = !judge_chain(perms, &id, &index);
+    bool more = !perms_chain(perms, &id, &index);
     meshsync_status status = MESHSYNC_OK;
     while (more && status == MESHSYNC_OK) {
         if (!msy_array_grow(perms->alloc, &steps, &cap, count + 1, sizeof *steps)) {
@@ -176,7 +176,7 @@ static meshsync_status perms_follow(struct msy_judge *perms, struct msy_store_tx
         }
         status = perms_step_back(perms, txn, space, &id, &steps[count]);
         id = steps[count].before.actor;
-        more = steps[count].goes_on && !judge_chain(perms, &id, &index);
+        more = steps[count].goes_on && !perms_chain(perms, &id, &index);
         count += 1;
     }
     while (count > 0 && status == MESHSYNC_OK) {
@@ -189,16 +189,16 @@ static meshsync_status perms_follow(struct msy_judge *perms, struct msy_store_tx
 
 /* Converts a tip to a chain index and seq. Returns E_NOT_FOUND if this node lacks the change or its
  * chain is irrelevant. */
-static meshsync_status perms_position(struct msy_judge *perms, struct msy_store_txn *txn,
+static meshsync_status perms_position(struct msy_perms *perms, struct msy_store_txn *txn,
                                       uint32_t space, struct msy_tip tip,
-                                      struct msy_fold_place *place)
+                                      struct msy_rules_position *place)
 {
     uint64_t lsn = 0;
     meshsync_status status = msy_history_find(txn, space, &tip.actor, tip.seq, tip.hash, &lsn);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_history_name(txn, space, &tip);
+    status = msy_history_resolve_tip(txn, space, &tip);
     if (status == MESHSYNC_OK) {
         status = perms_follow(perms, txn, space, tip.actor);
     }
@@ -206,14 +206,14 @@ static meshsync_status perms_position(struct msy_judge *perms, struct msy_store_
         return status;
     }
     place->seq = tip.seq;
-    return judge_chain(perms, &tip.actor, &place->chain) ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
+    return perms_chain(perms, &tip.actor, &place->chain) ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
 }
 
 /* ---- Input of the permission rules ---- */
 
-static meshsync_status perms_allocate(struct msy_judge *perms)
+static meshsync_status perms_allocate(struct msy_perms *perms)
 {
-    const struct msy_gather *gather = &perms->gather;
+    const struct msy_records *gather = &perms->source;
     perms->answers = msy_new_array(perms->alloc, perms->devices_count, sizeof *perms->answers);
     perms->records =
         msy_new_array(perms->alloc, gather->records_count + 1u, sizeof *perms->records);
@@ -228,13 +228,13 @@ static meshsync_status perms_allocate(struct msy_judge *perms)
 }
 
 /* Resolves a decision's cutoff (`from`) and the decisions that it supersedes. */
-static meshsync_status perms_decision(struct msy_judge *perms, struct msy_store_txn *txn,
+static meshsync_status perms_decision(struct msy_perms *perms, struct msy_store_txn *txn,
                                       uint32_t space, uint32_t number)
 {
-    const struct msy_gather *gather = &perms->gather;
-    const struct msy_gather_record *gathered = &gather->records[number];
-    struct msy_fold_record *record = &perms->records[number];
-    struct msy_fold_place *from = &perms->from[gathered->from_first];
+    const struct msy_records *gather = &perms->source;
+    const struct msy_records_entry *gathered = &gather->records[number];
+    struct msy_rules_record *record = &perms->records[number];
+    struct msy_rules_position *from = &perms->from[gathered->from_first];
     uint32_t *kills = &perms->kills[gathered->kills_first];
     record->from = from;
     record->kills = kills;
@@ -248,28 +248,28 @@ static meshsync_status perms_decision(struct msy_judge *perms, struct msy_store_
     }
     for (uint32_t i = 0; i < gathered->kills_count; i++) {
         uint32_t at = 0;
-        if (msy_gather_find(gather, &gather->kills[gathered->kills_first + i], &at)) {
+        if (msy_records_find(gather, &gather->kills[gathered->kills_first + i], &at)) {
             kills[record->kills_count++] = at;
         }
     }
     return MESHSYNC_OK;
 }
 
-static meshsync_status perms_records(struct msy_judge *perms, struct msy_store_txn *txn,
+static meshsync_status perms_records(struct msy_perms *perms, struct msy_store_txn *txn,
                                      uint32_t space)
 {
-    const struct msy_gather *gather = &perms->gather;
+    const struct msy_records *gather = &perms->source;
     for (uint32_t i = 0; i < gather->records_count; i++) {
-        const struct msy_gather_record *gathered = &gather->records[i];
-        struct msy_fold_record *record = &perms->records[i];
-        *record = (struct msy_fold_record){.type = gathered->type,
-                                           .actions = gathered->actions,
-                                           .level = gathered->level,
-                                           .out = gathered->out,
-                                           .own = gathered->own,
-                                           .counted = gathered->uses != 0,
-                                           .time_ms = gathered->time_ms};
-        if (gathered->type != MSY_FOLD_DECISION) {
+        const struct msy_records_entry *gathered = &gather->records[i];
+        struct msy_rules_record *record = &perms->records[i];
+        *record = (struct msy_rules_record){.type = gathered->type,
+                                            .actions = gathered->actions,
+                                            .level = gathered->level,
+                                            .revokes = gathered->revokes,
+                                            .own = gathered->own,
+                                            .limited = gathered->uses != 0,
+                                            .time_ms = gathered->time_ms};
+        if (gathered->type != MSY_RULES_DECISION) {
             (void)perms_find_key((const uint8_t(*)[32])perms->keys, perms->keys_count,
                                  gathered->subject, &record->subject);
             continue;
@@ -287,31 +287,31 @@ static meshsync_status perms_records(struct msy_judge *perms, struct msy_store_t
 /* Assigns each record to a chain. If no cutoff depends on a record's chain, only its device
  * matters. All such records of a device share one extra chain, which is stored after the named
  * chains. */
-static meshsync_status perms_positions(struct msy_judge *perms, struct msy_store_txn *txn,
+static meshsync_status perms_positions(struct msy_perms *perms, struct msy_store_txn *txn,
                                        uint32_t space)
 {
-    const struct msy_gather *gather = &perms->gather;
+    const struct msy_records *gather = &perms->source;
     if (!msy_array_grow(perms->alloc, &perms->chains, &perms->chains_cap,
                         perms->named_count + perms->devices_count, sizeof *perms->chains)) {
         return MESHSYNC_E_NO_MEMORY;
     }
     for (uint32_t i = 0; i < perms->devices_count; i++) {
         perms->chains[perms->chains_count++] =
-            (struct msy_fold_chain){.device = i, .before = MSY_FOLD_NONE};
+            (struct msy_rules_chain){.device = i, .before = MSY_RULES_NONE};
     }
     for (uint32_t i = 0; i < gather->records_count; i++) {
-        const struct msy_gather_record *record = &gather->records[i];
-        struct msy_fold_place *at = &perms->records[i].at;
+        const struct msy_records_entry *record = &gather->records[i];
+        struct msy_rules_position *at = &perms->records[i].at;
         struct msy_tip tip = {.actor = record->dot.ref.actor, .seq = record->dot.ref.seq};
         uint32_t device = 0;
         msy_put_be64(tip.hash, record->dot.ref.hash_prefix);
         meshsync_status status =
-            perms->named_count > 0 ? msy_history_name(txn, space, &tip) : MESHSYNC_OK;
+            perms->named_count > 0 ? msy_history_resolve_tip(txn, space, &tip) : MESHSYNC_OK;
         if (status != MESHSYNC_OK) {
             return status;
         }
         at->seq = tip.seq;
-        if (!judge_chain(perms, &tip.actor, &at->chain)) {
+        if (!perms_chain(perms, &tip.actor, &at->chain)) {
             (void)perms_find_key((const uint8_t(*)[32])perms->devices, perms->devices_count,
                                  record->author, &device);
             at->chain = perms->named_count + device;
@@ -323,12 +323,12 @@ static meshsync_status perms_positions(struct msy_judge *perms, struct msy_store
 /* ---- Construction ---- */
 
 /* Groups the decisions by the device that they are about. */
-static void perms_sort_about(struct msy_judge *perms)
+static void perms_sort_about(struct msy_perms *perms)
 {
     uint32_t first = 0;
-    for (uint32_t i = 0; i < perms->gather.records_count; i++) {
-        const struct msy_fold_record *record = &perms->records[i];
-        if (record->type == MSY_FOLD_DECISION) {
+    for (uint32_t i = 0; i < perms->source.records_count; i++) {
+        const struct msy_rules_record *record = &perms->records[i];
+        if (record->type == MSY_RULES_DECISION) {
             perms->answers[record->subject].about_count += 1;
         }
     }
@@ -338,10 +338,10 @@ static void perms_sort_about(struct msy_judge *perms)
         perms->answers[i].about_count = 0;
         perms->answers[i].steady = true;
     }
-    for (uint32_t i = 0; i < perms->gather.records_count; i++) {
-        const struct msy_fold_record *record = &perms->records[i];
-        if (record->type == MSY_FOLD_DECISION) {
-            struct judge_device *device = &perms->answers[record->subject];
+    for (uint32_t i = 0; i < perms->source.records_count; i++) {
+        const struct msy_rules_record *record = &perms->records[i];
+        if (record->type == MSY_RULES_DECISION) {
+            struct perms_device *device = &perms->answers[record->subject];
             perms->about[device->about_first + device->about_count] = i;
             device->about_count += 1;
             device->steady = device->steady && record->from_count == 0;
@@ -349,7 +349,7 @@ static void perms_sort_about(struct msy_judge *perms)
     }
 }
 
-struct judge_ticket *msy_judge_ticket(const struct msy_judge *perms, const uint8_t key[32])
+struct perms_ticket *msy_perms_ticket(const struct msy_perms *perms, const uint8_t key[32])
 {
     uint32_t at = 0;
     return perms_find_key((const uint8_t(*)[32])perms->keys, perms->keys_count, key, &at)
@@ -357,50 +357,50 @@ struct judge_ticket *msy_judge_ticket(const struct msy_judge *perms, const uint8
                : NULL;
 }
 
-static uint64_t perms_lsn(const struct msy_judge *perms, uint32_t number)
+static uint64_t perms_lsn(const struct msy_perms *perms, uint32_t number)
 {
-    return number != 0 ? perms->gather.records[number - 1].lsn : 0;
+    return number != 0 ? perms->source.records[number - 1].lsn : 0;
 }
 
 /* Finds each device's latest member record, and the records that create and withdraw tickets. */
-static void perms_index_tickets(struct msy_judge *perms)
+static void perms_index_tickets(struct msy_perms *perms)
 {
-    const struct msy_gather_record *records = perms->gather.records;
-    for (uint32_t i = 0; i < perms->gather.records_count; i++) {
-        if (records[i].type == MSY_FOLD_MEMBER) {
-            uint32_t *joined = &perms->answers[msy_judge_author(perms, i)].joined;
+    const struct msy_records_entry *records = perms->source.records;
+    for (uint32_t i = 0; i < perms->source.records_count; i++) {
+        if (records[i].type == MSY_RULES_MEMBER) {
+            uint32_t *joined = &perms->answers[msy_perms_author(perms, i)].joined;
             *joined = records[i].lsn > perms_lsn(perms, *joined) ? i + 1 : *joined;
-        } else if (records[i].type == MSY_FOLD_INVITATION) {
+        } else if (records[i].type == MSY_RULES_INVITATION) {
             uint32_t *made = &perms->tickets[perms->records[i].subject].made;
             *made = *made == 0 || records[i].lsn < perms_lsn(perms, *made) ? i + 1 : *made;
         }
     }
-    for (uint32_t i = 0; i < perms->gather.records_count; i++) {
-        if (records[i].type != MSY_FOLD_INVITATION) {
+    for (uint32_t i = 0; i < perms->source.records_count; i++) {
+        if (records[i].type != MSY_RULES_INVITATION) {
             continue;
         }
-        struct judge_ticket *ticket = &perms->tickets[perms->records[i].subject];
+        struct perms_ticket *ticket = &perms->tickets[perms->records[i].subject];
         if (i + 1 != ticket->made && records[i].time_ms != 0 &&
-            msy_judge_author(perms, i) == msy_judge_author(perms, ticket->made - 1) &&
+            msy_perms_author(perms, i) == msy_perms_author(perms, ticket->made - 1) &&
             (ticket->withdrawn == 0 || records[i].lsn < perms_lsn(perms, ticket->withdrawn))) {
             ticket->withdrawn = i + 1;
         }
     }
 }
 
-static void perms_count_tickets(struct msy_judge *perms)
+static void perms_count_tickets(struct msy_perms *perms)
 {
-    const struct msy_gather_record *records = perms->gather.records;
-    for (uint32_t i = 0; i < perms->gather.records_count; i++) {
-        if (records[i].type == MSY_FOLD_INVITATION) {
-            struct judge_ticket *ticket = &perms->tickets[perms->records[i].subject];
+    const struct msy_records_entry *records = perms->source.records;
+    for (uint32_t i = 0; i < perms->source.records_count; i++) {
+        if (records[i].type == MSY_RULES_INVITATION) {
+            struct perms_ticket *ticket = &perms->tickets[perms->records[i].subject];
             ticket->uses = records[i].uses > ticket->uses ? records[i].uses : ticket->uses;
         }
     }
     for (uint32_t i = 0; i < perms->devices_count; i++) {
         const uint32_t *about = &perms->about[perms->answers[i].about_first];
         for (uint32_t k = 0; k < perms->answers[i].about_count; k++) {
-            struct judge_ticket *ticket = msy_judge_ticket(perms, records[about[k]].invite);
+            struct perms_ticket *ticket = msy_perms_ticket(perms, records[about[k]].invite);
             if (ticket != NULL && ticket->counted != i + 1) {
                 ticket->counted = i + 1;
                 ticket->used += 1;
@@ -409,11 +409,11 @@ static void perms_count_tickets(struct msy_judge *perms)
     }
 }
 
-static meshsync_status perms_build(struct msy_judge *perms, struct msy_store_txn *txn,
+static meshsync_status perms_build(struct msy_perms *perms, struct msy_store_txn *txn,
                                    uint32_t space, const uint8_t founder[32],
                                    const struct msy_access_terms *terms)
 {
-    struct msy_fold_input input = {.recovery = MSY_FOLD_NONE};
+    struct msy_rules_input input = {.recovery = MSY_RULES_NONE};
     meshsync_status status = perms_list_keys(perms, founder, terms);
     if (status == MESHSYNC_OK) {
         status = perms_allocate(perms);
@@ -427,79 +427,79 @@ static meshsync_status perms_build(struct msy_judge *perms, struct msy_store_txn
     if (status != MESHSYNC_OK) {
         return status;
     }
-    (void)msy_judge_find(perms, founder, &input.founder);
+    (void)msy_perms_find(perms, founder, &input.founder);
     perms->recovery = UINT32_MAX;
     perms->upgraded = terms->version == 1;
     perms->lenient = perms->upgraded || terms->terms.lenient;
     if (terms->terms.has_recovery) {
-        (void)msy_judge_find(perms, terms->terms.recovery, &perms->recovery);
+        (void)msy_perms_find(perms, terms->terms.recovery, &perms->recovery);
         input.recovery = (int32_t)perms->recovery;
     }
     input.chains = perms->chains;
     input.chains_count = perms->chains_count;
     input.records = perms->records;
-    input.records_count = perms->gather.records_count;
+    input.records_count = perms->source.records_count;
     input.devices_count = perms->devices_count;
     input.keys_count = perms->keys_count;
     perms_sort_about(perms);
     perms_count_tickets(perms);
     perms_index_tickets(perms);
     perms->input = input;
-    status = msy_fold_new(perms->alloc, &input, &perms->fold);
+    status = msy_rules_new(perms->alloc, &input, &perms->rules);
     for (uint32_t i = 0; i < perms->devices_count && status == MESHSYNC_OK; i++) {
-        perms->answers[i].now = msy_fold_may(perms->fold, i, NULL);
+        perms->answers[i].now = msy_rules_may(perms->rules, i, NULL);
     }
     return status;
 }
 
-meshsync_status msy_judge_new(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
-                              struct msy_verified *verified, const struct msy_judge *earlier,
-                              struct msy_judge **out)
+meshsync_status msy_perms_new(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
+                              struct msy_sig_cache *verified, const struct msy_perms *earlier,
+                              struct msy_perms **out)
 {
     struct msy_space_row_descriptor row;
     struct msy_access_terms terms;
-    struct msy_judge *perms = (struct msy_judge *)msy_new(alloc, sizeof *perms);
+    struct msy_perms *perms = (struct msy_perms *)msy_new(alloc, sizeof *perms);
     *out = NULL;
     if (perms == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     perms->alloc = alloc;
-    msy_gather_init(&perms->gather, alloc);
+    msy_records_init(&perms->source, alloc);
     meshsync_status status = msy_access_row(txn, space, &row);
-    const struct msy_gather_from from = {.txn = txn,
-                                         .space = space,
-                                         .id = row.id,
-                                         .verified = verified,
-                                         .earlier = earlier != NULL ? &earlier->gather : NULL};
+    const struct msy_records_source from = {.txn = txn,
+                                            .space = space,
+                                            .id = row.id,
+                                            .verified = verified,
+                                            .earlier = earlier != NULL ? &earlier->source : NULL};
     if (status == MESHSYNC_OK) {
         status = msy_access_terms(txn, space, &terms);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_gather_all(&perms->gather, &from);
+        status = msy_records_collect(&perms->source, &from);
     }
     if (status == MESHSYNC_OK) {
         status = perms_build(perms, txn, space, row.founder, &terms);
     }
     msy_wipe(&row, sizeof row);
     if (status != MESHSYNC_OK) {
-        msy_judge_free(perms);
+        msy_perms_free(perms);
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
     *out = perms;
     return MESHSYNC_OK;
 }
 
-void msy_judge_free(struct msy_judge *perms)
+void msy_perms_free(struct msy_perms *perms)
 {
     if (perms == NULL) {
         return;
     }
     struct msy_alloc *alloc = perms->alloc;
-    const uint32_t records = perms->gather.records_count + 1;
-    msy_fold_free(perms->fold);
+    const uint32_t records = perms->source.records_count + 1;
+    msy_rules_free(perms->rules);
     msy_free(alloc, perms->tickets, (perms->keys_count + 1u) * sizeof *perms->tickets);
-    msy_free(alloc, perms->kills, (perms->gather.kills_count + 1u) * sizeof *perms->kills);
-    msy_free(alloc, perms->from, (perms->gather.tips_count + 1u) * sizeof *perms->from);
+    msy_free(alloc, perms->kills, (perms->source.kills_count + 1u) * sizeof *perms->kills);
+    msy_free(alloc, perms->from, (perms->source.tips_count + 1u) * sizeof *perms->from);
     msy_free(alloc, perms->about, records * sizeof *perms->about);
     msy_free(alloc, perms->records, records * sizeof *perms->records);
     msy_free(alloc, perms->answers, perms->devices_count * sizeof *perms->answers);
@@ -507,69 +507,69 @@ void msy_judge_free(struct msy_judge *perms)
     msy_free(alloc, perms->named, perms->named_cap * sizeof *perms->named);
     msy_free(alloc, perms->keys, perms->keys_cap * sizeof *perms->keys);
     msy_free(alloc, perms->devices, perms->devices_cap * sizeof *perms->devices);
-    msy_gather_fini(&perms->gather);
+    msy_records_fini(&perms->source);
     msy_free(alloc, perms, sizeof *perms);
 }
 
 /* ---- Queries ---- */
 
-struct msy_fold_answer msy_judge_now(const struct msy_judge *perms, const uint8_t device[32])
+struct msy_rules_answer msy_perms_now(const struct msy_perms *perms, const uint8_t device[32])
 {
     uint32_t index = 0;
-    const struct judge_device *found = msy_judge_find(perms, device, &index);
-    return found != NULL ? found->now : (struct msy_fold_answer){.level = MSY_FOLD_LEVEL_OTHERS};
+    const struct perms_device *found = msy_perms_find(perms, device, &index);
+    return found != NULL ? found->now : (struct msy_rules_answer){.level = MSY_RULES_LEVEL_OTHERS};
 }
 
-bool msy_judge_upgraded(const struct msy_judge *perms)
+bool msy_perms_upgraded(const struct msy_perms *perms)
 {
     return perms->upgraded;
 }
 
-bool msy_judge_lenient(const struct msy_judge *perms)
+bool msy_perms_lenient(const struct msy_perms *perms)
 {
     return perms->lenient;
 }
 
-bool msy_judge_steady(const struct msy_judge *perms, const uint8_t device[32])
+bool msy_perms_steady(const struct msy_perms *perms, const uint8_t device[32])
 {
     uint32_t index = 0;
-    const struct judge_device *found = msy_judge_find(perms, device, &index);
+    const struct perms_device *found = msy_perms_find(perms, device, &index);
     return found == NULL || found->steady;
 }
 
-struct msy_fold_answer msy_judge_at(struct msy_judge *perms, const uint8_t device[32],
-                                    const struct msy_actor *chain, uint64_t seq)
+struct msy_rules_answer msy_perms_at(struct msy_perms *perms, const uint8_t device[32],
+                                     const struct msy_actor *chain, uint64_t seq)
 {
     uint32_t index = 0;
-    struct msy_fold_place place = {.seq = seq};
-    const struct judge_device *found = msy_judge_find(perms, device, &index);
-    if (found == NULL || found->steady || !judge_chain(perms, chain, &place.chain)) {
-        return msy_judge_now(perms, device); /* No cutoff covers this change. */
+    struct msy_rules_position place = {.seq = seq};
+    const struct perms_device *found = msy_perms_find(perms, device, &index);
+    if (found == NULL || found->steady || !perms_chain(perms, chain, &place.chain)) {
+        return msy_perms_now(perms, device); /* No cutoff covers this change. */
     }
-    return msy_fold_may(perms->fold, index, &place);
+    return msy_rules_may(perms->rules, index, &place);
 }
 
-uint64_t msy_judge_cut(const struct msy_judge *perms, const uint8_t device[32],
-                       const struct msy_actor *chain, uint64_t seq)
+uint64_t msy_perms_cutoff(const struct msy_perms *perms, const uint8_t device[32],
+                          const struct msy_actor *chain, uint64_t seq)
 {
     uint32_t index = 0;
     uint32_t number = 0;
     uint64_t cut = 0;
-    const struct judge_device *found = msy_judge_find(perms, device, &index);
-    if (found == NULL || found->steady || !judge_chain(perms, chain, &number)) {
+    const struct perms_device *found = msy_perms_find(perms, device, &index);
+    if (found == NULL || found->steady || !perms_chain(perms, chain, &number)) {
         return 0;
     }
     for (uint32_t i = 0; i < found->about_count; i++) {
-        const struct msy_fold_record *record =
+        const struct msy_rules_record *record =
             &perms->records[perms->about[found->about_first + i]];
         for (uint32_t k = 0; k < record->from_count; k++) {
-            const struct msy_fold_place *tip = &record->from[k];
+            const struct msy_rules_position *tip = &record->from[k];
             cut = tip->chain == number && tip->seq < seq && tip->seq > cut ? tip->seq : cut;
         }
     }
     /* A cutoff in a later chain also covers this chain up to that chain's predecessor. */
     for (uint32_t i = 0; i < perms->named_count; i++) {
-        const struct msy_fold_chain *later = &perms->chains[i];
+        const struct msy_rules_chain *later = &perms->chains[i];
         const bool behind = later->before == (int32_t)number && later->before_seq < seq;
         cut = behind && later->before_seq > cut ? later->before_seq : cut;
     }
@@ -577,22 +577,22 @@ uint64_t msy_judge_cut(const struct msy_judge *perms, const uint8_t device[32],
 }
 
 /* Returns the next effective decision about a device, starting at *at, or NULL if there is none. */
-static const struct msy_gather_record *perms_next_effective(const struct msy_judge *perms,
-                                                            const struct judge_device *device,
+static const struct msy_records_entry *perms_next_effective(const struct msy_perms *perms,
+                                                            const struct perms_device *device,
                                                             uint32_t *at, uint32_t *force)
 {
     while (device != NULL && *at < device->about_count) {
         uint32_t record = perms->about[device->about_first + *at];
         *at += 1;
-        *force = msy_fold_force(perms->fold, record);
-        if (*force < MSY_FOLD_LEVELS) {
-            return &perms->gather.records[record];
+        *force = msy_rules_effective_level(perms->rules, record);
+        if (*force < MSY_RULES_LEVELS) {
+            return &perms->source.records[record];
         }
     }
     return NULL;
 }
 
-bool msy_judge_same(const struct msy_judge *a, const struct msy_judge *b, const uint8_t device[32])
+bool msy_perms_same(const struct msy_perms *a, const struct msy_perms *b, const uint8_t device[32])
 {
     uint32_t index_a = 0;
     uint32_t index_b = 0;
@@ -600,17 +600,17 @@ bool msy_judge_same(const struct msy_judge *a, const struct msy_judge *b, const 
     uint32_t at_b = 0;
     uint32_t force_a = 0;
     uint32_t force_b = 0;
-    const struct msy_gather_record *next_a = NULL;
-    const struct msy_gather_record *next_b = NULL;
-    struct msy_fold_answer joined_a = {.member = false};
-    struct msy_fold_answer joined_b = {.member = false};
-    const struct judge_device *found_a = msy_judge_find(a, device, &index_a);
-    const struct judge_device *found_b = msy_judge_find(b, device, &index_b);
+    const struct msy_records_entry *next_a = NULL;
+    const struct msy_records_entry *next_b = NULL;
+    struct msy_rules_answer joined_a = {.member = false};
+    struct msy_rules_answer joined_b = {.member = false};
+    const struct perms_device *found_a = msy_perms_find(a, device, &index_a);
+    const struct perms_device *found_b = msy_perms_find(b, device, &index_b);
     if (found_a != NULL) {
-        joined_a = msy_fold_joined(a->fold, index_a);
+        joined_a = msy_rules_joined(a->rules, index_a);
     }
     if (found_b != NULL) {
-        joined_b = msy_fold_joined(b->fold, index_b);
+        joined_b = msy_rules_joined(b->rules, index_b);
     }
     if (joined_a.member != joined_b.member || joined_a.actions != joined_b.actions) {
         return false;
@@ -620,55 +620,55 @@ bool msy_judge_same(const struct msy_judge *a, const struct msy_judge *b, const 
         next_b = perms_next_effective(b, found_b, &at_b, &force_b);
         if ((next_a == NULL) != (next_b == NULL) ||
             (next_a != NULL &&
-             (force_a != force_b || msy_gather_order(&next_a->dot, &next_b->dot) != 0))) {
+             (force_a != force_b || msy_records_order(&next_a->dot, &next_b->dot) != 0))) {
             return false;
         }
     } while (next_a != NULL);
     return true;
 }
 
-const uint8_t *msy_judge_device(const struct msy_judge *perms, uint32_t index)
+const uint8_t *msy_perms_device(const struct msy_perms *perms, uint32_t index)
 {
     return index < perms->devices_count ? perms->devices[index] : NULL;
 }
 
-uint64_t msy_judge_used(const struct msy_judge *perms, const uint8_t invite[32])
+uint64_t msy_perms_used(const struct msy_perms *perms, const uint8_t invite[32])
 {
-    const struct judge_ticket *ticket = msy_judge_ticket(perms, invite);
+    const struct perms_ticket *ticket = msy_perms_ticket(perms, invite);
     return ticket != NULL ? ticket->used : 0;
 }
 
-bool msy_judge_overuse(const struct msy_judge *perms, const uint8_t device[32],
-                       struct msy_judge_overuse *over)
+bool msy_perms_overuse(const struct msy_perms *perms, const uint8_t device[32],
+                       struct msy_perms_overuse *over)
 {
     uint32_t index = 0;
-    const struct judge_device *found = msy_judge_find(perms, device, &index);
+    const struct perms_device *found = msy_perms_find(perms, device, &index);
     if (found == NULL || found->about_count == 0 || !found->steady) {
         return false;
     }
-    const struct msy_gather_record *decision =
-        &perms->gather.records[perms->about[found->about_first]];
-    const struct judge_ticket *ticket = msy_judge_ticket(perms, decision->invite);
+    const struct msy_records_entry *decision =
+        &perms->source.records[perms->about[found->about_first]];
+    const struct perms_ticket *ticket = msy_perms_ticket(perms, decision->invite);
     if (ticket == NULL || ticket->uses == 0 || ticket->used <= ticket->uses) {
         return false;
     }
-    *over = (struct msy_judge_overuse){
-        .opener = decision->author, .uses = ticket->uses, .used = ticket->used};
+    *over = (struct msy_perms_overuse){
+        .admitter = decision->author, .uses = ticket->uses, .used = ticket->used};
     return true;
 }
 
-bool msy_judge_opens(const struct msy_judge *perms, const uint8_t device[32],
-                     const uint8_t invite[32], uint64_t at_ms)
+bool msy_perms_admits(const struct msy_perms *perms, const uint8_t device[32],
+                      const uint8_t invite[32], uint64_t at_ms)
 {
     uint32_t index = 0;
-    const struct judge_device *found = msy_judge_find(perms, device, &index);
+    const struct perms_device *found = msy_perms_find(perms, device, &index);
     if (found != NULL && !found->now.member &&
-        msy_fold_why(perms->fold, index).decided != MSY_FOLD_NONE) {
+        msy_rules_why(perms->rules, index).decided != MSY_RULES_NONE) {
         return false; /* An administrator revoked the device. */
     }
-    for (uint32_t i = 0; i < perms->gather.records_count; i++) {
-        const struct msy_gather_record *record = &perms->gather.records[i];
-        if (record->type == MSY_FOLD_INVITATION && msy_fold_opens(perms->fold, i) &&
+    for (uint32_t i = 0; i < perms->source.records_count; i++) {
+        const struct msy_records_entry *record = &perms->source.records[i];
+        if (record->type == MSY_RULES_INVITATION && msy_rules_admits(perms->rules, i) &&
             (record->open_ms == 0 || at_ms <= record->open_ms) &&
             memcmp(record->subject, invite, sizeof record->subject) == 0 &&
             (record->uses == 0 || perms->tickets[perms->records[i].subject].used < record->uses)) {
@@ -678,31 +678,31 @@ bool msy_judge_opens(const struct msy_judge *perms, const uint8_t device[32],
     return false;
 }
 
-void msy_judge_why(struct msy_judge *perms, const uint8_t device[32], struct msy_access *access)
+void msy_perms_why(struct msy_perms *perms, const uint8_t device[32], struct msy_access *access)
 {
     uint32_t index = 0;
-    const struct judge_device *found = msy_judge_find(perms, device, &index);
-    *access = (struct msy_access){.why = MSY_ACCESS_STRANGER, .level = MSY_FOLD_LEVEL_OTHERS};
+    const struct perms_device *found = msy_perms_find(perms, device, &index);
+    *access = (struct msy_access){.why = MSY_ACCESS_STRANGER, .level = MSY_RULES_LEVEL_OTHERS};
     if (found == NULL) {
         return;
     }
-    const struct msy_fold_why why = msy_fold_why(perms->fold, index);
+    const struct msy_rules_why why = msy_rules_why(perms->rules, index);
     access->actions = found->now.member ? found->now.actions : 0;
     access->member = found->now.member;
     access->level = found->now.level;
     if (index == perms->recovery) {
         access->why = MSY_ACCESS_RECOVERY;
-    } else if (why.decided != MSY_FOLD_NONE) {
+    } else if (why.decided != MSY_RULES_NONE) {
         access->why = found->now.member ? MSY_ACCESS_DECIDED : MSY_ACCESS_REMOVED;
-        access->decision_lsn = perms->gather.records[why.decided].lsn;
+        access->decision_lsn = perms->source.records[why.decided].lsn;
     } else if (found->now.level == 1) {
         access->why = MSY_ACCESS_FOUNDER;
-    } else if (why.under != MSY_FOLD_NONE) {
+    } else if (why.invitation != MSY_RULES_NONE) {
         access->why = MSY_ACCESS_INVITED;
-        access->member_lsn = perms->gather.records[why.let_in].lsn;
-        access->invite_lsn = perms->gather.records[why.under].lsn;
-    } else if (why.let_in != MSY_FOLD_NONE) {
-        access->why = MSY_ACCESS_LET_IN;
-        access->decision_lsn = perms->gather.records[why.let_in].lsn;
+        access->member_lsn = perms->source.records[why.admitted_by].lsn;
+        access->invite_lsn = perms->source.records[why.invitation].lsn;
+    } else if (why.admitted_by != MSY_RULES_NONE) {
+        access->why = MSY_ACCESS_ADMITTED;
+        access->decision_lsn = perms->source.records[why.admitted_by].lsn;
     }
 }

@@ -5,30 +5,30 @@
 
 #include "base/array.h"
 
-struct msy_judges_space {
+struct msy_perms_cache_space {
     uint32_t number;
     uint64_t lsn; /* Value of MSY_SPACE_ROW_ACCESS when the snapshot was built. */
-    struct msy_judge *perms;
+    struct msy_perms *perms;
 };
 
-void msy_judges_init(struct msy_judges *cache, struct msy_alloc *alloc,
-                     struct msy_verified *verified)
+void msy_perms_cache_init(struct msy_perms_cache *cache, struct msy_alloc *alloc,
+                          struct msy_sig_cache *verified)
 {
-    *cache = (struct msy_judges){.alloc = alloc, .verified = verified};
+    *cache = (struct msy_perms_cache){.alloc = alloc, .verified = verified};
 }
 
-void msy_judges_fini(struct msy_judges *cache)
+void msy_perms_cache_fini(struct msy_perms_cache *cache)
 {
     for (uint32_t i = 0; i < cache->count; i++) {
-        msy_judge_free(cache->spaces[i].perms);
+        msy_perms_free(cache->spaces[i].perms);
     }
     if (cache->spaces != NULL) {
         msy_free(cache->alloc, cache->spaces, cache->cap * sizeof *cache->spaces);
     }
-    msy_judges_init(cache, cache->alloc, cache->verified);
+    msy_perms_cache_init(cache, cache->alloc, cache->verified);
 }
 
-static struct msy_judges_space *cache_space(struct msy_judges *cache, uint32_t number)
+static struct msy_perms_cache_space *cache_space(struct msy_perms_cache *cache, uint32_t number)
 {
     for (uint32_t i = 0; i < cache->count; i++) {
         if (cache->spaces[i].number == number) {
@@ -39,17 +39,17 @@ static struct msy_judges_space *cache_space(struct msy_judges *cache, uint32_t n
                         sizeof *cache->spaces)) {
         return NULL;
     }
-    cache->spaces[cache->count] = (struct msy_judges_space){.number = number};
+    cache->spaces[cache->count] = (struct msy_perms_cache_space){.number = number};
     cache->count += 1;
     return &cache->spaces[cache->count - 1];
 }
 
-meshsync_status msy_judges_get(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t number,
-                               struct msy_judge **perms)
+meshsync_status msy_perms_cache_get(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                                    uint32_t number, struct msy_perms **perms)
 {
     uint8_t key[5];
     meshsync_bytes value;
-    struct msy_judge *made = NULL;
+    struct msy_perms *made = NULL;
     *perms = NULL;
     meshsync_status status = msy_store_get(
         txn, MSY_TABLE_SPACES, msy_key_space(key, number, MSY_SPACE_ROW_ACCESS), &value);
@@ -57,16 +57,16 @@ meshsync_status msy_judges_get(struct msy_judges *cache, struct msy_store_txn *t
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     const uint64_t lsn = value.len == 8 ? msy_get_be64(value.data) : 0;
-    struct msy_judges_space *space = cache_space(cache, number);
+    struct msy_perms_cache_space *space = cache_space(cache, number);
     if (space == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     if (space->perms == NULL || space->lsn != lsn || lsn == 0) {
-        status = msy_judge_new(cache->alloc, txn, number, cache->verified, space->perms, &made);
+        status = msy_perms_new(cache->alloc, txn, number, cache->verified, space->perms, &made);
         if (status != MESHSYNC_OK) {
             return status;
         }
-        msy_judge_free(space->perms);
+        msy_perms_free(space->perms);
         space->perms = made;
         space->lsn = lsn;
     }
@@ -74,36 +74,38 @@ meshsync_status msy_judges_get(struct msy_judges *cache, struct msy_store_txn *t
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_judges_copy(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
-                                struct msy_judge **perms)
+meshsync_status msy_perms_cache_copy(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                                     uint32_t space, struct msy_perms **perms)
 {
-    struct msy_judge *kept = NULL;
-    meshsync_status status = msy_judges_get(cache, txn, space, &kept);
+    struct msy_perms *kept = NULL;
+    meshsync_status status = msy_perms_cache_get(cache, txn, space, &kept);
     return status == MESHSYNC_OK
-               ? msy_judge_new(cache->alloc, txn, space, cache->verified, kept, perms)
+               ? msy_perms_new(cache->alloc, txn, space, cache->verified, kept, perms)
                : status;
 }
 
-meshsync_status msy_judges_may(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
-                               const uint8_t device[32], struct msy_access *access)
+meshsync_status msy_perms_cache_may(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                                    uint32_t space, const uint8_t device[32],
+                                    struct msy_access *access)
 {
-    struct msy_judge *perms = NULL;
+    struct msy_perms *perms = NULL;
     *access = (struct msy_access){.why = MSY_ACCESS_STRANGER};
-    meshsync_status status = msy_judges_get(cache, txn, space, &perms);
+    meshsync_status status = msy_perms_cache_get(cache, txn, space, &perms);
     return status == MESHSYNC_OK
                ? msy_access_may_by(txn, space, device, cache->verified, perms, access)
                : status;
 }
 
-meshsync_status msy_judges_may_join(struct msy_judges *cache, struct msy_store_txn *txn,
-                                    uint32_t space, const struct msy_join_claim *claim, bool *may)
+meshsync_status msy_perms_cache_may_join(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                                         uint32_t space, const struct msy_join_claim *claim,
+                                         bool *may)
 {
-    struct msy_judge *perms = NULL;
-    meshsync_status status = msy_judges_get(cache, txn, space, &perms);
+    struct msy_perms *perms = NULL;
+    meshsync_status status = msy_perms_cache_get(cache, txn, space, &perms);
     if (status == MESHSYNC_OK) {
         status = msy_access_may_join(txn, space, claim, cache->verified, may);
     }
     *may = status == MESHSYNC_OK && *may &&
-           (perms == NULL || msy_judge_opens(perms, claim->device, claim->invite, claim->at_ms));
+           (perms == NULL || msy_perms_admits(perms, claim->device, claim->invite, claim->at_ms));
     return status;
 }

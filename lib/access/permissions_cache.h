@@ -7,32 +7,34 @@
 
 #include "access/permissions.h"
 
-struct msy_judges_space;
+struct msy_perms_cache_space;
 
 /* Used by one thread. */
-struct msy_judges {
-    struct msy_alloc *alloc;         /* Borrowed. */
-    struct msy_verified *verified;   /* Borrowed; may be NULL. */
-    struct msy_judges_space *spaces; /* Owned, including the snapshots. */
+struct msy_perms_cache {
+    struct msy_alloc *alloc;              /* Borrowed. */
+    struct msy_sig_cache *verified;       /* Borrowed; may be NULL. */
+    struct msy_perms_cache_space *spaces; /* Owned, including the snapshots. */
     uint32_t count, cap;
 };
 
-void msy_judges_init(struct msy_judges *cache, struct msy_alloc *alloc,
-                     struct msy_verified *verified);
+void msy_perms_cache_init(struct msy_perms_cache *cache, struct msy_alloc *alloc,
+                          struct msy_sig_cache *verified);
 /* Also accepts a zero-initialized cache. */
-void msy_judges_fini(struct msy_judges *cache);
+void msy_perms_cache_fini(struct msy_perms_cache *cache);
 /* Gets the snapshot of a space, borrowed until the next call. *perms is NULL for a version 1
  * space. */
-meshsync_status msy_judges_get(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t number,
-                               struct msy_judge **perms);
+meshsync_status msy_perms_cache_get(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                                    uint32_t number, struct msy_perms **perms);
 /* Builds a separate snapshot of a version 2 space. The caller frees it. */
-meshsync_status msy_judges_copy(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
-                                struct msy_judge **perms);
+meshsync_status msy_perms_cache_copy(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                                     uint32_t space, struct msy_perms **perms);
 /* Like msy_access_may(), using the cached snapshot. */
-meshsync_status msy_judges_may(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
-                               const uint8_t device[32], struct msy_access *access);
+meshsync_status msy_perms_cache_may(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                                    uint32_t space, const uint8_t device[32],
+                                    struct msy_access *access);
 /* Checks whether a join claim would admit the device. */
-meshsync_status msy_judges_may_join(struct msy_judges *cache, struct msy_store_txn *txn,
-                                    uint32_t space, const struct msy_join_claim *claim, bool *may);
+meshsync_status msy_perms_cache_may_join(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                                         uint32_t space, const struct msy_join_claim *claim,
+                                         bool *may);
 
 #endif

@@ -8,15 +8,15 @@
 #include "access/records.h"
 
 /* A named chain: one that a decision's cutoff references, or a predecessor of such a chain. */
-struct judge_chain {
+struct perms_chain {
     struct msy_actor id;
     uint32_t next; /* Index + 1 of the next chain in the hash slot, or 0 at the end. */
 };
 
-enum { JUDGE_SLOTS = 1024 };
+enum { PERMS_SLOTS = 1024 };
 
-struct judge_device {
-    struct msy_fold_answer now;
+struct perms_device {
+    struct msy_rules_answer now;
     uint32_t about_first; /* Start of the decisions about this device in the `about` array. */
     uint32_t about_count;
     bool steady;     /* No decision about this device has a cutoff. */
@@ -24,7 +24,7 @@ struct judge_device {
     uint32_t joined; /* Index + 1 of its latest member record, or 0 if it has none. */
 };
 
-struct judge_ticket {
+struct perms_ticket {
     uint64_t uses;      /* Highest use limit in any record of the invitation. */
     uint32_t used;      /* Number of devices with a decision that references the invitation. */
     uint32_t counted;   /* Index + 1 of the last device counted in `used`. */
@@ -32,37 +32,37 @@ struct judge_ticket {
     uint32_t withdrawn; /* Index + 1 of the issuer's record that withdraws it, or 0. */
 };
 
-struct msy_judge {
+struct msy_perms {
     struct msy_alloc *alloc;
-    struct msy_gather gather;
+    struct msy_records source;
     uint8_t (*devices)[32]; /* Sorted device ids. This and all arrays below are owned. */
     uint32_t devices_count, devices_cap;
-    struct judge_device *answers; /* One per device. */
+    struct perms_device *answers; /* One per device. */
     uint8_t (*keys)[32];          /* Sorted invitation keys. */
     uint32_t keys_count, keys_cap;
-    struct judge_ticket *tickets; /* One per invitation key. */
+    struct perms_ticket *tickets; /* One per invitation key. */
     uint32_t *about;
     uint32_t about_count;
-    struct msy_fold_chain *chains;
+    struct msy_rules_chain *chains;
     uint32_t chains_count, chains_cap;
-    struct judge_chain *named; /* Ids of the first named_count chains. One chain per device follows
+    struct perms_chain *named; /* Ids of the first named_count chains. One chain per device follows
                                   those in `chains`. */
     uint32_t named_count, named_cap;
-    uint32_t slots[JUDGE_SLOTS]; /* Hash table over `named`, by id. Holds index + 1. */
-    struct msy_fold_record *records;
-    struct msy_fold_place *from;
+    uint32_t slots[PERMS_SLOTS]; /* Hash table over `named`, by id. Holds index + 1. */
+    struct msy_rules_record *records;
+    struct msy_rules_position *from;
     uint32_t *kills;
     uint32_t recovery; /* Device index of the recovery key, or UINT32_MAX if there is none. */
     bool upgraded, lenient;
-    struct msy_fold_input input;
-    struct msy_fold *fold;
+    struct msy_rules_input input;
+    struct msy_rules *rules;
     /* The sets of access/guests.h are computed on demand and cached here. */
     uint8_t sets_known;                   /* Bit s is set once set s is computed. */
     uint8_t sets_of[MSY_GUESTS_SETS][32]; /* The device that each set was computed for. */
 };
 
 /* Returns the index of the device that wrote a record. */
-static inline uint32_t msy_judge_author(const struct msy_judge *perms, uint32_t record)
+static inline uint32_t msy_perms_author(const struct msy_perms *perms, uint32_t record)
 {
     return perms->chains[perms->records[record].at.chain].device;
 }

@@ -16,19 +16,19 @@
 
 enum { QUERY_RECORD_BYTES_MAX = 1 << 22 }; /* Fits a decision with the largest cutoff. */
 
-void msy_ruling_init(struct msy_ruling *query, struct msy_alloc *alloc)
+void msy_query_init(struct msy_query *query, struct msy_alloc *alloc)
 {
     memset(query, 0, sizeof *query);
     query->alloc = alloc;
 }
 
-void msy_ruling_fini(struct msy_ruling *query)
+void msy_query_fini(struct msy_query *query)
 {
     msy_free(query->alloc, query->from, query->from_cap * sizeof *query->from);
-    msy_ruling_init(query, query->alloc);
+    msy_query_init(query, query->alloc);
 }
 
-static meshsync_status query_add(struct msy_ruling *query, const struct msy_tip *tip)
+static meshsync_status query_add(struct msy_query *query, const struct msy_tip *tip)
 {
     if (!msy_array_grow(query->alloc, &query->from, &query->from_cap, query->from_count + 1,
                         sizeof *query->from)) {
@@ -55,7 +55,7 @@ static meshsync_status query_tip(struct msy_store_txn *txn, uint32_t space,
     }
     if (status == MESHSYNC_OK) {
         memcpy(tip->hash, record.hash, sizeof tip->hash);
-        status = msy_control_stamp(txn, lsn, hlc);
+        status = msy_control_timestamp(txn, lsn, hlc);
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
@@ -96,16 +96,16 @@ static meshsync_status query_before(struct msy_store_txn *txn, uint32_t space, u
 /* Moves `tip` back to the last change at which the device was a member, or sets tip->seq to 0 if
  * there is none. */
 static meshsync_status query_last_as_member(struct msy_store_txn *txn, uint32_t space,
-                                            struct msy_judge *perms, const uint8_t device[32],
+                                            struct msy_perms *perms, const uint8_t device[32],
                                             struct msy_tip *tip)
 {
-    while (tip->seq > 0 && !msy_judge_at(perms, device, &tip->actor, tip->seq).member) {
+    while (tip->seq > 0 && !msy_perms_at(perms, device, &tip->actor, tip->seq).member) {
         struct msy_epoch epoch;
         meshsync_status status = msy_history_epoch(txn, space, &tip->actor, &epoch);
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         }
-        tip->seq = msy_judge_cut(perms, device, &tip->actor, tip->seq);
+        tip->seq = msy_perms_cutoff(perms, device, &tip->actor, tip->seq);
         if (tip->seq < epoch.first_seq) {
             *tip = epoch.has_predecessor ? epoch.predecessor : (struct msy_tip){.seq = 0};
         }
@@ -115,8 +115,8 @@ static meshsync_status query_last_as_member(struct msy_store_txn *txn, uint32_t 
 
 /* Changes with timestamps ahead of this node's clock will not be dependencies of the next local
  * change, so the cutoff ends before them. */
-meshsync_status msy_ruling_from(struct msy_ruling *query, struct msy_store_txn *txn, uint32_t space,
-                                struct msy_judge *perms, const uint8_t device[32])
+meshsync_status msy_query_cutoff(struct msy_query *query, struct msy_store_txn *txn, uint32_t space,
+                                 struct msy_perms *perms, const uint8_t device[32])
 {
     struct msy_access now = {.why = MSY_ACCESS_STRANGER};
     struct msy_vector chains;
@@ -128,7 +128,7 @@ meshsync_status msy_ruling_from(struct msy_ruling *query, struct msy_store_txn *
     }
     hlc_max = msy_get_be64(value.data);
     if (perms != NULL) {
-        msy_judge_why(perms, device, &now);
+        msy_perms_why(perms, device, &now);
     }
     query->from_count = 0;
     msy_vector_init(&chains, query->alloc);
@@ -174,26 +174,26 @@ static meshsync_bytes query_path(struct query_path *path, const char *type, cons
 }
 
 /* Callback for each op that wrote a value, newest first. */
-typedef meshsync_status (*query_fn)(void *user, const struct msy_back_change *change,
-                                    const struct msy_back_op *op, meshsync_bytes payload);
+typedef meshsync_status (*query_fn)(void *user, const struct msy_pathlog_change *change,
+                                    const struct msy_pathlog_op *op, meshsync_bytes payload);
 
-static meshsync_status query_history(struct msy_back *back, meshsync_bytes path, uint64_t lsn,
+static meshsync_status query_history(struct msy_pathlog *back, meshsync_bytes path, uint64_t lsn,
                                      query_fn visit, void *user)
 {
     meshsync_status status = MESHSYNC_OK;
     while (lsn != 0 && status == MESHSYNC_OK) { /* Each change links to the previous one. */
-        struct msy_back_change *change = NULL;
-        const struct msy_back_op *ops = NULL;
+        struct msy_pathlog_change *change = NULL;
+        const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
-        status = msy_back_change(back, lsn, &change);
+        status = msy_pathlog_change(back, lsn, &change);
         if (status != MESHSYNC_OK) {
             return status;
         }
         lsn = 0;
-        msy_back_ops(change, msy_bytes(NULL, 0), path, &ops, &count);
+        msy_pathlog_ops(change, msy_bytes(NULL, 0), path, &ops, &count);
         for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-            struct msy_back_said said;
-            msy_back_read(change, &ops[i], &said);
+            struct msy_pathlog_decoded said;
+            msy_pathlog_read(change, &ops[i], &said);
             lsn = ops[i].before != 0 ? ops[i].before : lsn;
             if (said.kind == MSY_OP_VALUE) {
                 status = visit(user, change, &ops[i], said.payload);
@@ -207,31 +207,31 @@ static meshsync_status query_each(struct msy_store_txn *txn, uint32_t space, mes
                                   query_fn visit, void *user)
 {
     struct msy_alloc alloc;
-    struct msy_back back;
+    struct msy_pathlog back;
     struct msy_leaf leaf;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_leaf_init(&leaf, &alloc);
-    msy_back_init(&back, &alloc, txn, space);
+    msy_pathlog_init(&back, &alloc, txn, space);
     meshsync_status status = msy_control_leaf(txn, space, path, &leaf);
     if (status == MESHSYNC_OK) {
         status = query_history(&back, path, leaf.last_lsn, visit, user);
     }
-    msy_back_fini(&back);
+    msy_pathlog_fini(&back);
     msy_leaf_fini(&leaf);
     return status;
 }
 
-static meshsync_status query_supersede(void *user, const struct msy_back_change *change,
-                                       const struct msy_back_op *op, meshsync_bytes payload)
+static meshsync_status query_supersede(void *user, const struct msy_pathlog_change *change,
+                                       const struct msy_pathlog_op *op, meshsync_bytes payload)
 {
-    const struct msy_ref ref = msy_back_ref(change);
+    const struct msy_ref ref = msy_pathlog_ref(change);
     (void)payload;
     msy_builder_kill((struct msy_change_builder *)user, &ref, op->index);
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_ruling_replace(struct msy_store_txn *txn, uint32_t space,
-                                   const uint8_t device[32], struct msy_change_builder *builder)
+meshsync_status msy_query_supersede(struct msy_store_txn *txn, uint32_t space,
+                                    const uint8_t device[32], struct msy_change_builder *builder)
 {
     struct query_path path;
     meshsync_status status =
@@ -241,11 +241,11 @@ meshsync_status msy_ruling_replace(struct msy_store_txn *txn, uint32_t space,
 
 struct query_past_search {
     uint64_t lsn;
-    struct msy_ruling_past *found; /* Its lsn is 0 until a decision is found. */
+    struct msy_query_past *found; /* Its lsn is 0 until a decision is found. */
 };
 
-static meshsync_status query_visit_past(void *user, const struct msy_back_change *change,
-                                        const struct msy_back_op *op, meshsync_bytes payload)
+static meshsync_status query_visit_past(void *user, const struct msy_pathlog_change *change,
+                                        const struct msy_pathlog_op *op, meshsync_bytes payload)
 {
     const struct query_past_search *search = (const struct query_past_search *)user;
     struct msy_decision decision;
@@ -253,17 +253,17 @@ static meshsync_status query_visit_past(void *user, const struct msy_back_change
     (void)op;
     if (search->found->lsn == 0 && (search->lsn == 0 || change->lsn < search->lsn) &&
         msy_control_array(payload, &array) && msy_decision_read(array, &decision)) {
-        *search->found = (struct msy_ruling_past){.lsn = change->lsn,
-                                                  .out = decision.out,
-                                                  .actions = decision.actions,
-                                                  .level = decision.level};
+        *search->found = (struct msy_query_past){.lsn = change->lsn,
+                                                 .revokes = decision.revokes,
+                                                 .actions = decision.actions,
+                                                 .level = decision.level};
     }
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_ruling_before(struct msy_store_txn *txn, uint32_t space,
-                                  const uint8_t device[32], uint64_t lsn,
-                                  struct msy_ruling_past *past)
+meshsync_status msy_query_before(struct msy_store_txn *txn, uint32_t space,
+                                 const uint8_t device[32], uint64_t lsn,
+                                 struct msy_query_past *past)
 {
     struct query_path path;
     struct query_past_search search = {.lsn = lsn, .found = past};
@@ -280,7 +280,7 @@ meshsync_status msy_ruling_before(struct msy_store_txn *txn, uint32_t space,
 struct query_invite_search {
     struct msy_store_txn *txn;
     uint32_t space;
-    struct msy_ruling_invite *found;
+    struct msy_query_invite *found;
 };
 
 /* Parses an invitation. The version 1 form, [1, role, expires, uses], grants all permissions of its
@@ -305,11 +305,11 @@ static bool query_read_invite(meshsync_bytes payload, struct msy_decision_invite
 }
 
 /* The oldest record is visited last and determines the issuer. */
-static meshsync_status query_visit_invite(void *user, const struct msy_back_change *change,
-                                          const struct msy_back_op *op, meshsync_bytes payload)
+static meshsync_status query_visit_invite(void *user, const struct msy_pathlog_change *change,
+                                          const struct msy_pathlog_op *op, meshsync_bytes payload)
 {
     const struct query_invite_search *search = (const struct query_invite_search *)user;
-    struct msy_ruling_invite *found = search->found;
+    struct msy_query_invite *found = search->found;
     struct msy_decision_invite invite;
     uint8_t author[32];
     uint64_t at_ms = 0;
@@ -324,13 +324,13 @@ static meshsync_status query_visit_invite(void *user, const struct msy_back_chan
     }
     const bool same = found->lsn != 0 && memcmp(author, found->author, sizeof author) == 0;
     const uint64_t later_ms = same ? found->expires_ms : 0;
-    *found = (struct msy_ruling_invite){.made_ms = at_ms,
-                                        .expires_ms = invite.expires_ms,
-                                        .uses = invite.uses,
-                                        .actions = invite.actions,
-                                        .own = invite.own,
-                                        .withdrawn = later_ms != 0,
-                                        .lsn = change->lsn};
+    *found = (struct msy_query_invite){.made_ms = at_ms,
+                                       .expires_ms = invite.expires_ms,
+                                       .uses = invite.uses,
+                                       .actions = invite.actions,
+                                       .own = invite.own,
+                                       .withdrawn = later_ms != 0,
+                                       .lsn = change->lsn};
     memcpy(found->author, author, sizeof found->author);
     if (later_ms != 0 && (found->expires_ms == 0 || later_ms < found->expires_ms)) {
         found->expires_ms = later_ms;
@@ -338,8 +338,8 @@ static meshsync_status query_visit_invite(void *user, const struct msy_back_chan
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_ruling_invite(struct msy_store_txn *txn, uint32_t space, const uint8_t key[32],
-                                  struct msy_ruling_invite *invite)
+meshsync_status msy_query_invite(struct msy_store_txn *txn, uint32_t space, const uint8_t key[32],
+                                 struct msy_query_invite *invite)
 {
     struct query_path path;
     struct query_invite_search search = {.txn = txn, .space = space, .found = invite};
@@ -354,10 +354,10 @@ meshsync_status msy_ruling_invite(struct msy_store_txn *txn, uint32_t space, con
 /* Any member can overwrite or delete these records, so every record ever written is considered. */
 
 /* The oldest decision is visited last and determines the invitation. */
-static meshsync_status query_visit_decision(void *user, const struct msy_back_change *change,
-                                            const struct msy_back_op *op, meshsync_bytes payload)
+static meshsync_status query_visit_decision(void *user, const struct msy_pathlog_change *change,
+                                            const struct msy_pathlog_op *op, meshsync_bytes payload)
 {
-    struct msy_ruling *query = (struct msy_ruling *)user;
+    struct msy_query *query = (struct msy_query *)user;
     struct msy_decision decision;
     meshsync_bytes array;
     (void)change;
@@ -374,11 +374,11 @@ static meshsync_status query_visit_decision(void *user, const struct msy_back_ch
     return MESHSYNC_OK;
 }
 
-static meshsync_status query_decisions(struct msy_ruling *query, struct msy_store_txn *txn,
+static meshsync_status query_decisions(struct msy_query *query, struct msy_store_txn *txn,
                                        uint32_t space, const uint8_t device[32])
 {
     struct query_path path;
-    msy_ruling_fini(query);
+    msy_query_fini(query);
     meshsync_status status =
         query_each(txn, space, query_path(&path, "access", device), query_visit_decision, query);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -396,8 +396,8 @@ struct query_member {
     bool found;
 };
 
-static meshsync_status query_visit_member(void *user, const struct msy_back_change *change,
-                                          const struct msy_back_op *op, meshsync_bytes payload)
+static meshsync_status query_visit_member(void *user, const struct msy_pathlog_change *change,
+                                          const struct msy_pathlog_op *op, meshsync_bytes payload)
 {
     struct query_member *member = (struct query_member *)user;
     uint8_t invite[32];
@@ -437,8 +437,8 @@ static meshsync_status query_member(struct query_member *member)
 }
 
 /* The invitation stated in a decision is trusted only if the device has proved that it held it. */
-meshsync_status msy_ruling_read(struct msy_ruling *query, struct msy_store_txn *txn, uint32_t space,
-                                const uint8_t device[32])
+meshsync_status msy_query_read(struct msy_query *query, struct msy_store_txn *txn, uint32_t space,
+                               const uint8_t device[32])
 {
     struct query_member member = {.txn = txn, .space = space, .device = device};
     meshsync_status status = query_decisions(query, txn, space, device);
@@ -453,30 +453,30 @@ meshsync_status msy_ruling_read(struct msy_ruling *query, struct msy_store_txn *
     return status;
 }
 
-meshsync_status msy_ruling_coming(struct msy_store_txn *txn, uint32_t space,
-                                  const uint8_t device[32], struct msy_ruling_coming *origin)
+meshsync_status msy_query_origin(struct msy_store_txn *txn, uint32_t space,
+                                 const uint8_t device[32], struct msy_query_origin *origin)
 {
     struct msy_alloc alloc;
-    struct msy_ruling query;
-    struct msy_ruling_invite invite;
+    struct msy_query query;
+    struct msy_query_invite invite;
     memset(origin, 0, sizeof *origin);
     msy_alloc_init(&alloc, NULL, NULL, 0);
-    msy_ruling_init(&query, &alloc);
-    meshsync_status status = msy_ruling_read(&query, txn, space, device);
+    msy_query_init(&query, &alloc);
+    meshsync_status status = msy_query_read(&query, txn, space, device);
     origin->joined_ms = query.joined_ms;
     if (query.has_invite) {
-        status = msy_ruling_invite(txn, space, query.invite, &invite);
+        status = msy_query_invite(txn, space, query.invite, &invite);
     }
     if (query.has_invite && status == MESHSYNC_OK) {
         memcpy(origin->inviter, invite.author, sizeof origin->inviter);
         origin->invited_ms = invite.made_ms;
     }
-    msy_ruling_fini(&query);
+    msy_query_fini(&query);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-static meshsync_status query_visit_lsn(void *user, const struct msy_back_change *change,
-                                       const struct msy_back_op *op, meshsync_bytes payload)
+static meshsync_status query_visit_lsn(void *user, const struct msy_pathlog_change *change,
+                                       const struct msy_pathlog_op *op, meshsync_bytes payload)
 {
     (void)op;
     (void)payload;
@@ -484,8 +484,8 @@ static meshsync_status query_visit_lsn(void *user, const struct msy_back_change 
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_ruling_first_seen(struct msy_store_txn *txn, uint32_t space,
-                                      const uint8_t device[32], uint64_t *lsn)
+meshsync_status msy_query_first_seen(struct msy_store_txn *txn, uint32_t space,
+                                     const uint8_t device[32], uint64_t *lsn)
 {
     struct query_path path;
     *lsn = 0;
@@ -494,8 +494,8 @@ meshsync_status msy_ruling_first_seen(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_ruling_next(struct msy_store_txn *txn, uint32_t space, const char *type,
-                                uint8_t key[32])
+meshsync_status msy_query_next(struct msy_store_txn *txn, uint32_t space, const char *type,
+                               uint8_t key[32])
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     uint8_t prefix[MSY_KEY_BYTES_MAX];
@@ -529,8 +529,8 @@ meshsync_status msy_ruling_next(struct msy_store_txn *txn, uint32_t space, const
 
 /* ---- Writing a decision ---- */
 
-meshsync_status msy_ruling_put(struct msy_ruling *query, const uint8_t device[32],
-                               struct msy_decision decision, struct msy_request *request)
+meshsync_status msy_query_put(struct msy_query *query, const uint8_t device[32],
+                              struct msy_decision decision, struct msy_request *request)
 {
     struct query_path path;
     struct msy_buf items;

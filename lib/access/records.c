@@ -18,10 +18,10 @@
 
 /* State for reading one control path. */
 struct records_at {
-    struct msy_gather *list;
-    const struct msy_gather_from *from;
-    struct msy_back back;
-    enum msy_fold_type type;
+    struct msy_records *list;
+    const struct msy_records_source *from;
+    struct msy_pathlog back;
+    enum msy_rules_type type;
     meshsync_bytes path;
     uint8_t key[32];       /* Second component of the path. */
     struct msy_actor last; /* The most recently looked-up actor. */
@@ -31,7 +31,7 @@ struct records_at {
     uint32_t paths_old; /* Number of paths that the skipped changes wrote. */
 };
 
-int msy_gather_order(const struct msy_gather_dot *a, const struct msy_gather_dot *b)
+int msy_records_order(const struct msy_records_dot *a, const struct msy_records_dot *b)
 {
     int order = msy_actor_compare(&a->ref.actor, &b->ref.actor);
     if (order != 0) {
@@ -48,41 +48,41 @@ int msy_gather_order(const struct msy_gather_dot *a, const struct msy_gather_dot
 
 static int records_sort(const void *a, const void *b)
 {
-    return msy_gather_order(&((const struct msy_gather_record *)a)->dot,
-                            &((const struct msy_gather_record *)b)->dot);
+    return msy_records_order(&((const struct msy_records_entry *)a)->dot,
+                             &((const struct msy_records_entry *)b)->dot);
 }
 
 static int records_order_dot(const void *record, const void *dot)
 {
-    return msy_gather_order(&((const struct msy_gather_record *)record)->dot,
-                            (const struct msy_gather_dot *)dot);
+    return msy_records_order(&((const struct msy_records_entry *)record)->dot,
+                             (const struct msy_records_dot *)dot);
 }
 
-bool msy_gather_find(const struct msy_gather *list, const struct msy_gather_dot *dot,
-                     uint32_t *index)
+bool msy_records_find(const struct msy_records *list, const struct msy_records_dot *dot,
+                      uint32_t *index)
 {
     return msy_array_find(list->records, list->records_count, sizeof *list->records, dot,
                           records_order_dot, index);
 }
 
-void msy_gather_init(struct msy_gather *list, struct msy_alloc *alloc)
+void msy_records_init(struct msy_records *list, struct msy_alloc *alloc)
 {
     memset(list, 0, sizeof *list);
     list->alloc = alloc;
 }
 
-void msy_gather_fini(struct msy_gather *list)
+void msy_records_fini(struct msy_records *list)
 {
     msy_free(list->alloc, list->records, list->records_cap * sizeof *list->records);
     msy_free(list->alloc, list->tips, list->tips_cap * sizeof *list->tips);
     msy_free(list->alloc, list->kills, list->kills_cap * sizeof *list->kills);
-    msy_gather_init(list, list->alloc);
+    msy_records_init(list, list->alloc);
 }
 
 /* ---- One record ---- */
 
-static meshsync_status records_tips(struct msy_gather *list, struct msy_decision_list tips,
-                                    struct msy_gather_record *record)
+static meshsync_status records_tips(struct msy_records *list, struct msy_decision_list tips,
+                                    struct msy_records_entry *record)
 {
     struct msy_tip tip;
     record->from_first = list->tips_count;
@@ -97,10 +97,10 @@ static meshsync_status records_tips(struct msy_gather *list, struct msy_decision
     return MESHSYNC_OK;
 }
 
-static meshsync_status records_supersedes(struct msy_gather *list,
-                                          const struct msy_back_change *change,
-                                          struct msy_back_said *said,
-                                          struct msy_gather_record *record)
+static meshsync_status records_supersedes(struct msy_records *list,
+                                          const struct msy_pathlog_change *change,
+                                          struct msy_pathlog_decoded *said,
+                                          struct msy_records_entry *record)
 {
     record->kills_first = list->kills_count;
     record->kills_count = said->kills_count;
@@ -109,19 +109,19 @@ static meshsync_status records_supersedes(struct msy_gather *list,
         return MESHSYNC_E_NO_MEMORY;
     }
     for (uint32_t i = 0; i < record->kills_count; i++) {
-        struct msy_gather_dot *kill = &list->kills[list->kills_count++];
-        msy_back_kill(change, said, &kill->ref, &kill->index);
+        struct msy_records_dot *kill = &list->kills[list->kills_count++];
+        msy_pathlog_next_kill(change, said, &kill->ref, &kill->index);
     }
     return MESHSYNC_OK;
 }
 
 static bool records_decision(meshsync_bytes array, struct msy_decision *decision,
-                             struct msy_gather_record *record)
+                             struct msy_records_entry *record)
 {
     if (!msy_decision_read(array, decision)) {
         return false;
     }
-    record->out = decision->out;
+    record->revokes = decision->revokes;
     record->own = decision->own;
     record->actions = decision->actions;
     record->level = decision->level;
@@ -131,7 +131,7 @@ static bool records_decision(meshsync_bytes array, struct msy_decision *decision
 
 /* Parses a version 2 invitation, or the version 1 form [1, role, expires, uses], which grants all
  * permissions of its issuer. */
-static bool records_invitation(meshsync_bytes array, struct msy_gather_record *record)
+static bool records_invitation(meshsync_bytes array, struct msy_records_entry *record)
 {
     struct msy_decision_invite invite;
     struct msy_cursor cursor;
@@ -153,16 +153,18 @@ static bool records_invitation(meshsync_bytes array, struct msy_gather_record *r
 
 /* A member record is valid only if the device wrote it and the proof is correct. */
 static bool records_member(const struct records_at *at, meshsync_bytes array,
-                           struct msy_gather_record *record)
+                           struct msy_records_entry *record)
 {
     uint8_t proof[64];
     return memcmp(record->author, at->key, sizeof at->key) == 0 &&
            msy_access_read_member(array, record->subject, proof) &&
-           msy_ticket_check_once(at->from->verified, at->from->id, record->subject, at->key, proof);
+           msy_ticket_check_cached(at->from->verified, at->from->id, record->subject, at->key,
+                                   proof);
 }
 
-static meshsync_status records_author(struct records_at *at, const struct msy_back_change *change,
-                                      struct msy_gather_record *record)
+static meshsync_status records_author(struct records_at *at,
+                                      const struct msy_pathlog_change *change,
+                                      struct msy_records_entry *record)
 {
     struct msy_epoch epoch;
     if (!at->known || !msy_actor_equal(&at->last, &change->actor)) {
@@ -179,7 +181,7 @@ static meshsync_status records_author(struct records_at *at, const struct msy_ba
     return MESHSYNC_OK;
 }
 
-static meshsync_status records_add(struct msy_gather *list, const struct msy_gather_record *record)
+static meshsync_status records_add(struct msy_records *list, const struct msy_records_entry *record)
 {
     if (!msy_array_grow(list->alloc, &list->records, &list->records_cap, list->records_count + 1,
                         sizeof *list->records)) {
@@ -189,13 +191,14 @@ static meshsync_status records_add(struct msy_gather *list, const struct msy_gat
     return MESHSYNC_OK;
 }
 
-static meshsync_status records_value(struct records_at *at, const struct msy_back_change *change,
-                                     const struct msy_back_op *op, struct msy_back_said *said)
+static meshsync_status records_value(struct records_at *at, const struct msy_pathlog_change *change,
+                                     const struct msy_pathlog_op *op,
+                                     struct msy_pathlog_decoded *said)
 {
-    struct msy_gather *list = at->list;
-    struct msy_gather_record record = {.type = at->type,
-                                       .dot = {msy_back_ref(change), op->index},
-                                       .level = MSY_FOLD_LEVEL_OTHERS,
+    struct msy_records *list = at->list;
+    struct msy_records_entry record = {.type = at->type,
+                                       .dot = {msy_pathlog_ref(change), op->index},
+                                       .level = MSY_RULES_LEVEL_OTHERS,
                                        .lsn = change->lsn};
     struct msy_decision decision = {0};
     meshsync_bytes array;
@@ -206,9 +209,9 @@ static meshsync_status records_value(struct records_at *at, const struct msy_bac
     }
     /* Reuse an earlier member record: it depends only on its op, and verifying its proof costs a
      * signature check. */
-    const struct msy_gather *earlier = at->type == MSY_FOLD_MEMBER ? at->from->earlier : NULL;
+    const struct msy_records *earlier = at->type == MSY_RULES_MEMBER ? at->from->earlier : NULL;
     uint32_t index = 0;
-    if (earlier != NULL && msy_gather_find(earlier, &record.dot, &index)) {
+    if (earlier != NULL && msy_records_find(earlier, &record.dot, &index)) {
         return records_add(list, &earlier->records[index]);
     }
     memcpy(record.subject, at->key, sizeof record.subject);
@@ -217,18 +220,18 @@ static meshsync_status records_value(struct records_at *at, const struct msy_bac
         return status;
     }
     switch (at->type) {
-    case MSY_FOLD_DECISION: good = records_decision(array, &decision, &record); break;
-    case MSY_FOLD_INVITATION: good = records_invitation(array, &record); break;
-    case MSY_FOLD_MEMBER:
+    case MSY_RULES_DECISION: good = records_decision(array, &decision, &record); break;
+    case MSY_RULES_INVITATION: good = records_invitation(array, &record); break;
+    case MSY_RULES_MEMBER:
         good = records_member(at, array, &record);
-        status = msy_control_stamp(at->from->txn, change->lsn, &hlc);
+        status = msy_control_timestamp(at->from->txn, change->lsn, &hlc);
         record.time_ms = hlc >> 16;
         break;
     }
     if (!good || status != MESHSYNC_OK) {
         return status;
     }
-    if (at->type == MSY_FOLD_DECISION) {
+    if (at->type == MSY_RULES_DECISION) {
         status = records_tips(list, decision.from, &record);
         status = status == MESHSYNC_OK ? records_supersedes(list, change, said, &record) : status;
     }
@@ -241,14 +244,14 @@ static meshsync_status records_value(struct records_at *at, const struct msy_bac
  * shorten an invitation's lifetime by writing another record. */
 static void records_expiry(const struct records_at *at, uint32_t first)
 {
-    struct msy_gather *list = at->list;
+    struct msy_records *list = at->list;
     for (uint32_t i = first; i < list->records_count; i++) {
-        struct msy_gather_record *record = &list->records[i];
-        const bool ours = record->type == MSY_FOLD_INVITATION &&
+        struct msy_records_entry *record = &list->records[i];
+        const bool ours = record->type == MSY_RULES_INVITATION &&
                           memcmp(record->subject, at->key, sizeof at->key) == 0;
         for (uint32_t k = first; k < list->records_count && ours; k++) {
-            const struct msy_gather_record *other = &list->records[k];
-            if (other->type == MSY_FOLD_INVITATION && other->time_ms != 0 &&
+            const struct msy_records_entry *other = &list->records[k];
+            if (other->type == MSY_RULES_INVITATION && other->time_ms != 0 &&
                 (record->open_ms == 0 || other->time_ms < record->open_ms) &&
                 memcmp(other->subject, at->key, sizeof at->key) == 0 &&
                 memcmp(other->author, record->author, sizeof record->author) == 0) {
@@ -262,30 +265,30 @@ static void records_expiry(const struct records_at *at, uint32_t first)
  * path. */
 static meshsync_status records_path(struct records_at *at, uint64_t lsn)
 {
-    struct msy_gather *list = at->list;
+    struct msy_records *list = at->list;
     const uint32_t first = list->records_count;
     meshsync_status status = MESHSYNC_OK;
     list->lsn = lsn > list->lsn ? lsn : list->lsn;
     list->paths_count += 1;
     while (lsn > at->since && status == MESHSYNC_OK) {
-        struct msy_back_change *change = NULL;
-        const struct msy_back_op *ops = NULL;
+        struct msy_pathlog_change *change = NULL;
+        const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
-        status = msy_back_change(&at->back, lsn, &change);
+        status = msy_pathlog_change(&at->back, lsn, &change);
         if (status != MESHSYNC_OK) {
             return status;
         }
         lsn = 0;
-        msy_back_ops(change, msy_bytes(NULL, 0), at->path, &ops, &count);
+        msy_pathlog_ops(change, msy_bytes(NULL, 0), at->path, &ops, &count);
         for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-            struct msy_back_said said;
-            msy_back_read(change, &ops[i], &said);
+            struct msy_pathlog_decoded said;
+            msy_pathlog_read(change, &ops[i], &said);
             lsn = ops[i].before != 0 ? ops[i].before : lsn;
             status = records_value(at, change, &ops[i], &said);
         }
     }
     at->paths_old += lsn != 0 ? 1 : 0;
-    if (at->type == MSY_FOLD_INVITATION && list->records_count > first) {
+    if (at->type == MSY_RULES_INVITATION && list->records_count > first) {
         records_expiry(at, lsn != 0 ? 0 : first);
     }
     return status;
@@ -327,21 +330,21 @@ static meshsync_status records_of_all_types(struct records_at *at, uint32_t numb
 {
     static const struct {
         const char *word;
-        enum msy_fold_type type;
-    } types[] = {{"access", MSY_FOLD_DECISION},
-                 {"invite", MSY_FOLD_INVITATION},
-                 {"member", MSY_FOLD_MEMBER}};
+        enum msy_rules_type type;
+    } types[] = {{"access", MSY_RULES_DECISION},
+                 {"invite", MSY_RULES_INVITATION},
+                 {"member", MSY_RULES_MEMBER}};
     meshsync_status status = MESHSYNC_OK;
-    msy_back_init(&at->back, at->list->alloc, at->from->txn, at->from->space);
+    msy_pathlog_init(&at->back, at->list->alloc, at->from->txn, at->from->space);
     for (uint32_t i = 0; i < sizeof types / sizeof *types && status == MESHSYNC_OK; i++) {
         at->type = types[i].type;
         status = records_of_type(at, number, types[i].word);
     }
-    msy_back_fini(&at->back);
+    msy_pathlog_fini(&at->back);
     return status;
 }
 
-static meshsync_status records_copy(struct msy_gather *to, const struct msy_gather *from)
+static meshsync_status records_copy(struct msy_records *to, const struct msy_records *from)
 {
     struct msy_alloc *alloc = to->alloc;
     if (!msy_array_grow(alloc, &to->records, &to->records_cap, from->records_count + 1,
@@ -366,10 +369,11 @@ static meshsync_status records_copy(struct msy_gather *to, const struct msy_gath
 /* Extends an earlier collection, which stays valid because records are only ever added. Sets *fits
  * to false if the store disagrees with it. That happens if this transaction is older than the
  * earlier collection, or if a lost leaf was repaired since. */
-static meshsync_status records_extend(struct msy_gather *list, const struct msy_gather_from *from,
-                                      uint32_t number, bool *fits)
+static meshsync_status records_extend(struct msy_records *list,
+                                      const struct msy_records_source *from, uint32_t number,
+                                      bool *fits)
 {
-    const struct msy_gather *earlier = from->earlier;
+    const struct msy_records *earlier = from->earlier;
     struct records_at at = {.list = list, .from = from, .since = earlier->lsn};
     meshsync_status status = records_copy(list, earlier);
     if (status == MESHSYNC_OK) {
@@ -379,7 +383,7 @@ static meshsync_status records_extend(struct msy_gather *list, const struct msy_
     return status;
 }
 
-meshsync_status msy_gather_all(struct msy_gather *list, const struct msy_gather_from *from)
+meshsync_status msy_records_collect(struct msy_records *list, const struct msy_records_source *from)
 {
     struct records_at at = {.list = list, .from = from};
     uint32_t number = 0;
@@ -393,7 +397,7 @@ meshsync_status msy_gather_all(struct msy_gather *list, const struct msy_gather_
         status = records_extend(list, from, number, &done);
     }
     if (status == MESHSYNC_OK && !done) {
-        msy_gather_fini(list);
+        msy_records_fini(list);
         status = records_of_all_types(&at, number);
     }
     if (list->records_count > 1) {

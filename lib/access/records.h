@@ -6,19 +6,19 @@
 
 #include "access/rules.h"
 #include "log/log.h"
-#include "secure/verified.h"
+#include "secure/signature_cache.h"
 #include "wire/change.h"
 
 /* Identifies an op by its change and its index in that change. */
-struct msy_gather_dot {
+struct msy_records_dot {
     struct msy_ref ref;
     uint32_t index;
 };
 
-struct msy_gather_record {
-    struct msy_gather_dot dot;
-    enum msy_fold_type type;
-    bool out;
+struct msy_records_entry {
+    struct msy_records_dot dot;
+    enum msy_rules_type type;
+    bool revokes;
     bool own;
     bool compared; /* access/guests.c has compared this member record with its ticket's
                       withdrawal. */
@@ -30,7 +30,7 @@ struct msy_gather_record {
     uint8_t invite[32];  /* Invitation that the subject of a decision joined with, or zeros. */
     uint64_t uses;       /* Use limit of an invitation, or 0 for no limit. */
     uint64_t lsn;
-    uint64_t time_ms;    /* As in struct msy_fold_record. */
+    uint64_t time_ms;    /* As in struct msy_rules_record. */
     uint64_t open_ms;    /* Earliest expiry time that the invitation's author has written, or 0. */
     uint32_t from_first; /* Start of the record's cutoff in `tips`. */
     uint32_t from_count;
@@ -38,34 +38,35 @@ struct msy_gather_record {
     uint32_t kills_count;
 };
 
-struct msy_gather {
+struct msy_records {
     struct msy_alloc *alloc;
-    struct msy_gather_record *records; /* Sorted by dot. All arrays here are owned. */
+    struct msy_records_entry *records; /* Sorted by dot. All arrays here are owned. */
     uint32_t records_count, records_cap;
     struct msy_tip *tips; /* Only the first 8 bytes of each hash are set. */
     uint32_t tips_count, tips_cap;
-    struct msy_gather_dot *kills;
+    struct msy_records_dot *kills;
     uint32_t kills_count, kills_cap;
     uint64_t lsn;         /* LSN of the last change that wrote an access path. */
     uint32_t paths_count; /* Number of access paths. */
 };
 
-struct msy_gather_from {
+struct msy_records_source {
     struct msy_store_txn *txn;
     uint32_t space;
     const uint8_t *id; /* The space id. */
-    struct msy_verified *verified;
-    const struct msy_gather *earlier; /* An earlier result for the same space and store, or NULL.
-                                         Its records are not read again. */
+    struct msy_sig_cache *verified;
+    const struct msy_records *earlier; /* An earlier result for the same space and store, or NULL.
+                                          Its records are not read again. */
 };
 
-int msy_gather_order(const struct msy_gather_dot *a, const struct msy_gather_dot *b);
+int msy_records_order(const struct msy_records_dot *a, const struct msy_records_dot *b);
 /* Finds the index of a record by its op. */
-bool msy_gather_find(const struct msy_gather *list, const struct msy_gather_dot *dot,
-                     uint32_t *index);
-void msy_gather_init(struct msy_gather *list, struct msy_alloc *alloc);
-void msy_gather_fini(struct msy_gather *list);
+bool msy_records_find(const struct msy_records *list, const struct msy_records_dot *dot,
+                      uint32_t *index);
+void msy_records_init(struct msy_records *list, struct msy_alloc *alloc);
+void msy_records_fini(struct msy_records *list);
 /* Collects all records. Call it once per list. Returns E_STORE_CORRUPT if a record is corrupt. */
-meshsync_status msy_gather_all(struct msy_gather *list, const struct msy_gather_from *from);
+meshsync_status msy_records_collect(struct msy_records *list,
+                                    const struct msy_records_source *from);
 
 #endif

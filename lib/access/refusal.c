@@ -8,7 +8,7 @@
 #include "access/device_name.h"
 #include "base/date.h"
 #include "base/error.h"
-#include "secure/claim.h"
+#include "secure/join_proof.h"
 
 enum { REFUSAL_ROW_BYTES = 1 + 32 + 8 + 16 + 8 + 8 };
 
@@ -42,24 +42,25 @@ const char *msy_refusal_text(int32_t reason)
 /* ---- Reasons derived from the local records ---- */
 
 /* Gets the reason for refusing a device, as far as its ticket determines one. */
-static meshsync_status refusal_ticket(struct msy_judges *cache, struct msy_store_txn *txn,
+static meshsync_status refusal_ticket(struct msy_perms_cache *cache, struct msy_store_txn *txn,
                                       uint32_t space, const struct msy_join_claim *claim,
-                                      struct msy_ruling_invite *invite, int32_t *reason)
+                                      struct msy_query_invite *invite, int32_t *reason)
 {
-    struct msy_judge *perms = NULL;
+    struct msy_perms *perms = NULL;
     bool valid = false;
     bool open = false;
-    meshsync_status status =
-        claim->proof != NULL ? msy_judges_may_join(cache, txn, space, claim, &open) : MESHSYNC_OK;
+    meshsync_status status = claim->proof != NULL
+                                 ? msy_perms_cache_may_join(cache, txn, space, claim, &open)
+                                 : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
-        status = msy_ruling_invite(txn, space, claim->invite, invite);
+        status = msy_query_invite(txn, space, claim->invite, invite);
     }
     if (open) { /* A limited-use ticket needs a member's decision for each device. */
         *reason = invite->uses != 0 ? MESHSYNC_REFUSAL_PENDING : MESHSYNC_REFUSAL_NONE;
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_judges_get(cache, txn, space, &perms);
+        status = msy_perms_cache_get(cache, txn, space, &perms);
     }
     if (status == MESHSYNC_OK && claim->proof != NULL) {
         /* Check the proof and the original expiry time, to tell withdrawal from expiry. */
@@ -80,15 +81,15 @@ static meshsync_status refusal_ticket(struct msy_judges *cache, struct msy_store
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_refusal_of(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
-                               const struct msy_join_claim *claim, struct msy_ruling_invite *invite,
-                               int32_t *reason)
+meshsync_status msy_refusal_of(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                               uint32_t space, const struct msy_join_claim *claim,
+                               struct msy_query_invite *invite, int32_t *reason)
 {
     struct msy_access access;
-    struct msy_ruling query;
+    struct msy_query query;
     *reason =
         claim->invite != NULL ? MESHSYNC_REFUSAL_TICKET_UNKNOWN : MESHSYNC_REFUSAL_UNKNOWN_DEVICE;
-    meshsync_status status = msy_judges_may(cache, txn, space, claim->device, &access);
+    meshsync_status status = msy_perms_cache_may(cache, txn, space, claim->device, &access);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -99,15 +100,15 @@ meshsync_status msy_refusal_of(struct msy_judges *cache, struct msy_store_txn *t
     if (claim->invite != NULL) {
         return refusal_ticket(cache, txn, space, claim, invite, reason);
     }
-    msy_ruling_init(&query, cache->alloc);
+    msy_query_init(&query, cache->alloc);
     if (access.why == MSY_ACCESS_CLOSED) {
-        status = msy_ruling_read(&query, txn, space, claim->device);
+        status = msy_query_read(&query, txn, space, claim->device);
     }
     if (status == MESHSYNC_OK && query.has_invite) {
         const struct msy_join_claim recorded = {.invite = query.invite};
         status = refusal_ticket(cache, txn, space, &recorded, invite, reason);
     }
-    msy_ruling_fini(&query);
+    msy_query_fini(&query);
     return status;
 }
 
@@ -172,7 +173,7 @@ uint64_t msy_refusal_basis(const struct msy_space_row_descriptor *row, const str
 
 bool msy_refusal_outranks(const struct msy_access *signer, const struct msy_access *device)
 {
-    return signer->member && signer->level < MSY_FOLD_LEVELS &&
+    return signer->member && signer->level < MSY_RULES_LEVELS &&
            (!device->member || signer->level < device->level);
 }
 
@@ -181,15 +182,15 @@ bool msy_refusal_outranks(const struct msy_access *signer, const struct msy_acce
 void msy_refusal_by(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
                     uint64_t at_ms, char text[MSY_REFUSAL_BY_BYTES])
 {
-    char name[MSY_DEVICE_WORDS_BYTES];
+    char name[MSY_DEVICE_LABEL_BYTES];
     char date[MSY_DATE_TEXT_BYTES];
     (void)snprintf(text, MSY_REFUSAL_BY_BYTES, " by %s on %.10s",
-                   msy_device_words(txn, space, device, name),
+                   msy_device_label(txn, space, device, name),
                    msy_date_format(at_ms - at_ms % MSY_DAY_MS, date));
 }
 
 struct refusal_self {
-    struct msy_judges *cache;
+    struct msy_perms_cache *cache;
     struct msy_store_txn *txn;
     uint32_t space;
     struct msy_space_row_descriptor row;
@@ -213,7 +214,7 @@ static meshsync_status refusal_note(struct refusal_self *at)
         status = msy_history_find(at->txn, at->space, &note->actor, note->seq, NULL, &lsn);
         holds = status == MESHSYNC_E_NOT_FOUND;
         if (holds) {
-            status = msy_judges_may(at->cache, at->txn, at->space, note->device, &signer);
+            status = msy_perms_cache_may(at->cache, at->txn, at->space, note->device, &signer);
             holds = status == MESHSYNC_OK && msy_refusal_outranks(&signer, &at->access);
         }
     }
@@ -229,8 +230,8 @@ static meshsync_status refusal_joining(struct refusal_self *at, int32_t *reason)
     uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
     uint8_t proof[MSY_SIGN_BYTES];
     struct msy_join_claim claim = at->claim;
-    struct msy_ruling_invite record = {.uses = 0};
-    msy_claim_make(at->row.id, at->row.invite_seed, claim.device, invite, proof);
+    struct msy_query_invite record = {.uses = 0};
+    msy_join_proof_make(at->row.id, at->row.invite_seed, claim.device, invite, proof);
     claim.invite = invite;
     claim.proof = proof;
     const meshsync_status status =
@@ -281,8 +282,9 @@ static meshsync_status refusal_explain(struct refusal_self *at, meshsync_refusal
     return status;
 }
 
-meshsync_status msy_refusal_own(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
-                                const struct msy_join_claim *self, meshsync_refusal *refusal)
+meshsync_status msy_refusal_own(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                                uint32_t space, const struct msy_join_claim *self,
+                                meshsync_refusal *refusal)
 {
     struct refusal_self at = {.cache = cache, .txn = txn, .space = space, .claim = *self};
     *refusal = (meshsync_refusal){.size = refusal->size, .direction = MESHSYNC_REFUSED_HERE};
@@ -294,7 +296,7 @@ meshsync_status msy_refusal_own(struct msy_judges *cache, struct msy_store_txn *
                        "this device has left \"%s\"; join it with a ticket to sync again",
                        at.row.name);
     } else if (status == MESHSYNC_OK) {
-        status = msy_judges_may(cache, txn, space, self->device, &at.access);
+        status = msy_perms_cache_may(cache, txn, space, self->device, &at.access);
         if (status == MESHSYNC_OK) {
             status = refusal_note(&at);
         }

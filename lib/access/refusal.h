@@ -11,9 +11,9 @@
 /* Gets the reason (enum meshsync_refusal_reason) that the local records give for refusing a
  * non-member. The reason is NONE if the device presents a valid unlimited ticket. claim->invite is
  * NULL if it presents no ticket. Fills in *invite if the ticket is on record. */
-meshsync_status msy_refusal_of(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
-                               const struct msy_join_claim *claim, struct msy_ruling_invite *invite,
-                               int32_t *reason);
+meshsync_status msy_refusal_of(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                               uint32_t space, const struct msy_join_claim *claim,
+                               struct msy_query_invite *invite, int32_t *reason);
 /* If this device is joining with the same ticket, raises *reason to the reason that a peer reported
  * for that ticket. */
 meshsync_status msy_refusal_shared(struct msy_store_txn *txn, uint32_t space,
@@ -49,8 +49,9 @@ bool msy_refusal_outranks(const struct msy_access *signer, const struct msy_acce
 
 /* Explains why this device is not admitted, from its records and its note. self->device is this
  * device and self->at_ms the current time. Fills in everything but refusal->size. */
-meshsync_status msy_refusal_own(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
-                                const struct msy_join_claim *self, meshsync_refusal *refusal);
+meshsync_status msy_refusal_own(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                                uint32_t space, const struct msy_join_claim *self,
+                                meshsync_refusal *refusal);
 
 enum { MSY_REFUSAL_BY_BYTES = 160 };
 /* Formats " by NAME on DAY". */

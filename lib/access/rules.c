@@ -6,19 +6,20 @@
 
 #include "access/access.h"
 
-enum { RULES_NOT_EFFECTIVE = MSY_FOLD_LEVELS };
+enum { RULES_NOT_EFFECTIVE = MSY_RULES_LEVELS };
 
-/* Evaluation state of a record. Lists are linked by record index and end with MSY_FOLD_NONE. */
+/* Evaluation state of a record. Lists are linked by record index and end with MSY_RULES_NONE. */
 struct rules_record {
-    uint32_t force;     /* Level from which the decision is effective, or RULES_NOT_EFFECTIVE. */
-    uint32_t killed;    /* Number of the last evaluation that found it superseded. */
-    int32_t next_about; /* Next effective decision about the same device. */
-    int32_t next_by;    /* Next record by the same author. */
-    int32_t next_under; /* Next invitation or member record with the same invitation key. */
-    bool applies;       /* Its cutoff does not cover the change being evaluated. */
-    bool barred;        /* The device was revoked at the time it wrote this member record. */
-    bool seen;          /* This member record precedes all decisions about its device. */
-    bool opens;         /* The author of this invitation may invite. */
+    uint32_t
+        effective_level; /* Level from which the decision is effective, or RULES_NOT_EFFECTIVE. */
+    uint32_t superseded; /* Number of the last evaluation that found it superseded. */
+    int32_t next_about;  /* Next effective decision about the same device. */
+    int32_t next_by;     /* Next record by the same author. */
+    int32_t next_under;  /* Next invitation or member record with the same invitation key. */
+    bool applies;        /* Its cutoff does not cover the change being evaluated. */
+    bool barred;         /* The device was revoked at the time it wrote this member record. */
+    bool seen;           /* This member record precedes all decisions about its device. */
+    bool admits;         /* The author of this invitation may invite. */
 };
 
 struct rules_device {
@@ -27,15 +28,15 @@ struct rules_device {
     int32_t by;      /* First record that the device wrote. */
     int32_t next;    /* Next device in the work queue. */
     bool queued;
-    bool let_in;
-    uint32_t actions; /* Union of the permissions from all records that admit the device. */
-    int32_t let_by;   /* The first record that admitted the device. */
-    int32_t under;    /* The invitation, if that record is a member record. */
+    bool admitted;
+    uint32_t actions;    /* Union of the permissions from all records that admit the device. */
+    int32_t admitted_by; /* The first record that admitted the device. */
+    int32_t under;       /* The invitation, if that record is a member record. */
 };
 
-struct msy_fold {
+struct msy_rules {
     struct msy_alloc *alloc; /* Borrowed. */
-    struct msy_fold_input input;
+    struct msy_rules_input input;
     struct rules_record *records; /* This and the arrays below are owned. */
     struct rules_device *devices;
     int32_t *under; /* For each invitation key, the first record in its list. */
@@ -46,18 +47,18 @@ struct msy_fold {
 /* The combined result of the decisions about a device. */
 struct rules_view {
     bool decided;
-    bool out;
+    bool revoked;
     uint32_t actions;
     uint32_t level;
     uint32_t levels; /* Bit l is set if decisions effective from level l were applied. */
 };
 
-static uint32_t rules_author(const struct msy_fold *rules, const struct msy_fold_record *record)
+static uint32_t rules_author(const struct msy_rules *rules, const struct msy_rules_record *record)
 {
     return rules->input.chains[record->at.chain].device;
 }
 
-static bool rules_ignores(const struct msy_fold *rules, uint32_t record)
+static bool rules_ignores(const struct msy_rules *rules, uint32_t record)
 {
     return rules->input.ignored != NULL && rules->input.ignored[record];
 }
@@ -65,21 +66,22 @@ static bool rules_ignores(const struct msy_fold *rules, uint32_t record)
 /* ---- Decisions ---- */
 
 /* True if the history that ends at `tip` contains the change. */
-static bool rules_contains(const struct msy_fold *rules, struct msy_fold_place tip,
-                           const struct msy_fold_place *change)
+static bool rules_contains(const struct msy_rules *rules, struct msy_rules_position tip,
+                           const struct msy_rules_position *change)
 {
     while (tip.chain > change->chain) { /* Earlier chains have smaller indexes. */
-        const struct msy_fold_chain *chain = &rules->input.chains[tip.chain];
-        if (chain->before == MSY_FOLD_NONE) {
+        const struct msy_rules_chain *chain = &rules->input.chains[tip.chain];
+        if (chain->before == MSY_RULES_NONE) {
             return false;
         }
-        tip = (struct msy_fold_place){.chain = (uint32_t)chain->before, .seq = chain->before_seq};
+        tip =
+            (struct msy_rules_position){.chain = (uint32_t)chain->before, .seq = chain->before_seq};
     }
     return tip.chain == change->chain && change->seq <= tip.seq;
 }
 
-static bool rules_covers(const struct msy_fold *rules, const struct msy_fold_record *record,
-                         const struct msy_fold_place *at)
+static bool rules_covers(const struct msy_rules *rules, const struct msy_rules_record *record,
+                         const struct msy_rules_position *at)
 {
     for (uint32_t i = 0; at != NULL && i < record->from_count; i++) {
         if (rules_contains(rules, record->from[i], at)) {
@@ -93,50 +95,51 @@ static bool rules_covers(const struct msy_fold *rules, const struct msy_fold_rec
  * `levels`. */
 static bool rules_applies(const struct rules_record *state, uint32_t levels)
 {
-    return state->applies && (levels >> state->force & 1) != 0;
+    return state->applies && (levels >> state->effective_level & 1) != 0;
 }
 
 /* Combines the decisions about a device that are effective from the levels in the mask `levels`. */
-static struct rules_view rules_combine(struct msy_fold *rules, uint32_t device, uint32_t levels)
+static struct rules_view rules_combine(struct msy_rules *rules, uint32_t device, uint32_t levels)
 {
     struct rules_view view = {.actions = MSY_ACTIONS_ALL, .levels = levels};
     rules->looks += 1;
-    for (int32_t i = rules->devices[device].about; i != MSY_FOLD_NONE;
+    for (int32_t i = rules->devices[device].about; i != MSY_RULES_NONE;
          i = rules->records[i].next_about) {
-        const struct msy_fold_record *record = &rules->input.records[i];
+        const struct msy_rules_record *record = &rules->input.records[i];
         uint32_t kills_count = rules_applies(&rules->records[i], levels) ? record->kills_count : 0;
         for (uint32_t k = 0; k < kills_count; k++) {
-            rules->records[record->kills[k]].killed = rules->looks;
+            rules->records[record->kills[k]].superseded = rules->looks;
         }
     }
-    for (int32_t i = rules->devices[device].about; i != MSY_FOLD_NONE;
+    for (int32_t i = rules->devices[device].about; i != MSY_RULES_NONE;
          i = rules->records[i].next_about) {
-        const struct msy_fold_record *record = &rules->input.records[i];
-        if (rules_applies(&rules->records[i], levels) && rules->records[i].killed != rules->looks) {
+        const struct msy_rules_record *record = &rules->input.records[i];
+        if (rules_applies(&rules->records[i], levels) &&
+            rules->records[i].superseded != rules->looks) {
             view.decided = true;
-            view.out = view.out || record->out;
+            view.revoked = view.revoked || record->revokes;
             view.actions &= record->actions;
             view.level = view.level > record->level ? view.level : record->level;
         }
     }
-    if (view.out) {
-        view.level = MSY_FOLD_LEVEL_OTHERS;
+    if (view.revoked) {
+        view.level = MSY_RULES_LEVEL_OTHERS;
     } else if (!view.decided) {
-        view.level = device == rules->input.founder ? 1 : MSY_FOLD_LEVEL_OTHERS;
+        view.level = device == rules->input.founder ? 1 : MSY_RULES_LEVEL_OTHERS;
     }
     return view;
 }
 
 /* Computes level(d, q, below) and the combined result of decided(d, q, below), as defined in
  * docs/internals/format.md. */
-static struct rules_view rules_evaluate(struct msy_fold *rules, uint32_t device,
-                                        const struct msy_fold_place *at, uint32_t below)
+static struct rules_view rules_evaluate(struct msy_rules *rules, uint32_t device,
+                                        const struct msy_rules_position *at, uint32_t below)
 {
     uint32_t levels = 0;
-    if (rules->input.recovery != MSY_FOLD_NONE && device == (uint32_t)rules->input.recovery) {
+    if (rules->input.recovery != MSY_RULES_NONE && device == (uint32_t)rules->input.recovery) {
         return (struct rules_view){.level = 0}; /* No device outranks the recovery key. */
     }
-    for (int32_t i = rules->devices[device].about; i != MSY_FOLD_NONE;
+    for (int32_t i = rules->devices[device].about; i != MSY_RULES_NONE;
          i = rules->records[i].next_about) {
         rules->records[i].applies = !rules_covers(rules, &rules->input.records[i], at);
     }
@@ -154,19 +157,20 @@ static struct rules_view rules_evaluate(struct msy_fold *rules, uint32_t device,
 
 /* Finds the effective decisions, starting at level 0. The decisions effective from one level
  * determine which devices hold the following levels. */
-static void rules_find_effective(struct msy_fold *rules)
+static void rules_find_effective(struct msy_rules *rules)
 {
-    for (uint32_t level = 0; level < MSY_FOLD_LEVELS; level++) {
+    for (uint32_t level = 0; level < MSY_RULES_LEVELS; level++) {
         for (uint32_t i = 0; i < rules->input.records_count; i++) {
-            const struct msy_fold_record *record = &rules->input.records[i];
+            const struct msy_rules_record *record = &rules->input.records[i];
             struct rules_record *state = &rules->records[i];
-            if (record->type != MSY_FOLD_DECISION || state->force != RULES_NOT_EFFECTIVE ||
-                record->level <= level || rules_ignores(rules, i) ||
+            if (record->type != MSY_RULES_DECISION ||
+                state->effective_level != RULES_NOT_EFFECTIVE || record->level <= level ||
+                rules_ignores(rules, i) ||
                 rules_evaluate(rules, rules_author(rules, record), &record->at, level).level !=
                     level) {
                 continue;
             }
-            state->force = level;
+            state->effective_level = level;
             state->next_about = rules->devices[record->subject].about;
             rules->devices[record->subject].about = (int32_t)i;
             rules->devices[record->subject].forces |= 1u << level;
@@ -176,28 +180,28 @@ static void rules_find_effective(struct msy_fold *rules)
 
 /* ---- Admission ---- */
 
-struct msy_fold_answer msy_fold_may(struct msy_fold *rules, uint32_t device,
-                                    const struct msy_fold_place *at)
+struct msy_rules_answer msy_rules_may(struct msy_rules *rules, uint32_t device,
+                                      const struct msy_rules_position *at)
 {
-    struct rules_view view = rules_evaluate(rules, device, at, MSY_FOLD_LEVELS);
-    struct msy_fold_answer answer = {.level = view.level};
-    if (view.out) {
+    struct rules_view view = rules_evaluate(rules, device, at, MSY_RULES_LEVELS);
+    struct msy_rules_answer answer = {.level = view.level};
+    if (view.revoked) {
         return answer;
     }
     if (view.decided) {
         answer.member = true;
         answer.actions = view.actions;
-    } else if (view.level < MSY_FOLD_LEVELS) { /* The founder, or the recovery key. */
+    } else if (view.level < MSY_RULES_LEVELS) { /* The founder, or the recovery key. */
         answer.member = true;
         answer.actions = MSY_ACTIONS_ALL;
     } else {
-        answer.member = rules->devices[device].let_in;
+        answer.member = rules->devices[device].admitted;
         answer.actions = rules->devices[device].actions;
     }
     return answer;
 }
 
-static void rules_enqueue(struct msy_fold *rules, uint32_t device)
+static void rules_enqueue(struct msy_rules *rules, uint32_t device)
 {
     struct rules_device *state = &rules->devices[device];
     if (!state->queued) {
@@ -207,18 +211,18 @@ static void rules_enqueue(struct msy_fold *rules, uint32_t device)
     }
 }
 
-/* Admits a device through the record `by`, under an invitation or MSY_FOLD_NONE. A device gains
+/* Admits a device through the record `by`, under an invitation or MSY_RULES_NONE. A device gains
  * membership or a permission at most six times, so the work queue eventually empties. */
-static void rules_admit(struct msy_fold *rules, uint32_t device, uint32_t actions, uint32_t by,
+static void rules_admit(struct msy_rules *rules, uint32_t device, uint32_t actions, uint32_t by,
                         int32_t under)
 {
     struct rules_device *state = &rules->devices[device];
-    if (!state->let_in) {
-        state->let_by = (int32_t)by;
+    if (!state->admitted) {
+        state->admitted_by = (int32_t)by;
         state->under = under;
     }
-    if (!state->let_in || (state->actions | actions) != state->actions) {
-        state->let_in = true;
+    if (!state->admitted || (state->actions | actions) != state->actions) {
+        state->admitted = true;
         state->actions |= actions;
         rules_enqueue(rules, device);
     }
@@ -227,16 +231,16 @@ static void rules_admit(struct msy_fold *rules, uint32_t device, uint32_t action
 /* Returns the effective expiry time of an invitation. An earlier expiry revokes the guests with
  * later timestamps, and the issuer can state any time. Only an administrator's earlier expiry is
  * therefore used here. Withdrawals by other issuers stop new joins but revoke nobody. */
-static uint64_t rules_expiry(struct msy_fold *rules, const struct msy_fold_record *invitation)
+static uint64_t rules_expiry(struct msy_rules *rules, const struct msy_rules_record *invitation)
 {
     const uint32_t author = rules_author(rules, invitation);
     uint64_t end_ms = invitation->time_ms != 0 ? invitation->time_ms : UINT64_MAX;
-    for (int32_t i = rules->under[invitation->subject]; i != MSY_FOLD_NONE;
+    for (int32_t i = rules->under[invitation->subject]; i != MSY_RULES_NONE;
          i = rules->records[i].next_under) {
-        const struct msy_fold_record *other = &rules->input.records[i];
-        if (other->type == MSY_FOLD_INVITATION && other->time_ms != 0 && other->time_ms < end_ms &&
+        const struct msy_rules_record *other = &rules->input.records[i];
+        if (other->type == MSY_RULES_INVITATION && other->time_ms != 0 && other->time_ms < end_ms &&
             rules_author(rules, other) == author &&
-            rules_evaluate(rules, author, &other->at, MSY_FOLD_LEVELS).level < MSY_FOLD_LEVELS) {
+            rules_evaluate(rules, author, &other->at, MSY_RULES_LEVELS).level < MSY_RULES_LEVELS) {
             end_ms = other->time_ms;
         }
     }
@@ -245,15 +249,15 @@ static uint64_t rules_expiry(struct msy_fold *rules, const struct msy_fold_recor
 
 /* Admits the guests of an invitation. The invitation lapses when its issuer loses the invite
  * permission, except for member records that the cutoff of a decision about the guest covers. */
-static void rules_invitation(struct msy_fold *rules, uint32_t number, uint32_t actions, bool opens)
+static void rules_invitation(struct msy_rules *rules, uint32_t number, uint32_t actions, bool opens)
 {
-    const struct msy_fold_record *invitation = &rules->input.records[number];
+    const struct msy_rules_record *invitation = &rules->input.records[number];
     const uint64_t end_ms = rules_expiry(rules, invitation);
-    rules->records[number].opens = opens;
-    for (int32_t i = rules->under[invitation->subject]; i != MSY_FOLD_NONE && !invitation->counted;
+    rules->records[number].admits = opens;
+    for (int32_t i = rules->under[invitation->subject]; i != MSY_RULES_NONE && !invitation->limited;
          i = rules->records[i].next_under) {
-        const struct msy_fold_record *member = &rules->input.records[i];
-        if (member->type == MSY_FOLD_MEMBER && !rules->records[i].barred &&
+        const struct msy_rules_record *member = &rules->input.records[i];
+        if (member->type == MSY_RULES_MEMBER && !rules->records[i].barred &&
             (opens || rules->records[i].seen) && member->time_ms <= end_ms) {
             rules_admit(rules, rules_author(rules, member), actions & invitation->actions,
                         (uint32_t)i, (int32_t)number);
@@ -262,24 +266,26 @@ static void rules_invitation(struct msy_fold *rules, uint32_t number, uint32_t a
 }
 
 /* Admits the devices that this device's decisions and invitations admit. */
-static void rules_records_by(struct msy_fold *rules, uint32_t device)
+static void rules_records_by(struct msy_rules *rules, uint32_t device)
 {
-    const struct msy_fold_answer now = msy_fold_may(rules, device, NULL);
-    for (int32_t i = rules->devices[device].by; i != MSY_FOLD_NONE; i = rules->records[i].next_by) {
-        const struct msy_fold_record *record = &rules->input.records[i];
-        bool admits = record->type == MSY_FOLD_DECISION &&
-                      rules->records[i].force == RULES_NOT_EFFECTIVE && !record->out &&
-                      record->level == MSY_FOLD_LEVEL_OTHERS && record->from_count == 0;
-        if (!admits && record->type != MSY_FOLD_INVITATION) {
+    const struct msy_rules_answer now = msy_rules_may(rules, device, NULL);
+    for (int32_t i = rules->devices[device].by; i != MSY_RULES_NONE;
+         i = rules->records[i].next_by) {
+        const struct msy_rules_record *record = &rules->input.records[i];
+        bool admits = record->type == MSY_RULES_DECISION &&
+                      rules->records[i].effective_level == RULES_NOT_EFFECTIVE &&
+                      !record->revokes && record->level == MSY_RULES_LEVEL_OTHERS &&
+                      record->from_count == 0;
+        if (!admits && record->type != MSY_RULES_INVITATION) {
             continue;
         }
-        const struct msy_fold_answer there = msy_fold_may(rules, device, &record->at);
+        const struct msy_rules_answer there = msy_rules_may(rules, device, &record->at);
         if (!there.member || (!record->own && (there.actions & MSY_ACTION_INVITE) == 0)) {
             continue;
         }
         if (admits) {
             rules_admit(rules, record->subject, record->actions & there.actions, (uint32_t)i,
-                        MSY_FOLD_NONE);
+                        MSY_RULES_NONE);
         } else {
             rules_invitation(rules, (uint32_t)i, there.actions,
                              now.member && (record->own || (now.actions & MSY_ACTION_INVITE) != 0));
@@ -287,23 +293,23 @@ static void rules_records_by(struct msy_fold *rules, uint32_t device)
     }
 }
 
-static void rules_admissions(struct msy_fold *rules)
+static void rules_admissions(struct msy_rules *rules)
 {
     for (uint32_t i = 0; i < rules->input.records_count; i++) {
-        const struct msy_fold_record *record = &rules->input.records[i];
-        if (record->type == MSY_FOLD_MEMBER) {
+        const struct msy_rules_record *record = &rules->input.records[i];
+        if (record->type == MSY_RULES_MEMBER) {
             const uint32_t device = rules_author(rules, record);
             const struct rules_view there =
-                rules_evaluate(rules, device, &record->at, MSY_FOLD_LEVELS);
-            rules->records[i].barred = there.out;
+                rules_evaluate(rules, device, &record->at, MSY_RULES_LEVELS);
+            rules->records[i].barred = there.revoked;
             rules->records[i].seen =
-                !there.decided && rules_evaluate(rules, device, NULL, MSY_FOLD_LEVELS).decided;
+                !there.decided && rules_evaluate(rules, device, NULL, MSY_RULES_LEVELS).decided;
         }
     }
     for (uint32_t i = 0; i < rules->input.devices_count; i++) {
         rules_enqueue(rules, i);
     }
-    while (rules->queue != MSY_FOLD_NONE) {
+    while (rules->queue != MSY_RULES_NONE) {
         uint32_t device = (uint32_t)rules->queue;
         rules->queue = rules->devices[device].next;
         rules->devices[device].queued = false;
@@ -311,55 +317,56 @@ static void rules_admissions(struct msy_fold *rules)
     }
 }
 
-struct msy_fold_why msy_fold_why(struct msy_fold *rules, uint32_t device)
+struct msy_rules_why msy_rules_why(struct msy_rules *rules, uint32_t device)
 {
-    struct msy_fold_why why = {MSY_FOLD_NONE, MSY_FOLD_NONE, MSY_FOLD_NONE};
-    const struct rules_view view = rules_evaluate(rules, device, NULL, MSY_FOLD_LEVELS);
-    for (int32_t i = rules->devices[device].about; i != MSY_FOLD_NONE && view.decided;
+    struct msy_rules_why why = {MSY_RULES_NONE, MSY_RULES_NONE, MSY_RULES_NONE};
+    const struct rules_view view = rules_evaluate(rules, device, NULL, MSY_RULES_LEVELS);
+    for (int32_t i = rules->devices[device].about; i != MSY_RULES_NONE && view.decided;
          i = rules->records[i].next_about) {
         bool counts = rules_applies(&rules->records[i], view.levels) &&
-                      rules->records[i].killed != rules->looks &&
-                      rules->input.records[i].out == view.out;
-        why.decided = counts && (why.decided == MSY_FOLD_NONE || i < why.decided) ? i : why.decided;
+                      rules->records[i].superseded != rules->looks &&
+                      rules->input.records[i].revokes == view.revoked;
+        why.decided =
+            counts && (why.decided == MSY_RULES_NONE || i < why.decided) ? i : why.decided;
     }
-    if (!view.decided && rules->devices[device].let_in) {
-        why.let_in = rules->devices[device].let_by;
-        why.under = rules->devices[device].under;
+    if (!view.decided && rules->devices[device].admitted) {
+        why.admitted_by = rules->devices[device].admitted_by;
+        why.invitation = rules->devices[device].under;
     }
     return why;
 }
 
-bool msy_fold_opens(const struct msy_fold *rules, uint32_t invitation)
+bool msy_rules_admits(const struct msy_rules *rules, uint32_t invitation)
 {
-    return rules->records[invitation].opens;
+    return rules->records[invitation].admits;
 }
 
-uint32_t msy_fold_force(const struct msy_fold *rules, uint32_t record)
+uint32_t msy_rules_effective_level(const struct msy_rules *rules, uint32_t record)
 {
-    return rules->records[record].force;
+    return rules->records[record].effective_level;
 }
 
-struct msy_fold_answer msy_fold_joined(const struct msy_fold *rules, uint32_t device)
+struct msy_rules_answer msy_rules_joined(const struct msy_rules *rules, uint32_t device)
 {
-    return (struct msy_fold_answer){.member = rules->devices[device].let_in,
-                                    .actions = rules->devices[device].actions,
-                                    .level = MSY_FOLD_LEVEL_OTHERS};
+    return (struct msy_rules_answer){.member = rules->devices[device].admitted,
+                                     .actions = rules->devices[device].actions,
+                                     .level = MSY_RULES_LEVEL_OTHERS};
 }
 
 /* ---- Construction ---- */
 
-static bool rules_position_valid(const struct msy_fold_input *input,
-                                 const struct msy_fold_place *place)
+static bool rules_position_valid(const struct msy_rules_input *input,
+                                 const struct msy_rules_position *place)
 {
     return place->chain < input->chains_count;
 }
 
-static bool rules_record_valid(const struct msy_fold_input *input,
-                               const struct msy_fold_record *record)
+static bool rules_record_valid(const struct msy_rules_input *input,
+                               const struct msy_rules_record *record)
 {
     bool good = rules_position_valid(input, &record->at) &&
                 record->subject <
-                    (record->type == MSY_FOLD_DECISION ? input->devices_count : input->keys_count);
+                    (record->type == MSY_RULES_DECISION ? input->devices_count : input->keys_count);
     for (uint32_t i = 0; i < record->from_count && good; i++) {
         good = rules_position_valid(input, &record->from[i]);
     }
@@ -369,16 +376,16 @@ static bool rules_record_valid(const struct msy_fold_input *input,
     return good;
 }
 
-static bool rules_input_valid(const struct msy_fold_input *input)
+static bool rules_input_valid(const struct msy_rules_input *input)
 {
     bool good = input->founder < input->devices_count && input->records_count <= INT32_MAX &&
-                input->devices_count <= INT32_MAX && input->recovery >= MSY_FOLD_NONE &&
+                input->devices_count <= INT32_MAX && input->recovery >= MSY_RULES_NONE &&
                 input->recovery < (int32_t)input->devices_count;
     for (uint32_t i = 0; i < input->chains_count && good; i++) {
-        const struct msy_fold_chain *chain = &input->chains[i];
-        good = chain->device < input->devices_count && chain->before >= MSY_FOLD_NONE &&
+        const struct msy_rules_chain *chain = &input->chains[i];
+        good = chain->device < input->devices_count && chain->before >= MSY_RULES_NONE &&
                chain->before < (int32_t)i &&
-               (chain->before == MSY_FOLD_NONE ||
+               (chain->before == MSY_RULES_NONE ||
                 input->chains[chain->before].device == chain->device);
     }
     for (uint32_t i = 0; i < input->records_count && good; i++) {
@@ -387,48 +394,48 @@ static bool rules_input_valid(const struct msy_fold_input *input)
     return good;
 }
 
-static void rules_link(struct msy_fold *rules)
+static void rules_link(struct msy_rules *rules)
 {
-    rules->queue = MSY_FOLD_NONE;
+    rules->queue = MSY_RULES_NONE;
     for (uint32_t i = 0; i < rules->input.devices_count; i++) {
-        rules->devices[i] = (struct rules_device){.about = MSY_FOLD_NONE, .by = MSY_FOLD_NONE};
+        rules->devices[i] = (struct rules_device){.about = MSY_RULES_NONE, .by = MSY_RULES_NONE};
     }
     for (uint32_t i = 0; i < rules->input.keys_count; i++) {
-        rules->under[i] = MSY_FOLD_NONE;
+        rules->under[i] = MSY_RULES_NONE;
     }
     for (uint32_t i = 0; i < rules->input.records_count; i++) {
-        const struct msy_fold_record *record = &rules->input.records[i];
+        const struct msy_rules_record *record = &rules->input.records[i];
         struct rules_device *author = &rules->devices[rules_author(rules, record)];
         rules->records[i] =
-            (struct rules_record){.force = RULES_NOT_EFFECTIVE, .next_by = author->by};
+            (struct rules_record){.effective_level = RULES_NOT_EFFECTIVE, .next_by = author->by};
         if (rules_ignores(rules, i)) {
             continue;
         }
         author->by = (int32_t)i;
-        if (record->type != MSY_FOLD_DECISION) {
+        if (record->type != MSY_RULES_DECISION) {
             rules->records[i].next_under = rules->under[record->subject];
             rules->under[record->subject] = (int32_t)i;
         }
     }
 }
 
-meshsync_status msy_fold_new(struct msy_alloc *alloc, const struct msy_fold_input *input,
-                             struct msy_fold **out)
+meshsync_status msy_rules_new(struct msy_alloc *alloc, const struct msy_rules_input *input,
+                              struct msy_rules **out)
 {
     *out = NULL;
     if (!rules_input_valid(input)) {
         return MESHSYNC_E_INVALID;
     }
-    struct msy_fold *rules = msy_new(alloc, sizeof *rules);
+    struct msy_rules *rules = msy_new(alloc, sizeof *rules);
     if (rules == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    *rules = (struct msy_fold){.alloc = alloc, .input = *input};
+    *rules = (struct msy_rules){.alloc = alloc, .input = *input};
     rules->records = msy_new_array(alloc, input->records_count + 1u, sizeof *rules->records);
     rules->devices = msy_new_array(alloc, input->devices_count, sizeof *rules->devices);
     rules->under = msy_new_array(alloc, input->keys_count + 1u, sizeof *rules->under);
     if (rules->records == NULL || rules->devices == NULL || rules->under == NULL) {
-        msy_fold_free(rules);
+        msy_rules_free(rules);
         return MESHSYNC_E_NO_MEMORY;
     }
     rules_link(rules);
@@ -438,10 +445,10 @@ meshsync_status msy_fold_new(struct msy_alloc *alloc, const struct msy_fold_inpu
     return MESHSYNC_OK;
 }
 
-void msy_fold_free(struct msy_fold *rules)
+void msy_rules_free(struct msy_rules *rules)
 {
     if (rules != NULL) {
-        const struct msy_fold_input *input = &rules->input;
+        const struct msy_rules_input *input = &rules->input;
         msy_free(rules->alloc, rules->records,
                  (input->records_count + 1u) * sizeof *rules->records);
         msy_free(rules->alloc, rules->devices, input->devices_count * sizeof *rules->devices);

@@ -20,43 +20,44 @@
 #include "base/alloc.h"
 
 enum {
-    MSY_FOLD_NONE = -1,         /* An index that refers to nothing. */
-    MSY_FOLD_LEVELS = 16,       /* Number of administrator levels. */
-    MSY_FOLD_LEVEL_OTHERS = 255 /* Level of a device that is not an administrator. */
+    MSY_RULES_NONE = -1,         /* An index that refers to nothing. */
+    MSY_RULES_LEVELS = 16,       /* Number of administrator levels. */
+    MSY_RULES_LEVEL_OTHERS = 255 /* Level of a device that is not an administrator. */
 };
 
 /* A linear part of a device's history. Its first change follows change before_seq of an earlier
  * chain, if there is one. */
-struct msy_fold_chain {
+struct msy_rules_chain {
     uint32_t device;     /* Device index. All references in this file are indexes. */
     int32_t before;      /* Preceding chain of the same device (a smaller index), or
-                            MSY_FOLD_NONE. */
+                            MSY_RULES_NONE. */
     uint64_t before_seq; /* The last change of `before` that belongs to this history. */
 };
 
 /* The position of a change in its device's history. */
-struct msy_fold_place {
+struct msy_rules_position {
     uint32_t chain;
     uint64_t seq;
 };
 
-enum msy_fold_type {
-    MSY_FOLD_DECISION = 1,
-    MSY_FOLD_INVITATION = 2,
-    MSY_FOLD_MEMBER = 3 /* A member record whose proof was verified. */
+enum msy_rules_type {
+    MSY_RULES_DECISION = 1,
+    MSY_RULES_INVITATION = 2,
+    MSY_RULES_MEMBER = 3 /* A member record whose proof was verified. */
 };
 
-struct msy_fold_record {
-    enum msy_fold_type type;
-    struct msy_fold_place at; /* The change that contains the record. Its device is the author. */
-    uint32_t subject;         /* The device that a decision is about, or the invitation's key. */
-    uint32_t actions;         /* Bitmask of enum msy_action; 0 in a member record. */
-    uint32_t level;           /* The level that a decision grants. */
-    bool out;                 /* The decision revokes the device. */
-    bool own;                 /* The record is about, or invites, the author's own devices. */
-    bool counted;             /* A limited-use invitation: each device also needs a decision. */
+struct msy_rules_record {
+    enum msy_rules_type type;
+    struct msy_rules_position
+        at;           /* The change that contains the record. Its device is the author. */
+    uint32_t subject; /* The device that a decision is about, or the invitation's key. */
+    uint32_t actions; /* Bitmask of enum msy_action; 0 in a member record. */
+    uint32_t level;   /* The level that a decision grants. */
+    bool revokes;     /* The decision revokes the device. */
+    bool own;         /* The record is about, or invites, the author's own devices. */
+    bool limited;     /* A limited-use invitation: each device also needs a decision. */
     /* Cutoff: the last changes of the device that the decision does not affect. Borrowed. */
-    const struct msy_fold_place *from;
+    const struct msy_rules_position *from;
     uint32_t from_count;
     const uint32_t *kills; /* Earlier decisions that this one supersedes. Borrowed. */
     uint32_t kills_count;
@@ -64,28 +65,28 @@ struct msy_fold_record {
                          record. */
 };
 
-/* Input of the rules. All arrays are borrowed until msy_fold_free(). */
-struct msy_fold_input {
-    const struct msy_fold_chain *chains;
+/* Input of the rules. All arrays are borrowed until msy_rules_free(). */
+struct msy_rules_input {
+    const struct msy_rules_chain *chains;
     uint32_t chains_count;
-    const struct msy_fold_record *records;
+    const struct msy_rules_record *records;
     uint32_t records_count;
     uint32_t devices_count;
     uint32_t keys_count; /* Number of invitation keys. */
     uint32_t founder;
-    int32_t recovery;    /* Device index of the recovery key, or MSY_FOLD_NONE. */
+    int32_t recovery;    /* Device index of the recovery key, or MSY_RULES_NONE. */
     const bool *ignored; /* NULL, or one flag per record: true to evaluate the rules without it. */
 };
 
-struct msy_fold; /* Opaque; used by one thread. */
+struct msy_rules; /* Opaque; used by one thread. */
 
 /* Evaluates the rules. Returns E_INVALID if an index is out of range, or E_NO_MEMORY. */
-meshsync_status msy_fold_new(struct msy_alloc *alloc, const struct msy_fold_input *input,
-                             struct msy_fold **rules);
+meshsync_status msy_rules_new(struct msy_alloc *alloc, const struct msy_rules_input *input,
+                              struct msy_rules **rules);
 /* Accepts NULL. */
-void msy_fold_free(struct msy_fold *rules);
+void msy_rules_free(struct msy_rules *rules);
 
-struct msy_fold_answer {
+struct msy_rules_answer {
     bool member;
     uint32_t actions; /* Bitmask of enum msy_action; may be 0 even for a member. */
     uint32_t level;
@@ -93,23 +94,23 @@ struct msy_fold_answer {
 
 /* Returns a device's permissions at one of its changes. If `at` is NULL, returns its current
  * permissions, to which every decision applies regardless of its cutoff. */
-struct msy_fold_answer msy_fold_may(struct msy_fold *rules, uint32_t device,
-                                    const struct msy_fold_place *at);
+struct msy_rules_answer msy_rules_may(struct msy_rules *rules, uint32_t device,
+                                      const struct msy_rules_position *at);
 
-/* The records that determine a device's current permissions; each is MSY_FOLD_NONE if absent. If
+/* The records that determine a device's current permissions; each is MSY_RULES_NONE if absent. If
  * several decisions apply, the first revocation is reported, or else the first grant. */
-struct msy_fold_why {
-    int32_t decided; /* An effective decision. */
-    int32_t let_in;  /* If there is none: the admitting decision or member record. */
-    int32_t under;   /* The invitation that this member record uses. */
+struct msy_rules_why {
+    int32_t decided;     /* An effective decision. */
+    int32_t admitted_by; /* If there is none: the admitting decision or member record. */
+    int32_t invitation;  /* The invitation that this member record uses. */
 };
-struct msy_fold_why msy_fold_why(struct msy_fold *rules, uint32_t device);
+struct msy_rules_why msy_rules_why(struct msy_rules *rules, uint32_t device);
 /* True if the invitation can admit devices, provided that it has not expired. */
-bool msy_fold_opens(const struct msy_fold *rules, uint32_t invitation);
-/* Returns the level from which a decision is effective, or MSY_FOLD_LEVELS if it is not
+bool msy_rules_admits(const struct msy_rules *rules, uint32_t invitation);
+/* Returns the level from which a decision is effective, or MSY_RULES_LEVELS if it is not
  * effective. */
-uint32_t msy_fold_force(const struct msy_fold *rules, uint32_t record);
+uint32_t msy_rules_effective_level(const struct msy_rules *rules, uint32_t record);
 /* Returns the permissions that a device got by admission, ignoring administrators' decisions. */
-struct msy_fold_answer msy_fold_joined(const struct msy_fold *rules, uint32_t device);
+struct msy_rules_answer msy_rules_joined(const struct msy_rules *rules, uint32_t device);
 
 #endif

@@ -65,10 +65,10 @@ static void access_format_reason(struct msy_store_txn *txn, const meshsync_space
         [MESHSYNC_ACCESS_REMOVED] = "removed it",
         [MESHSYNC_ACCESS_LET_IN] = "admitted it",
     };
-    char who[MSY_DEVICE_WORDS_BYTES];
+    char who[MSY_DEVICE_LABEL_BYTES];
     if (access->reason == MESHSYNC_ACCESS_INVITED &&
         memcmp(access->inviter, nobody, sizeof nobody) != 0) {
-        (void)msy_device_words(txn, space->number, access->inviter, who);
+        (void)msy_device_label(txn, space->number, access->inviter, who);
         (void)snprintf(out, size, "it joined with a ticket of %s%s", who,
                        access->rights == ACCESS_ALL ? ", which gives all rights" : "");
         return;
@@ -79,7 +79,7 @@ static void access_format_reason(struct msy_store_txn *txn, const meshsync_space
                        : reasons[access->reason]);
     if (access->decided_ms != 0 && access->reason >= MESHSYNC_ACCESS_DECIDED &&
         access->reason <= MESHSYNC_ACCESS_LET_IN) {
-        (void)msy_device_words(txn, space->number, access->author, who);
+        (void)msy_device_label(txn, space->number, access->author, who);
         (void)snprintf(out, size, "%s %s", who, decided[access->reason]);
     }
 }
@@ -89,14 +89,14 @@ static void access_format_reason(struct msy_store_txn *txn, const meshsync_space
 static void access_format(struct msy_store_txn *txn, const meshsync_space *space,
                           const char *collection, uint64_t action, meshsync_access *access)
 {
-    char device[MSY_DEVICE_WORDS_BYTES];
-    char why[MSY_DEVICE_WORDS_BYTES + 96];
+    char device[MSY_DEVICE_LABEL_BYTES];
+    char why[MSY_DEVICE_LABEL_BYTES + 96];
     char verbs[64];
     char where[MESHSYNC_NAME_BYTES_MAX + 16] = "in";
     const char *may = access->allowed != 0 || action == 0 ? "may" : "may not";
     const char *verb =
         action != 0 ? access_verb(action) : access_verbs(access->rights, verbs, sizeof verbs);
-    (void)msy_device_words(txn, space->number, access->device, device);
+    (void)msy_device_label(txn, space->number, access->device, device);
     access_format_reason(txn, space, access, why, sizeof why);
     if (collection != NULL && action != MESHSYNC_ACTION_TAG && action != MESHSYNC_ACTION_INVITE) {
         (void)snprintf(where, sizeof where, "in \"%s\" of", collection);
@@ -113,9 +113,9 @@ static void access_format(struct msy_store_txn *txn, const meshsync_space *space
 static meshsync_status access_read_ticket(meshsync_node *node, struct msy_store_txn *txn,
                                           uint32_t space, meshsync_access *access)
 {
-    struct msy_judge *judge = NULL;
+    struct msy_perms *judge = NULL;
     struct msy_guests_ticket ticket;
-    meshsync_status status = msy_spaces_borrow_judge(node, txn, space, &judge);
+    meshsync_status status = msy_spaces_borrow_perms(node, txn, space, &judge);
     if (status == MESHSYNC_OK && judge != NULL) {
         if (msy_guests_ticket(judge, access->device, &ticket)) {
             memcpy(access->ticket, ticket.key, sizeof access->ticket);
@@ -123,7 +123,7 @@ static meshsync_status access_read_ticket(meshsync_node *node, struct msy_store_
         status = msy_guests_find(judge, txn, space, MSY_GUESTS_LATE, NULL);
         access->withdrawn = msy_guests_has(judge, MSY_GUESTS_LATE, access->device) ? 1 : 0;
     }
-    msy_spaces_return_judge(node);
+    msy_spaces_return_perms(node);
     return status;
 }
 
@@ -132,7 +132,7 @@ static meshsync_status access_read(meshsync_node *node, struct msy_store_txn *tx
                                    const uint8_t *device, meshsync_access *access)
 {
     struct msy_access answer;
-    struct msy_ruling_coming coming;
+    struct msy_query_origin coming;
     uint8_t author[MESHSYNC_NODE_ID_BYTES];
     meshsync_status status = msy_spaces_may(node, txn, space, device, &answer);
     if (status != MESHSYNC_OK) {
@@ -141,7 +141,7 @@ static meshsync_status access_read(meshsync_node *node, struct msy_store_txn *tx
     *access = (meshsync_access){.size = sizeof *access,
                                 .rights = answer.actions & ACCESS_ALL,
                                 .reason = (int32_t)answer.why,
-                                .level = answer.level < MSY_FOLD_LEVELS ? answer.level : 0};
+                                .level = answer.level < MSY_RULES_LEVELS ? answer.level : 0};
     memcpy(access->device, device, sizeof access->device);
     status = msy_device_name(txn, space, device, access->name);
     if (status == MESHSYNC_OK && answer.why == MSY_ACCESS_FOUNDER) {
@@ -158,7 +158,7 @@ static meshsync_status access_read(meshsync_node *node, struct msy_store_txn *tx
         status =
             msy_access_author(txn, space, answer.decision_lsn, access->author, &access->decided_ms);
         if (status == MESHSYNC_OK) {
-            status = msy_ruling_coming(txn, space, device, &coming);
+            status = msy_query_origin(txn, space, device, &coming);
             memcpy(access->inviter, coming.inviter, sizeof access->inviter);
             access->invited_ms = coming.invited_ms;
             access->joined_ms = coming.joined_ms;

@@ -24,9 +24,9 @@ meshsync_status meshsync_node_backup(meshsync_node *node, const char *file, mesh
     }
     struct msy_thread_guard guard;
     msy_thread_guard_files(&guard);
-    status = msy_backup_write(node, file, msy_check_words(&inner));
+    status = msy_backup_write(node, file, msy_check_inner(&inner));
     msy_thread_unguard(&guard);
-    status = msy_check_said(status, &inner, "backup", error);
+    status = msy_check_forward(status, &inner, "backup", error);
     return status;
 }
 
@@ -38,12 +38,12 @@ meshsync_status meshsync_restore(const char *file, const char *folder, meshsync_
         status = msy_check_given(folder, "folder", error);
     }
     if (status == MESHSYNC_OK) {
-        msy_place_hold_descriptors();
+        msy_reserve_std_fds();
         struct msy_thread_guard guard;
         msy_thread_guard_files(&guard);
-        status = msy_backup_restore(file, folder, msy_check_words(&inner));
+        status = msy_backup_restore(file, folder, msy_check_inner(&inner));
         msy_thread_unguard(&guard);
-        status = msy_check_said(status, &inner, "restore", error);
+        status = msy_check_forward(status, &inner, "restore", error);
     }
     return status;
 }
@@ -54,7 +54,7 @@ meshsync_status meshsync_known_peers(const char *folder, uint32_t *count, meshsy
     if (status == MESHSYNC_OK) {
         status = msy_check_given(count, "count", error);
     }
-    return status == MESHSYNC_OK ? msy_remember_count(folder, count, error) : status;
+    return status == MESHSYNC_OK ? msy_addrfile_count(folder, count, error) : status;
 }
 
 meshsync_status meshsync_set_aside(const char *folder, meshsync_error *error)
@@ -62,9 +62,9 @@ meshsync_status meshsync_set_aside(const char *folder, meshsync_error *error)
     meshsync_error inner;
     meshsync_status status = msy_check_given(folder, "folder", error);
     if (status == MESHSYNC_OK) {
-        msy_place_hold_descriptors();
-        status = msy_backup_set_aside(folder, msy_check_words(&inner));
-        status = msy_check_said(status, &inner, "set aside", error);
+        msy_reserve_std_fds();
+        status = msy_backup_set_aside(folder, msy_check_inner(&inner));
+        status = msy_check_forward(status, &inner, "set aside", error);
     }
     return status;
 }

@@ -25,9 +25,9 @@ static meshsync_status bundle_write(meshsync_space *space, const char *file, con
     }
     struct msy_thread_guard guard;
     msy_thread_guard_files(&guard);
-    status = msy_bundle_write(space, file, base, content, &full, msy_check_words(&inner));
+    status = msy_bundle_write(space, file, base, content, &full, msy_check_inner(&inner));
     msy_thread_unguard(&guard);
-    status = msy_check_said(status, &inner, "bundle", error);
+    status = msy_check_forward(status, &inner, "bundle", error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -46,7 +46,7 @@ meshsync_status meshsync_bundle_create(meshsync_space *space, const char *file, 
 meshsync_status meshsync_bundle_request(meshsync_space *space, const char *file,
                                         meshsync_error *error)
 {
-    return bundle_write(space, file, NULL, MSY_BUNDLE_VERSION_ALONE, NULL, error);
+    return bundle_write(space, file, NULL, MSY_BUNDLE_VECTOR_ONLY, NULL, error);
 }
 
 static meshsync_status bundle_apply(meshsync_node *node, const char *file, bool trusted,
@@ -78,9 +78,9 @@ static meshsync_status bundle_apply(meshsync_node *node, const char *file, bool 
     }
     struct msy_thread_guard guard;
     msy_thread_guard_files(&guard);
-    status = msy_bundle_apply(node, file, trusted, &full, msy_check_words(&inner));
+    status = msy_bundle_apply(node, file, trusted, &full, msy_check_inner(&inner));
     msy_thread_unguard(&guard);
-    status = msy_check_said(status, &inner, "bundle", error);
+    status = msy_check_forward(status, &inner, "bundle", error);
     if (info != NULL) {
         (void)msy_check_write_sized(info, &full, sizeof full, "info", NULL); /* The size was checked
                                                                                 above. */

@@ -78,8 +78,9 @@ void msy_check_warn(meshsync_node *node, enum msy_warning warning)
         [MSY_WARN_NIL] = "the content of a value of type NIL is not stored: set its type",
         [MSY_WARN_TTL] = "a transaction's time to live applies only to the values that it puts: "
                          "its counters and set elements do not expire",
-        [MSY_WARN_DUE] = "due_ms is before 1974, so the values expire at once: it is a Unix time "
-                         "in milliseconds",
+        [MSY_WARN_EXPIRY] =
+            "due_ms is before 1974, so the values expire at once: it is a Unix time "
+            "in milliseconds",
         [MSY_WARN_TIMEOUT] = "a commit's timeout_ms has no effect unless ack asks for peers",
         [MSY_WARN_FROM_NOW] = "from_now has no effect with a cursor: the feed resumes there",
         [MSY_WARN_FEED_LOG] = "the feed option log has no effect except in a queue",
@@ -130,7 +131,7 @@ meshsync_status msy_check_space(const meshsync_space *handle, meshsync_space **s
 meshsync_status msy_check_space_here(const meshsync_space *space, meshsync_error *error)
 {
     meshsync_status status = msy_node_check(space->node, error);
-    if (status == MESHSYNC_OK && atomic_load_explicit(&space->gone, memory_order_relaxed)) {
+    if (status == MESHSYNC_OK && atomic_load_explicit(&space->erased, memory_order_relaxed)) {
         status = msy_fail(error, MESHSYNC_E_NOT_FOUND, "space \"%s\" was erased", space->name);
     }
     return status;
@@ -207,7 +208,7 @@ meshsync_status msy_check_enter(meshsync_node *node, meshsync_error *error)
     if (status == MESHSYNC_OK) {
         status = msy_node_may_block(node, false, error);
     }
-    if (status == MESHSYNC_OK && msy_news_enter(&node->news) != MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && msy_progress_enter(&node->progress) != MESHSYNC_OK) {
         status = msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
     }
     return status;

@@ -44,23 +44,23 @@ meshsync_status msy_check_path(const meshsync_path *path, uint8_t *encoded, mesh
  * token has no tips. Returns E_INVALID for a malformed token. */
 meshsync_status msy_check_token(const meshsync_token *token, struct msy_tip *tips, uint32_t *count,
                                 meshsync_error *error);
-/* Some internal functions fail without setting an error message. msy_check_words() prepares a
- * temporary error for such a function. msy_check_said() then passes its message on to the
+/* Some internal functions fail without setting an error message. msy_check_inner() prepares a
+ * temporary error for such a function. msy_check_forward() then passes its message on to the
  * application, or builds a generic message from `what` and the status. */
-static inline meshsync_error *msy_check_words(meshsync_error *inner)
+static inline meshsync_error *msy_check_inner(meshsync_error *inner)
 {
     inner->status = MESHSYNC_OK;
     return inner;
 }
 meshsync_status msy_check_failed(meshsync_status status, const meshsync_error *inner,
                                  const char *what, meshsync_error *error);
-static inline meshsync_status msy_check_said(meshsync_status status, const meshsync_error *inner,
-                                             const char *what, meshsync_error *error)
+static inline meshsync_status msy_check_forward(meshsync_status status, const meshsync_error *inner,
+                                                const char *what, meshsync_error *error)
 {
     return status == MESHSYNC_OK ? status : msy_check_failed(status, inner, what, error);
 }
 /* Begins a blocking write call. Checks that the call is allowed, and keeps the node from being
- * freed until msy_news_leave(). */
+ * freed until msy_progress_leave(). */
 meshsync_status msy_check_enter(meshsync_node *node, meshsync_error *error);
 /* Returns E_INVALID if bytes has a length but no data. */
 meshsync_status msy_check_bytes(meshsync_bytes bytes, const char *what, meshsync_error *error);
@@ -79,7 +79,7 @@ enum msy_warning {
     MSY_WARN_CONTEXT,
     MSY_WARN_NIL,
     MSY_WARN_TTL,
-    MSY_WARN_DUE,
+    MSY_WARN_EXPIRY,
     MSY_WARN_TIMEOUT,
     MSY_WARN_FROM_NOW,
     MSY_WARN_FEED_LOG,

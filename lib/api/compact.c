@@ -44,10 +44,10 @@ meshsync_status meshsync_space_compact(meshsync_space *space,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_compact_space(space, &full, &done, msy_check_words(&inner));
-    status = msy_check_said(status, &inner, "compacting the space", error);
+    status = msy_compact_space(space, &full, &done, msy_check_inner(&inner));
+    status = msy_check_forward(status, &inner, "compacting the space", error);
     if (full.dry_run == 0) {
-        msy_news_leave(&space->node->news);
+        msy_progress_leave(&space->node->progress);
     }
     return status == MESHSYNC_OK && report != NULL
                ? msy_check_write_sized(report, &done, sizeof done, "report", error)
@@ -65,10 +65,10 @@ meshsync_status meshsync_shrink(const char *folder, uint64_t *freed_bytes, meshs
         return status;
     }
     msy_alloc_init(&alloc, NULL, NULL, 0);
-    msy_place_hold_descriptors();
+    msy_reserve_std_fds();
     msy_thread_guard_files(&guard);
     status = msy_store_shrink(&alloc, folder, freed_bytes != NULL ? freed_bytes : &ignored,
-                              msy_check_words(&inner));
+                              msy_check_inner(&inner));
     msy_thread_unguard(&guard);
-    return msy_check_said(status, &inner, "shrink", error);
+    return msy_check_forward(status, &inner, "shrink", error);
 }

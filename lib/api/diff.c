@@ -76,8 +76,8 @@ static meshsync_status diff_resolve(struct msy_store_txn *txn, uint32_t space, u
 {
     uint64_t last = 0;
     if (version != NULL) {
-        meshsync_status status = msy_moment_find(txn, space, version, cut, error);
-        return status == MESHSYNC_OK ? msy_since_check_cut(txn, space, collection, cut, error)
+        meshsync_status status = msy_resolve_version(txn, space, version, cut, error);
+        return status == MESHSYNC_OK ? msy_horizon_check_cut(txn, space, collection, cut, error)
                                      : status;
     }
     meshsync_status status = msy_history_last_lsn(txn, &last);
@@ -89,10 +89,10 @@ static meshsync_status diff_collection(struct msy_store_txn *txn, uint32_t space
                                        meshsync_bytes name, uint32_t *collection,
                                        meshsync_error *error)
 {
-    struct msy_schema schema = {.collection = MSY_FLOORS_ALL};
+    struct msy_schema schema = {.collection = MSY_WATERMARKS_HIGHEST};
     meshsync_status status =
         name.len > 0 ? msy_schema_find(txn, space, name, &schema) : MESHSYNC_OK;
-    *collection = schema.collection != 0 ? schema.collection : MSY_FLOORS_ANY;
+    *collection = schema.collection != 0 ? schema.collection : MSY_WATERMARKS_LOWEST;
     return status == MESHSYNC_E_NOT_FOUND
                ? msy_fail(error, status, "there is no collection \"%.*s\"", (int)name.len,
                           (const char *)name.data)
@@ -112,12 +112,12 @@ static meshsync_status diff_start(meshsync_diff *diff, const char *before, const
     if (!msy_path_append_prefix(diff->prefix, &prefix_len, sizeof diff->prefix, options->prefix)) {
         return msy_fail(error, MESHSYNC_E_LIMIT, "the prefix is longer than any key");
     }
-    struct msy_diff_of of = {.space = space->number,
-                             .collection = msy_key_name(diff->collection),
-                             .prefix = msy_bytes(diff->prefix, prefix_len),
-                             .before = &diff->before,
-                             .after = &diff->after,
-                             .merge = msy_node_merges(space->node)};
+    struct msy_diff_params of = {.space = space->number,
+                                 .collection = msy_key_name(diff->collection),
+                                 .prefix = msy_bytes(diff->prefix, prefix_len),
+                                 .before = &diff->before,
+                                 .after = &diff->after,
+                                 .merge = msy_node_merges(space->node)};
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -180,12 +180,12 @@ meshsync_status meshsync_diff_open(meshsync_space *space, const char *before, co
     made->owned.release = diff_release;
     made->handle = msy_handle_new(MSY_HANDLE_DIFF, made);
     status = made->handle != NULL
-                 ? diff_start(made, before, after, &full, msy_check_words(&inner))
-                 : msy_fail(msy_check_words(&inner), MESHSYNC_E_NO_MEMORY, "out of memory");
+                 ? diff_start(made, before, after, &full, msy_check_inner(&inner))
+                 : msy_fail(msy_check_inner(&inner), MESHSYNC_E_NO_MEMORY, "out of memory");
     if (status != MESHSYNC_OK) {
         msy_handle_end(made->handle, false);
         diff_free(made);
-        return msy_check_said(status, &inner, "opening the diff", error);
+        return msy_check_forward(status, &inner, "opening the diff", error);
     }
     msy_node_own(space->node, &made->owned);
     *diff = (meshsync_diff *)made->handle;
@@ -203,12 +203,12 @@ static meshsync_status diff_step(meshsync_diff *diff, meshsync_difference *diffe
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_diff_next(&diff->diff, &full, msy_check_words(&inner));
+    status = msy_diff_next(&diff->diff, &full, msy_check_inner(&inner));
     if (status == MESHSYNC_OK) {
         return msy_check_write_sized(difference, &full, sizeof full, "difference", error);
     }
     diff_unpin(diff); /* Unpin at the end and on errors, so that a retry sees a repaired record. */
-    return msy_check_said(status, &inner, "diff", error);
+    return msy_check_forward(status, &inner, "diff", error);
 }
 
 meshsync_status meshsync_diff_next(meshsync_diff *diff, meshsync_difference *difference,
@@ -230,12 +230,12 @@ meshsync_status meshsync_diff_next(meshsync_diff *diff, meshsync_difference *dif
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_exclusive_take(&diff->exclusive, "diff", error);
+    status = msy_exclusive_acquire(&diff->exclusive, "diff", error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = diff_step(diff, difference, error);
-    msy_exclusive_give(&diff->exclusive);
+    msy_exclusive_release(&diff->exclusive);
     return status;
 }
 
@@ -245,7 +245,7 @@ void meshsync_diff_close(meshsync_diff *diff)
     diff = (meshsync_diff *)msy_handle_get(diff, MSY_HANDLE_DIFF, &status, NULL);
     /* A diff that another call still uses stays until the node closes. */
     if (diff != NULL && msy_node_check(diff->space->node, NULL) == MESHSYNC_OK &&
-        msy_exclusive_take(&diff->exclusive, "diff", NULL) == MESHSYNC_OK) {
+        msy_exclusive_acquire(&diff->exclusive, "diff", NULL) == MESHSYNC_OK) {
         msy_node_disown(diff->space->node, &diff->owned);
         diff_release(&diff->owned);
     }

@@ -76,9 +76,9 @@ meshsync_status meshsync_erase(meshsync_space *space, const meshsync_erasure *er
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = erase_run(space, erasure, &done, msy_check_words(&inner));
-    status = msy_check_said(status, &inner, "erasing", error);
-    msy_news_leave(&space->node->news);
+    status = erase_run(space, erasure, &done, msy_check_inner(&inner));
+    status = msy_check_forward(status, &inner, "erasing", error);
+    msy_progress_leave(&space->node->progress);
     return status == MESHSYNC_OK && report != NULL
                ? msy_check_write_sized(report, &done, sizeof done, "report", error)
                : status;

@@ -62,8 +62,8 @@ static meshsync_status fields_set(meshsync_space *space, const char *collection,
     }
     meshsync_status status = fields_read(given, count, fields, error);
     if (status == MESHSYNC_OK) {
-        status = msy_fields_set(space, collection, fields, count, msy_check_words(&inner));
-        status = msy_check_said(status, &inner, "setting the columns", error);
+        status = msy_fields_set(space, collection, fields, count, msy_check_inner(&inner));
+        status = msy_check_forward(status, &inner, "setting the columns", error);
     }
     msy_free(alloc, fields, count * sizeof *fields);
     return status;
@@ -91,7 +91,7 @@ meshsync_status meshsync_collection_set_fields(meshsync_space *space, const char
     status = msy_check_enter(space->node, error);
     if (status == MESHSYNC_OK) {
         status = fields_set(space, collection, fields, fields_count, error);
-        msy_news_leave(&space->node->news);
+        msy_progress_leave(&space->node->progress);
     }
     return status;
 }

@@ -50,7 +50,7 @@ struct merge_trial {
     meshsync_merge_fn function;
     void *user;
     struct merge_siblings given;
-    struct merge_siblings shown; /* Copy passed to the function, to detect writes to it. */
+    struct merge_siblings passed; /* Copy passed to the function, to detect writes to it. */
     struct merge_result first;
     struct merge_result second;
     uint8_t scratch[MERGE_GUARD_BYTES + MERGE_SCRATCH_BYTES + MERGE_GUARD_BYTES];
@@ -147,9 +147,9 @@ static bool merge_untouched(const uint8_t *bytes, size_t len)
 static bool merge_input_unchanged(const struct merge_trial *trial,
                                   const struct merge_siblings *given)
 {
-    bool same = trial->shown.count == given->count;
+    bool same = trial->passed.count == given->count;
     for (uint32_t i = 0; i < given->count && same; i++) {
-        meshsync_sibling a = trial->shown.items[i];
+        meshsync_sibling a = trial->passed.items[i];
         const meshsync_sibling *b = &given->items[i];
         same = merge_same(&a.value, &b->value) && a.hlc == b->hlc && a.seq == b->seq &&
                a.lsn == b->lsn && memcmp(a.actor, b->actor, sizeof a.actor) == 0 &&
@@ -164,11 +164,11 @@ static const char *merge_call(struct merge_trial *trial, const struct merge_sibl
 {
     uint8_t *scratch = trial->scratch + MERGE_GUARD_BYTES;
     meshsync_merge_out out = {.scratch = scratch, .scratch_len = MERGE_SCRATCH_BYTES};
-    merge_copy(siblings, &trial->shown, UINT32_MAX);
+    merge_copy(siblings, &trial->passed, UINT32_MAX);
     memset(trial->scratch, MERGE_GUARD, sizeof trial->scratch);
     memset(result, 0, sizeof *result);
-    result->returned =
-        msy_call_merge(trial->function, trial->user, trial->shown.items, trial->shown.count, &out);
+    result->returned = msy_call_merge(trial->function, trial->user, trial->passed.items,
+                                      trial->passed.count, &out);
     if (!merge_untouched(trial->scratch, MERGE_GUARD_BYTES) ||
         !merge_untouched(scratch + MERGE_SCRATCH_BYTES, MERGE_GUARD_BYTES)) {
         return "it wrote outside of scratch";

@@ -47,9 +47,9 @@ meshsync_status meshsync_node_open(const meshsync_options *options, meshsync_nod
         meshsync_node *made = NULL;
         struct msy_thread_guard guard;
         msy_thread_guard_files(&guard);
-        status = msy_node_open(&full, &made, msy_check_words(&inner));
+        status = msy_node_open(&full, &made, msy_check_inner(&inner));
         msy_thread_unguard(&guard);
-        status = msy_check_said(status, &inner, "opening the node", error);
+        status = msy_check_forward(status, &inner, "opening the node", error);
         if (made != NULL) {
             node_warn_of_options(made);
             *node = (meshsync_node *)made->handle;
@@ -64,8 +64,8 @@ static meshsync_status node_start(meshsync_node *node, enum msy_net_mode mode,
     meshsync_error inner;
     meshsync_status status = msy_check_node(node, &node, error);
     if (status == MESHSYNC_OK) {
-        status = msy_node_start(node, mode, loop, msy_check_words(&inner));
-        status = msy_check_said(status, &inner, "starting the node", error);
+        status = msy_node_start(node, mode, loop, msy_check_inner(&inner));
+        status = msy_check_forward(status, &inner, "starting the node", error);
     }
     return status;
 }
@@ -109,7 +109,7 @@ meshsync_status meshsync_node_process(meshsync_node *node)
     if (msy_network_mode(node->network) != MSY_NET_EXTERNAL) {
         return MESHSYNC_E_STATE;
     }
-    if (!msy_network_here(node->network)) {
+    if (!msy_network_on_loop_thread(node->network)) {
         return MESHSYNC_E_STATE; /* Only one thread may run the loop. */
     }
     if (node->in_callback) {

@@ -121,7 +121,7 @@ void meshsync_options_init(meshsync_options *options, size_t size)
     }
     memset(&full, 0, sizeof full);
     for (size_t i = 0; i < sizeof option_table / sizeof option_table[0]; i++) {
-        option_put(&full, &option_table[i], option_table[i].preset);
+        option_put(&full, &option_table[i], option_table[i].initial);
     }
     full.size = size;
     memset(options, 0, size);

@@ -19,7 +19,7 @@ struct msy_option {
     const char *name;
     enum msy_option_kind kind;
     size_t offset; /* Offset in meshsync_options. */
-    uint64_t preset;
+    uint64_t initial;
     uint64_t min;
     uint64_t max;
     bool zero; /* 0 is allowed outside the range and has a special meaning. */

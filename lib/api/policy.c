@@ -58,10 +58,10 @@ meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char
     meshsync_policy old = {.history_ms = 0};
     if (status == MESHSYNC_OK) {
         /* Leave a missing collection to msy_policy_set(), which reports other errors first. */
-        status = policy_read(space, collection, &old, msy_check_words(&inner));
+        status = policy_read(space, collection, &old, msy_check_inner(&inner));
         status = status == MESHSYNC_E_NOT_FOUND
                      ? MESHSYNC_OK
-                     : msy_check_said(status, &inner, "reading the policy", error);
+                     : msy_check_forward(status, &inner, "reading the policy", error);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -89,9 +89,9 @@ meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_policy_set(space, collection, &full, msy_check_words(&inner));
-    status = msy_check_said(status, &inner, "changing the policy", error);
-    msy_news_leave(&space->node->news);
+    status = msy_policy_set(space, collection, &full, msy_check_inner(&inner));
+    status = msy_check_forward(status, &inner, "changing the policy", error);
+    msy_progress_leave(&space->node->progress);
     return status;
 }
 

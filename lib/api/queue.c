@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Public functions for event queues. A queue reads a space's events from the change feed only on
- * demand, so it never drops one. Node notifications wait in a bounded mailbox (node/notice.h). */
+ * demand, so it never drops one. Node notifications wait in a bounded mailbox
+ * (node/notifications.h). */
 #include <meshsync/queue.h>
 
 #include <errno.h>
@@ -131,8 +132,8 @@ static void queue_event(const meshsync_queue *queue, const struct msy_notice *no
         /* NULL if this node left the space meanwhile. */
         event->space = found == MESHSYNC_OK ? (meshsync_space *)event->space->handle : NULL;
     }
-    if (notice->words != NULL) {
-        event->value = meshsync_value_string(notice->words);
+    if (notice->message != NULL) {
+        event->value = meshsync_value_string(notice->message);
     }
     if (notice->type == MESHSYNC_EVENT_LOG) {
         event->collection = notice->component;
@@ -164,12 +165,12 @@ static meshsync_status queue_take(meshsync_queue *queue, meshsync_event *event,
         if (attempt == 1) {
             /* Reset the descriptor before the last attempt. An event that arrives after that
              * attempt makes it readable again. */
-            msy_mailbox_calm(queue->mailbox);
+            msy_mailbox_reset(queue->mailbox);
         }
         if (msy_mailbox_take(queue->mailbox, &notice)) {
             queue_event(queue, &notice, event);
             status = MESHSYNC_OK;
-        } else if (queue->space != NULL && !atomic_load(&queue->space->gone)) {
+        } else if (queue->space != NULL && !atomic_load(&queue->space->erased)) {
             status = msy_feed_step(&queue->reader, queue->space, event, error);
         }
         if (status == MESHSYNC_OK && attempt == 1) {
@@ -194,7 +195,7 @@ static meshsync_status queue_wait(const meshsync_queue *queue, uint64_t deadline
     if (poll(&polled, 1, slice_ms) < 0 && errno != EINTR) {
         return msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "queue: poll");
     }
-    return msy_news_closing(&queue->node->news)
+    return msy_progress_closing(&queue->node->progress)
                ? msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing")
                : MESHSYNC_OK;
 }
@@ -235,17 +236,17 @@ meshsync_status meshsync_queue_next(meshsync_queue *queue, uint64_t timeout_ms,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (msy_news_enter(&queue->node->news) != MESHSYNC_OK) {
+    if (msy_progress_enter(&queue->node->progress) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
     }
     meshsync_node *node = queue->node;
-    status = msy_exclusive_take(&queue->exclusive, "queue", error);
+    status = msy_exclusive_acquire(&queue->exclusive, "queue", error);
     if (status == MESHSYNC_OK) {
         status = queue_next(queue, timeout_ms, event, error);
-        /* Release the queue first: a closing node may free it after msy_news_leave(). */
-        msy_exclusive_give(&queue->exclusive);
+        /* Release the queue first: a closing node may free it after msy_progress_leave(). */
+        msy_exclusive_release(&queue->exclusive);
     }
-    msy_news_leave(&node->news);
+    msy_progress_leave(&node->progress);
     return status;
 }
 
@@ -272,7 +273,7 @@ static void queue_result(void *user, meshsync_status status, const meshsync_toke
                          const meshsync_error *error)
 {
     struct msy_mail *mail = (struct msy_mail *)user;
-    msy_mail_arrive(mail, status, token, error != NULL ? error->message : NULL);
+    msy_mail_deliver(mail, status, token, error != NULL ? error->message : NULL);
 }
 
 static meshsync_status queue_expect(const meshsync_txn *handle, const meshsync_queue *queue,
@@ -283,8 +284,8 @@ static meshsync_status queue_expect(const meshsync_txn *handle, const meshsync_q
     if (status == MESHSYNC_OK && txn->work.node != queue->node) {
         status = msy_fail(error, MESHSYNC_E_INVALID, "the queue belongs to another node");
     }
-    return status == MESHSYNC_OK ? msy_mail_expect(queue->mailbox, MESHSYNC_EVENT_COMMITTED, number,
-                                                   txn->space->number, mail, error)
+    return status == MESHSYNC_OK ? msy_mail_reserve(queue->mailbox, MESHSYNC_EVENT_COMMITTED,
+                                                    number, txn->space->number, mail, error)
                                  : status;
 }
 
@@ -304,7 +305,7 @@ meshsync_status meshsync_txn_commit_queued(meshsync_txn *txn,
     }
     status = meshsync_txn_commit_async(txn, options, queue_result, mail, error);
     if (status != MESHSYNC_OK) {
-        msy_mail_forgo(mail);
+        msy_mail_cancel(mail);
     }
     return status;
 }
@@ -346,15 +347,15 @@ static meshsync_status queue_expect_version(meshsync_space *space, const meshsyn
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_mail_expect(queue->mailbox, MESHSYNC_EVENT_REACHED, number, space->number, &mail,
-                             error);
+    status = msy_mail_reserve(queue->mailbox, MESHSYNC_EVENT_REACHED, number, space->number, &mail,
+                              error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     wait.tips = tips;
-    status = msy_wait_later(space, &wait, queue_result, mail, error);
+    status = msy_wait_async(space, &wait, queue_result, mail, error);
     if (status != MESHSYNC_OK) {
-        msy_mail_forgo(mail);
+        msy_mail_cancel(mail);
     }
     return status;
 }
@@ -386,7 +387,7 @@ void meshsync_queue_close(meshsync_queue *queue)
     queue = (meshsync_queue *)msy_handle_get(queue, MSY_HANDLE_QUEUE, &status, NULL);
     /* A queue that another call still uses stays until the node closes. */
     if (queue != NULL && msy_node_check(queue->node, NULL) == MESHSYNC_OK &&
-        msy_exclusive_take(&queue->exclusive, "queue", NULL) == MESHSYNC_OK) {
+        msy_exclusive_acquire(&queue->exclusive, "queue", NULL) == MESHSYNC_OK) {
         msy_node_disown(queue->node, &queue->owned);
         queue_release(&queue->owned);
     }

@@ -12,11 +12,12 @@ enum { SCAN_STEPS_PER_CHECK = 64 };
 static inline meshsync_status read_enter_own(meshsync_snapshot *snapshot, meshsync_error *error)
 {
     meshsync_status status = msy_node_check(snapshot->space->node, error);
-    return status == MESHSYNC_OK ? msy_exclusive_take(snapshot->user, "snapshot", error) : status;
+    return status == MESHSYNC_OK ? msy_exclusive_acquire(snapshot->user, "snapshot", error)
+                                 : status;
 }
 
-meshsync_status msy_read_take(const meshsync_snapshot *handle, meshsync_snapshot **snapshot,
-                              meshsync_error *error)
+meshsync_status msy_read_acquire(const meshsync_snapshot *handle, meshsync_snapshot **snapshot,
+                                 meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
     *snapshot = (meshsync_snapshot *)msy_handle_get(handle, MSY_HANDLE_SNAPSHOT, &status, error);
@@ -29,13 +30,13 @@ static meshsync_scan *read_scan(const meshsync_scan *handle, meshsync_status *st
     return (meshsync_scan *)msy_handle_get(handle, MSY_HANDLE_SCAN, status, error);
 }
 
-meshsync_status msy_read_give(meshsync_snapshot *snapshot, meshsync_status status)
+meshsync_status msy_read_release(meshsync_snapshot *snapshot, meshsync_status status)
 {
-    msy_exclusive_give(snapshot->user);
+    msy_exclusive_release(snapshot->user);
     return status;
 }
 
-bool msy_read_take_quietly(meshsync_snapshot *snapshot, const char *what)
+bool msy_read_acquire_or_warn(meshsync_snapshot *snapshot, const char *what)
 {
     meshsync_error error;
     meshsync_status status = read_enter_own(snapshot, &error);
@@ -50,7 +51,7 @@ bool msy_read_take_quietly(meshsync_snapshot *snapshot, const char *what)
  * read. */
 static meshsync_error *read_inner_error(meshsync_error *inner, const meshsync_error *error)
 {
-    return error == NULL ? NULL : msy_check_words(inner);
+    return error == NULL ? NULL : msy_check_inner(inner);
 }
 
 /* ---- Entries ---- */
@@ -85,7 +86,7 @@ static meshsync_status read_get(meshsync_snapshot *snapshot, const char *collect
     }
     if (status == MESHSYNC_OK) {
         status = msy_view_get(&snapshot->view, name, at, entry, read_inner_error(&inner, error));
-        status = msy_check_said(status, &inner, "get", error);
+        status = msy_check_forward(status, &inner, "get", error);
     }
     return status;
 }
@@ -94,9 +95,9 @@ meshsync_status meshsync_get(meshsync_snapshot *snapshot, const char *collection
                              const meshsync_path *path, meshsync_entry *entry,
                              meshsync_error *error)
 {
-    meshsync_status status = msy_read_take(snapshot, &snapshot, error);
+    meshsync_status status = msy_read_acquire(snapshot, &snapshot, error);
     return status == MESHSYNC_OK
-               ? msy_read_give(snapshot, read_get(snapshot, collection, path, entry, error))
+               ? msy_read_release(snapshot, read_get(snapshot, collection, path, entry, error))
                : status;
 }
 
@@ -110,7 +111,7 @@ static meshsync_status read_sibling(meshsync_snapshot *snapshot, uint32_t index,
     }
     if (status == MESHSYNC_OK) {
         status = msy_view_sibling(&snapshot->view, index, sibling, read_inner_error(&inner, error));
-        status = msy_check_said(status, &inner, "sibling", error);
+        status = msy_check_forward(status, &inner, "sibling", error);
     }
     return status;
 }
@@ -120,22 +121,22 @@ meshsync_status meshsync_entry_due(meshsync_snapshot *snapshot, uint64_t *due_ms
 {
     meshsync_status status = msy_check_given(due_ms, "due_ms", error);
     if (status == MESHSYNC_OK) {
-        status = msy_read_take(snapshot, &snapshot, error);
+        status = msy_read_acquire(snapshot, &snapshot, error);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_snapshot_check(snapshot, error);
-    *due_ms = status == MESHSYNC_OK ? snapshot->view.due_ms : 0;
-    return msy_read_give(snapshot, status);
+    *due_ms = status == MESHSYNC_OK ? snapshot->view.expiry_ms : 0;
+    return msy_read_release(snapshot, status);
 }
 
 meshsync_status meshsync_sibling_at(meshsync_snapshot *snapshot, uint32_t index,
                                     meshsync_sibling *sibling, meshsync_error *error)
 {
-    meshsync_status status = msy_read_take(snapshot, &snapshot, error);
+    meshsync_status status = msy_read_acquire(snapshot, &snapshot, error);
     return status == MESHSYNC_OK
-               ? msy_read_give(snapshot, read_sibling(snapshot, index, sibling, error))
+               ? msy_read_release(snapshot, read_sibling(snapshot, index, sibling, error))
                : status;
 }
 
@@ -155,7 +156,7 @@ static meshsync_status read_contains(meshsync_snapshot *snapshot, const char *co
     }
     if (status == MESHSYNC_OK) {
         status = msy_view_contains(&snapshot->view, name, at, read_inner_error(&inner, error));
-        status = msy_check_said(status, &inner, "element", error);
+        status = msy_check_forward(status, &inner, "element", error);
     }
     return status;
 }
@@ -164,10 +165,10 @@ meshsync_status meshsync_set_contains(meshsync_snapshot *snapshot, const char *c
                                       meshsync_bytes key, meshsync_bytes element,
                                       meshsync_error *error)
 {
-    meshsync_status status = msy_read_take(snapshot, &snapshot, error);
-    return status == MESHSYNC_OK
-               ? msy_read_give(snapshot, read_contains(snapshot, collection, key, element, error))
-               : status;
+    meshsync_status status = msy_read_acquire(snapshot, &snapshot, error);
+    return status == MESHSYNC_OK ? msy_read_release(snapshot, read_contains(snapshot, collection,
+                                                                            key, element, error))
+                                 : status;
 }
 
 meshsync_status meshsync_entry_part(meshsync_bytes key, uint32_t index, uint8_t *out,
@@ -243,17 +244,17 @@ static meshsync_status scan_open(meshsync_snapshot *snapshot, const meshsync_byt
 {
     meshsync_error inner;
     meshsync_scan *made = msy_scan_new(snapshot);
-    (void)msy_check_words(&inner);
+    (void)msy_check_inner(&inner);
     if (made == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     meshsync_status status =
         collection != NULL
-            ? msy_walk_open(&made->walk, &snapshot->view, *collection, options, &inner)
-            : msy_walk_conflicts(&made->walk, &snapshot->view, &inner);
+            ? msy_scanner_open(&made->walk, &snapshot->view, *collection, options, &inner)
+            : msy_scanner_conflicts(&made->walk, &snapshot->view, &inner);
     if (status != MESHSYNC_OK) {
         msy_scan_free(made);
-        return msy_check_said(status, &inner, "scan", error);
+        return msy_check_forward(status, &inner, "scan", error);
     }
     made->open = true;
     *scan = (meshsync_scan *)made->handle;
@@ -271,7 +272,7 @@ meshsync_status meshsync_scan_open(meshsync_snapshot *snapshot, const char *coll
         return status;
     }
     *scan = NULL;
-    status = msy_read_take(snapshot, &snapshot, error);
+    status = msy_read_acquire(snapshot, &snapshot, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -282,7 +283,7 @@ meshsync_status meshsync_scan_open(meshsync_snapshot *snapshot, const char *coll
     if (status == MESHSYNC_OK) {
         status = scan_open(snapshot, &name, &full, scan, error);
     }
-    return msy_read_give(snapshot, status);
+    return msy_read_release(snapshot, status);
 }
 
 meshsync_status meshsync_conflicts_open(meshsync_snapshot *snapshot, meshsync_scan **scan,
@@ -293,7 +294,7 @@ meshsync_status meshsync_conflicts_open(meshsync_snapshot *snapshot, meshsync_sc
         return status;
     }
     *scan = NULL;
-    status = msy_read_take(snapshot, &snapshot, error);
+    status = msy_read_acquire(snapshot, &snapshot, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -301,7 +302,7 @@ meshsync_status meshsync_conflicts_open(meshsync_snapshot *snapshot, meshsync_sc
     if (status == MESHSYNC_OK) {
         status = scan_open(snapshot, NULL, NULL, scan, error);
     }
-    return msy_read_give(snapshot, status);
+    return msy_read_release(snapshot, status);
 }
 
 /* Reading the clock costs a fifth of a step, so only some steps check the age of the snapshot. */
@@ -333,10 +334,10 @@ meshsync_status meshsync_scan_next(meshsync_scan *scan, meshsync_entry *entry,
     }
     status = scan_check(scan, error);
     if (status == MESHSYNC_OK) {
-        status = msy_walk_next(&scan->walk, entry, read_inner_error(&inner, error));
-        status = msy_check_said(status, &inner, "scan", error);
+        status = msy_scanner_next(&scan->walk, entry, read_inner_error(&inner, error));
+        status = msy_check_forward(status, &inner, "scan", error);
     }
-    return msy_read_give(scan->snapshot, status);
+    return msy_read_release(scan->snapshot, status);
 }
 
 meshsync_status meshsync_scan_take(meshsync_scan *scan, meshsync_entry *entries, size_t count_max,
@@ -366,21 +367,21 @@ meshsync_status meshsync_scan_take(meshsync_scan *scan, meshsync_entry *entries,
     scan->steps = 0; /* Always check the snapshot's age for a batch. */
     status = scan_check(scan, error);
     if (status == MESHSYNC_OK) {
-        status =
-            msy_walk_take(&scan->walk, entries, count_max, count, read_inner_error(&inner, error));
-        status = msy_check_said(status, &inner, "scan", error);
+        status = msy_scanner_next_batch(&scan->walk, entries, count_max, count,
+                                        read_inner_error(&inner, error));
+        status = msy_check_forward(status, &inner, "scan", error);
     }
-    return msy_read_give(scan->snapshot, status);
+    return msy_read_release(scan->snapshot, status);
 }
 
 void meshsync_scan_close(meshsync_scan *scan)
 {
     meshsync_status status = MESHSYNC_OK;
     meshsync_scan *own = read_scan(scan, &status, NULL);
-    if (own != NULL && msy_read_take_quietly(own->snapshot, "a scan")) {
+    if (own != NULL && msy_read_acquire_or_warn(own->snapshot, "a scan")) {
         meshsync_snapshot *snapshot = own->snapshot;
         msy_scan_free(own);
-        msy_exclusive_give(snapshot->user);
+        msy_exclusive_release(snapshot->user);
     }
 }
 

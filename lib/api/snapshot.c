@@ -27,7 +27,7 @@ void meshsync_snapshot_close(meshsync_snapshot *snapshot)
     meshsync_status status = MESHSYNC_OK;
     meshsync_snapshot *own =
         (meshsync_snapshot *)msy_handle_get(snapshot, MSY_HANDLE_SNAPSHOT, &status, NULL);
-    if (own != NULL && !own->of_txn && msy_read_take_quietly(own, "a snapshot")) {
+    if (own != NULL && !own->of_txn && msy_read_acquire_or_warn(own, "a snapshot")) {
         msy_snapshot_free(own);
     }
 }
@@ -41,7 +41,7 @@ meshsync_status meshsync_snapshot_share(meshsync_snapshot *snapshot, meshsync_sn
         return status;
     }
     *other = NULL;
-    status = msy_read_take(snapshot, &snapshot, error);
+    status = msy_read_acquire(snapshot, &snapshot, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -52,7 +52,7 @@ meshsync_status meshsync_snapshot_share(meshsync_snapshot *snapshot, meshsync_sn
         status = msy_snapshot_new(snapshot->space, snapshot, &made, error);
     }
     if (status == MESHSYNC_OK && snapshot->past) {
-        status = msy_snapshot_look_back(made, &snapshot->cut, error);
+        status = msy_snapshot_rewind(made, &snapshot->cut, error);
         if (status != MESHSYNC_OK) {
             msy_snapshot_free(made);
         }
@@ -60,12 +60,12 @@ meshsync_status meshsync_snapshot_share(meshsync_snapshot *snapshot, meshsync_sn
     if (status == MESHSYNC_OK) {
         *other = (meshsync_snapshot *)made->handle;
     }
-    return msy_read_give(snapshot, status);
+    return msy_read_release(snapshot, status);
 }
 
 meshsync_status meshsync_snapshot_renew(meshsync_snapshot *snapshot, meshsync_error *error)
 {
-    meshsync_status status = msy_read_take(snapshot, &snapshot, error);
+    meshsync_status status = msy_read_acquire(snapshot, &snapshot, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -74,13 +74,13 @@ meshsync_status meshsync_snapshot_renew(meshsync_snapshot *snapshot, meshsync_er
         status = msy_fail(error, MESHSYNC_E_INVALID, "cannot renew the snapshot of %s",
                           snapshot->past ? "an earlier version" : "a transaction");
     }
-    return msy_read_give(snapshot,
-                         status == MESHSYNC_OK ? msy_snapshot_renew(snapshot, error) : status);
+    return msy_read_release(snapshot,
+                            status == MESHSYNC_OK ? msy_snapshot_renew(snapshot, error) : status);
 }
 
 meshsync_status meshsync_snapshot_hold(meshsync_snapshot *snapshot, meshsync_error *error)
 {
-    meshsync_status status = msy_read_take(snapshot, &snapshot, error);
+    meshsync_status status = msy_read_acquire(snapshot, &snapshot, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -91,7 +91,7 @@ meshsync_status meshsync_snapshot_hold(meshsync_snapshot *snapshot, meshsync_err
     if (status == MESHSYNC_OK) {
         msy_snapshot_hold(snapshot);
     }
-    return msy_read_give(snapshot, status);
+    return msy_read_release(snapshot, status);
 }
 
 void meshsync_snapshot_let_go(meshsync_snapshot *snapshot)
@@ -100,7 +100,7 @@ void meshsync_snapshot_let_go(meshsync_snapshot *snapshot)
     meshsync_snapshot *own =
         (meshsync_snapshot *)msy_handle_get(snapshot, MSY_HANDLE_SNAPSHOT, &status, NULL);
     if (own != NULL && msy_node_check(own->space->node, NULL) == MESHSYNC_OK) {
-        msy_snapshot_let_go(own);
+        msy_snapshot_unhold(own);
     }
 }
 
@@ -166,9 +166,9 @@ meshsync_status meshsync_snapshot_get_info(meshsync_snapshot *snapshot,
 {
     meshsync_status status = msy_check_given(info, "info", error);
     if (status == MESHSYNC_OK) {
-        status = msy_read_take(snapshot, &snapshot, error);
+        status = msy_read_acquire(snapshot, &snapshot, error);
     }
-    return status == MESHSYNC_OK ? msy_read_give(snapshot, snapshot_info(snapshot, info, error))
+    return status == MESHSYNC_OK ? msy_read_release(snapshot, snapshot_info(snapshot, info, error))
                                  : status;
 }
 
@@ -187,7 +187,7 @@ static meshsync_status snapshot_collection(meshsync_snapshot *snapshot, const ch
     }
     status = msy_schema_find(snapshot->txn, snapshot->space->number, name, &schema);
     if (status == MESHSYNC_OK) {
-        status = msy_collection_tell(snapshot->txn, snapshot->space->number, &schema, &full);
+        status = msy_collection_describe(snapshot->txn, snapshot->space->number, &schema, &full);
     }
     if (status == MESHSYNC_OK) {
         return msy_check_write_sized(info, &full, sizeof full, "info", error);
@@ -202,10 +202,10 @@ meshsync_status meshsync_snapshot_collection(meshsync_snapshot *snapshot, const 
 {
     meshsync_status status = msy_check_given(info, "info", error);
     if (status == MESHSYNC_OK) {
-        status = msy_read_take(snapshot, &snapshot, error);
+        status = msy_read_acquire(snapshot, &snapshot, error);
     }
     return status == MESHSYNC_OK
-               ? msy_read_give(snapshot, snapshot_collection(snapshot, collection, info, error))
+               ? msy_read_release(snapshot, snapshot_collection(snapshot, collection, info, error))
                : status;
 }
 
@@ -217,7 +217,7 @@ static meshsync_status snapshot_count_expired(meshsync_snapshot *snapshot, const
     if (status != MESHSYNC_OK || snapshot->view.now_ms == 0) {
         return status;
     }
-    status = msy_ended_count(&snapshot->view, msy_key_name(collection), values);
+    status = msy_ttl_count_expired(&snapshot->view, msy_key_name(collection), values);
     return status == MESHSYNC_OK ? status
                                  : msy_fail(error, status, "reading \"%s\": %s", collection,
                                             meshsync_strerror(status));
@@ -231,10 +231,10 @@ meshsync_status meshsync_snapshot_ended(meshsync_snapshot *snapshot, const char 
         return status;
     }
     *values = 0;
-    status = msy_read_take(snapshot, &snapshot, error);
+    status = msy_read_acquire(snapshot, &snapshot, error);
     return status == MESHSYNC_OK
-               ? msy_read_give(snapshot,
-                               snapshot_count_expired(snapshot, collection, values, error))
+               ? msy_read_release(snapshot,
+                                  snapshot_count_expired(snapshot, collection, values, error))
                : status;
 }
 
@@ -257,17 +257,17 @@ meshsync_status meshsync_snapshot_erased(meshsync_snapshot *snapshot, meshsync_t
 {
     meshsync_status status = msy_check_given(version, "version", error);
     if (status == MESHSYNC_OK) {
-        status = msy_read_take(snapshot, &snapshot, error);
+        status = msy_read_acquire(snapshot, &snapshot, error);
     }
     return status == MESHSYNC_OK
-               ? msy_read_give(snapshot, snapshot_erased(snapshot, version, error))
+               ? msy_read_release(snapshot, snapshot_erased(snapshot, version, error))
                : status;
 }
 
 static meshsync_status snapshot_count(meshsync_snapshot *snapshot, const char *collection,
                                       uint64_t *keys, meshsync_error *error)
 {
-    struct msy_walk walk;
+    struct msy_scanner walk;
     meshsync_error inner;
     meshsync_bytes name;
     meshsync_entry entry;
@@ -275,14 +275,15 @@ static meshsync_status snapshot_count(meshsync_snapshot *snapshot, const char *c
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_walk_open(&walk, &snapshot->view, name, NULL, msy_check_words(&inner));
+    status = msy_scanner_open(&walk, &snapshot->view, name, NULL, msy_check_inner(&inner));
     if (status == MESHSYNC_OK) {
         for (; status == MESHSYNC_OK; *keys += status == MESHSYNC_OK ? 1 : 0) {
-            status = msy_walk_next(&walk, &entry, &inner);
+            status = msy_scanner_next(&walk, &entry, &inner);
         }
-        msy_walk_close(&walk);
+        msy_scanner_close(&walk);
     }
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : msy_check_said(status, &inner, "count", error);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK
+                                    : msy_check_forward(status, &inner, "count", error);
 }
 
 meshsync_status meshsync_snapshot_count(meshsync_snapshot *snapshot, const char *collection,
@@ -293,8 +294,8 @@ meshsync_status meshsync_snapshot_count(meshsync_snapshot *snapshot, const char 
         return status;
     }
     *keys = 0;
-    status = msy_read_take(snapshot, &snapshot, error);
+    status = msy_read_acquire(snapshot, &snapshot, error);
     return status == MESHSYNC_OK
-               ? msy_read_give(snapshot, snapshot_count(snapshot, collection, keys, error))
+               ? msy_read_release(snapshot, snapshot_count(snapshot, collection, keys, error))
                : status;
 }

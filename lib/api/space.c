@@ -31,10 +31,10 @@ meshsync_status meshsync_space_create(meshsync_node *node, const char *name, mes
     }
     if (status == MESHSYNC_OK) {
         meshsync_space *made = NULL;
-        status = msy_admin_create(node, name, NULL, NULL, &made, msy_check_words(&inner));
+        status = msy_admin_create(node, name, NULL, NULL, &made, msy_check_inner(&inner));
         *space = space_handle(made);
-        status = msy_check_said(status, &inner, "creating the space", error);
-        msy_news_leave(&node->news);
+        status = msy_check_forward(status, &inner, "creating the space", error);
+        msy_progress_leave(&node->progress);
     }
     return status;
 }
@@ -95,8 +95,8 @@ meshsync_status meshsync_space_get_info(meshsync_space *space, meshsync_space_in
         return status;
     }
     memset(&full, 0, sizeof full);
-    status = msy_admin_info(space, &full, msy_check_words(&inner));
-    status = msy_check_said(status, &inner, "reading the space", error);
+    status = msy_admin_info(space, &full, msy_check_inner(&inner));
+    status = msy_check_forward(status, &inner, "reading the space", error);
     return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", error)
                                  : status;
 }
@@ -104,7 +104,7 @@ meshsync_status meshsync_space_get_info(meshsync_space *space, meshsync_space_in
 meshsync_status meshsync_space_invite(meshsync_space *space, uint64_t expires_ms, char *text,
                                       meshsync_error *error)
 {
-    const struct msy_invite_wish spec = {.expires_ms = expires_ms, .actions = MSY_ACTIONS_ALL};
+    const struct msy_invite_spec spec = {.expires_ms = expires_ms, .actions = MSY_ACTIONS_ALL};
     meshsync_error inner;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
@@ -117,9 +117,9 @@ meshsync_status meshsync_space_invite(meshsync_space *space, uint64_t expires_ms
         if (expires_ms != 0 && expires_ms < msy_node_unix_ms(space->node)) {
             msy_check_warn(space->node, MSY_WARN_EXPIRED_TICKET);
         }
-        status = msy_invites_make(space, &spec, text, msy_check_words(&inner));
-        status = msy_check_said(status, &inner, "inviting", error);
-        msy_news_leave(&space->node->news);
+        status = msy_invites_create(space, &spec, text, msy_check_inner(&inner));
+        status = msy_check_forward(status, &inner, "inviting", error);
+        msy_progress_leave(&space->node->progress);
     }
     return status;
 }
@@ -158,11 +158,11 @@ meshsync_status meshsync_space_join(meshsync_node *node, const char *ticket, con
     meshsync_space *made = NULL;
     struct msy_thread_guard guard;
     msy_thread_guard_files(&guard);
-    status = msy_admin_join(node, ticket, name == NULL ? "" : name, &made, msy_check_words(&inner));
+    status = msy_admin_join(node, ticket, name == NULL ? "" : name, &made, msy_check_inner(&inner));
     msy_thread_unguard(&guard);
     *space = space_handle(made);
-    status = msy_check_said(status, &inner, "joining", error);
-    msy_news_leave(&node->news);
+    status = msy_check_forward(status, &inner, "joining", error);
+    msy_progress_leave(&node->progress);
     return status;
 }
 
@@ -180,16 +180,16 @@ meshsync_status meshsync_space_leave(meshsync_space *space, meshsync_leave what,
     }
     if (status == MESHSYNC_OK) {
         meshsync_node *node = space->node;
-        status = msy_admin_leave(space, what == MESHSYNC_LEAVE_ERASE, msy_check_words(&inner));
-        status = msy_check_said(status, &inner, "leaving", error);
-        msy_news_leave(&node->news);
+        status = msy_admin_leave(space, what == MESHSYNC_LEAVE_ERASE, msy_check_inner(&inner));
+        status = msy_check_forward(status, &inner, "leaving", error);
+        msy_progress_leave(&node->progress);
     }
     return status;
 }
 
 /* ---- Collections ---- */
 
-static meshsync_status collection_check(const struct msy_collection_wish *spec,
+static meshsync_status collection_check(const struct msy_collection_spec *spec,
                                         meshsync_error *error)
 {
     int type = spec->type;
@@ -222,7 +222,7 @@ static meshsync_status collection_check(const struct msy_collection_wish *spec,
 
 /* Validates spec, then creates or updates the collection. */
 static meshsync_status collection_make(meshsync_space *space,
-                                       const struct msy_collection_wish *spec,
+                                       const struct msy_collection_spec *spec,
                                        meshsync_error *error)
 {
     meshsync_error inner;
@@ -237,18 +237,18 @@ static meshsync_status collection_make(meshsync_space *space,
         if (spec->merge_version != 0 && spec->view != MESHSYNC_VIEW_CUSTOM) {
             msy_check_warn(space->node, MSY_WARN_MERGE_VERSION);
         }
-        status = msy_admin_collection(space, spec, msy_check_words(&inner));
-        status = msy_check_said(status, &inner, "creating the collection", error);
-        msy_news_leave(&space->node->news);
+        status = msy_admin_collection(space, spec, msy_check_inner(&inner));
+        status = msy_check_forward(status, &inner, "creating the collection", error);
+        msy_progress_leave(&space->node->progress);
     }
     return status;
 }
 
-static struct msy_collection_wish collection_spec(const char *collection,
+static struct msy_collection_spec collection_spec(const char *collection,
                                                   meshsync_collection_type type, meshsync_view view,
                                                   const char *merge_name, uint32_t merge_version)
 {
-    return (struct msy_collection_wish){.name = collection,
+    return (struct msy_collection_spec){.name = collection,
                                         .merge_name = merge_name == NULL ? "" : merge_name,
                                         .type = (int32_t)type,
                                         .view = (int32_t)view,
@@ -261,7 +261,7 @@ meshsync_status meshsync_collection_create(meshsync_space *space, const char *co
                                            const char *merge_name, uint32_t merge_version,
                                            meshsync_error *error)
 {
-    struct msy_collection_wish spec =
+    struct msy_collection_spec spec =
         collection_spec(collection, type, view, merge_name, merge_version);
     return collection_make(space, &spec, error);
 }
@@ -271,7 +271,7 @@ meshsync_status meshsync_collection_ensure(meshsync_space *space, const char *co
                                            const char *merge_name, uint32_t merge_version,
                                            meshsync_error *error)
 {
-    struct msy_collection_wish spec =
+    struct msy_collection_spec spec =
         collection_spec(collection, type, view, merge_name, merge_version);
     spec.keep = true;
     return collection_make(space, &spec, error);
@@ -297,9 +297,9 @@ meshsync_status meshsync_collection_set_priority(meshsync_space *space, const ch
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_admin_priority(space, collection, (int32_t)priority, msy_check_words(&inner));
-    status = msy_check_said(status, &inner, "changing the priority", error);
-    msy_news_leave(&space->node->news);
+    status = msy_admin_priority(space, collection, (int32_t)priority, msy_check_inner(&inner));
+    status = msy_check_forward(status, &inner, "changing the priority", error);
+    msy_progress_leave(&space->node->progress);
     return status;
 }
 
@@ -323,7 +323,7 @@ static meshsync_status collection_find(meshsync_space *space, struct msy_store_t
     struct msy_space_cursor at = {.next = 0};
     meshsync_status status = collection_generation(space, txn, &generation);
     (void)pthread_mutex_lock(lock);
-    if (space->cursor.moment == generation && space->cursor.next <= index) {
+    if (space->cursor.generation == generation && space->cursor.next <= index) {
         at = space->cursor;
     }
     (void)pthread_mutex_unlock(lock);
@@ -334,7 +334,7 @@ static meshsync_status collection_find(meshsync_space *space, struct msy_store_t
             at.next += 1;
         }
     }
-    at.moment = generation;
+    at.generation = generation;
     (void)pthread_mutex_lock(lock);
     space->cursor = at;
     (void)pthread_mutex_unlock(lock);
@@ -361,7 +361,7 @@ meshsync_status meshsync_collection_at(meshsync_space *space, uint32_t index,
     }
     status = collection_find(space, txn, index, generation, &schema);
     if (status == MESHSYNC_OK) {
-        status = msy_collection_tell(txn, space->number, &schema, &full);
+        status = msy_collection_describe(txn, space->number, &schema, &full);
     }
     msy_node_end_read(txn);
     if (status == MESHSYNC_OK) {
@@ -396,7 +396,7 @@ meshsync_status meshsync_collection_find(meshsync_space *space, const char *coll
     }
     status = msy_schema_find(txn, space->number, msy_key_name(collection), &schema);
     if (status == MESHSYNC_OK) {
-        status = msy_collection_tell(txn, space->number, &schema, &full);
+        status = msy_collection_describe(txn, space->number, &schema, &full);
     }
     msy_node_end_read(txn);
     if (status == MESHSYNC_OK) {
@@ -444,7 +444,7 @@ meshsync_status meshsync_space_verify_watched(meshsync_space *space, meshsync_pr
                                               void *user, meshsync_verify_report *report,
                                               meshsync_error *error)
 {
-    struct msy_verify_watch watch = {.tell = progress, .user = user};
+    struct msy_verify_watch watch = {.callback = progress, .user = user};
     meshsync_error inner;
     meshsync_verify_report full;
     struct msy_store_txn *txn = NULL;
@@ -461,8 +461,8 @@ meshsync_status meshsync_space_verify_watched(meshsync_space *space, meshsync_pr
     memset(&full, 0, sizeof full);
     full.size = sizeof full;
     status = msy_verify_watched(&space->node->alloc, txn, space->number, &watch, &full,
-                                msy_check_words(&inner));
-    status = msy_check_said(status, &inner, "verifying", error);
+                                msy_check_inner(&inner));
+    status = msy_check_forward(status, &inner, "verifying", error);
     msy_node_end_read(txn);
     meshsync_status copied = msy_check_write_sized(report, &full, sizeof full, "report", error);
     return status == MESHSYNC_OK ? copied : status;

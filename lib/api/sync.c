@@ -217,7 +217,7 @@ meshsync_status meshsync_node_sync(meshsync_node *node, uint64_t bytes_max, uint
         status = msy_node_may_wait(node, true, error);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_round_run(node, bytes_max, timeout_ms, &full, error);
+        status = msy_sync_round_run(node, bytes_max, timeout_ms, &full, error);
     }
     return status == MESHSYNC_OK && report != NULL
                ? msy_check_write_sized(report, &full, sizeof full, "report", error)

@@ -106,11 +106,11 @@ static meshsync_status draft_write(meshsync_space *space, const char *name, draf
     draft_init(&draft, space, name);
     status = MESHSYNC_E_CONFLICT;
     for (int i = 0; i < TAG_TRIES_MAX && status == MESHSYNC_E_CONFLICT; i++) {
-        status = draft_try(&draft, fill, spec, token, msy_check_words(&inner));
+        status = draft_try(&draft, fill, spec, token, msy_check_inner(&inner));
     }
     draft_fini(&draft);
-    status = msy_check_said(status, &inner, "writing the tag", error);
-    msy_news_leave(&space->node->news);
+    status = msy_check_forward(status, &inner, "writing the tag", error);
+    msy_progress_leave(&space->node->progress);
     return status;
 }
 
@@ -136,7 +136,7 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
         return status == MESHSYNC_OK ? msy_collections_digest(txn, space, digest, &entries)
                                      : status;
     }
-    if (msy_moment_is_tag(txn, space, version)) {
+    if (msy_resolve_is_tag(txn, space, version)) {
         struct msy_tag other;
         meshsync_status status = msy_tag_resolve(txn, space, version, &other, error);
         if (status != MESHSYNC_OK) {
@@ -149,9 +149,9 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
         return msy_buf_end(out, start);
     }
     msy_cut_init(&cut, &draft->space->node->alloc);
-    meshsync_status status = msy_moment_find(txn, space, version, &cut, error);
+    meshsync_status status = msy_resolve_version(txn, space, version, &cut, error);
     if (status == MESHSYNC_OK) {
-        status = msy_since_check_cut(txn, space, MSY_FLOORS_ALL, &cut, error);
+        status = msy_horizon_check_cut(txn, space, MSY_WATERMARKS_HIGHEST, &cut, error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_cut_write(txn, space, cut.last, out);
@@ -197,7 +197,7 @@ static meshsync_status tag_fill(struct tag_draft *draft, struct msy_store_txn *t
 static meshsync_status tag_check_name(const char *name, meshsync_error *error)
 {
     meshsync_status status = msy_check_name(name, "tag name", error);
-    return status != MESHSYNC_OK || !msy_moment_taken(name)
+    return status != MESHSYNC_OK || !msy_resolve_is_reserved(name)
                ? status
                : msy_fail(
                      error, MESHSYNC_E_INVALID,
@@ -434,10 +434,10 @@ meshsync_status meshsync_tag_check(meshsync_space *space, const char *name,
         return status;
     }
     memset(&full, 0, sizeof full);
-    status = check_read(space, txn, name, &full, msy_check_words(&inner));
+    status = check_read(space, txn, name, &full, msy_check_inner(&inner));
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
-        return msy_check_said(status, &inner, "checking the tag", error);
+        return msy_check_forward(status, &inner, "checking the tag", error);
     }
     status = msy_check_write_sized(report, &full, sizeof full, "report", error);
     return status != MESHSYNC_OK || memcmp(full.digest, full.expected, sizeof full.digest) == 0

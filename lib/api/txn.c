@@ -24,13 +24,13 @@ static meshsync_status txn_acquire(const meshsync_txn *handle, meshsync_txn **tx
     if (status == MESHSYNC_OK) {
         status = msy_node_check((*txn)->work.node, error);
     }
-    return status == MESHSYNC_OK ? msy_exclusive_take(&(*txn)->exclusive, "transaction", error)
+    return status == MESHSYNC_OK ? msy_exclusive_acquire(&(*txn)->exclusive, "transaction", error)
                                  : status;
 }
 
 static meshsync_status txn_release(meshsync_txn *txn, meshsync_status status)
 {
-    msy_exclusive_give(&txn->exclusive);
+    msy_exclusive_release(&txn->exclusive);
     return status;
 }
 
@@ -73,8 +73,8 @@ meshsync_status meshsync_txn_snapshot(meshsync_txn *txn, meshsync_snapshot **sna
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_txn_pin(txn, msy_check_words(&inner));
-    status = msy_check_said(status, &inner, "reading own writes", error);
+    status = msy_txn_pin(txn, msy_check_inner(&inner));
+    status = msy_check_forward(status, &inner, "reading own writes", error);
     if (status == MESHSYNC_OK) {
         status = msy_snapshot_check(&txn->snapshot, error);
     }
@@ -103,21 +103,21 @@ static meshsync_status txn_add(meshsync_txn *txn, const struct msy_intent *inten
                                meshsync_error *error)
 {
     meshsync_error inner;
-    meshsync_status status = msy_txn_add(txn, intent, msy_check_words(&inner));
+    meshsync_status status = msy_txn_add(txn, intent, msy_check_inner(&inner));
     if (status == MESHSYNC_OK &&
         (txn->due_ms != 0 || (txn->ttl_ms != 0 && txn->ttl_ms != MESHSYNC_TTL_NONE))) {
         txn->ttl_applied |= intent->type == MSY_INTENT_PUT;
         txn->ttl_missed |= intent->type == MSY_INTENT_ADD || intent->type == MSY_INTENT_SET_ADD;
     }
-    return msy_check_said(status, &inner, "transaction", error);
+    return msy_check_forward(status, &inner, "transaction", error);
 }
 
 static meshsync_status txn_encode(meshsync_txn *txn, const meshsync_value *value,
                                   meshsync_bytes *payload, meshsync_error *error)
 {
     meshsync_error inner;
-    meshsync_status status = msy_txn_encode(txn, value, payload, msy_check_words(&inner));
-    return msy_check_said(status, &inner, "value", error);
+    meshsync_status status = msy_txn_encode(txn, value, payload, msy_check_inner(&inner));
+    return msy_check_forward(status, &inner, "value", error);
 }
 
 static meshsync_status txn_add_expiry(meshsync_txn *txn, meshsync_bytes *payload,
@@ -127,8 +127,8 @@ static meshsync_status txn_add_expiry(meshsync_txn *txn, meshsync_bytes *payload
     if ((txn->policy_ttl_ms | txn->ttl_ms | txn->due_ms) == 0) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_txn_time(txn, payload, msy_check_words(&inner));
-    return msy_check_said(status, &inner, "value", error);
+    meshsync_status status = msy_txn_add_expiry(txn, payload, msy_check_inner(&inner));
+    return msy_check_forward(status, &inner, "value", error);
 }
 
 static meshsync_status txn_wrong_type(const char *collection, int32_t type, const char *what,
@@ -392,7 +392,7 @@ static meshsync_status txn_set_expiry(meshsync_txn *txn, uint64_t ttl_ms, uint64
         return status;
     }
     if (due_ms != 0 && due_ms < TXN_DUE_MS_MIN) {
-        msy_check_warn(txn->work.node, MSY_WARN_DUE);
+        msy_check_warn(txn->work.node, MSY_WARN_EXPIRY);
     }
     txn->ttl_ms = ttl_ms;
     txn->due_ms = due_ms;
@@ -526,7 +526,7 @@ meshsync_status meshsync_txn_commit(meshsync_txn *txn, const meshsync_commit_opt
     if (status == MESHSYNC_OK) {
         status = msy_node_may_block(node, full.ack >= 1, error);
     }
-    if (status == MESHSYNC_OK && msy_news_enter(&node->news) != MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && msy_progress_enter(&node->progress) != MESHSYNC_OK) {
         status = msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
     }
     if (status != MESHSYNC_OK) {
@@ -538,7 +538,7 @@ meshsync_status meshsync_txn_commit(meshsync_txn *txn, const meshsync_commit_opt
     } else {
         status = txn_call(txn, &full, token, error);
     }
-    msy_news_leave(&node->news);
+    msy_progress_leave(&node->progress);
     return status;
 }
 

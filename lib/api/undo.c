@@ -18,7 +18,7 @@ enum { UNDO_TRIES_MAX = 64, UNDO_NOTE_BYTES_MAX = 2048 };
 struct undo_run {
     meshsync_space *space;
     meshsync_undo_selection selection;
-    struct msy_undo_choice choice;
+    struct msy_undo_filter choice;
     struct msy_cut cut; /* The version that selection.to resolves to. */
     struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
     struct msy_undo undo;
@@ -76,7 +76,7 @@ static void undo_note_selection(struct undo_run *run)
 static meshsync_status undo_time(const char *text, const char *what, uint64_t *ms,
                                  meshsync_error *error)
 {
-    return text == NULL || msy_moment_time(text, ms)
+    return text == NULL || msy_resolve_parse_time(text, ms)
                ? MESHSYNC_OK
                : msy_fail(error, MESHSYNC_E_INVALID,
                           "%s: \"%.64s\" is not a time such as 2026-07-01T12:00Z", what, text);
@@ -104,7 +104,7 @@ static meshsync_status undo_parse_commit(struct undo_run *run, meshsync_error *e
 static meshsync_status undo_check(struct undo_run *run, meshsync_error *error)
 {
     const meshsync_undo_selection *selection = &run->selection;
-    struct msy_undo_choice *choice = &run->choice;
+    struct msy_undo_filter *choice = &run->choice;
     meshsync_status status = MESHSYNC_OK;
     if (selection->reserved != 0) {
         return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "selection: reserved is %d, not 0",
@@ -165,26 +165,26 @@ static meshsync_status undo_choose(struct undo_run *run, meshsync_error *error)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    (void)msy_check_words(&inner);
+    (void)msy_check_inner(&inner);
     if (run->selection.since != NULL) {
-        status = msy_moment_check_bound(txn, space->number, run->choice.since_ms,
-                                        run->selection.device == NULL, &inner);
+        status = msy_resolve_check_bound(txn, space->number, run->choice.since_ms,
+                                         run->selection.device == NULL, &inner);
     }
     if (status == MESHSYNC_OK && run->selection.until != NULL) {
-        status = msy_moment_check_bound(txn, space->number, run->choice.until_ms, true, &inner);
+        status = msy_resolve_check_bound(txn, space->number, run->choice.until_ms, true, &inner);
     }
     if (status == MESHSYNC_OK && run->selection.to != NULL) {
         run->choice.cut = &run->cut;
-        status = msy_moment_find(txn, space->number, run->selection.to, &run->cut, &inner);
+        status = msy_resolve_version(txn, space->number, run->selection.to, &run->cut, &inner);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_undo_choose(&run->undo, txn, &run->choice, &inner);
+        status = msy_undo_select(&run->undo, txn, &run->choice, &inner);
     }
     if (status == MESHSYNC_OK) {
         status = undo_find_guard(run, txn);
     }
     msy_node_end_read(txn);
-    return msy_check_said(status, &inner, "selecting changes", error);
+    return msy_check_forward(status, &inner, "selecting changes", error);
 }
 
 /* ---- Steps ---- */
@@ -199,7 +199,7 @@ static meshsync_status undo_fill(struct undo_run *run, meshsync_txn *txn, meshsy
     }
     status = msy_undo_step(&run->undo, read, &txn->work.request);
     msy_node_end_read(read);
-    return msy_check_said(status, msy_check_words(&inner), "computing the undo", error);
+    return msy_check_forward(status, msy_check_inner(&inner), "computing the undo", error);
 }
 
 static meshsync_status undo_explain(const struct undo_run *run, meshsync_txn *txn,
@@ -250,12 +250,12 @@ static meshsync_status undo_steps(struct undo_run *run, meshsync_error *error)
         meshsync_status status = undo_step(run, &more, error);
         tries = status == MESHSYNC_E_CONFLICT ? tries + 1 : 0;
         if (status == MESHSYNC_E_CONFLICT && tries < UNDO_TRIES_MAX) {
-            msy_undo_again(&run->undo);
+            msy_undo_retry(&run->undo);
             more = true;
         } else if (status == MESHSYNC_E_REFUSED && run->undo.path_len > 0) {
             run->undo.path_len = 0; /* Retry without the undo record, which needs the delete
                                        right. */
-            msy_undo_again(&run->undo);
+            msy_undo_retry(&run->undo);
             more = true;
         } else if (status != MESHSYNC_OK) {
             return status;
@@ -278,7 +278,7 @@ static meshsync_status undo_check_guard(struct undo_run *run, meshsync_error *er
     txn->work.request.removals = msy_buf_bytes(&run->removals);
     msy_txn_prepare(txn);
     status = msy_writer_call(&run->space->node->writer, &txn->work, &answer);
-    return msy_check_said(status, &answer.error, "the delete guard", error);
+    return msy_check_forward(status, &answer.error, "the delete guard", error);
 }
 
 static meshsync_status undo_passes(struct undo_run *run, meshsync_error *error)
@@ -297,13 +297,13 @@ static meshsync_status undo_passes(struct undo_run *run, meshsync_error *error)
         return run->removals.len > 0 ? undo_check_guard(run, error) : MESHSYNC_OK;
     }
     run->counting = false;
-    msy_undo_rewind(&run->undo);
+    msy_undo_restart(&run->undo);
     return undo_steps(run, error);
 }
 
 static meshsync_status undo_all(struct undo_run *run, meshsync_error *error)
 {
-    const struct msy_undo_told *told = &run->undo.told;
+    const struct msy_undo_report *told = &run->undo.report;
     meshsync_status status = undo_choose(run, error);
     if (status == MESHSYNC_OK) {
         undo_note_selection(run);
@@ -334,7 +334,7 @@ static meshsync_status undo_run(struct undo_run *run, meshsync_undo_report *repo
     msy_buf_fini(&run->removals);
     msy_cut_fini(&run->cut);
     msy_undo_fini(&run->undo);
-    msy_news_leave(&node->news);
+    msy_progress_leave(&node->progress);
     if (report != NULL && (status == MESHSYNC_OK || run->report.commits > 0)) {
         meshsync_status told =
             msy_check_write_sized(report, &run->report, sizeof run->report, "report",

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An interface for sharing work between threads; node/helper.c implements it. A job is divided into
+ * An interface for sharing work between threads; node/hash_thread.c implements it. A job is divided into
  * chunks. Any thread may do any chunk, in any order, but each only once. So chunks must write to
  * separate memory, and no result may depend on the thread. Without a helper, start does the whole
  * job.

@@ -44,7 +44,7 @@
 /* Commit: ops that one LMDB transaction takes in, so that its dirty pages stay bounded. */
 #define MSY_BATCH_OPS_MAX 131072
 /* Commit: ops of a path that are looked at for dead values that a write names, too. */
-#define MSY_DEAD_OPS_MAX 64
+#define MSY_SUPERSEDE_OPS_MAX 64
 /* Clock: stamps further ahead than this are held, in ms. */
 #define MSY_HLC_AHEAD_MS_MAX 60000
 /* Fork: changes whose paths are made anew at once; for more the whole state is compared. */

@@ -14,7 +14,8 @@ static meshsync_status port_is_member(void *user, struct msy_store_txn *txn, uin
                                       const uint8_t device[32], bool *has)
 {
     struct msy_access access;
-    meshsync_status status = msy_judges_may((struct msy_judges *)user, txn, space, device, &access);
+    meshsync_status status =
+        msy_perms_cache_may((struct msy_perms_cache *)user, txn, space, device, &access);
     *has = access.member;
     return status;
 }
@@ -22,19 +23,19 @@ static meshsync_status port_is_member(void *user, struct msy_store_txn *txn, uin
 static meshsync_status port_may_join(void *user, struct msy_store_txn *txn, uint32_t space,
                                      const struct msy_join_claim *claim, bool *may)
 {
-    return msy_judges_may_join((struct msy_judges *)user, txn, space, claim, may);
+    return msy_perms_cache_may_join((struct msy_perms_cache *)user, txn, space, claim, may);
 }
 
 static meshsync_status port_refusal(void *user, struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_join_claim *claim,
                                     struct msy_mesh_verdict *verdict)
 {
-    struct msy_ruling_invite invite = {.uses = 0};
+    struct msy_query_invite invite = {.uses = 0};
     uint64_t genesis = 0;
     meshsync_status status = msy_access_genesis(txn, space, &genesis);
     if (status == MESHSYNC_OK) {
-        status =
-            msy_refusal_of((struct msy_judges *)user, txn, space, claim, &invite, &verdict->reason);
+        status = msy_refusal_of((struct msy_perms_cache *)user, txn, space, claim, &invite,
+                                &verdict->reason);
     }
     if (status == MESHSYNC_OK && claim->invite != NULL) {
         status = msy_refusal_shared(txn, space, claim->invite, &verdict->reason);
@@ -50,7 +51,8 @@ static meshsync_status port_removal(void *user, struct msy_store_txn *txn, uint3
                                     const uint8_t device[32], uint64_t *lsn)
 {
     struct msy_access access;
-    meshsync_status status = msy_judges_may((struct msy_judges *)user, txn, space, device, &access);
+    meshsync_status status =
+        msy_perms_cache_may((struct msy_perms_cache *)user, txn, space, device, &access);
     *lsn = access.why == MSY_ACCESS_REMOVED ? access.decision_lsn : 0;
     return status;
 }
@@ -59,7 +61,8 @@ static meshsync_status port_may_delete(void *user, struct msy_store_txn *txn, ui
                                        const uint8_t device[32], bool *may)
 {
     struct msy_access access;
-    meshsync_status status = msy_judges_may((struct msy_judges *)user, txn, space, device, &access);
+    meshsync_status status =
+        msy_perms_cache_may((struct msy_perms_cache *)user, txn, space, device, &access);
     *may = access.member && (access.actions & MSY_ACTION_DELETE) != 0;
     return status;
 }
@@ -103,19 +106,20 @@ static meshsync_status port_living_write(void *user, struct msy_store_txn *txn, 
 }
 
 static meshsync_status port_living_compare(void *user, struct msy_store_txn *txn, uint32_t space,
-                                           meshsync_bytes answer, const struct msy_mesh_roll *roll)
+                                           meshsync_bytes answer,
+                                           const struct msy_mesh_live_set *roll)
 {
     const struct msy_living_pass pass = {.owed = roll->owed, .dead = roll->dead, .ask = roll->ask};
     (void)user;
     return msy_living_compare(txn, space, answer, &pass);
 }
 
-struct msy_mesh_ports msy_couple_ports(struct msy_judges *judges)
+struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *judges)
 {
     return (struct msy_mesh_ports){.is_member = port_is_member,
                                    .may_join = port_may_join,
                                    .refusal = port_refusal,
-                                   .removal = port_removal,
+                                   .revocation = port_removal,
                                    .may_delete = port_may_delete,
                                    .digest = port_digest,
                                    .collection = port_collection,
@@ -151,7 +155,7 @@ bool msy_couple_to_mesh(const struct msy_replica_effect *effect,
     case MSY_REPLICA_COMMITTED: event->type = MSY_MESH_COMMITTED; return true;
     case MSY_REPLICA_SPACES: event->type = MSY_MESH_SPACES; return true;
     case MSY_REPLICA_MISSING: event->type = MSY_MESH_MISSING; return true;
-    case MSY_REPLICA_LATER: event->type = MSY_MESH_LATER; return true;
+    case MSY_REPLICA_HELD: event->type = MSY_MESH_LATER; return true;
     case MSY_REPLICA_DONE: /* Reported to the caller. */
     case MSY_REPLICA_QUEUED:
     case MSY_REPLICA_GUARD:
@@ -165,17 +169,18 @@ bool msy_couple_to_replica(const struct msy_mesh_effect *effect, struct msy_repl
 {
     static const enum msy_replica_event_type loads[] = {
         [MSY_MESH_LOAD_CHANGES] = MSY_REPLICA_CHANGES,
-        [MSY_MESH_LOAD_NAMES] = MSY_REPLICA_NAMES,
-        [MSY_MESH_LOAD_DEAD] = MSY_REPLICA_DEAD,
-        [MSY_MESH_LOAD_SETTLED] = MSY_REPLICA_SETTLED,
+        [MSY_MESH_LOAD_STUBS] = MSY_REPLICA_STUBS,
+        [MSY_MESH_LOAD_SUPERSEDED] = MSY_REPLICA_SUPERSEDED,
+        [MSY_MESH_LOAD_RECONCILED] = MSY_REPLICA_RECONCILED,
         [MSY_MESH_LOAD_REFUSAL] = MSY_REPLICA_REFUSAL,
     };
     bool submit = effect->type == MSY_MESH_SUBMIT;
     bool loaded = submit || effect->load == MSY_MESH_LOAD_REFUSAL;
-    *event = (struct msy_replica_event){.type = loaded ? loads[effect->load] : MSY_REPLICA_REMEMBER,
-                                        .space = effect->space,
-                                        .early = submit && effect->early ? 1 : 0,
-                                        .bytes = effect->bytes};
+    *event =
+        (struct msy_replica_event){.type = loaded ? loads[effect->load] : MSY_REPLICA_SAVE_PEER,
+                                   .space = effect->space,
+                                   .early = submit && effect->early ? 1 : 0,
+                                   .bytes = effect->bytes};
     return submit || effect->type == MSY_MESH_REMEMBER;
 }
 
@@ -192,16 +197,16 @@ bool msy_couple_notice(const struct msy_mesh_effect *effect, struct msy_couple_n
     if (effect->type == MSY_MESH_PEER) {
         notice->type = good ? MESHSYNC_EVENT_PEER_UP : MESHSYNC_EVENT_PEER_DOWN;
         notice->space = 0;
-        notice->words = good ? NULL : meshsync_strerror(effect->status);
+        notice->message = good ? NULL : meshsync_strerror(effect->status);
     } else if (effect->type == MSY_MESH_SYNCED) {
         notice->type = MESHSYNC_EVENT_SYNCED;
     } else if (effect->type == MSY_MESH_ALARM) {
         notice->type = MESHSYNC_EVENT_ALARM;
-        notice->words = effect->text;
+        notice->message = effect->text;
     } else if (effect->type == MSY_MESH_MEMBER) {
         notice->type = MESHSYNC_EVENT_MEMBER;
         notice->space = 0;
-        notice->words = couple_presence(effect->id);
+        notice->message = couple_presence(effect->id);
     } else {
         return false;
     }

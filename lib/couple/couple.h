@@ -14,7 +14,7 @@
 #include "replica/replica.h"
 
 /* Returns the store callbacks for the mesh state machine. They borrow `judges`. */
-struct msy_mesh_ports msy_couple_ports(struct msy_judges *judges);
+struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *judges);
 
 /*
  * Converts an effect of the replica state machine to an event for the mesh state machine. Returns
@@ -35,7 +35,7 @@ struct msy_couple_notice {
     meshsync_event_type type;
     uint32_t space;
     const uint8_t *device;
-    const char *words;
+    const char *message;
 };
 /* Converts an effect of the mesh state machine to a notification. Returns false if the effect is
  * not for the application. */
@@ -46,7 +46,7 @@ bool msy_couple_notice(const struct msy_mesh_effect *effect, struct msy_couple_n
 void msy_couple_time(struct msy_replica *replica, const struct msy_peer_time *at_peers,
                      uint64_t unix_ms, uint64_t mono_ms);
 /* Returns true if most connected peers lack the local tip that MSY_REPLICA_AHEAD reported. The
- * caller must then call msy_replica_put_right(). mesh may be NULL. */
+ * caller must then call msy_replica_recover_clock(). mesh may be NULL. */
 bool msy_couple_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip);
 
 #endif

@@ -8,7 +8,7 @@
 
 enum { CLEAR_BYTES_MAX = 1 << 30 };
 
-void msy_past_init(struct msy_past *clear, struct msy_alloc *alloc)
+void msy_clear_init(struct msy_clear *clear, struct msy_alloc *alloc)
 {
     clear->looked = clear->lsn;
     clear->begun = false;
@@ -16,18 +16,18 @@ void msy_past_init(struct msy_past *clear, struct msy_alloc *alloc)
     msy_buf_init(&clear->marks, alloc, CLEAR_BYTES_MAX);
 }
 
-void msy_past_fini(struct msy_past *clear)
+void msy_clear_fini(struct msy_clear *clear)
 {
     msy_buf_fini(&clear->marks);
 }
 
-static bool clear_has(const struct msy_past *clear, uint64_t lsn)
+static bool clear_has(const struct msy_clear *clear, uint64_t lsn)
 {
     uint64_t at = clear->lsn - 1 - lsn;
     return at / 8 < clear->marks.len && (clear->marks.data[at / 8] >> (at % 8) & 1) != 0;
 }
 
-static meshsync_status clear_mark(struct msy_past *clear, const struct msy_tip *cause)
+static meshsync_status clear_mark(struct msy_clear *clear, const struct msy_tip *cause)
 {
     uint64_t lsn = 0;
     meshsync_status status =
@@ -50,7 +50,7 @@ static meshsync_status clear_mark(struct msy_past *clear, const struct msy_tip *
     return MESHSYNC_OK;
 }
 
-static meshsync_status clear_mark_causes(struct msy_past *clear,
+static meshsync_status clear_mark_causes(struct msy_clear *clear,
                                          const struct msy_change_header *header)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -75,7 +75,7 @@ static meshsync_status clear_mark_causes(struct msy_past *clear,
  * compacted change are no longer known. Because such a change is old, its author is assumed to have
  * seen every earlier change in this log.
  */
-static meshsync_status clear_reaches(struct msy_past *clear, uint64_t lsn, bool *reaches)
+static meshsync_status clear_reaches(struct msy_clear *clear, uint64_t lsn, bool *reaches)
 {
     meshsync_status status = MESHSYNC_OK;
     if (!clear->begun) {
@@ -89,7 +89,7 @@ static meshsync_status clear_reaches(struct msy_past *clear, uint64_t lsn, bool 
             continue;
         }
         status = msy_history_record(clear->txn, clear->looked, &record);
-        if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
+        if (status == MESHSYNC_OK && msy_record_is_stub(&record)) {
             clear->before = clear->looked;
             continue;
         }
@@ -104,11 +104,11 @@ static meshsync_status clear_reaches(struct msy_past *clear, uint64_t lsn, bool 
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-meshsync_status msy_past_clears(struct msy_past *clear, const struct msy_vector *vector,
-                                const struct msy_tip *tip, uint64_t lsn, bool *clears)
+meshsync_status msy_clear_covers(struct msy_clear *clear, const struct msy_vector *vector,
+                                 const struct msy_tip *tip, uint64_t lsn, bool *clears)
 {
     struct msy_tip named = *tip;
-    meshsync_status status = msy_history_name(clear->txn, clear->space, &named);
+    meshsync_status status = msy_history_resolve_tip(clear->txn, clear->space, &named);
     if (status == MESHSYNC_OK && !msy_actor_equal(&named.actor, &tip->actor)) {
         return clear_reaches(clear, lsn, clears);
     }
@@ -118,17 +118,17 @@ meshsync_status msy_past_clears(struct msy_past *clear, const struct msy_vector 
                                  : status;
 }
 
-meshsync_status msy_past_knew(struct msy_past *clear, const struct msy_tip *tip, uint64_t lsn,
-                              bool *knew)
+meshsync_status msy_clear_has_ancestor(struct msy_clear *clear, const struct msy_tip *tip,
+                                       uint64_t lsn, bool *knew)
 {
     struct msy_tip named = *tip;
-    meshsync_status status = msy_history_name(clear->txn, clear->space, &named);
+    meshsync_status status = msy_history_resolve_tip(clear->txn, clear->space, &named);
     *knew = status == MESHSYNC_OK && lsn < clear->lsn;
     return *knew && !msy_actor_equal(&named.actor, &tip->actor) ? clear_reaches(clear, lsn, knew)
                                                                 : status;
 }
 
-meshsync_status msy_past_read_clear(meshsync_bytes payload, struct msy_vector *vector)
+meshsync_status msy_clear_read_vector(meshsync_bytes payload, struct msy_vector *vector)
 {
     struct msy_cursor cursor;
     uint32_t count = 0;

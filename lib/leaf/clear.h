@@ -10,7 +10,7 @@
 #include "log/log.h"
 #include "wire/change.h"
 
-struct msy_past {
+struct msy_clear {
     struct msy_store_txn *txn;
     uint32_t space;
     const struct msy_change_header *header; /* Header of the change. Borrowed. */
@@ -19,28 +19,28 @@ struct msy_past {
     struct msy_change_header *scratch;      /* Borrowed; too large for a stack frame. */
     uint64_t looked;      /* The dependencies of all marked changes from this LSN on are marked. */
     uint64_t before;      /* LSN of a stub that was reached. All earlier changes are treated as
-                        ancestors. */
+                             ancestors. */
     struct msy_buf marks; /* Ancestor bitmap: one bit per LSN below lsn, descending. */
     bool begun;           /* The bitmap has been started; it is built on demand. */
 };
 
 /* The caller must first set the members from txn to scratch. */
-void msy_past_init(struct msy_past *clear, struct msy_alloc *alloc);
-void msy_past_fini(struct msy_past *clear);
+void msy_clear_init(struct msy_clear *clear, struct msy_alloc *alloc);
+void msy_clear_fini(struct msy_clear *clear);
 /* Sets *clears if a CLEAR op with this vector, in the change that `clear` describes, supersedes the
  * dots of the change at lsn. tip identifies the change at lsn by actor, seq and 8 bytes of its
  * hash. */
-meshsync_status msy_past_clears(struct msy_past *clear, const struct msy_vector *vector,
-                                const struct msy_tip *tip, uint64_t lsn, bool *clears);
+meshsync_status msy_clear_covers(struct msy_clear *clear, const struct msy_vector *vector,
+                                 const struct msy_tip *tip, uint64_t lsn, bool *clears);
 
 /* Sets *knew if the change at lsn, identified by tip, is a causal ancestor of the change that
  * `clear` describes. The caller must have checked that the latter change covers tip's actor and
  * seq. That check alone is insufficient only if the actor has forked. */
-meshsync_status msy_past_knew(struct msy_past *clear, const struct msy_tip *tip, uint64_t lsn,
-                              bool *knew);
+meshsync_status msy_clear_has_ancestor(struct msy_clear *clear, const struct msy_tip *tip,
+                                       uint64_t lsn, bool *knew);
 
 /* Parses the payload of a CLEAR op into vector, replacing its contents. The tips have no hashes.
  * Returns E_PROTOCOL if the payload is malformed. */
-meshsync_status msy_past_read_clear(meshsync_bytes payload, struct msy_vector *vector);
+meshsync_status msy_clear_read_vector(meshsync_bytes payload, struct msy_vector *vector);
 
 #endif

@@ -67,7 +67,7 @@ meshsync_status msy_control_leaf(struct msy_store_txn *txn, uint32_t space, mesh
     }
     const meshsync_bytes key = msy_key_state(bytes, space, number, path);
     status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
-    return status == MESHSYNC_OK ? msy_store_doubt_leaf(txn, key, msy_leaf_read(leaf, key, value))
+    return status == MESHSYNC_OK ? msy_store_flag_leaf(txn, key, msy_leaf_read(leaf, key, value))
                                  : status;
 }
 
@@ -130,7 +130,7 @@ meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_
     }
     *payload = msy_bytes(record.change.data + entry->payload_at, entry->payload_len);
     const struct msy_store_part part = {entry->lsn, *payload, entry->payload_crc};
-    return msy_store_is_sound(txn, &part)
+    return msy_store_checksum_ok(txn, &part)
                ? MESHSYNC_OK
                : msy_store_suspect(txn, entry->lsn, MESHSYNC_E_STORE_CORRUPT);
 }
@@ -150,7 +150,7 @@ bool msy_control_is(meshsync_bytes path, const char *word)
     return msy_path_next(&path, scratch, &first) && msy_bytes_equal(first, msy_key_name(word));
 }
 
-bool msy_control_always(meshsync_bytes collection, meshsync_bytes path)
+bool msy_control_is_exempt(meshsync_bytes collection, meshsync_bytes path)
 {
     static const char *const words[] = {"access", "genesis", "invite", "member", "ahead", "merge"};
     uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
@@ -165,7 +165,7 @@ bool msy_control_always(meshsync_bytes collection, meshsync_bytes path)
     return found;
 }
 
-bool msy_control_second(meshsync_bytes path, meshsync_bytes payload)
+bool msy_control_needs_v2(meshsync_bytes path, meshsync_bytes payload)
 {
     uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
     struct msy_cursor cursor;
@@ -205,14 +205,14 @@ meshsync_status msy_control_header(const struct msy_record *record,
 /* A scan of the state visits a large change once for each of its values, so verifying the record's
  * checksum every time would make the scan quadratic. For a large record, the header is checked
  * against the hash and the LSN against the index instead. */
-meshsync_status msy_control_named(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                  struct msy_record *record, struct msy_change_header *scratch)
+meshsync_status msy_control_record_at(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                      struct msy_record *record, struct msy_change_header *scratch)
 {
     enum { CHECKED_BYTES_MAX = 4096 };
     uint64_t indexed = lsn;
     meshsync_status status = msy_history_record_raw(txn, lsn, record);
     if (status == MESHSYNC_OK && record->all.len <= CHECKED_BYTES_MAX) {
-        indexed = msy_record_sound(record, lsn) ? lsn : 0;
+        indexed = msy_record_checksum_ok(record, lsn) ? lsn : 0;
     } else if (status == MESHSYNC_OK) {
         status = msy_control_header(record, scratch);
         if (status == MESHSYNC_OK) {
@@ -225,13 +225,13 @@ meshsync_status msy_control_named(struct msy_store_txn *txn, uint32_t space, uin
     return msy_store_suspect(txn, lsn, damaged ? MESHSYNC_E_STORE_CORRUPT : status);
 }
 
-meshsync_status msy_control_stamp(struct msy_store_txn *txn, uint64_t lsn, uint64_t *hlc)
+meshsync_status msy_control_timestamp(struct msy_store_txn *txn, uint64_t lsn, uint64_t *hlc)
 {
     struct msy_record record;
     struct msy_change_header header;
     meshsync_status status = msy_history_record(txn, lsn, &record);
     header.hlc = 0; /* The timestamp of a compacted change is unknown. */
-    if (status == MESHSYNC_OK && !msy_record_forgotten(&record)) {
+    if (status == MESHSYNC_OK && !msy_record_is_stub(&record)) {
         status = msy_store_suspect(txn, lsn, msy_control_header(&record, &header));
     }
     *hlc = status == MESHSYNC_OK ? header.hlc : 0;

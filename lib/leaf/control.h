@@ -58,10 +58,10 @@ bool msy_control_is(meshsync_bytes path, const char *word);
 /* Returns true for control records that take effect even if their change is excluded. Records that
  * define permissions are evaluated by the permission rules alone, and the others only determine
  * which changes are accepted. */
-bool msy_control_always(meshsync_bytes collection, meshsync_bytes path);
+bool msy_control_is_exempt(meshsync_bytes collection, meshsync_bytes path);
 /* Returns true for a record that format version 1 would misread: "access", "upgrade", or a version
  * 2 invitation. payload is the encoded value of the op. */
-bool msy_control_second(meshsync_bytes path, meshsync_bytes payload);
+bool msy_control_needs_v2(meshsync_bytes path, meshsync_bytes payload);
 /* Parses the change header of a log record. Returns E_STORE_CORRUPT if it does not match the
  * record's hash. */
 meshsync_status msy_control_header(const struct msy_record *record,
@@ -69,10 +69,10 @@ meshsync_status msy_control_header(const struct msy_record *record,
 /* Reads the log record that a leaf entry references, at a cost independent of the record's size.
  * Only the record's hash and header are verified. Overwrites scratch. Returns E_STORE_CORRUPT if
  * the record is missing or damaged. */
-meshsync_status msy_control_named(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                  struct msy_record *record, struct msy_change_header *scratch);
+meshsync_status msy_control_record_at(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                      struct msy_record *record, struct msy_change_header *scratch);
 /* Gets the HLC timestamp of the change at an LSN, or 0 if the change was compacted. */
-meshsync_status msy_control_stamp(struct msy_store_txn *txn, uint64_t lsn, uint64_t *hlc);
+meshsync_status msy_control_timestamp(struct msy_store_txn *txn, uint64_t lsn, uint64_t *hlc);
 
 /* Gets the sort key that orders an entry among its concurrent siblings. */
 meshsync_status msy_control_order(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,

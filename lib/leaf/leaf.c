@@ -359,7 +359,7 @@ void msy_leaf_add_delta(struct msy_leaf *leaf, int64_t delta)
     }
 }
 
-void msy_leaf_take_delta(struct msy_leaf *leaf, int64_t delta)
+void msy_leaf_subtract_delta(struct msy_leaf *leaf, int64_t delta)
 {
     if (delta >= 0) {
         leaf->plus -= (uint64_t)delta;

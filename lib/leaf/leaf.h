@@ -62,7 +62,7 @@ meshsync_status msy_leaf_add(struct msy_leaf *leaf, const struct msy_leaf_entry 
 void msy_leaf_remove(struct msy_leaf *leaf, uint32_t at);
 meshsync_status msy_leaf_add_reset(struct msy_leaf *leaf, const struct msy_leaf_reset *reset);
 void msy_leaf_add_delta(struct msy_leaf *leaf, int64_t delta);
-void msy_leaf_take_delta(struct msy_leaf *leaf, int64_t delta);
+void msy_leaf_subtract_delta(struct msy_leaf *leaf, int64_t delta);
 /* Returns true if a reset in the leaf covers the actor's increments with this seq. */
 bool msy_leaf_resets(const struct msy_leaf *leaf, const struct msy_actor *actor, uint64_t seq);
 int64_t msy_leaf_sum(const struct msy_leaf *leaf);

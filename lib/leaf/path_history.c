@@ -12,13 +12,13 @@
 /* The cache takes 32 bytes per op and is emptied when it reaches this size. */
 enum { PATHLOG_BYTES_MAX = 64 << 20, PATHLOG_SLOTS = 4096 };
 
-struct msy_back_sorted {
-    struct msy_back_op op;
+struct msy_pathlog_sorted {
+    struct msy_pathlog_op op;
     meshsync_bytes path;
 };
 
-void msy_back_init(struct msy_back *back, struct msy_alloc *alloc, struct msy_store_txn *txn,
-                   uint32_t space)
+void msy_pathlog_init(struct msy_pathlog *back, struct msy_alloc *alloc, struct msy_store_txn *txn,
+                      uint32_t space)
 {
     memset(back, 0, sizeof *back);
     back->alloc = alloc;
@@ -28,12 +28,12 @@ void msy_back_init(struct msy_back *back, struct msy_alloc *alloc, struct msy_st
     msy_buf_init(&back->places, alloc, (size_t)MSY_CHANGE_OPS_MAX * sizeof(struct msy_op_place));
 }
 
-void msy_back_reset(struct msy_back *back)
+void msy_pathlog_reset(struct msy_pathlog *back)
 {
     for (uint32_t i = 0; i < PATHLOG_SLOTS && back->bytes_kept > 0; i++) {
         while (back->slots[i] != NULL) {
-            struct msy_back_change *change = back->slots[i];
-            back->slots[i] = change->older;
+            struct msy_pathlog_change *change = back->slots[i];
+            back->slots[i] = change->next;
             msy_free(back->alloc, change, change->size);
         }
     }
@@ -41,16 +41,16 @@ void msy_back_reset(struct msy_back *back)
     back->generation += 1;
 }
 
-void msy_back_want(struct msy_back *back, msy_change_wants_fn wants, const void *user)
+void msy_pathlog_filter(struct msy_pathlog *back, msy_change_wants_fn wants, const void *user)
 {
-    msy_back_reset(back);
+    msy_pathlog_reset(back);
     back->wants = wants;
     back->wants_user = user;
 }
 
-void msy_back_fini(struct msy_back *back)
+void msy_pathlog_fini(struct msy_pathlog *back)
 {
-    msy_back_reset(back);
+    msy_pathlog_reset(back);
     if (back->parsed != NULL) {
         msy_change_fini(back->parsed);
         msy_free(back->alloc, back->parsed, sizeof *back->parsed);
@@ -79,8 +79,8 @@ static uint64_t pathlog_prefix(meshsync_bytes path)
 
 static int pathlog_order(const void *a, const void *b)
 {
-    const struct msy_back_sorted *left = (const struct msy_back_sorted *)a;
-    const struct msy_back_sorted *right = (const struct msy_back_sorted *)b;
+    const struct msy_pathlog_sorted *left = (const struct msy_pathlog_sorted *)a;
+    const struct msy_pathlog_sorted *right = (const struct msy_pathlog_sorted *)b;
     if (left->op.collection != right->op.collection) {
         return left->op.collection < right->op.collection ? -1 : 1;
     }
@@ -93,7 +93,7 @@ static int pathlog_order(const void *a, const void *b)
 
 /* Sorts the ops of the parsed change into back->sorted. Ops that were trimmed away are skipped and
  * subtracted from the parsed change's ops_count. */
-static meshsync_status pathlog_sort(struct msy_back *back, uint64_t lsn, meshsync_bytes trailer)
+static meshsync_status pathlog_sort(struct msy_pathlog *back, uint64_t lsn, meshsync_bytes trailer)
 {
     struct msy_cursor cursor;
     const uint32_t count = back->parsed->ops_count;
@@ -116,16 +116,17 @@ static meshsync_status pathlog_sort(struct msy_back *back, uint64_t lsn, meshsyn
                 return MESHSYNC_E_STORE_CORRUPT;
             }
         }
-        if (op->form == MSY_OP_GONE) {
+        if (op->form == MSY_OP_DROPPED) {
             continue;
         }
-        back->sorted[kept] = (struct msy_back_sorted){.op = {.first = pathlog_prefix(op->path),
-                                                             .before = before < lsn ? before : 0,
-                                                             .collection = op->collection,
-                                                             .index = index,
-                                                             .at = op->at,
-                                                             .blank = op->form == MSY_OP_BLANK},
-                                                      .path = op->path};
+        back->sorted[kept] =
+            (struct msy_pathlog_sorted){.op = {.first = pathlog_prefix(op->path),
+                                               .before = before < lsn ? before : 0,
+                                               .collection = op->collection,
+                                               .index = index,
+                                               .at = op->at,
+                                               .redacted = op->form == MSY_OP_REDACTED},
+                                        .path = op->path};
         sorted = sorted &&
                  (kept == 0 || pathlog_order(&back->sorted[kept - 1], &back->sorted[kept]) < 0);
         kept += 1;
@@ -138,19 +139,19 @@ static meshsync_status pathlog_sort(struct msy_back *back, uint64_t lsn, meshsyn
 }
 
 /* Allocates the cache entry and its arrays as one block, because many changes have a single op. */
-static struct msy_back_change *pathlog_cache_entry(struct msy_back *back)
+static struct msy_pathlog_change *pathlog_cache_entry(struct msy_pathlog *back)
 {
     const struct msy_change *parsed = back->parsed;
-    const size_t ops_bytes = parsed->ops_count * sizeof(struct msy_back_op);
+    const size_t ops_bytes = parsed->ops_count * sizeof(struct msy_pathlog_op);
     const size_t refs_bytes = parsed->refs_count * sizeof(struct msy_ref);
     const size_t names_bytes = parsed->collections_count * sizeof(meshsync_bytes);
-    const size_t size = sizeof(struct msy_back_change) + ops_bytes + refs_bytes + names_bytes;
-    struct msy_back_change *change = (struct msy_back_change *)msy_new(back->alloc, size);
+    const size_t size = sizeof(struct msy_pathlog_change) + ops_bytes + refs_bytes + names_bytes;
+    struct msy_pathlog_change *change = (struct msy_pathlog_change *)msy_new(back->alloc, size);
     if (change == NULL) {
         return NULL;
     }
     uint8_t *at = (uint8_t *)(change + 1); /* All the arrays have pointer alignment. */
-    struct msy_back_op *ops = (struct msy_back_op *)(void *)at;
+    struct msy_pathlog_op *ops = (struct msy_pathlog_op *)(void *)at;
     for (uint32_t i = 0; i < parsed->ops_count; i++) {
         ops[i] = back->sorted[i].op;
     }
@@ -173,11 +174,11 @@ static struct msy_back_change *pathlog_cache_entry(struct msy_back *back)
 }
 
 /* Represents a stub as a change without ops. */
-static void pathlog_load_stub(struct msy_back *back, const struct msy_record *record)
+static void pathlog_load_stub(struct msy_pathlog *back, const struct msy_record *record)
 {
     struct msy_change *parsed = back->parsed;
     struct msy_tip name;
-    msy_record_name(record, &name);
+    msy_record_stub_tip(record, &name);
     parsed->header.actor = name.actor;
     parsed->header.seq = name.seq;
     parsed->bytes = msy_bytes(NULL, 0);
@@ -186,7 +187,7 @@ static void pathlog_load_stub(struct msy_back *back, const struct msy_record *re
     parsed->collections_count = 0;
 }
 
-static meshsync_status pathlog_parse(struct msy_back *back, const struct msy_record *record)
+static meshsync_status pathlog_parse(struct msy_pathlog *back, const struct msy_record *record)
 {
     meshsync_bytes bytes = record->change;
     if (back->parsed == NULL) {
@@ -196,7 +197,7 @@ static meshsync_status pathlog_parse(struct msy_back *back, const struct msy_rec
         }
         msy_change_init(back->parsed, back->alloc);
     }
-    if (msy_record_forgotten(record)) {
+    if (msy_record_is_stub(record)) {
         pathlog_load_stub(back, record);
         return MESHSYNC_OK;
     }
@@ -209,7 +210,7 @@ static meshsync_status pathlog_parse(struct msy_back *back, const struct msy_rec
         bytes = msy_buf_bytes(back->copy);
     }
     msy_buf_reset(&back->places);
-    if (back->wants != NULL && msy_record_sealed(record)) {
+    if (back->wants != NULL && msy_record_has_checksum(record)) {
         meshsync_status picked =
             msy_change_pick(back->parsed, bytes, back->wants, back->wants_user, &back->places);
         return picked == MESHSYNC_OK
@@ -220,32 +221,33 @@ static meshsync_status pathlog_parse(struct msy_back *back, const struct msy_rec
                    : picked;
     }
     meshsync_status status = msy_change_parse(back->parsed, bytes, NULL);
-    return status == MESHSYNC_OK && !msy_record_sealed(record)
+    return status == MESHSYNC_OK && !msy_record_has_checksum(record)
                ? msy_change_check(&msy_hasher_default, back->parsed, record->hash, &back->hashes)
                : status;
 }
 
-meshsync_status msy_back_change(struct msy_back *back, uint64_t lsn, struct msy_back_change **out)
+meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
+                                   struct msy_pathlog_change **out)
 {
     struct msy_record record;
     if (back->slots == NULL) {
-        back->slots = (struct msy_back_change **)msy_new_array(back->alloc, PATHLOG_SLOTS,
-                                                               sizeof *back->slots);
+        back->slots = (struct msy_pathlog_change **)msy_new_array(back->alloc, PATHLOG_SLOTS,
+                                                                  sizeof *back->slots);
         if (back->slots == NULL) {
             return MESHSYNC_E_NO_MEMORY;
         }
     }
-    struct msy_back_change **slot = &back->slots[lsn % PATHLOG_SLOTS];
-    struct msy_back_change *change = *slot;
+    struct msy_pathlog_change **slot = &back->slots[lsn % PATHLOG_SLOTS];
+    struct msy_pathlog_change *change = *slot;
     while (change != NULL && change->lsn != lsn) {
-        change = change->older;
+        change = change->next;
     }
     *out = change;
     if (change != NULL) {
         return MESHSYNC_OK;
     }
     if (back->bytes_kept >= PATHLOG_BYTES_MAX || back->copy != NULL) {
-        msy_back_reset(back);
+        msy_pathlog_reset(back);
     }
     meshsync_status status = msy_history_record(back->txn, lsn, &record);
     if (status != MESHSYNC_OK) {
@@ -261,7 +263,7 @@ meshsync_status msy_back_change(struct msy_back *back, uint64_t lsn, struct msy_
                    : msy_store_suspect(back->txn, lsn, MESHSYNC_E_STORE_CORRUPT);
     }
     bool counts = true;
-    status = msy_history_counts(back->txn, back->space, lsn, &counts);
+    status = msy_history_authorized(back->txn, back->space, lsn, &counts);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -270,12 +272,12 @@ meshsync_status msy_back_change(struct msy_back *back, uint64_t lsn, struct msy_
         return MESHSYNC_E_NO_MEMORY;
     }
     change->lsn = lsn;
-    change->counts = counts;
-    change->forgotten = msy_record_forgotten(&record);
+    change->authorized = counts;
+    change->stub = msy_record_is_stub(&record);
     change->local = (record.flags & MSY_RECORD_LOCAL) != 0;
     memcpy(change->hash, record.hash, sizeof change->hash);
     back->bytes_kept += change->size;
-    change->older = *slot;
+    change->next = *slot;
     *slot = change;
     *out = change;
     return MESHSYNC_OK;
@@ -283,17 +285,17 @@ meshsync_status msy_back_change(struct msy_back *back, uint64_t lsn, struct msy_
 
 /* ---- Lookup ---- */
 
-static meshsync_bytes pathlog_path(const struct msy_back_change *change,
-                                   const struct msy_back_op *op)
+static meshsync_bytes pathlog_path(const struct msy_pathlog_change *change,
+                                   const struct msy_pathlog_op *op)
 {
-    struct msy_back_said decoded;
-    msy_back_read(change, op, &decoded);
+    struct msy_pathlog_decoded decoded;
+    msy_pathlog_read(change, op, &decoded);
     return decoded.path;
 }
 
 /* Returns the position of the first op that sorts at or after path. If skip_subtree is set, also
  * skips the ops at path and its descendants. */
-static uint32_t pathlog_seek(const struct msy_back_change *change, uint32_t collection,
+static uint32_t pathlog_seek(const struct msy_pathlog_change *change, uint32_t collection,
                              meshsync_bytes path, bool skip_subtree)
 {
     const uint64_t first = pathlog_prefix(path);
@@ -301,7 +303,7 @@ static uint32_t pathlog_seek(const struct msy_back_change *change, uint32_t coll
     uint32_t high = change->ops_count;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
-        const struct msy_back_op *op = &change->ops[middle];
+        const struct msy_pathlog_op *op = &change->ops[middle];
         bool before = op->collection < collection;
         if (op->collection == collection && path.len >= sizeof first && op->first != first) {
             before = op->first < first;
@@ -319,7 +321,7 @@ static uint32_t pathlog_seek(const struct msy_back_change *change, uint32_t coll
     return low;
 }
 
-static bool pathlog_collection(const struct msy_back_change *change, meshsync_bytes collection,
+static bool pathlog_collection(const struct msy_pathlog_change *change, meshsync_bytes collection,
                                uint32_t *number)
 {
     for (*number = 0; *number < change->collections_count; *number += 1) {
@@ -330,8 +332,8 @@ static bool pathlog_collection(const struct msy_back_change *change, meshsync_by
     return false;
 }
 
-void msy_back_below(const struct msy_back_change *change, meshsync_bytes collection,
-                    meshsync_bytes path, const struct msy_back_op **ops, uint32_t *count)
+void msy_pathlog_below(const struct msy_pathlog_change *change, meshsync_bytes collection,
+                       meshsync_bytes path, const struct msy_pathlog_op **ops, uint32_t *count)
 {
     uint32_t number = 0;
     *ops = change->ops;
@@ -343,8 +345,8 @@ void msy_back_below(const struct msy_back_change *change, meshsync_bytes collect
     }
 }
 
-void msy_back_ops(const struct msy_back_change *change, meshsync_bytes collection,
-                  meshsync_bytes path, const struct msy_back_op **ops, uint32_t *count)
+void msy_pathlog_ops(const struct msy_pathlog_change *change, meshsync_bytes collection,
+                     meshsync_bytes path, const struct msy_pathlog_op **ops, uint32_t *count)
 {
     const uint64_t first_bytes = pathlog_prefix(path);
     uint32_t number = 0;
@@ -365,8 +367,8 @@ void msy_back_ops(const struct msy_back_change *change, meshsync_bytes collectio
 
 /* ---- Reading ops (the change was validated when it was loaded) ---- */
 
-void msy_back_read(const struct msy_back_change *change, const struct msy_back_op *op,
-                   struct msy_back_said *decoded)
+void msy_pathlog_read(const struct msy_pathlog_change *change, const struct msy_pathlog_op *op,
+                      struct msy_pathlog_decoded *decoded)
 {
     uint32_t parts = 0;
     uint64_t number = 0;
@@ -385,18 +387,19 @@ void msy_back_read(const struct msy_back_change *change, const struct msy_back_o
     decoded->kills_count = kills / 2;
 }
 
-void msy_back_kill(const struct msy_back_change *change, struct msy_back_said *decoded,
-                   struct msy_ref *ref, uint32_t *index)
+void msy_pathlog_next_kill(const struct msy_pathlog_change *change,
+                           struct msy_pathlog_decoded *decoded, struct msy_ref *ref,
+                           uint32_t *index)
 {
     uint64_t number = 0;
     uint64_t at = 0;
     (void)msy_mp_uint(&decoded->kills, &number);
     (void)msy_mp_uint(&decoded->kills, &at);
-    *ref = number == 0 ? msy_back_ref(change) : change->refs[number - 1];
+    *ref = number == 0 ? msy_pathlog_ref(change) : change->refs[number - 1];
     *index = (uint32_t)at;
 }
 
-struct msy_ref msy_back_ref(const struct msy_back_change *change)
+struct msy_ref msy_pathlog_ref(const struct msy_pathlog_change *change)
 {
     return (struct msy_ref){
         .actor = change->actor, .seq = change->seq, .hash_prefix = msy_get_be64(change->hash)};

@@ -14,41 +14,41 @@
 #include "wire/change.h"
 
 /* Index entry for one op. Entries are sorted by collection, path and op index. */
-struct msy_back_op {
+struct msy_pathlog_op {
     uint64_t first;      /* First 8 bytes of the path, big endian. Decides most comparisons. */
     uint64_t before;     /* LSN of the previous write to the path; 0 if none or in this change. */
     uint32_t collection; /* Index into the change's collections. */
     uint32_t index;
-    uint32_t at; /* Offset in the change. */
-    bool blank;  /* Redacted: the op wrote a value that was erased, and now reads as a delete. */
+    uint32_t at;   /* Offset in the change. */
+    bool redacted; /* Redacted: the op wrote a value that was erased, and now reads as a delete. */
 };
 
-struct msy_back_change {
-    struct msy_back_change *older; /* Next change in the same hash slot. */
-    size_t size;                   /* Bytes of this object and its arrays. */
+struct msy_pathlog_change {
+    struct msy_pathlog_change *next; /* Next change in the same hash slot. */
+    size_t size;                     /* Bytes of this object and its arrays. */
     uint64_t lsn;
     struct msy_actor actor;
     uint64_t seq;
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
     bool local;
-    bool counts;          /* The change is authorized (msy_history_counts()). */
-    bool forgotten;       /* The change is a stub. It has no ops, so a path's history ends here. */
+    bool authorized;      /* The change is authorized (msy_history_authorized()). */
+    bool stub;            /* The change is a stub. It has no ops, so a path's history ends here. */
     meshsync_bytes bytes; /* Borrowed from the store transaction or from the `copy` buffer. */
-    const struct msy_back_op *ops;
+    const struct msy_pathlog_op *ops;
     const struct msy_ref *refs;
     const meshsync_bytes *collections;
     uint32_t ops_count, collections_count;
 };
 
-struct msy_back {
-    struct msy_store_txn *txn; /* Borrowed. The caller may replace it after msy_back_reset(). */
+struct msy_pathlog {
+    struct msy_store_txn *txn; /* Borrowed. The caller may replace it after msy_pathlog_reset(). */
     uint32_t space;
     struct msy_alloc *alloc;
-    struct msy_back_change **slots; /* Hash table of cached changes by LSN. Owned. */
+    struct msy_pathlog_change **slots; /* Hash table of cached changes by LSN. Owned. */
     size_t bytes_kept;
-    uint32_t generation;            /* Incremented whenever the cache is emptied. */
-    struct msy_change *parsed;      /* Scratch, owned; too large for a stack frame. */
-    struct msy_back_sorted *sorted; /* Scratch. */
+    uint32_t generation;               /* Incremented whenever the cache is emptied. */
+    struct msy_change *parsed;         /* Scratch, owned; too large for a stack frame. */
+    struct msy_pathlog_sorted *sorted; /* Scratch. */
     uint32_t sorted_cap;
     struct msy_buf hashes;     /* Scratch. */
     msy_change_wants_fn wants; /* Filter on the paths to index, or NULL for all. */
@@ -58,40 +58,41 @@ struct msy_back {
                               bytes are copied here so that they outlive the transaction. */
 };
 
-void msy_back_init(struct msy_back *back, struct msy_alloc *alloc, struct msy_store_txn *txn,
-                   uint32_t space);
-void msy_back_reset(struct msy_back *back);
+void msy_pathlog_init(struct msy_pathlog *back, struct msy_alloc *alloc, struct msy_store_txn *txn,
+                      uint32_t space);
+void msy_pathlog_reset(struct msy_pathlog *back);
 /* Empties the cache and from now on indexes only the ops whose paths pass the filter `wants` (NULL
  * for all). A filter makes large changes load about ten times faster. user is borrowed until the
  * next call. */
-void msy_back_want(struct msy_back *back, msy_change_wants_fn wants, const void *user);
-void msy_back_fini(struct msy_back *back);
+void msy_pathlog_filter(struct msy_pathlog *back, msy_change_wants_fn wants, const void *user);
+void msy_pathlog_fini(struct msy_pathlog *back);
 /* Loads the change at an LSN. The result is valid until back->generation changes. A stub yields a
  * change without ops. Returns E_STORE_CORRUPT if the record is damaged or missing. */
-meshsync_status msy_back_change(struct msy_back *back, uint64_t lsn,
-                                struct msy_back_change **change);
+meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
+                                   struct msy_pathlog_change **change);
 /* Finds the ops of a change at exactly this path. Returns *count entries at *ops, ascending by op
  * index. */
-void msy_back_ops(const struct msy_back_change *change, meshsync_bytes collection,
-                  meshsync_bytes path, const struct msy_back_op **ops, uint32_t *count);
-/* Like msy_back_ops(), but also finds the ops at descendant paths. */
-void msy_back_below(const struct msy_back_change *change, meshsync_bytes collection,
-                    meshsync_bytes path, const struct msy_back_op **ops, uint32_t *count);
+void msy_pathlog_ops(const struct msy_pathlog_change *change, meshsync_bytes collection,
+                     meshsync_bytes path, const struct msy_pathlog_op **ops, uint32_t *count);
+/* Like msy_pathlog_ops(), but also finds the ops at descendant paths. */
+void msy_pathlog_below(const struct msy_pathlog_change *change, meshsync_bytes collection,
+                       meshsync_bytes path, const struct msy_pathlog_op **ops, uint32_t *count);
 
 /* A decoded op. It points into the bytes of its change. */
-struct msy_back_said {
+struct msy_pathlog_decoded {
     uint32_t kind;
     meshsync_bytes path;
     meshsync_bytes payload;
     uint32_t kills_count;
-    struct msy_cursor kills; /* For msy_back_kill(). */
+    struct msy_cursor kills; /* For msy_pathlog_next_kill(). */
 };
-void msy_back_read(const struct msy_back_change *change, const struct msy_back_op *op,
-                   struct msy_back_said *decoded);
+void msy_pathlog_read(const struct msy_pathlog_change *change, const struct msy_pathlog_op *op,
+                      struct msy_pathlog_decoded *decoded);
 /* Reads the next dot that the op supersedes into *ref and *index. */
-void msy_back_kill(const struct msy_back_change *change, struct msy_back_said *decoded,
-                   struct msy_ref *ref, uint32_t *index);
+void msy_pathlog_next_kill(const struct msy_pathlog_change *change,
+                           struct msy_pathlog_decoded *decoded, struct msy_ref *ref,
+                           uint32_t *index);
 /* Returns the reference by which other ops identify this change. */
-struct msy_ref msy_back_ref(const struct msy_back_change *change);
+struct msy_ref msy_pathlog_ref(const struct msy_pathlog_change *change);
 
 #endif

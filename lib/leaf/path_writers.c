@@ -13,18 +13,18 @@ enum { WRITERS_LSN_BITS = 38 };
 
 #define WRITERS_LSN_MASK ((UINT64_C(1) << WRITERS_LSN_BITS) - 1)
 
-void msy_remains_init(struct msy_remains *writers, struct msy_alloc *alloc)
+void msy_writers_init(struct msy_writers *writers, struct msy_alloc *alloc)
 {
-    *writers = (struct msy_remains){.alloc = alloc, .ops_max = MSY_REMAINS_OPS_MAX};
+    *writers = (struct msy_writers){.alloc = alloc, .ops_max = MSY_WRITERS_OPS_MAX};
 }
 
-void msy_remains_fini(struct msy_remains *writers)
+void msy_writers_fini(struct msy_writers *writers)
 {
     msy_free(writers->alloc, writers->ops, writers->ops_cap * sizeof *writers->ops);
     writers->ops = NULL;
     writers->ops_cap = 0;
     writers->ops_count = 0;
-    writers->past = 0;
+    writers->horizon = 0;
 }
 
 static uint32_t writers_hash(meshsync_bytes collection, meshsync_bytes path)
@@ -41,13 +41,13 @@ static int writers_order(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
-static bool writers_in_partition(const struct msy_remains *writers, uint32_t hash)
+static bool writers_in_partition(const struct msy_writers *writers, uint32_t hash)
 {
     return (hash & (writers->parts - 1)) == writers->part;
 }
 
 /* Halves the indexed share of the hash space, keeping the half that contains `wanted`. */
-static void writers_halve(struct msy_remains *writers, uint32_t wanted)
+static void writers_halve(struct msy_writers *writers, uint32_t wanted)
 {
     uint32_t kept = 0;
     writers->parts *= 2;
@@ -60,9 +60,9 @@ static void writers_halve(struct msy_remains *writers, uint32_t wanted)
     writers->ops_count = kept;
 }
 
-static meshsync_status writers_change(struct msy_remains *writers, const struct msy_remains_of *of,
-                                      uint64_t lsn, const struct msy_change *change,
-                                      uint32_t wanted)
+static meshsync_status writers_change(struct msy_writers *writers,
+                                      const struct msy_writers_query *of, uint64_t lsn,
+                                      const struct msy_change *change, uint32_t wanted)
 {
     uint32_t dead_count = 0;
     meshsync_status status = msy_history_dead_count(of->txn, of->space, lsn, &dead_count);
@@ -70,7 +70,7 @@ static meshsync_status writers_change(struct msy_remains *writers, const struct 
         const struct msy_op *op = &change->ops[i];
         const uint32_t hash = writers_hash(change->collections[op->collection], op->path);
         bool dead = false;
-        if (op->form == MSY_OP_GONE || !writers_in_partition(writers, hash)) {
+        if (op->form == MSY_OP_DROPPED || !writers_in_partition(writers, hash)) {
             continue;
         }
         if (dead_count > 0 && !of->dead_too) {
@@ -95,7 +95,7 @@ static meshsync_status writers_change(struct msy_remains *writers, const struct 
     return status;
 }
 
-static meshsync_status writers_read(struct msy_remains *writers, const struct msy_remains_of *of,
+static meshsync_status writers_read(struct msy_writers *writers, const struct msy_writers_query *of,
                                     uint64_t past, uint32_t wanted)
 {
     struct msy_change *change = (struct msy_change *)msy_new(writers->alloc, sizeof *change);
@@ -114,7 +114,7 @@ static meshsync_status writers_read(struct msy_remains *writers, const struct ms
             status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
             break;
         }
-        if (status != MESHSYNC_OK || record.space != of->space || msy_record_forgotten(&record)) {
+        if (status != MESHSYNC_OK || record.space != of->space || msy_record_is_stub(&record)) {
             continue;
         }
         status = msy_change_parse(change, record.change, NULL);
@@ -132,24 +132,24 @@ static meshsync_status writers_read(struct msy_remains *writers, const struct ms
     if (status == MESHSYNC_OK && writers->ops_count > 1) {
         qsort(writers->ops, writers->ops_count, sizeof *writers->ops, writers_order);
     }
-    writers->past = status == MESHSYNC_OK ? past : 0;
+    writers->horizon = status == MESHSYNC_OK ? past : 0;
     return status;
 }
 
-meshsync_status msy_remains_before(struct msy_remains *writers, const struct msy_remains_of *of,
+meshsync_status msy_writers_before(struct msy_writers *writers, const struct msy_writers_query *of,
                                    uint64_t lsn, uint64_t *before)
 {
     const uint32_t hash = writers_hash(of->collection, of->path);
     uint32_t at = 0;
     *before = 0;
-    if (writers->past == 0 || !writers_in_partition(writers, hash) ||
+    if (writers->horizon == 0 || !writers_in_partition(writers, hash) ||
         (of->dead_too && !writers->dead_too)) {
-        struct msy_floor watermark;
-        meshsync_status status = msy_floor_read(of->txn, of->space, &watermark);
+        struct msy_watermark watermark;
+        meshsync_status status = msy_watermark_read(of->txn, of->space, &watermark);
         if (status != MESHSYNC_OK || watermark.past == 0) {
             return status;
         }
-        writers->parts = writers->past == 0 ? 1 : writers->parts;
+        writers->parts = writers->horizon == 0 ? 1 : writers->parts;
         writers->part = hash & (writers->parts - 1);
         status = writers_read(writers, of, watermark.past, hash);
         if (status != MESHSYNC_OK) {

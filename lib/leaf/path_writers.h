@@ -17,22 +17,22 @@
 
 /* Maximum number of ops in the index. If there are more, the index covers one partition of the
  * paths, and the log is read again for each other partition. */
-enum { MSY_REMAINS_OPS_MAX = 8 << 20 };
+enum { MSY_WRITERS_OPS_MAX = 8 << 20 };
 
-struct msy_remains {
+struct msy_writers {
     struct msy_alloc *alloc;
     uint64_t *ops; /* Owned, ascending. Each item holds bits of the path's hash, then the LSN. */
     uint32_t ops_count, ops_cap, ops_max;
-    uint64_t past;        /* The index covers the log before this LSN; 0 if it is not built. */
+    uint64_t horizon;     /* The index covers the log before this LSN; 0 if it is not built. */
     bool dead_too;        /* The index includes dead ops. */
     uint32_t part, parts; /* Indexed partition: hash % parts == part. parts is a power of two. */
 };
 
-void msy_remains_init(struct msy_remains *writers, struct msy_alloc *alloc);
-void msy_remains_fini(struct msy_remains *writers);
+void msy_writers_init(struct msy_writers *writers, struct msy_alloc *alloc);
+void msy_writers_fini(struct msy_writers *writers);
 
 /* The path to look up. */
-struct msy_remains_of {
+struct msy_writers_query {
     struct msy_store_txn *txn;
     uint32_t space;
     meshsync_bytes collection; /* Collection name. */
@@ -41,7 +41,7 @@ struct msy_remains_of {
 };
 /* Sets *before to the last full change before lsn that wrote the path, or to 0 if there is none.
  * After a hash collision the result may be a change that wrote another path. */
-meshsync_status msy_remains_before(struct msy_remains *writers, const struct msy_remains_of *of,
+meshsync_status msy_writers_before(struct msy_writers *writers, const struct msy_writers_query *of,
                                    uint64_t lsn, uint64_t *before);
 
 #endif

@@ -88,8 +88,8 @@ bool msy_exact_read(meshsync_bytes context, struct msy_exact *exact)
 {
     uint64_t kind = 0;
     msy_cursor_init(&exact->dots, context);
-    bool good = msy_cursor_varint(&exact->dots, &kind) &&
-                msy_cursor_varint(&exact->dots, &exact->looked_lsn);
+    bool good =
+        msy_cursor_varint(&exact->dots, &kind) && msy_cursor_varint(&exact->dots, &exact->read_lsn);
     exact->kind = (uint32_t)kind;
     return good;
 }

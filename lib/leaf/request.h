@@ -69,7 +69,7 @@ enum { MSY_CONTEXT_STORE_BYTES = 8, MSY_CONTEXT_HEAD_BYTES = 1 + MSY_CONTEXT_STO
  * an ancestor path. */
 struct msy_exact {
     uint32_t kind; /* enum msy_op_kind. */
-    uint64_t looked_lsn;
+    uint64_t read_lsn;
     struct msy_cursor dots; /* For msy_exact_dot(). */
 };
 bool msy_exact_read(meshsync_bytes context, struct msy_exact *exact);

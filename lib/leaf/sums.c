@@ -4,7 +4,7 @@
 #include "leaf/sums.h"
 
 enum { SUMS_KEY_BYTES = 8, SUMS_DELTAS_ROW = 1, SUMS_COUNT_BYTES = 8 };
-enum { SUMS_DELTAS_BYTES_MAX = SUMS_COUNT_BYTES + MSY_SUMS_NOTES_MAX * MSY_SUMS_NOTE_BYTES };
+enum { SUMS_DELTAS_BYTES_MAX = SUMS_COUNT_BYTES + MSY_SUMS_DELTAS_MAX * MSY_SUMS_DELTA_BYTES };
 
 void msy_sums_counter_key(meshsync_bytes state, const struct msy_leaf *leaf, uint8_t key[32])
 {
@@ -54,7 +54,7 @@ static meshsync_status sums_get_deltas(struct msy_store_txn *txn, uint32_t space
         msy_store_get(txn, MSY_TABLE_DIGEST, sums_deltas_key(key, space, collection), value);
     if (status == MESHSYNC_OK &&
         (value->len <= SUMS_COUNT_BYTES || value->len > SUMS_DELTAS_BYTES_MAX ||
-         (value->len - SUMS_COUNT_BYTES) % MSY_SUMS_NOTE_BYTES != 0)) {
+         (value->len - SUMS_COUNT_BYTES) % MSY_SUMS_DELTA_BYTES != 0)) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
     return status;
@@ -79,7 +79,7 @@ meshsync_status msy_sums_count(struct msy_store_txn *txn, uint32_t space, uint32
     *deltas_count = 0;
     meshsync_status status = sums_get_deltas(txn, space, collection, &value);
     if (status == MESHSYNC_OK) {
-        *deltas_count = (uint32_t)((value.len - SUMS_COUNT_BYTES) / MSY_SUMS_NOTE_BYTES);
+        *deltas_count = (uint32_t)((value.len - SUMS_COUNT_BYTES) / MSY_SUMS_DELTA_BYTES);
     } else if (status == MESHSYNC_E_NOT_FOUND) {
         status = sums_get_base(txn, space, collection, &value);
     }
@@ -107,7 +107,7 @@ meshsync_status msy_sums_read(struct msy_store_txn *txn, uint32_t space, uint32_
         return status == MESHSYNC_E_NOT_FOUND ? whole : status;
     }
     *entries = msy_get_be64(value.data);
-    for (size_t at = SUMS_COUNT_BYTES; at < value.len; at += MSY_SUMS_NOTE_BYTES) {
+    for (size_t at = SUMS_COUNT_BYTES; at < value.len; at += MSY_SUMS_DELTA_BYTES) {
         const uint8_t *delta = value.data + at;
         if (delta[44] != 0) {
             msy_lthash_add(sum, delta, delta + 32);
@@ -134,8 +134,8 @@ meshsync_status msy_sums_write(struct msy_store_txn *txn, uint32_t space, uint32
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_sums_note(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                              uint64_t entries, meshsync_bytes deltas)
+meshsync_status msy_sums_add_deltas(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
+                                    uint64_t entries, meshsync_bytes deltas)
 {
     uint8_t key[SUMS_KEY_BYTES + 1];
     uint8_t row[SUMS_DELTAS_BYTES_MAX];

@@ -10,7 +10,7 @@
 #include "secure/crypto.h"
 
 /* Format of a delta: 32-byte key, 12-byte nonce, then u8 1 (added) or 0 (removed). */
-enum { MSY_SUMS_NOTE_BYTES = 45, MSY_SUMS_NOTES_MAX = 8 };
+enum { MSY_SUMS_DELTA_BYTES = 45, MSY_SUMS_DELTAS_MAX = 8 };
 
 /* In a space whose digests use counter totals, each counter is one element of the sum, regardless
  * of its number of increments. Computes that element's key from a leaf and its state key. The
@@ -30,8 +30,8 @@ meshsync_status msy_sums_read(struct msy_store_txn *txn, uint32_t space, uint32_
 /* Writes a complete sum and removes the pending deltas. */
 meshsync_status msy_sums_write(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
                                uint64_t entries, const struct msy_lthash *sum);
-/* Appends deltas. The caller must ensure that the total stays within MSY_SUMS_NOTES_MAX. */
-meshsync_status msy_sums_note(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                              uint64_t entries, meshsync_bytes deltas);
+/* Appends deltas. The caller must ensure that the total stays within MSY_SUMS_DELTAS_MAX. */
+meshsync_status msy_sums_add_deltas(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
+                                    uint64_t entries, meshsync_bytes deltas);
 
 #endif

@@ -13,32 +13,33 @@
 #include "log/compact_watermark.h"
 
 /* Special values that can be passed instead of a local collection number. */
-#define MSY_FLOORS_OTHERS UINT32_C(0)    /* The shared watermark. */
-#define MSY_FLOORS_ALL UINT32_MAX        /* The highest watermark. */
-#define MSY_FLOORS_ANY (UINT32_MAX - 1U) /* The lowest watermark. */
+#define MSY_WATERMARKS_SHARED UINT32_C(0)       /* The shared watermark. */
+#define MSY_WATERMARKS_HIGHEST UINT32_MAX       /* The highest watermark. */
+#define MSY_WATERMARKS_LOWEST (UINT32_MAX - 1U) /* The lowest watermark. */
 
 /* Reads the watermark that applies to a collection. Its `dead` member is not meaningful. */
-meshsync_status msy_floors_read(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                                struct msy_floor *watermark);
-/* Checks whether a collection has its own watermark. With MSY_FLOORS_OTHERS, checks whether any
+meshsync_status msy_watermarks_read(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
+                                    struct msy_watermark *watermark);
+/* Checks whether a collection has its own watermark. With MSY_WATERMARKS_SHARED, checks whether any
  * collection has one. */
-meshsync_status msy_floors_has(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                               bool *has);
+meshsync_status msy_watermarks_has(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
+                                   bool *has);
 /* Finds the first collection numbered *collection or higher that has its own watermark. Returns
  * E_END if there is none. */
-meshsync_status msy_floors_next(struct msy_store_txn *txn, uint32_t space, uint32_t *collection,
-                                struct msy_floor *watermark);
+meshsync_status msy_watermarks_next(struct msy_store_txn *txn, uint32_t space, uint32_t *collection,
+                                    struct msy_watermark *watermark);
 /* Gets a number that increases whenever any watermark of the space advances. */
-meshsync_status msy_floors_moves(struct msy_store_txn *txn, uint32_t space, uint64_t *moves);
+meshsync_status msy_watermarks_progress(struct msy_store_txn *txn, uint32_t space, uint64_t *moves);
 
 /* Gives a collection its own watermark, starting at the position of the shared watermark. */
-meshsync_status msy_floors_divide(struct msy_store_txn *txn, uint32_t space, uint32_t collection);
+meshsync_status msy_watermarks_split(struct msy_store_txn *txn, uint32_t space,
+                                     uint32_t collection);
 /* Advances a collection's own watermark, or the shared one, and raises the space watermark to
  * match. */
-meshsync_status msy_floors_move(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                                const struct msy_floor *watermark);
+meshsync_status msy_watermarks_advance(struct msy_store_txn *txn, uint32_t space,
+                                       uint32_t collection, const struct msy_watermark *watermark);
 /* Records that no collection can be read at a data version before the LSN `past` any more. */
-meshsync_status msy_floors_raise(struct msy_store_txn *txn, uint32_t space, uint64_t past,
-                                 uint64_t hlc);
+meshsync_status msy_watermarks_raise(struct msy_store_txn *txn, uint32_t space, uint64_t past,
+                                     uint64_t hlc);
 
 #endif

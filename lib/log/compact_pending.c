@@ -22,21 +22,21 @@ meshsync_status msy_owing_again(struct msy_store_txn *txn, uint32_t space, uint6
 {
     const struct msy_actor whole = owing_whole();
     struct msy_actor actor = {{0}};
-    struct msy_floor floor;
+    struct msy_watermark floor;
     uint64_t seq = 0;
-    meshsync_status status = msy_history_next_owed(txn, space, &actor, &seq);
+    meshsync_status status = msy_history_next_pending(txn, space, &actor, &seq);
     if (status == MESHSYNC_E_END) {
-        status = msy_floor_read(txn, space, &floor);
+        status = msy_watermark_read(txn, space, &floor);
         if (status == MESHSYNC_OK) { /* Who took names was told their ground. */
-            status = from < floor.past ? msy_history_next_ground(txn, space, &actor, &seq)
+            status = from < floor.past ? msy_history_next_stub_dep(txn, space, &actor, &seq)
                                        : MESHSYNC_E_END;
         }
     }
     if (status == MESHSYNC_OK) {
-        status = msy_history_owed(txn, space, &whole, &seq);
+        status = msy_history_pending(txn, space, &whole, &seq);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_floor_owe(txn, space, &whole, seq < last ? last : seq + 1);
+        status = msy_watermark_set_pending(txn, space, &whole, seq < last ? last : seq + 1);
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
@@ -46,13 +46,13 @@ meshsync_status msy_history_complete(struct msy_store_txn *txn, uint32_t space, 
     struct msy_actor actor = {{0}};
     uint64_t seq = 0;
     *complete = true;
-    meshsync_status status = msy_history_next_owed(txn, space, &actor, &seq);
+    meshsync_status status = msy_history_next_pending(txn, space, &actor, &seq);
     while (status == MESHSYNC_OK && *complete) {
         if (!msy_owing_is_whole(actor.id)) {
             status = msy_history_has(txn, space, &actor, seq, complete);
         }
         if (status == MESHSYNC_OK && *complete) {
-            status = msy_history_next_owed(txn, space, &actor, &seq);
+            status = msy_history_next_pending(txn, space, &actor, &seq);
         }
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
@@ -126,7 +126,7 @@ static meshsync_status owing_back(struct msy_store_txn *txn, uint32_t space, uin
 meshsync_status msy_names_tips(struct msy_store_txn *txn, uint32_t space, struct msy_buf *out)
 {
     struct msy_vector vector;
-    struct msy_floor floor;
+    struct msy_watermark floor;
     struct msy_actor actor = {{0}};
     uint64_t seq = 0;
     uint64_t stamp = 0;
@@ -134,7 +134,7 @@ meshsync_status msy_names_tips(struct msy_store_txn *txn, uint32_t space, struct
     msy_vector_init(&vector, out->alloc);
     meshsync_status status = owing_stamp(txn, &stamp);
     if (status == MESHSYNC_OK) {
-        status = msy_floor_read(txn, space, &floor);
+        status = msy_watermark_read(txn, space, &floor);
     }
     if (status == MESHSYNC_OK) {
         status = msy_history_erased(txn, space, &erased);
@@ -153,7 +153,7 @@ meshsync_status msy_names_tips(struct msy_store_txn *txn, uint32_t space, struct
     }
     msy_vector_fini(&vector);
     while (status == MESHSYNC_OK) {
-        status = msy_history_next_ground(txn, space, &actor, &seq);
+        status = msy_history_next_stub_dep(txn, space, &actor, &seq);
         if (status == MESHSYNC_OK) {
             status = owing_put(out, &actor, seq, stamp);
         }

@@ -40,7 +40,7 @@ struct stubs_row {
 static meshsync_bytes stubs_key(uint8_t key[STUBS_KEY_BYTES], uint64_t lsn)
 {
     msy_put_be32(key, 0);
-    key[4] = MSY_NAME_ROW_CALLED;
+    key[4] = MSY_NAME_ROW_STUBS;
     msy_put_be64(key + 5, lsn / STUBS_LSNS);
     return msy_bytes(key, STUBS_KEY_BYTES);
 }
@@ -82,14 +82,14 @@ static bool stubs_valid(meshsync_bytes value)
 static meshsync_status stubs_row(struct msy_store_txn *txn, uint64_t lsn, meshsync_bytes *value)
 {
     uint8_t key[STUBS_KEY_BYTES];
-    if (!msy_store_forgot(txn)) {
+    if (!msy_store_has_compacted(txn)) {
         return MESHSYNC_E_NOT_FOUND;
     }
     meshsync_status status = msy_store_get(txn, MSY_TABLE_NAMES, stubs_key(key, lsn), value);
     return status == MESHSYNC_OK && !stubs_valid(*value) ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-meshsync_status msy_called_get(struct msy_store_txn *txn, uint64_t lsn, struct msy_record *record)
+meshsync_status msy_stubs_get(struct msy_store_txn *txn, uint64_t lsn, struct msy_record *record)
 {
     meshsync_bytes value;
     meshsync_status status = stubs_row(txn, lsn, &value);
@@ -112,7 +112,7 @@ meshsync_status msy_called_get(struct msy_store_txn *txn, uint64_t lsn, struct m
     return value.data[0] == STUBS_LOSSY ? MESHSYNC_E_STORE_CORRUPT : MESHSYNC_E_NOT_FOUND;
 }
 
-void msy_record_name(const struct msy_record *record, struct msy_tip *tip)
+void msy_record_stub_tip(const struct msy_record *record, struct msy_tip *tip)
 {
     struct stubs_entry stub;
     const uint8_t *names =
@@ -121,11 +121,11 @@ void msy_record_name(const struct msy_record *record, struct msy_tip *tip)
     *tip = stub.tip;
 }
 
-meshsync_status msy_called_next(struct msy_store_txn *txn, uint64_t *lsn, uint64_t until)
+meshsync_status msy_stubs_next(struct msy_store_txn *txn, uint64_t *lsn, uint64_t until)
 {
     uint8_t from[STUBS_KEY_BYTES];
     uint64_t found = 0;
-    if (!msy_store_forgot(txn)) {
+    if (!msy_store_has_compacted(txn)) {
         return MESHSYNC_E_END;
     }
     struct msy_store_each row = {
@@ -151,14 +151,14 @@ meshsync_status msy_called_next(struct msy_store_txn *txn, uint64_t *lsn, uint64
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_called_last(struct msy_store_txn *txn, uint64_t *lsn)
+meshsync_status msy_stubs_last(struct msy_store_txn *txn, uint64_t *lsn)
 {
     uint8_t end_key[STUBS_KEY_BYTES];
     meshsync_bytes key;
     meshsync_bytes value;
     struct msy_store_iter *iter = NULL;
     *lsn = 0;
-    if (!msy_store_forgot(txn)) {
+    if (!msy_store_has_compacted(txn)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_store_iter_open(txn, MSY_TABLE_NAMES, &iter);
@@ -255,8 +255,8 @@ static uint32_t stubs_index(const struct stubs_row *row, uint64_t lsn)
     return at;
 }
 
-meshsync_status msy_called_put(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                               const struct msy_tip *tip, uint32_t flags, bool force)
+meshsync_status msy_stubs_put(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                              const struct msy_tip *tip, uint32_t flags, bool force)
 {
     struct stubs_row row;
     meshsync_status status = stubs_load(txn, lsn, &row);
@@ -275,7 +275,7 @@ meshsync_status msy_called_put(struct msy_store_txn *txn, uint32_t space, uint64
     return stubs_write(txn, &row);
 }
 
-meshsync_status msy_called_del(struct msy_store_txn *txn, uint64_t lsn)
+meshsync_status msy_stubs_del(struct msy_store_txn *txn, uint64_t lsn)
 {
     struct stubs_row row;
     meshsync_status status = stubs_load(txn, lsn, &row);

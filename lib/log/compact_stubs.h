@@ -8,19 +8,19 @@
 #include "log/schema.h"
 
 /* Gets the actor, sequence number and hash from the record of a compacted change. */
-void msy_record_name(const struct msy_record *record, struct msy_tip *tip);
+void msy_record_stub_tip(const struct msy_record *record, struct msy_tip *tip);
 /* Reads a stub as a log record. Returns E_NOT_FOUND if the LSN has no stub. */
-meshsync_status msy_called_get(struct msy_store_txn *txn, uint64_t lsn, struct msy_record *record);
+meshsync_status msy_stubs_get(struct msy_store_txn *txn, uint64_t lsn, struct msy_record *record);
 /* Finds the first LSN in [*lsn, until) that has a stub. Returns E_END if there is none. */
-meshsync_status msy_called_next(struct msy_store_txn *txn, uint64_t *lsn, uint64_t until);
+meshsync_status msy_stubs_next(struct msy_store_txn *txn, uint64_t *lsn, uint64_t until);
 /* Finds the last LSN that has a stub, or 0 if there are no stubs. */
-meshsync_status msy_called_last(struct msy_store_txn *txn, uint64_t *lsn);
+meshsync_status msy_stubs_last(struct msy_store_txn *txn, uint64_t *lsn);
 /* Writes a stub, replacing any stub at the same LSN. Returns E_STORE_CORRUPT if the row is corrupt,
  * unless `force` is set. With `force` the row is replaced, and its other LSNs read as corrupt
  * records from then on. */
-meshsync_status msy_called_put(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                               const struct msy_tip *tip, uint32_t flags, bool force);
+meshsync_status msy_stubs_put(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                              const struct msy_tip *tip, uint32_t flags, bool force);
 /* Deletes a stub. Returns E_NOT_FOUND if the LSN has no stub. */
-meshsync_status msy_called_del(struct msy_store_txn *txn, uint64_t lsn);
+meshsync_status msy_stubs_del(struct msy_store_txn *txn, uint64_t lsn);
 
 #endif

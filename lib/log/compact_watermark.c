@@ -51,55 +51,56 @@ static meshsync_status watermark_put_dead(struct msy_store_txn *txn, uint32_t sp
                          msy_bytes(value, sizeof value), MSY_PUT_ANY);
 }
 
-meshsync_bytes msy_floor_pack(const struct msy_floor *watermark, uint8_t value[MSY_FLOOR_BYTES])
+meshsync_bytes msy_watermark_pack(const struct msy_watermark *watermark,
+                                  uint8_t value[MSY_WATERMARK_BYTES])
 {
     msy_put_be64(value, watermark->lsn);
     msy_put_be64(value + 8, watermark->past);
     msy_put_be64(value + 16, watermark->hlc);
-    return msy_bytes(value, MSY_FLOOR_BYTES);
+    return msy_bytes(value, MSY_WATERMARK_BYTES);
 }
 
-meshsync_status msy_floor_unpack(meshsync_bytes value, struct msy_floor *watermark)
+meshsync_status msy_watermark_unpack(meshsync_bytes value, struct msy_watermark *watermark)
 {
-    if (value.len != MSY_FLOOR_BYTES) {
+    if (value.len != MSY_WATERMARK_BYTES) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
-    *watermark = (struct msy_floor){.lsn = msy_get_be64(value.data),
-                                    .past = msy_get_be64(value.data + 8),
-                                    .hlc = msy_get_be64(value.data + 16)};
+    *watermark = (struct msy_watermark){.lsn = msy_get_be64(value.data),
+                                        .past = msy_get_be64(value.data + 8),
+                                        .hlc = msy_get_be64(value.data + 16)};
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_floor_read(struct msy_store_txn *txn, uint32_t space,
-                               struct msy_floor *watermark)
+meshsync_status msy_watermark_read(struct msy_store_txn *txn, uint32_t space,
+                                   struct msy_watermark *watermark)
 {
     uint8_t key[5];
     meshsync_bytes value;
-    *watermark = (struct msy_floor){0};
-    if (!msy_store_forgot(txn)) {
+    *watermark = (struct msy_watermark){0};
+    if (!msy_store_has_compacted(txn)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_store_get(txn, MSY_TABLE_SPACES,
-                                           msy_key_space(key, space, MSY_SPACE_ROW_FLOOR), &value);
+    meshsync_status status = msy_store_get(
+        txn, MSY_TABLE_SPACES, msy_key_space(key, space, MSY_SPACE_ROW_WATERMARK), &value);
     if (status == MESHSYNC_OK) {
-        status = msy_floor_unpack(value, watermark);
+        status = msy_watermark_unpack(value, watermark);
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
                ? watermark_dead(txn, space, &watermark->dead)
                : status;
 }
 
-meshsync_status msy_floor_write(struct msy_store_txn *txn, uint32_t space,
-                                const struct msy_floor *watermark)
+meshsync_status msy_watermark_write(struct msy_store_txn *txn, uint32_t space,
+                                    const struct msy_watermark *watermark)
 {
     uint8_t key[5];
-    uint8_t value[MSY_FLOOR_BYTES];
-    meshsync_status status = msy_log_need(txn, MSY_NEED_FORGOTTEN);
+    uint8_t value[MSY_WATERMARK_BYTES];
+    meshsync_status status = msy_log_need(txn, MSY_NEED_COMPACTED);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    return msy_store_put(txn, MSY_TABLE_SPACES, msy_key_space(key, space, MSY_SPACE_ROW_FLOOR),
-                         msy_floor_pack(watermark, value), MSY_PUT_ANY);
+    return msy_store_put(txn, MSY_TABLE_SPACES, msy_key_space(key, space, MSY_SPACE_ROW_WATERMARK),
+                         msy_watermark_pack(watermark, value), MSY_PUT_ANY);
 }
 
 /* Reads one row of dead marks. value->len is 0 if the row does not exist. */
@@ -121,7 +122,7 @@ meshsync_status msy_history_dead(struct msy_store_txn *txn, uint32_t space, uint
 {
     meshsync_bytes value;
     *dead = false;
-    if (!msy_store_forgot(txn)) {
+    if (!msy_store_has_compacted(txn)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = watermark_part(txn, space, lsn, index / PART_OPS, PART_BYTES, &value);
@@ -136,7 +137,7 @@ meshsync_status msy_history_dead_part(struct msy_store_txn *txn, uint32_t space,
                                       uint32_t part, uint8_t bits[MSY_DEAD_PART_BYTES])
 {
     meshsync_bytes value = {NULL, 0};
-    meshsync_status status = msy_store_forgot(txn)
+    meshsync_status status = msy_store_has_compacted(txn)
                                  ? watermark_part(txn, space, lsn, part, PART_BYTES, &value)
                                  : MESHSYNC_OK;
     memset(bits, 0, PART_BYTES);
@@ -151,7 +152,7 @@ meshsync_status msy_history_dead_count(struct msy_store_txn *txn, uint32_t space
 {
     meshsync_bytes value;
     *count = 0;
-    if (!msy_store_forgot(txn)) {
+    if (!msy_store_has_compacted(txn)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = watermark_part(txn, space, lsn, PART_COUNT, COUNT_BYTES, &value);
@@ -183,15 +184,15 @@ static meshsync_status watermark_counts(struct msy_store_txn *txn, uint32_t spac
 /* The functions below do all their reads before their first write. A caller that hits a corrupt row
  * may still commit its earlier work, so a failed read must not leave a partial update. */
 
-meshsync_status msy_floor_note_part(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                    uint32_t part, const uint8_t bits[MSY_DEAD_PART_BYTES])
+meshsync_status msy_watermark_mark_part(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                        uint32_t part, const uint8_t bits[MSY_DEAD_PART_BYTES])
 {
     uint8_t key[MSY_DEAD_KEY_BYTES];
     uint8_t all[PART_BYTES];
     uint8_t count_value[COUNT_BYTES];
     uint32_t count = 0;
     uint64_t dead = 0;
-    meshsync_status status = msy_log_need(txn, MSY_NEED_FORGOTTEN);
+    meshsync_status status = msy_log_need(txn, MSY_NEED_COMPACTED);
     if (status == MESHSYNC_OK) {
         status = msy_history_dead_part(txn, space, lsn, part, all);
     }
@@ -220,13 +221,13 @@ meshsync_status msy_floor_note_part(struct msy_store_txn *txn, uint32_t space, u
     return status == MESHSYNC_OK ? watermark_put_dead(txn, space, dead + more) : status;
 }
 
-meshsync_status msy_floor_note_dead(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                    uint32_t index)
+meshsync_status msy_watermark_mark_dead(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                        uint32_t index)
 {
     uint8_t bits[PART_BYTES] = {0};
     const uint32_t bit = index % PART_OPS;
     bits[bit / 8] = (uint8_t)(1U << (bit % 8));
-    return msy_floor_note_part(txn, space, lsn, index / PART_OPS, bits);
+    return msy_watermark_mark_part(txn, space, lsn, index / PART_OPS, bits);
 }
 
 /* The information needed to delete the dead marks of a change. */
@@ -280,10 +281,10 @@ static meshsync_status dead_marks_drop(struct msy_store_txn *txn, uint32_t space
     return status;
 }
 
-meshsync_status msy_floor_drop_dead(struct msy_store_txn *txn, uint32_t space, uint64_t lsn)
+meshsync_status msy_watermark_drop_dead(struct msy_store_txn *txn, uint32_t space, uint64_t lsn)
 {
     struct dead_marks marks;
-    if (!msy_store_forgot(txn)) {
+    if (!msy_store_has_compacted(txn)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = dead_marks_find(txn, space, lsn, &marks);
@@ -295,12 +296,12 @@ static meshsync_status watermark_stub(struct msy_store_txn *txn, uint32_t space,
 {
     uint8_t key[8];
     struct dead_marks marks;
-    meshsync_status status = msy_log_need(txn, MSY_NEED_FORGOTTEN);
+    meshsync_status status = msy_log_need(txn, MSY_NEED_COMPACTED);
     if (status == MESHSYNC_OK) {
         status = dead_marks_find(txn, space, lsn, &marks);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_called_put(txn, space, lsn, tip, flags, force);
+        status = msy_stubs_put(txn, space, lsn, tip, flags, force);
     }
     if (status == MESHSYNC_OK) {
         status = dead_marks_drop(txn, space, lsn, &marks);
@@ -311,37 +312,37 @@ static meshsync_status watermark_stub(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_floor_put_name(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                   const struct msy_tip *tip, uint32_t flags)
+meshsync_status msy_watermark_put_stub(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                       const struct msy_tip *tip, uint32_t flags)
 {
     return watermark_stub(txn, space, lsn, tip, flags, false);
 }
 
-meshsync_status msy_floor_take_name(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                    const struct msy_tip *tip)
+meshsync_status msy_watermark_accept_stub(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                          const struct msy_tip *tip)
 {
     return watermark_stub(txn, space, lsn, tip, 0, true);
 }
 
-static meshsync_bytes watermark_trim_key(uint8_t key[MSY_HOLE_KEY_BYTES], uint32_t space,
+static meshsync_bytes watermark_trim_key(uint8_t key[MSY_EXCLUDED_KEY_BYTES], uint32_t space,
                                          uint64_t lsn)
 {
-    (void)msy_key_hole(key, space, lsn);
+    (void)msy_key_excluded(key, space, lsn);
     key[4] = MSY_NAME_ROW_TRIM;
-    return msy_bytes(key, MSY_HOLE_KEY_BYTES);
+    return msy_bytes(key, MSY_EXCLUDED_KEY_BYTES);
 }
 
-meshsync_status msy_floor_list_trim(struct msy_store_txn *txn, uint32_t space, uint64_t lsn)
+meshsync_status msy_watermark_queue_trim(struct msy_store_txn *txn, uint32_t space, uint64_t lsn)
 {
     static const uint8_t mark[1] = {1};
-    uint8_t key[MSY_HOLE_KEY_BYTES];
+    uint8_t key[MSY_EXCLUDED_KEY_BYTES];
     return msy_store_put(txn, MSY_TABLE_NAMES, watermark_trim_key(key, space, lsn),
                          msy_bytes(mark, sizeof mark), MSY_PUT_ANY);
 }
 
-meshsync_status msy_floor_unlist_trim(struct msy_store_txn *txn, uint32_t space, uint64_t lsn)
+meshsync_status msy_watermark_dequeue_trim(struct msy_store_txn *txn, uint32_t space, uint64_t lsn)
 {
-    uint8_t key[MSY_HOLE_KEY_BYTES];
+    uint8_t key[MSY_EXCLUDED_KEY_BYTES];
     meshsync_status status =
         msy_store_del(txn, MSY_TABLE_NAMES, watermark_trim_key(key, space, lsn));
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -349,7 +350,7 @@ meshsync_status msy_floor_unlist_trim(struct msy_store_txn *txn, uint32_t space,
 
 meshsync_status msy_history_next_trim(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn)
 {
-    uint8_t key[MSY_HOLE_KEY_BYTES];
+    uint8_t key[MSY_EXCLUDED_KEY_BYTES];
     struct msy_store_each row = {
         .txn = txn, .table = MSY_TABLE_NAMES, .prefix = watermark_trim_key(key, space, 0)};
     row.prefix.len -= sizeof *lsn;
@@ -376,7 +377,7 @@ static meshsync_status watermark_number(struct msy_store_txn *txn, meshsync_byte
 {
     meshsync_bytes value;
     *number = 0;
-    if (!msy_store_forgot(txn)) {
+    if (!msy_store_has_compacted(txn)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_store_get(txn, MSY_TABLE_NAMES, key, &value);
@@ -402,12 +403,12 @@ meshsync_status msy_history_spared(struct msy_store_txn *txn, uint32_t space,
     return watermark_number(txn, watermark_actor_key(key, space, MSY_NAME_ROW_SPARED, actor), lsn);
 }
 
-meshsync_status msy_floor_spare(struct msy_store_txn *txn, uint32_t space,
-                                const struct msy_actor *actor, uint64_t lsn)
+meshsync_status msy_watermark_spare(struct msy_store_txn *txn, uint32_t space,
+                                    const struct msy_actor *actor, uint64_t lsn)
 {
     uint8_t bytes[MSY_FORK_LINE_KEY_BYTES];
     const meshsync_bytes key = watermark_actor_key(bytes, space, MSY_NAME_ROW_SPARED, actor);
-    meshsync_status status = msy_log_need(txn, MSY_NEED_FORGOTTEN);
+    meshsync_status status = msy_log_need(txn, MSY_NEED_COMPACTED);
     if (status == MESHSYNC_OK) {
         status = lsn == 0 ? msy_store_del(txn, MSY_TABLE_NAMES, key)
                           : watermark_put_number(txn, key, lsn);
@@ -415,11 +416,11 @@ meshsync_status msy_floor_spare(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_history_owed(struct msy_store_txn *txn, uint32_t space,
-                                 const struct msy_actor *actor, uint64_t *seq)
+meshsync_status msy_history_pending(struct msy_store_txn *txn, uint32_t space,
+                                    const struct msy_actor *actor, uint64_t *seq)
 {
     uint8_t key[MSY_FORK_LINE_KEY_BYTES];
-    return watermark_number(txn, watermark_actor_key(key, space, MSY_NAME_ROW_OWED, actor), seq);
+    return watermark_number(txn, watermark_actor_key(key, space, MSY_NAME_ROW_PENDING, actor), seq);
 }
 
 /* Raises the number in an actor's row to seq. The number never decreases. */
@@ -430,7 +431,7 @@ static meshsync_status watermark_raise(struct msy_store_txn *txn, uint32_t space
     uint8_t bytes[MSY_FORK_LINE_KEY_BYTES];
     const meshsync_bytes key = watermark_actor_key(bytes, space, kind, actor);
     uint64_t before = 0;
-    meshsync_status status = msy_log_need(txn, MSY_NEED_FORGOTTEN);
+    meshsync_status status = msy_log_need(txn, MSY_NEED_COMPACTED);
     if (status == MESHSYNC_OK) {
         status = watermark_number(txn, key, &before);
     }
@@ -443,7 +444,7 @@ static meshsync_status watermark_next(struct msy_store_txn *txn, uint32_t space,
 {
     uint8_t from[MSY_FORK_LINE_KEY_BYTES];
     bool found = false;
-    if (!msy_store_forgot(txn)) {
+    if (!msy_store_has_compacted(txn)) {
         return MESHSYNC_E_END;
     }
     (void)watermark_actor_key(from, space, kind, actor);
@@ -464,39 +465,39 @@ static meshsync_status watermark_next(struct msy_store_txn *txn, uint32_t space,
     return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
 }
 
-meshsync_status msy_floor_owe(struct msy_store_txn *txn, uint32_t space,
-                              const struct msy_actor *actor, uint64_t seq)
+meshsync_status msy_watermark_set_pending(struct msy_store_txn *txn, uint32_t space,
+                                          const struct msy_actor *actor, uint64_t seq)
 {
-    return watermark_raise(txn, space, MSY_NAME_ROW_OWED, actor, seq);
+    return watermark_raise(txn, space, MSY_NAME_ROW_PENDING, actor, seq);
 }
 
-meshsync_status msy_history_next_owed(struct msy_store_txn *txn, uint32_t space,
-                                      struct msy_actor *actor, uint64_t *seq)
+meshsync_status msy_history_next_pending(struct msy_store_txn *txn, uint32_t space,
+                                         struct msy_actor *actor, uint64_t *seq)
 {
-    return watermark_next(txn, space, MSY_NAME_ROW_OWED, actor, seq);
+    return watermark_next(txn, space, MSY_NAME_ROW_PENDING, actor, seq);
 }
 
-meshsync_status msy_floor_ground(struct msy_store_txn *txn, uint32_t space,
-                                 const struct msy_actor *actor, uint64_t seq)
+meshsync_status msy_watermark_add_stub_dep(struct msy_store_txn *txn, uint32_t space,
+                                           const struct msy_actor *actor, uint64_t seq)
 {
-    return watermark_raise(txn, space, MSY_NAME_ROW_GROUND, actor, seq);
+    return watermark_raise(txn, space, MSY_NAME_ROW_STUB_DEP, actor, seq);
 }
 
-meshsync_status msy_history_next_ground(struct msy_store_txn *txn, uint32_t space,
-                                        struct msy_actor *actor, uint64_t *seq)
+meshsync_status msy_history_next_stub_dep(struct msy_store_txn *txn, uint32_t space,
+                                          struct msy_actor *actor, uint64_t *seq)
 {
-    return watermark_next(txn, space, MSY_NAME_ROW_GROUND, actor, seq);
+    return watermark_next(txn, space, MSY_NAME_ROW_STUB_DEP, actor, seq);
 }
 
-meshsync_status msy_floor_settle(struct msy_store_txn *txn, uint32_t space,
-                                 const struct msy_actor *actor, uint64_t seq)
+meshsync_status msy_watermark_reconciled(struct msy_store_txn *txn, uint32_t space,
+                                         const struct msy_actor *actor, uint64_t seq)
 {
     uint8_t key[MSY_FORK_LINE_KEY_BYTES];
     uint64_t pending = 0;
-    meshsync_status status = msy_history_owed(txn, space, actor, &pending);
+    meshsync_status status = msy_history_pending(txn, space, actor, &pending);
     return status == MESHSYNC_OK && pending != 0 && pending <= seq
                ? msy_store_del(txn, MSY_TABLE_NAMES,
-                               watermark_actor_key(key, space, MSY_NAME_ROW_OWED, actor))
+                               watermark_actor_key(key, space, MSY_NAME_ROW_PENDING, actor))
                : status;
 }
 
@@ -507,7 +508,7 @@ static meshsync_bytes watermark_erased_key(uint8_t key[5], uint32_t space)
     return msy_bytes(key, 5);
 }
 
-meshsync_status msy_floor_erased(struct msy_store_txn *txn, uint32_t space, uint64_t lsn)
+meshsync_status msy_watermark_set_erased(struct msy_store_txn *txn, uint32_t space, uint64_t lsn)
 {
     uint8_t key[5];
     return watermark_put_number(txn, watermark_erased_key(key, space), lsn);

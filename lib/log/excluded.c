@@ -53,16 +53,16 @@ meshsync_status msy_log_need(struct msy_store_txn *txn, enum msy_need need)
     if (status == MESHSYNC_OK && format < MSY_SCHEMA_VERSION_MAX) {
         status = meta_put_number(txn, MSY_META_FORMAT, MSY_SCHEMA_VERSION_MAX);
     }
-    if (status == MESHSYNC_OK && (need & MSY_NEED_HOLES) != 0) {
-        msy_store_set_holed(txn);
+    if (status == MESHSYNC_OK && (need & MSY_NEED_EXCLUDED) != 0) {
+        msy_store_set_excluded(txn);
     }
-    if (status == MESHSYNC_OK && (need & MSY_NEED_FORGOTTEN) != 0) {
-        msy_store_set_forgot(txn);
+    if (status == MESHSYNC_OK && (need & MSY_NEED_COMPACTED) != 0) {
+        msy_store_set_compacted(txn);
     }
     return status;
 }
 
-meshsync_status msy_log_known(struct msy_store_txn *txn, meshsync_error *error)
+meshsync_status msy_log_check_format(struct msy_store_txn *txn, meshsync_error *error)
 {
     uint32_t format = 0;
     uint32_t needs = 0;
@@ -88,27 +88,27 @@ meshsync_status msy_log_known(struct msy_store_txn *txn, meshsync_error *error)
                           (unsigned)needs);
 }
 
-meshsync_status msy_history_counts(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                   bool *authorized)
+meshsync_status msy_history_authorized(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                       bool *authorized)
 {
-    uint8_t key[MSY_HOLE_KEY_BYTES];
+    uint8_t key[MSY_EXCLUDED_KEY_BYTES];
     meshsync_bytes value;
     *authorized = true;
-    if (!msy_store_holed(txn)) {
+    if (!msy_store_has_excluded(txn)) {
         return MESHSYNC_OK;
     }
     meshsync_status status =
-        msy_store_get(txn, MSY_TABLE_NAMES, msy_key_hole(key, space, lsn), &value);
+        msy_store_get(txn, MSY_TABLE_NAMES, msy_key_excluded(key, space, lsn), &value);
     *authorized = status != MESHSYNC_OK;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_holes_mark(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                               bool authorized)
+meshsync_status msy_excluded_mark(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                  bool authorized)
 {
     static const uint8_t mark[1] = {1};
-    uint8_t bytes[MSY_HOLE_KEY_BYTES];
-    const meshsync_bytes key = msy_key_hole(bytes, space, lsn);
+    uint8_t bytes[MSY_EXCLUDED_KEY_BYTES];
+    const meshsync_bytes key = msy_key_excluded(bytes, space, lsn);
     if (!authorized) {
         return msy_store_put(txn, MSY_TABLE_NAMES, key, msy_bytes(mark, sizeof mark), MSY_PUT_ANY);
     }
@@ -119,17 +119,17 @@ meshsync_status msy_holes_mark(struct msy_store_txn *txn, uint32_t space, uint64
 static meshsync_bytes excluded_marked_key(uint8_t key[MARKED_KEY_BYTES], uint32_t space)
 {
     msy_put_be32(key, space);
-    key[4] = MSY_NAME_ROW_MARKED;
+    key[4] = MSY_NAME_ROW_INVALIDATION;
     return msy_bytes(key, MARKED_KEY_BYTES);
 }
 
-meshsync_status msy_history_marked(struct msy_store_txn *txn, uint32_t space,
-                                   struct msy_marked *marked)
+meshsync_status msy_history_invalidation(struct msy_store_txn *txn, uint32_t space,
+                                         struct msy_invalidation *marked)
 {
     uint8_t key[MARKED_KEY_BYTES];
     meshsync_bytes value;
-    *marked = (struct msy_marked){0};
-    if (!msy_store_holed(txn) && !msy_store_forgot(txn)) {
+    *marked = (struct msy_invalidation){0};
+    if (!msy_store_has_excluded(txn) && !msy_store_has_compacted(txn)) {
         return MESHSYNC_OK;
     }
     meshsync_status status =
@@ -145,13 +145,13 @@ meshsync_status msy_history_marked(struct msy_store_txn *txn, uint32_t space,
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_holes_shown(struct msy_store_txn *txn, uint32_t space, uint64_t from,
-                                uint64_t last)
+meshsync_status msy_excluded_invalidate(struct msy_store_txn *txn, uint32_t space, uint64_t from,
+                                        uint64_t last)
 {
     uint8_t key[MARKED_KEY_BYTES];
     uint8_t value[MARKED_BYTES];
-    struct msy_marked marked;
-    meshsync_status status = msy_history_marked(txn, space, &marked);
+    struct msy_invalidation marked;
+    meshsync_status status = msy_history_invalidation(txn, space, &marked);
     if (status != MESHSYNC_OK) {
         return status;
     }

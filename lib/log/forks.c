@@ -170,7 +170,8 @@ meshsync_status msy_history_chain(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_history_name(struct msy_store_txn *txn, uint32_t space, struct msy_tip *tip)
+meshsync_status msy_history_resolve_tip(struct msy_store_txn *txn, uint32_t space,
+                                        struct msy_tip *tip)
 {
     struct msy_actor path;
     if (!msy_store_forked(txn)) {
@@ -184,7 +185,8 @@ meshsync_status msy_history_name(struct msy_store_txn *txn, uint32_t space, stru
                                  : status;
 }
 
-meshsync_status msy_history_place(struct msy_store_txn *txn, uint32_t space, struct msy_tip *tip)
+meshsync_status msy_history_resolve_seq(struct msy_store_txn *txn, uint32_t space,
+                                        struct msy_tip *tip)
 {
     struct msy_fork_line fork_line;
     if (!msy_store_forked(txn)) {
@@ -197,8 +199,8 @@ meshsync_status msy_history_place(struct msy_store_txn *txn, uint32_t space, str
                : status;
 }
 
-meshsync_status msy_history_name_vector(struct msy_store_txn *txn, uint32_t space,
-                                        struct msy_vector *vector)
+meshsync_status msy_history_resolve_vector(struct msy_store_txn *txn, uint32_t space,
+                                           struct msy_vector *vector)
 {
     struct msy_vector named;
     meshsync_status status = MESHSYNC_OK;
@@ -208,7 +210,7 @@ meshsync_status msy_history_name_vector(struct msy_store_txn *txn, uint32_t spac
     msy_vector_init(&named, vector->alloc);
     for (uint32_t i = 0; i < vector->count && status == MESHSYNC_OK; i++) {
         struct msy_tip tip = vector->tips[i];
-        status = msy_history_name(txn, space, &tip);
+        status = msy_history_resolve_tip(txn, space, &tip);
         if (status == MESHSYNC_OK) {
             status = msy_vector_raise(&named, &tip);
         }
@@ -229,7 +231,7 @@ meshsync_status msy_history_expect(struct msy_store_txn *txn, uint32_t space,
     if (!msy_store_forked(txn)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_history_name(txn, space, tip);
+    meshsync_status status = msy_history_resolve_tip(txn, space, tip);
     if (status != MESHSYNC_OK || header->seq == 1 ||
         !msy_actor_equal(&tip->actor, &header->actor)) {
         return status;

@@ -120,7 +120,7 @@ meshsync_status msy_history_last_lsn(struct msy_store_txn *txn, uint64_t *lsn)
         return status;
     }
     uint64_t stub_lsn = 0;
-    status = msy_called_last(txn, &stub_lsn);
+    status = msy_stubs_last(txn, &stub_lsn);
     *lsn = stub_lsn > *lsn ? stub_lsn : *lsn;
     /* Ignore a corrupt stub row so that the rest of the log stays readable. Readers that need those
      * stubs report the error. */
@@ -147,9 +147,9 @@ meshsync_status msy_history_record_raw(struct msy_store_txn *txn, uint64_t lsn,
     uint8_t key[8];
     meshsync_bytes value;
     meshsync_status status = msy_store_get(txn, MSY_TABLE_LOG, msy_key_log(key, lsn), &value);
-    if (status == MESHSYNC_E_NOT_FOUND && msy_store_forgot(txn)) {
+    if (status == MESHSYNC_E_NOT_FOUND && msy_store_has_compacted(txn)) {
         return msy_store_suspect(txn, lsn,
-                                 history_unassigned(txn, lsn, msy_called_get(txn, lsn, record)));
+                                 history_unassigned(txn, lsn, msy_stubs_get(txn, lsn, record)));
     }
     return status == MESHSYNC_OK ? msy_store_suspect(txn, lsn, msy_record_read(value, record))
                                  : status;
@@ -159,7 +159,7 @@ meshsync_status msy_history_record(struct msy_store_txn *txn, uint64_t lsn,
                                    struct msy_record *record)
 {
     meshsync_status status = msy_history_record_raw(txn, lsn, record);
-    if (status == MESHSYNC_OK && !msy_record_sound(record, lsn)) {
+    if (status == MESHSYNC_OK && !msy_record_checksum_ok(record, lsn)) {
         status = msy_store_suspect(txn, lsn, MESHSYNC_E_STORE_CORRUPT);
     }
     return status;
@@ -182,7 +182,7 @@ static meshsync_status history_full_from(struct msy_store_txn *txn, uint64_t *ls
         if (found.len == 8) {
             *lsn = msy_get_be64(found.data);
             status = msy_record_read(value, record);
-            if (status == MESHSYNC_OK && !msy_record_sound(record, *lsn)) {
+            if (status == MESHSYNC_OK && !msy_record_checksum_ok(record, *lsn)) {
                 status = MESHSYNC_E_STORE_CORRUPT;
             }
             (void)msy_store_suspect(txn, *lsn, status);
@@ -204,12 +204,12 @@ meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn
         return status;
     }
     status = history_full_from(txn, lsn, record);
-    if (!msy_store_forgot(txn) || (status != MESHSYNC_OK && status != MESHSYNC_E_END)) {
+    if (!msy_store_has_compacted(txn) || (status != MESHSYNC_OK && status != MESHSYNC_E_END)) {
         return status;
     }
     /* A stub may come before the full record that was found. */
     meshsync_status next =
-        msy_called_next(txn, &stub_lsn, status == MESHSYNC_OK ? *lsn : UINT64_MAX);
+        msy_stubs_next(txn, &stub_lsn, status == MESHSYNC_OK ? *lsn : UINT64_MAX);
     if (next == MESHSYNC_OK) {
         *lsn = stub_lsn;
         return msy_history_record(txn, stub_lsn, record);
@@ -316,7 +316,7 @@ meshsync_status msy_history_epoch(struct msy_store_txn *txn, uint32_t space,
         }
     }
     return status == MESHSYNC_OK && epoch->has_predecessor
-               ? msy_history_name(txn, space, &epoch->predecessor)
+               ? msy_history_resolve_tip(txn, space, &epoch->predecessor)
                : status;
 }
 
@@ -373,7 +373,7 @@ static meshsync_status history_leads(struct msy_store_txn *txn, uint32_t space, 
         status = msy_history_find(txn, space, &at->actor, tip.seq, tip.hash, &lsn);
         if (status == MESHSYNC_OK) {
             tip.actor = at->actor;
-            status = msy_history_name(txn, space, &tip);
+            status = msy_history_resolve_tip(txn, space, &tip);
         }
         if (status == MESHSYNC_OK && !msy_actor_equal(&tip.actor, &at->actor)) {
             status = msy_history_epoch(txn, space, &tip.actor, &epoch);
@@ -402,7 +402,7 @@ meshsync_status msy_history_covers(struct msy_store_txn *txn, uint32_t space,
 {
     struct msy_tip at = {.actor = *actor, .seq = seq};
     struct msy_epoch target;
-    meshsync_status status = msy_history_place(txn, space, &at);
+    meshsync_status status = msy_history_resolve_seq(txn, space, &at);
     const struct msy_tip *exact = msy_vector_get(vector, &at.actor);
     *covers = exact != NULL && exact->seq >= seq;
     /* Tips are maximal, so no other tip implies more of this chain. Only tips from before a fork

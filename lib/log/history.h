@@ -91,13 +91,16 @@ meshsync_status msy_history_chain(struct msy_store_txn *txn, uint32_t space,
                                   const struct msy_actor *path, uint64_t seq,
                                   struct msy_actor *chain);
 /* Replaces tip->actor with the id of the tip's chain, if this node has the change. */
-meshsync_status msy_history_name(struct msy_store_txn *txn, uint32_t space, struct msy_tip *tip);
-/* Like msy_history_name(), for a tip without a hash. Uses the index path or chain in tip->actor. */
-meshsync_status msy_history_place(struct msy_store_txn *txn, uint32_t space, struct msy_tip *tip);
-/* Applies msy_history_name() to every tip of a vector received from another node. */
-meshsync_status msy_history_name_vector(struct msy_store_txn *txn, uint32_t space,
-                                        struct msy_vector *vector);
-/* Like msy_history_name(), for a change that a peer sent and that may not be stored yet. */
+meshsync_status msy_history_resolve_tip(struct msy_store_txn *txn, uint32_t space,
+                                        struct msy_tip *tip);
+/* Like msy_history_resolve_tip(), for a tip without a hash. Uses the index path or chain in
+ * tip->actor. */
+meshsync_status msy_history_resolve_seq(struct msy_store_txn *txn, uint32_t space,
+                                        struct msy_tip *tip);
+/* Applies msy_history_resolve_tip() to every tip of a vector received from another node. */
+meshsync_status msy_history_resolve_vector(struct msy_store_txn *txn, uint32_t space,
+                                           struct msy_vector *vector);
+/* Like msy_history_resolve_tip(), for a change that a peer sent and that may not be stored yet. */
 meshsync_status msy_history_expect(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_change_header *header, struct msy_tip *tip);
 /* Gets the chain id, from the fork on, of the forked change that reached this node first. */
@@ -138,9 +141,9 @@ struct msy_stream {
     uint32_t count;
     uint32_t cap;
     uint64_t changes_left;
-    bool answers; /* The peer is able to request missing changes again. */
-    bool insists; /* For the next plan: the peer lacks the wanted tips, whatever its vector
-                     implies. */
+    bool can_retry; /* The peer is able to request missing changes again. */
+    bool insists;   /* For the next plan: the peer lacks the wanted tips, whatever its vector
+                       implies. */
     struct msy_alloc *alloc;
 };
 
@@ -160,11 +163,12 @@ meshsync_status msy_stream_copy(struct msy_stream *to, const struct msy_stream *
 /* Reorders the stream: first the changes covered by lifted[MSY_RANK_CRITICAL], then those covered
  * by lifted[MSY_RANK_NORMAL], then the rest. Each vector must include the dependencies of its
  * changes. */
-void msy_stream_lift(struct msy_stream *stream, const struct msy_vector lifted[MSY_RANK_BULK]);
-/* Returns the rank of the next record. Without msy_stream_lift(), all changes are bulk. */
+void msy_stream_prioritize(struct msy_stream *stream,
+                           const struct msy_vector lifted[MSY_RANK_BULK]);
+/* Returns the rank of the next record. Without msy_stream_prioritize(), all changes are bulk. */
 enum msy_rank msy_stream_rank(const struct msy_stream *stream);
 /* Reads the next record without removing it from the stream. The record is valid until the
- * transaction ends, and may be a stub (msy_record_forgotten()). Returns E_END at the end of the
+ * transaction ends, and may be a stub (msy_record_is_stub()). Returns E_END at the end of the
  * stream. */
 meshsync_status msy_stream_peek(struct msy_stream *stream, struct msy_store_txn *txn, uint64_t *lsn,
                                 struct msy_record *record);

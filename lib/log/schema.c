@@ -67,7 +67,7 @@ meshsync_status msy_record_read(meshsync_bytes value, struct msy_record *record)
         value.data[0] > MSY_RECORD_VERSION) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
-    size_t checksum_len = value.data[0] == MSY_RECORD_VERSION ? MSY_RECORD_SEAL_BYTES : 0;
+    size_t checksum_len = value.data[0] == MSY_RECORD_VERSION ? MSY_RECORD_CRC_BYTES : 0;
     size_t left = value.len - MSY_RECORD_HEAD_BYTES;
     uint32_t change_len = msy_get_be32(value.data + 38);
     if (left < checksum_len || change_len > left - checksum_len) {
@@ -90,14 +90,14 @@ static uint32_t record_crc(uint64_t lsn, const uint8_t *value, size_t len)
     return msy_crc32c(msy_crc32c(0, key, sizeof key), value, len);
 }
 
-meshsync_status msy_record_seal(struct msy_buf *value, uint64_t lsn)
+meshsync_status msy_record_add_checksum(struct msy_buf *value, uint64_t lsn)
 {
     return msy_buf_append_be32(value, record_crc(lsn, value->data, value->len));
 }
 
-bool msy_record_sound(const struct msy_record *record, uint64_t lsn)
+bool msy_record_checksum_ok(const struct msy_record *record, uint64_t lsn)
 {
-    const size_t len = record->all.len - MSY_RECORD_SEAL_BYTES;
-    return msy_record_forgotten(record) || !msy_record_sealed(record) ||
+    const size_t len = record->all.len - MSY_RECORD_CRC_BYTES;
+    return msy_record_is_stub(record) || !msy_record_has_checksum(record) ||
            msy_get_be32(record->all.data + len) == record_crc(lsn, record->all.data, len);
 }

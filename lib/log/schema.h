@@ -20,13 +20,13 @@ enum {
     MSY_FORK_LINE_KEY_BYTES = 21,
     MSY_POINT_KEY_BYTES = 29,
     MSY_STRAY_KEY_BYTES = 37,
-    MSY_HOLE_KEY_BYTES = 13,
+    MSY_EXCLUDED_KEY_BYTES = 13,
     MSY_DEAD_KEY_BYTES = 17,
     MSY_FORK_LINE_VALUE_BYTES = 104,
     MSY_KILL_KEY_BYTES = 44,
     MSY_RECORD_VERSION = 2,
     MSY_RECORD_HEAD_BYTES = 42,
-    MSY_RECORD_SEAL_BYTES = 4
+    MSY_RECORD_CRC_BYTES = 4
 };
 
 /* Keys of the META table. */
@@ -35,19 +35,17 @@ enum {
 #define MSY_META_LSN "lsn"                         /* be64: the last LSN assigned */
 #define MSY_META_SPACE_NEXT "space-next"           /* be64 */
 #define MSY_META_COLLECTION_NEXT "collection-next" /* be64 */
-#define MSY_META_IDENTITY                                                                          \
-    "identity"                     /* Public key of the device that owns the
-                                                      store. */
-#define MSY_META_REMOVED "removed" /* + be32 space, be32 collection; see replica/guard.c. */
-#define MSY_META_ERASED "erased"   /* + be32 space -> 1, while the space is being erased. */
+#define MSY_META_IDENTITY "identity" /* Public key of the device that owns the store. */
+#define MSY_META_REMOVED "removed"   /* + be32 space, be32 collection; see replica/guard.c. */
+#define MSY_META_ERASED "erased"     /* + be32 space -> 1, while the space is being erased. */
 
 /* Row types of the SPACES table. The key is be32 space, then the type. */
 enum msy_space_row {
     MSY_SPACE_ROW_DESCRIPTOR = 0,
     MSY_SPACE_ROW_OWN = 1,     /* Last change of this device: struct msy_own_row. */
     MSY_SPACE_ROW_CHANGES = 2, /* be64: number of the space's changes in the log. */
-    MSY_SPACE_ROW_FLOOR =
-        3, /* struct msy_floor (log/compact_watermark.h); absent until the first compaction. */
+    MSY_SPACE_ROW_WATERMARK =
+        3, /* struct msy_watermark (log/compact_watermark.h); absent until the first compaction. */
     MSY_SPACE_ROW_DEAD = 4,   /* be64: number of ops marked dead. */
     MSY_SPACE_ROW_ACCESS = 6, /* be64: last LSN when the access records last changed. Version 2
                                  only. */
@@ -61,24 +59,24 @@ enum msy_name_row {
     MSY_NAME_ROW_FORK_LINE = 2,  /* fork line id -> struct msy_fork_line */
     MSY_NAME_ROW_POINT = 3,      /* index path, be64 seq -> id of the fork line starting there */
     MSY_NAME_ROW_STRAY = 4,      /* actor, be64 seq, hash prefix -> index path, if not the actor */
-    MSY_NAME_ROW_HOLE = 5,       /* be64 LSN of an excluded change -> u8 1 */
-    MSY_NAME_ROW_MARKED = 6,     /* -> struct msy_marked */
-    MSY_NAME_ROW_DEAD = 7,       /* be64 LSN, be32 part -> dead marks (log/compact_watermark.h) */
-    MSY_NAME_ROW_OWED = 8,       /* actor -> be64 seq (log/compact_watermark.h) */
-    MSY_NAME_ROW_SPARED = 9,     /* actor -> be64 LSN of its spared change */
-    MSY_NAME_ROW_CALLED = 10,    /* be64 LSN / 32 -> stubs (log/compact_stubs.h) */
-    MSY_NAME_ROW_GROUND = 11,    /* actor -> be64 seq (log/compact_watermark.h) */
-    MSY_NAME_ROW_DUE = 12,       /* be64 Unix ms, be64 LSN -> u8 1 (log/ttl_queue.h) */
-    MSY_NAME_ROW_TRIM = 13,      /* be64 LSN of a change queued for trimming -> u8 1 */
-    MSY_NAME_ROW_FLOOR = 14,     /* be32 collection -> watermark (log/compact_collections.h) */
-    MSY_NAME_ROW_ERASED = 15     /* -> be64 LSN of an erasure that is a stub dependency */
+    MSY_NAME_ROW_EXCLUDED = 5,   /* be64 LSN of an excluded change -> u8 1 */
+    MSY_NAME_ROW_INVALIDATION = 6, /* -> struct msy_invalidation */
+    MSY_NAME_ROW_DEAD = 7,         /* be64 LSN, be32 part -> dead marks (log/compact_watermark.h) */
+    MSY_NAME_ROW_PENDING = 8,      /* actor -> be64 seq (log/compact_watermark.h) */
+    MSY_NAME_ROW_SPARED = 9,       /* actor -> be64 LSN of its spared change */
+    MSY_NAME_ROW_STUBS = 10,       /* be64 LSN / 32 -> stubs (log/compact_stubs.h) */
+    MSY_NAME_ROW_STUB_DEP = 11,    /* actor -> be64 seq (log/compact_watermark.h) */
+    MSY_NAME_ROW_TTL = 12,         /* be64 Unix ms, be64 LSN -> u8 1 (log/ttl_queue.h) */
+    MSY_NAME_ROW_TRIM = 13,        /* be64 LSN of a change queued for trimming -> u8 1 */
+    MSY_NAME_ROW_WATERMARK = 14,   /* be32 collection -> watermark (log/compact_collections.h) */
+    MSY_NAME_ROW_ERASED = 15       /* -> be64 LSN of an erasure that is a stub dependency */
 };
 
 enum msy_record_flag {
     MSY_RECORD_LOCAL = 1,    /* Committed by this store. */
     MSY_RECORD_EXACT = 2,    /* Local, and its ops supersede only the values that were live. */
-    MSY_RECORD_STAYS = 4,    /* Must not be compacted, because its ops are still needed. */
-    MSY_RECORD_HOLE = 8,     /* Excluded when the watermark passed it, so it left no dead marks. */
+    MSY_RECORD_RETAINED = 4, /* Must not be compacted, because its ops are still needed. */
+    MSY_RECORD_EXCLUDED = 8, /* Excluded when the watermark passed it, so it left no dead marks. */
     MSY_RECORD_TRIMMED = 16, /* The change is stored in trimmed form. */
     MSY_RECORD_PARTIAL = 32, /* Trimming dropped ops, which leaves gaps in path histories. */
     MSY_RECORD_ERASED = 64   /* An erasure that this node has carried out. */
@@ -154,13 +152,13 @@ static inline meshsync_bytes msy_key_stray(uint8_t key[MSY_STRAY_KEY_BYTES], uin
 }
 
 /* NAMES: be32 space, u8 row, be64 LSN. */
-static inline meshsync_bytes msy_key_hole(uint8_t key[MSY_HOLE_KEY_BYTES], uint32_t space,
-                                          uint64_t lsn)
+static inline meshsync_bytes msy_key_excluded(uint8_t key[MSY_EXCLUDED_KEY_BYTES], uint32_t space,
+                                              uint64_t lsn)
 {
     msy_put_be32(key, space);
-    key[4] = MSY_NAME_ROW_HOLE;
+    key[4] = MSY_NAME_ROW_EXCLUDED;
     msy_put_be64(key + 5, lsn);
-    return msy_bytes(key, MSY_HOLE_KEY_BYTES);
+    return msy_bytes(key, MSY_EXCLUDED_KEY_BYTES);
 }
 
 /* STATE: be32 space, be32 collection, encoded path. */
@@ -254,28 +252,28 @@ struct msy_record {
 
 meshsync_status msy_record_read(meshsync_bytes value, struct msy_record *record);
 /* Appends the checksum to a complete value. */
-meshsync_status msy_record_seal(struct msy_buf *value, uint64_t lsn);
+meshsync_status msy_record_add_checksum(struct msy_buf *value, uint64_t lsn);
 /* True if the record has a checksum. Version 1 records are protected only by their hashes. */
-static inline bool msy_record_sealed(const struct msy_record *record)
+static inline bool msy_record_has_checksum(const struct msy_record *record)
 {
     return record->all.data[0] >= MSY_RECORD_VERSION;
 }
 /* True if the record is the stub of a compacted change. Its change and trailer are then empty. */
-static inline bool msy_record_forgotten(const struct msy_record *record)
+static inline bool msy_record_is_stub(const struct msy_record *record)
 {
     return record->all.data[0] > MSY_RECORD_VERSION;
 }
 /* True if ops of the change are gone, so that the ops they superseded are no longer known. */
 static inline bool msy_record_lacks_ops(const struct msy_record *record)
 {
-    return msy_record_forgotten(record) || (record->flags & MSY_RECORD_PARTIAL) != 0;
+    return msy_record_is_stub(record) || (record->flags & MSY_RECORD_PARTIAL) != 0;
 }
 /* True if the change is exactly as its author sent it, so any node will accept it from any peer. */
 static inline bool msy_record_full(const struct msy_record *record)
 {
-    return !msy_record_forgotten(record) && (record->flags & MSY_RECORD_TRIMMED) == 0;
+    return !msy_record_is_stub(record) && (record->flags & MSY_RECORD_TRIMMED) == 0;
 }
 /* True if the record's checksum is valid, or if the record has no checksum. */
-bool msy_record_sound(const struct msy_record *record, uint64_t lsn);
+bool msy_record_checksum_ok(const struct msy_record *record, uint64_t lsn);
 
 #endif

@@ -114,7 +114,7 @@ static uint64_t stream_guess(const struct msy_stream *stream, const struct msy_t
     if (exact->seq >= tip->seq && !stream->insists) {
         return tip->seq;
     }
-    if (!stream->answers) {
+    if (!stream->can_retry) {
         return 0;
     }
     uint64_t back = exact->seq >= tip->seq ? exact->seq - tip->seq + 1 : 1;
@@ -231,7 +231,7 @@ meshsync_status msy_stream_plan(struct msy_stream *stream, struct msy_store_txn 
     for (uint32_t i = 0; i < wanted_count && status == MESHSYNC_OK; i++) {
         struct msy_tip tip = wanted[i];
         uint64_t lsn = 0;
-        status = msy_history_name(txn, space, &tip);
+        status = msy_history_resolve_tip(txn, space, &tip);
         if (status == MESHSYNC_OK) {
             status = msy_history_find(txn, space, &tip.actor, tip.seq, NULL, &lsn);
         }
@@ -274,7 +274,7 @@ meshsync_status msy_stream_copy(struct msy_stream *to, const struct msy_stream *
     return MESHSYNC_OK;
 }
 
-void msy_stream_lift(struct msy_stream *stream, const struct msy_vector lifted[MSY_RANK_BULK])
+void msy_stream_prioritize(struct msy_stream *stream, const struct msy_vector lifted[MSY_RANK_BULK])
 {
     for (uint32_t i = 0; i < stream->count; i++) {
         struct msy_stream_segment *segment = &stream->segments[i];

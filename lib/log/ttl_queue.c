@@ -8,16 +8,16 @@ enum { TTL_PREFIX_BYTES = 5, TTL_KEY_BYTES = TTL_PREFIX_BYTES + 16 };
 
 static const uint8_t ttl_mark[1] = {1};
 
-static meshsync_bytes ttl_key(uint8_t key[TTL_KEY_BYTES], struct msy_due entry)
+static meshsync_bytes ttl_key(uint8_t key[TTL_KEY_BYTES], struct msy_ttl_entry entry)
 {
     msy_put_be32(key, 0);
-    key[4] = MSY_NAME_ROW_DUE;
+    key[4] = MSY_NAME_ROW_TTL;
     msy_put_be64(key + TTL_PREFIX_BYTES, entry.at_ms);
     msy_put_be64(key + TTL_PREFIX_BYTES + 8, entry.lsn);
     return msy_bytes(key, TTL_KEY_BYTES);
 }
 
-meshsync_status msy_due_add(struct msy_store_txn *txn, struct msy_due entry)
+meshsync_status msy_ttl_queue_add(struct msy_store_txn *txn, struct msy_ttl_entry entry)
 {
     uint8_t key[TTL_KEY_BYTES];
     const meshsync_bytes mark = msy_bytes(ttl_mark, sizeof ttl_mark);
@@ -35,7 +35,7 @@ meshsync_status msy_due_add(struct msy_store_txn *txn, struct msy_due entry)
                : status;
 }
 
-meshsync_status msy_due_first(struct msy_store_txn *txn, struct msy_due *entry)
+meshsync_status msy_ttl_queue_first(struct msy_store_txn *txn, struct msy_ttl_entry *entry)
 {
     uint8_t first[TTL_KEY_BYTES];
     struct msy_store_iter *iter = NULL;
@@ -45,7 +45,7 @@ meshsync_status msy_due_first(struct msy_store_txn *txn, struct msy_due *entry)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_store_seek(iter, ttl_key(first, (struct msy_due){0, 0}), &key, &value);
+    status = msy_store_seek(iter, ttl_key(first, (struct msy_ttl_entry){0, 0}), &key, &value);
     /* Return a corrupt row too, so that the caller can delete it and reach the later rows. */
     if (key.len == TTL_KEY_BYTES && memcmp(key.data, first, TTL_PREFIX_BYTES) == 0) {
         entry->at_ms = msy_get_be64(key.data + TTL_PREFIX_BYTES);
@@ -58,7 +58,7 @@ meshsync_status msy_due_first(struct msy_store_txn *txn, struct msy_due *entry)
     return status;
 }
 
-meshsync_status msy_due_drop(struct msy_store_txn *txn, struct msy_due entry)
+meshsync_status msy_ttl_queue_drop(struct msy_store_txn *txn, struct msy_ttl_entry entry)
 {
     uint8_t key[TTL_KEY_BYTES];
     return msy_store_del(txn, MSY_TABLE_NAMES, ttl_key(key, entry));

@@ -6,15 +6,15 @@
 
 #include "store/store.h"
 
-struct msy_due {
+struct msy_ttl_entry {
     uint64_t at_ms; /* When to check the change, in Unix time. */
     uint64_t lsn;
 };
 
 /* Adds an entry. msy_store_timed() is true after the first call. */
-meshsync_status msy_due_add(struct msy_store_txn *txn, struct msy_due entry);
+meshsync_status msy_ttl_queue_add(struct msy_store_txn *txn, struct msy_ttl_entry entry);
 /* Gets the earliest entry. Returns E_END if the queue is empty. */
-meshsync_status msy_due_first(struct msy_store_txn *txn, struct msy_due *entry);
-meshsync_status msy_due_drop(struct msy_store_txn *txn, struct msy_due entry);
+meshsync_status msy_ttl_queue_first(struct msy_store_txn *txn, struct msy_ttl_entry *entry);
+meshsync_status msy_ttl_queue_drop(struct msy_store_txn *txn, struct msy_ttl_entry entry);
 
 #endif

@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#include "mesh/link.h"
+#include "mesh/framing.h"
 #include "mesh/session.h"
 #include "peer/peer.h"
 #include "presence/presence.h"
@@ -18,7 +18,7 @@ enum {
                          MSY_FEATURE_MEMBERS | MSY_FEATURE_SKETCH | MSY_FEATURE_SINCE |
                          MSY_FEATURE_MEND | MSY_FEATURE_TERMS | MSY_FEATURE_EARLY |
                          MSY_FEATURE_BRIEF | MSY_FEATURE_SHARE | MSY_FEATURE_SHORT |
-                         MSY_FEATURE_SECOND | MSY_FEATURE_TOTALS | MSY_FEATURE_NAMES |
+                         MSY_FEATURE_SPACE_V2 | MSY_FEATURE_TOTALS | MSY_FEATURE_NAMES |
                          MSY_FEATURE_TRIMMED | MSY_FEATURE_REASONS
 };
 
@@ -128,7 +128,7 @@ static const char *handshake_check(const struct msy_mesh *mesh, const struct msy
                                    const struct msy_greeting *greeting, meshsync_status *status)
 {
     *status = MESHSYNC_E_AUTH;
-    if (!msy_dh_public_once(mesh->verified, greeting->device, link->noise.rs)) {
+    if (!msy_dh_public_cached(mesh->verified, greeting->device, link->noise.rs)) {
         return "device key does not match handshake";
     }
     *status = MESHSYNC_E_UNSUPPORTED;

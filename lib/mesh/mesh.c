@@ -6,12 +6,12 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "mesh/closing.h"
+#include "mesh/framing.h"
 #include "mesh/handshake.h"
-#include "mesh/link.h"
 #include "mesh/session.h"
 #include "mesh/spaces.h"
-#include "mesh/subjects.h"
+#include "mesh/subsystems.h"
+#include "mesh/teardown.h"
 #include "peer/peer.h"
 #include "presence/presence.h"
 #include "sync/sync.h"
@@ -58,7 +58,7 @@ meshsync_status msy_mesh_open(const struct msy_mesh_options *options, uint64_t n
     msy_prng_init(&made->prng, msy_get_be64(seed));
     msy_buf_init(&made->scratch, made->alloc, MESH_SCRATCH_BYTES_MAX);
     msy_vector_init(&made->tips, made->alloc);
-    meshsync_status status = msy_subjects_open(made, options);
+    meshsync_status status = msy_subsystems_open(made, options);
     if (status != MESHSYNC_OK) {
         msy_mesh_close(made);
         return msy_fail(error, status, "reading the list of spaces");
@@ -72,7 +72,7 @@ void msy_mesh_close(struct msy_mesh *mesh)
     if (mesh == NULL) {
         return;
     }
-    msy_subjects_end(mesh);
+    msy_subsystems_end(mesh);
     msy_buf_fini(&mesh->scratch);
     msy_vector_fini(&mesh->tips);
     msy_free(mesh->alloc, mesh, sizeof *mesh);
@@ -92,9 +92,10 @@ static void mesh_links_due(struct msy_mesh *mesh)
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         const struct msy_mesh_link *link = mesh->links[i];
         if (link->state != MSY_LINK_GONE) {
-            next_ms = msy_min_u64(next_ms, msy_min_u64(link->beat_at_ms, link->serve_at_ms));
-            next_ms = msy_min_u64(next_ms, msy_min_u64(link->twin_at_ms, link->tell_at_ms));
-            next_ms = msy_min_u64(next_ms, link->rest_at_ms);
+            next_ms = msy_min_u64(next_ms, msy_min_u64(link->heartbeat_at_ms, link->serve_at_ms));
+            next_ms =
+                msy_min_u64(next_ms, msy_min_u64(link->duplicate_at_ms, link->addresses_at_ms));
+            next_ms = msy_min_u64(next_ms, link->deferred_at_ms);
         }
     }
     mesh->links_at_ms = next_ms;
@@ -102,16 +103,17 @@ static void mesh_links_due(struct msy_mesh *mesh)
 
 static void mesh_due(struct msy_mesh *mesh)
 {
-    if (msy_timer_rings(mesh, &mesh->reload_at_ms)) {
+    if (msy_timer_expired(mesh, &mesh->reload_at_ms)) {
         msy_spaces_event(mesh, 0, 0);
     }
     msy_spaces_offer_due(mesh);
     if (mesh->links_at_ms <= mesh->now_ms) {
         mesh_links_due(mesh);
-        msy_links_part(mesh); /* Lets other peers take over the requests to closed links. */
+        msy_links_notify_closed(
+            mesh); /* Lets other peers take over the requests to closed links. */
     }
     for (uint32_t i = 0; i < mesh->spaces_count && mesh->spaces_at_ms <= mesh->now_ms; i++) {
-        if (msy_timer_rings(mesh, &mesh->spaces[i]->recheck_at_ms)) {
+        if (msy_timer_expired(mesh, &mesh->spaces[i]->recheck_at_ms)) {
             msy_spaces_recheck(mesh, mesh->spaces[i]);
         }
     }
@@ -125,7 +127,7 @@ static void mesh_stop(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     mesh->stopping = true;
     msy_presence_leave(mesh);
     for (uint32_t i = 0; i < mesh->links_count; i++) {
-        msy_show_owed(mesh, mesh->links[i]); /* The peer cannot ask us later. */
+        msy_advertise_flush(mesh, mesh->links[i]); /* The peer cannot ask us later. */
         msy_mesh_link_close(mesh, mesh->links[i], MESHSYNC_E_CANCELLED, "node is stopping");
     }
 }
@@ -195,7 +197,7 @@ static uint64_t mesh_next_ms(const struct msy_mesh *mesh)
     return msy_min_u64(next_ms, msy_min_u64(mesh->links_at_ms, mesh->spaces_at_ms));
 }
 
-const struct msy_subject msy_mesh_subject = {
+const struct msy_subsystem msy_mesh_subsystem = {
     .open = mesh_open_spaces,
     .end = mesh_end_links,
     .event =
@@ -235,22 +237,22 @@ meshsync_status msy_mesh_step(struct msy_mesh *mesh, const struct msy_mesh_event
     mesh->unix_ms = event->unix_ms;
     mesh->effects = effects;
     mesh->failed = MESHSYNC_OK;
-    mesh->held = false;
-    msy_on_event on = msy_subjects_event(event->type);
+    mesh->acked = false;
+    msy_on_event on = msy_subsystems_event(event->type);
     if (on != NULL) {
         on(mesh, event);
     }
-    msy_links_part(mesh);
-    msy_subjects_due(mesh);
-    msy_peer_time_look(mesh);
+    msy_links_notify_closed(mesh);
+    msy_subsystems_due(mesh);
+    msy_peer_time_check(mesh);
     msy_mesh_links_flush(mesh);
-    if (mesh->held) {
-        (void)msy_effect_add(mesh, MSY_MESH_HELD);
+    if (mesh->acked) {
+        (void)msy_effect_add(mesh, MSY_MESH_ACKED);
     }
     mesh->effects = NULL;
     if (msy_assert_failures() != mesh->assertions) {
         mesh->failed = MESHSYNC_E_INTERNAL; /* The host must reopen the state machine. */
     }
-    *timer_at_ms = msy_subjects_next_ms(mesh);
+    *timer_at_ms = msy_subsystems_next_ms(mesh);
     return on != NULL ? mesh->failed : MESHSYNC_E_INVALID;
 }

@@ -20,7 +20,7 @@ static int32_t query_state(const struct msy_mesh_link *link)
     for (uint32_t i = 0; i < link->channels_count; i++) {
         undecided = undecided || !link->channels[i]->has_theirs;
     }
-    if (!msy_sync_is_through(link)) {
+    if (!msy_sync_is_complete(link)) {
         return MESHSYNC_PEER_SYNCING;
     }
     if (msy_channels_open(link)) {
@@ -57,8 +57,8 @@ static void query_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
     info->outbound = link->accepted ? 0 : 1;
     if (link->state == MSY_LINK_LIVE) {
         info->has_id = 1;
-        const uint64_t second = MSY_FEATURE_SECOND | MSY_FEATURE_TOTALS; /* An upgrade needs
-                                                                            both. */
+        const uint64_t second = MSY_FEATURE_SPACE_V2 | MSY_FEATURE_TOTALS; /* An upgrade needs
+                                                                              both. */
         info->space_version = (link->features & second) == second ? 2 : 1;
         memcpy(info->id, link->device, sizeof info->id);
     }
@@ -118,7 +118,7 @@ meshsync_status msy_mesh_get_round(const struct msy_mesh *mesh, uint64_t id,
 meshsync_status msy_mesh_holders(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  const uint8_t *peer, uint32_t *count)
 {
-    return msy_holds_count(mesh, space, tip, peer, count);
+    return msy_acks_count(mesh, space, tip, peer, count);
 }
 
 void msy_mesh_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
@@ -130,7 +130,7 @@ void msy_mesh_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
 meshsync_status msy_mesh_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  bool *lacking)
 {
-    return msy_holds_lacking(mesh, space, tip, lacking);
+    return msy_acks_lacking(mesh, space, tip, lacking);
 }
 
 void msy_mesh_get_peer_time(const struct msy_mesh *mesh, struct msy_peer_time *at_peers)

@@ -31,7 +31,7 @@ static bool refusals_trusts(const struct msy_mesh_space *space, const struct msy
         verdict->reason != MESHSYNC_REFUSAL_UNKNOWN_DEVICE) {
         return false;
     }
-    if (msy_ticket_made_by(space->invite_seed, claim->device)) {
+    if (msy_ticket_issued_by(space->invite_seed, claim->device)) {
         return true;
     }
     if (claim->invite == NULL) {
@@ -43,10 +43,10 @@ static bool refusals_trusts(const struct msy_mesh_space *space, const struct msy
                                 msy_ticket_check(space->id, own, claim->device, claim->proof));
 }
 
-meshsync_status msy_refusals_judge(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                   const struct msy_mesh_link *link,
-                                   const struct msy_channel *channel, struct msy_mesh_space *space,
-                                   int32_t *reason)
+meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                      const struct msy_mesh_link *link,
+                                      const struct msy_channel *channel,
+                                      struct msy_mesh_space *space, int32_t *reason)
 {
     const struct msy_mesh_ports *ports = &mesh->ports;
     const struct msy_join_claim claim = {.device = link->device,
@@ -70,7 +70,7 @@ meshsync_status msy_refusals_judge(struct msy_mesh *mesh, struct msy_store_txn *
         msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
                       "link %u: cannot read members of space %u: %s", link->number, space->number,
                       meshsync_strerror(status));
-        may = msy_channel_is(channel, MSY_WAY_OUT);
+        may = msy_channel_is(channel, MSY_DIR_OUT);
         verdict.reason = MESHSYNC_REFUSAL_UNSPECIFIED;
         status = MESHSYNC_OK;
     }
@@ -123,7 +123,7 @@ void msy_refusals_report(struct msy_mesh *mesh, struct msy_store_txn *txn,
     const struct msy_channel *channel = NULL;
     uint32_t at = 0;
     bool admitted = false;
-    while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_ANY, &at, &link)) != NULL) {
+    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_ANY, &at, &link)) != NULL) {
         admitted = admitted || (channel->state == MSY_CHANNEL_OPEN && !channel->has_invite);
         if (refusals_concern(space, channel) && channel->refused > report[0]) {
             report[0] = channel->refused;
@@ -136,7 +136,7 @@ void msy_refusals_report(struct msy_mesh *mesh, struct msy_store_txn *txn,
     if (report[0] == MESHSYNC_REFUSAL_NONE && !(admitted && msy_refusals_noted(txn, space))) {
         return;
     }
-    uint8_t *bytes = msy_effect_room(mesh, sizeof report);
+    uint8_t *bytes = msy_effect_alloc(mesh, sizeof report);
     struct msy_mesh_effect *effect = bytes != NULL ? msy_effect_add(mesh, MSY_MESH_REMEMBER) : NULL;
     if (effect != NULL) {
         memcpy(bytes, report, sizeof report);

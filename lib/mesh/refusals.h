@@ -9,10 +9,10 @@
 /* Sets *reason to the enum meshsync_refusal_reason for refusing the peer, or to
  * MESHSYNC_REFUSAL_NONE if the peer may be served. If the peer is not a member, also schedules the
  * next check. */
-meshsync_status msy_refusals_judge(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                   const struct msy_mesh_link *link,
-                                   const struct msy_channel *channel, struct msy_mesh_space *space,
-                                   int32_t *reason);
+meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                      const struct msy_mesh_link *link,
+                                      const struct msy_channel *channel,
+                                      struct msy_mesh_space *space, int32_t *reason);
 /* Returns true if the store records that a peer refused this device. */
 bool msy_refusals_noted(struct msy_store_txn *txn, const struct msy_mesh_space *space);
 /* Asks the replica to store or clear the reason for which connected peers refuse this device. */

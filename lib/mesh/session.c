@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "mesh/spaces.h"
-#include "mesh/subjects.h"
+#include "mesh/subsystems.h"
 #include "peer/peer.h"
 #include "presence/presence.h"
 #include "sync/sync.h"
@@ -69,15 +69,15 @@ static bool session_decides(const struct msy_mesh *mesh, const struct msy_mesh_l
 /* Sends the messages that only a long-lived session needs, unless they were already sent. */
 static void session_send_deferred(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    if (link->rest_at_ms == MSY_NEVER || link->state != MSY_LINK_LIVE) {
+    if (link->deferred_at_ms == MSY_NEVER || link->state != MSY_LINK_LIVE) {
         return;
     }
-    link->rest_at_ms = MSY_NEVER;
+    link->deferred_at_ms = MSY_NEVER;
     msy_session_ping(mesh, link);
     msy_spaces_offer(mesh, link);
     if (msy_channels_open(link)) {
-        msy_presence_look(mesh, false);
-        msy_mesh_link_wake(mesh, &link->tell_at_ms, mesh->now_ms);
+        msy_presence_recheck(mesh, false);
+        msy_mesh_link_wake(mesh, &link->addresses_at_ms, mesh->now_ms);
     }
 }
 
@@ -92,14 +92,14 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
     msy_peer_time_start(mesh, link);
     mesh->entropy.fill(mesh->entropy.user, link->pad_key, sizeof link->pad_key);
-    msy_mesh_link_wake(mesh, &link->beat_at_ms, mesh->now_ms + mesh->keepalive_ms);
+    msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, mesh->now_ms + mesh->keepalive_ms);
     msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "session on link %u with %02x%02x%02x%02x, %s",
                   link->number, link->device[0], link->device[1], link->device[2], link->device[3],
                   link->remote);
     if (memcmp(link->device, mesh->device, sizeof mesh->device) == 0) {
         msy_log_write(mesh->log, MSY_LOG_WARN, "mesh", "another node has this node's identity");
     }
-    msy_mesh_address_found(mesh, link);
+    msy_mesh_address_connected(mesh, link);
     if (msy_session_with(mesh, link->device, link) == NULL) {
         session_notice(mesh, link, MESHSYNC_OK);
     }
@@ -107,7 +107,8 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if (duplicate != NULL) {
         msy_session_ping(mesh, duplicate);
         if (session_decides(mesh, link)) {
-            msy_mesh_link_wake(mesh, &link->twin_at_ms, mesh->now_ms + MSY_TWIN_MS);
+            msy_mesh_link_wake(mesh, &link->duplicate_at_ms,
+                               mesh->now_ms + MSY_DUPLICATE_SESSION_MS);
         }
     }
     link->hello = (link->features & MSY_FEATURE_BRIEF) != 0;
@@ -119,8 +120,8 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
     if (link->state == MSY_LINK_LIVE) {
         msy_pace_metered_start(mesh, link);
-        uint64_t wait_ms = msy_spaces_reopen(mesh, link) ? MSY_REST_MS : 0;
-        msy_mesh_link_wake(mesh, &link->rest_at_ms, mesh->now_ms + wait_ms);
+        uint64_t wait_ms = msy_spaces_reopen(mesh, link) ? MSY_DEFERRED_MS : 0;
+        msy_mesh_link_wake(mesh, &link->deferred_at_ms, mesh->now_ms + wait_ms);
         if (wait_ms == 0) {
             session_send_deferred(mesh, link);
         }
@@ -133,7 +134,7 @@ static bool session_has_other(const struct msy_mesh *mesh, const struct msy_mesh
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         const struct msy_mesh_link *other = mesh->links[i];
         if (other != link && memcmp(other->device, link->device, sizeof link->device) == 0 &&
-            (other->state == MSY_LINK_LIVE || (other->was_live && !other->parted))) {
+            (other->state == MSY_LINK_LIVE || (other->was_live && !other->close_notified))) {
             return true;
         }
     }
@@ -145,8 +146,8 @@ void msy_session_end(struct msy_mesh *mesh, struct msy_mesh_link *link)
     meshsync_status status = link->end_status;
     for (uint32_t i = 0; i < link->channels_count; i++) {
         struct msy_channel *channel = link->channels[i];
-        if (msy_channel_is(channel, MSY_WAY_IN)) {
-            msy_holds_keep(mesh, link, channel);
+        if (msy_channel_is(channel, MSY_DIR_IN)) {
+            msy_acks_cache(mesh, link, channel);
             msy_want_release(mesh, link, channel, mesh->now_ms);
         }
     }
@@ -175,7 +176,7 @@ static void session_resolve_duplicate(struct msy_mesh *mesh, struct msy_mesh_lin
 
 static void session_heartbeat(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    uint64_t beat_ms = msy_pace_metered_beat_ms(mesh, link);
+    uint64_t beat_ms = msy_link_heartbeat_ms(mesh, link);
     uint64_t silent_ms = beat_ms * MSY_SILENT_KEEPALIVES;
     uint64_t now_ms = mesh->now_ms;
     if (link->state != MSY_LINK_LIVE) {
@@ -185,7 +186,7 @@ static void session_heartbeat(struct msy_mesh *mesh, struct msy_mesh_link *link)
                                                                 : "handshake timed out");
             return;
         }
-        msy_mesh_link_wake(mesh, &link->beat_at_ms, link->greet_by_ms);
+        msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, link->greet_by_ms);
         return;
     }
     if (now_ms - link->heard_ms >= silent_ms) {
@@ -201,10 +202,10 @@ static void session_heartbeat(struct msy_mesh *mesh, struct msy_mesh_link *link)
         msy_session_ping(mesh, link);
         next_ms = now_ms + beat_ms;
     }
-    msy_pack_rest(mesh, link);
-    msy_clock_beat(mesh, link);
+    msy_pack_expire(mesh, link);
+    msy_clock_expire(mesh, link);
     if (link->state == MSY_LINK_LIVE) {
-        msy_mesh_link_wake(mesh, &link->beat_at_ms,
+        msy_mesh_link_wake(mesh, &link->heartbeat_at_ms,
                            msy_min_u64(next_ms, link->heard_ms + silent_ms));
     }
 }
@@ -222,18 +223,19 @@ static bool session_timer_expired(const struct msy_mesh *mesh, const struct msy_
 
 void msy_session_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    if (session_timer_expired(mesh, link, &link->beat_at_ms)) {
+    if (session_timer_expired(mesh, link, &link->heartbeat_at_ms)) {
         session_heartbeat(mesh, link);
     }
-    if (session_timer_expired(mesh, link, &link->twin_at_ms)) {
+    if (session_timer_expired(mesh, link, &link->duplicate_at_ms)) {
         session_resolve_duplicate(mesh, link);
     }
-    if (link->rest_at_ms <= mesh->now_ms) {
+    if (link->deferred_at_ms <= mesh->now_ms) {
         session_send_deferred(mesh, link);
     }
-    if (session_timer_expired(mesh, link, &link->tell_at_ms) && link->rest_at_ms == MSY_NEVER) {
-        msy_mesh_address_tell(mesh,
-                              link); /* Otherwise session_send_deferred() sets the timer again. */
+    if (session_timer_expired(mesh, link, &link->addresses_at_ms) &&
+        link->deferred_at_ms == MSY_NEVER) {
+        msy_mesh_address_advertise(
+            mesh, link); /* Otherwise session_send_deferred() sets the timer again. */
     }
     if (session_timer_expired(mesh, link, &link->serve_at_ms)) {
         msy_serve_turn(mesh, link);
@@ -332,7 +334,7 @@ static meshsync_status session_message(struct msy_mesh *mesh, struct msy_mesh_li
     if (type == MSY_MESSAGE_MEMBERS || type == MSY_MESSAGE_SIGHT || type == MSY_MESSAGE_TALLY) {
         session_send_deferred(mesh, link); /* A peer that gossips about members intends to stay. */
     }
-    msy_on_message on = msy_subjects_message(type);
+    msy_on_message on = msy_subsystems_message(type);
     if (on != NULL) {
         return on(mesh, link, content);
     }

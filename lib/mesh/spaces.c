@@ -10,11 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mesh/closing.h"
 #include "mesh/refusals.h"
+#include "mesh/teardown.h"
 #include "peer/peer.h"
 #include "presence/presence.h"
-#include "secure/claim.h"
+#include "secure/join_proof.h"
 #include "sync/sync.h"
 
 enum {
@@ -54,7 +54,7 @@ static struct msy_mesh_space *space_open(struct msy_mesh *mesh, uint32_t number)
     if (space == NULL || msy_sync_open_space(mesh, space) == MESHSYNC_OK) {
         return space;
     }
-    msy_space_take_out(mesh, space);
+    msy_space_detach(mesh, space);
     space_free(mesh, space);
     return NULL;
 }
@@ -127,7 +127,7 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
             space->joining != row.joining ||
             memcmp(space->invite_seed, row.invite_seed, sizeof row.invite_seed) != 0;
         const uint32_t needs =
-            (row.version == 2 ? MSY_FEATURE_SECOND : 0U) | (row.totals ? MSY_FEATURE_TOTALS : 0U);
+            (row.version == 2 ? MSY_FEATURE_SPACE_V2 : 0U) | (row.totals ? MSY_FEATURE_TOTALS : 0U);
         space->ticket += ticket ? 1 : 0;
         if (ticket || (space->version != 0 && space->needs != needs)) {
             msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms);
@@ -257,7 +257,7 @@ static meshsync_status spaces_put_open(struct msy_mesh *mesh, struct msy_mesh_li
     channel->ticket = space->ticket;
     spaces_blind(link, space, !link->accepted, id);
     if (space->joining) {
-        msy_claim_make(space->id, space->invite_seed, mesh->device, invite, proof);
+        msy_join_proof_make(space->id, space->invite_seed, mesh->device, invite, proof);
         open.invite = invite;
         open.proof = proof;
     }
@@ -271,8 +271,8 @@ static uint64_t spaces_revocation(const struct msy_mesh *mesh, struct msy_store_
 {
     const struct msy_mesh_ports *ports = &mesh->ports;
     uint64_t lsn = 0;
-    if (space->version != 2 || ports->removal == NULL ||
-        ports->removal(ports->user, txn, space->number, link->device, &lsn) != MESHSYNC_OK) {
+    if (space->version != 2 || ports->revocation == NULL ||
+        ports->revocation(ports->user, txn, space->number, link->device, &lsn) != MESHSYNC_OK) {
         return 0;
     }
     return lsn;
@@ -294,27 +294,27 @@ static void spaces_update_inbound(struct msy_mesh *mesh, struct msy_mesh_link *l
     const bool may = reason == MESHSYNC_REFUSAL_NONE;
     const bool revoked = reason == MESHSYNC_REFUSAL_REMOVED;
     const bool unknown = reason == MESHSYNC_REFUSAL_TICKET_UNKNOWN;
-    channel->objects = channel->objects && !may;
+    channel->disputes = channel->disputes && !may;
     bool unheard = channel->has_invite ? !may && reason != MESHSYNC_REFUSAL_PENDING &&
-                                             !(unknown && (channel->objects || space->joining))
-                                       : revoked && !channel->objects;
+                                             !(unknown && (channel->disputes || space->joining))
+                                       : revoked && !channel->disputes;
     bool accepts = channel->grants && !unheard;
-    if (channel->unheard && accepts) {
+    if (channel->ignored && accepts) {
         /* We ignored the peer's version vector, and only a new session makes it send that again. */
         msy_mesh_link_close(mesh, link, MESHSYNC_OK, "reconnecting after admission");
         return;
     }
-    if (unheard && !channel->unheard && !revoked) {
+    if (unheard && !channel->ignored && !revoked) {
         msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
                       "link %u: a newcomer is not let into space %u: the list of peers says why",
                       link->number, channel->space);
     }
-    channel->unheard = unheard;
-    if (accepts && !msy_channel_is(channel, MSY_WAY_IN)) {
-        msy_channel_open_way(channel, MSY_WAY_IN);
+    channel->ignored = unheard;
+    if (accepts && !msy_channel_is(channel, MSY_DIR_IN)) {
+        msy_channel_open_dir(channel, MSY_DIR_IN);
         msy_presence_opened(mesh, link);
-        msy_mesh_link_wake(mesh, &link->tell_at_ms, mesh->now_ms);
-    } else if (!accepts && msy_channel_is(channel, MSY_WAY_IN)) {
+        msy_mesh_link_wake(mesh, &link->addresses_at_ms, mesh->now_ms);
+    } else if (!accepts && msy_channel_is(channel, MSY_DIR_IN)) {
         msy_channel_close_in(mesh, link, channel);
     }
 }
@@ -325,7 +325,7 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
                                        struct msy_mesh_space *space, bool objects)
 {
     const bool may = channel->refuses == MESHSYNC_REFUSAL_NONE;
-    const bool was = msy_channel_is(channel, MSY_WAY_OUT);
+    const bool was = msy_channel_is(channel, MSY_DIR_OUT);
     const uint64_t removal = may ? 0 : spaces_revocation(mesh, txn, link, space);
     if (!channel->has_ours) {
         channel->has_ours = true;
@@ -334,15 +334,15 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
     }
     msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: %s in space %u", link->number,
                   may ? "admitted" : "refused", space->number);
-    if (may && !was && channel->was_let_in) {
+    if (may && !was && channel->was_granted) {
         /* Requests made under the earlier grant may still be in flight. Ignore them, because the
          * peer no longer expects replies. */
         channel->fence = msy_session_fence(mesh, link);
     }
     meshsync_status status = spaces_put_open(mesh, link, channel, space,
-                                             (struct msy_open){.grant = may, .objects = objects});
+                                             (struct msy_open){.grant = may, .disputes = objects});
     if (status == MESHSYNC_OK && removal != 0 && spaces_supported(link, space)) {
-        status = msy_introduce_removal(mesh, txn, link, channel, removal);
+        status = msy_introduce_revocation(mesh, txn, link, channel, removal);
     }
     if (status != MESHSYNC_OK || may == was) {
         return status;
@@ -351,10 +351,10 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
         msy_channel_close_out(mesh, channel);
         return MESHSYNC_OK;
     }
-    msy_channel_open_way(channel, MSY_WAY_OUT);
+    msy_channel_open_dir(channel, MSY_DIR_OUT);
     msy_presence_opened(mesh, link);
-    msy_clock_tell(mesh, link, channel);
-    msy_mesh_link_wake(mesh, &link->tell_at_ms, mesh->now_ms);
+    msy_clock_advertise(mesh, link, channel);
+    msy_mesh_link_wake(mesh, &link->addresses_at_ms, mesh->now_ms);
     return MESHSYNC_OK;
 }
 
@@ -365,7 +365,7 @@ static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_t
                                        struct msy_mesh_space *space, bool again)
 {
     int32_t reason = MESHSYNC_REFUSAL_NONE;
-    meshsync_status status = msy_refusals_judge(mesh, txn, link, channel, space, &reason);
+    meshsync_status status = msy_refusals_evaluate(mesh, txn, link, channel, space, &reason);
     if (status == MESHSYNC_OK) {
         spaces_update_inbound(mesh, link, channel, space, reason);
     }
@@ -382,9 +382,9 @@ static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_t
         }
     }
     const bool may = reason == MESHSYNC_REFUSAL_NONE;
-    msy_introduce_let_in(channel, may, channel->grants);
-    const bool objects = may && msy_introduce_objects(mesh, txn, channel, space);
-    if (objects && msy_channel_is(channel, MSY_WAY_OUT)) {
+    msy_introduce_granted(channel, may, channel->grants);
+    const bool objects = may && msy_introduce_disputes(mesh, txn, channel, space);
+    if (objects && msy_channel_is(channel, MSY_DIR_OUT)) {
         msy_channel_close_out(mesh, channel); /* The peer ignored our data: start over. */
     }
     again = again || objects || !channel->has_ours || channel->refuses != reason ||
@@ -398,7 +398,7 @@ static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_t
 static bool spaces_is_stale(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                             const struct msy_channel *channel)
 {
-    return (link->features & MSY_FEATURE_REASONS) == 0 && channel->has_invite && channel->unheard &&
+    return (link->features & MSY_FEATURE_REASONS) == 0 && channel->has_invite && channel->ignored &&
            channel->grants && channel->refuses != MESHSYNC_REFUSAL_REMOVED &&
            mesh->now_ms - channel->opened_ms >= MSY_RECONSIDER_MS;
 }
@@ -423,7 +423,7 @@ bool msy_spaces_reopen(struct msy_mesh *mesh, struct msy_mesh_link *link)
         struct msy_channel *channel = msy_channel_open(mesh, link, space->number);
         status = channel == NULL ? MESHSYNC_E_NO_MEMORY
                                  : spaces_evaluate(mesh, txn, link, channel, space, false);
-        opened = opened || (channel != NULL && msy_channel_is(channel, MSY_WAY_OUT));
+        opened = opened || (channel != NULL && msy_channel_is(channel, MSY_DIR_OUT));
     }
     msy_store_abort(txn);
     if (status != MESHSYNC_OK) {
@@ -463,7 +463,7 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
         msy_refusals_report(mesh, txn, space);
     }
     msy_store_abort(txn);
-    mesh->held = true; /* Acknowledgements start to count once this device is admitted. */
+    mesh->acked = true; /* Acknowledgements start to count once this device is admitted. */
     msy_mesh_fail(mesh, status);
     if (status != MESHSYNC_OK) {
         msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + mesh->keepalive_ms);
@@ -472,7 +472,7 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
 
 void msy_spaces_offer_due(struct msy_mesh *mesh)
 {
-    if (!msy_timer_rings(mesh, &mesh->offer_at_ms)) {
+    if (!msy_timer_expired(mesh, &mesh->offer_at_ms)) {
         return;
     }
     for (uint32_t i = 0; i < mesh->links_count; i++) {
@@ -491,7 +491,7 @@ void msy_spaces_event(struct msy_mesh *mesh, uint32_t number, uint32_t only)
     msy_presence_members(mesh);
     if (number != 0) {
         if (space != NULL) {
-            msy_presence_look(mesh, true);
+            msy_presence_recheck(mesh, true);
             msy_spaces_recheck(mesh, space);
         }
         return;
@@ -587,9 +587,9 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
     if (open.reason > MESHSYNC_REFUSAL_UNSPECIFIED && open.reason <= MESHSYNC_REFUSAL_REMOVED) {
         channel->refused = open.reason;
     }
-    if (open.objects) { /* The peer will advertise everything again. */
-        channel->objects = true;
-        channel->unheard = false;
+    if (open.disputes) { /* The peer will advertise everything again. */
+        channel->disputes = true;
+        channel->ignored = false;
     }
     status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK && pending && space->joining) {
@@ -621,7 +621,7 @@ meshsync_status msy_spaces_on_shut(struct msy_mesh *mesh, struct msy_mesh_link *
     if (channel == NULL) {
         return MESHSYNC_OK;
     }
-    if (msy_channel_is(channel, MSY_WAY_IN)) {
+    if (msy_channel_is(channel, MSY_DIR_IN)) {
         msy_channel_close_in(mesh, link, channel);
     }
     msy_channel_remove(mesh, link, channel); /* The peer may open a new channel later. */

@@ -21,7 +21,7 @@
 #define MSY_LINK_LINGER_MS_MAX 1000
 /* Timeout for the DNS lookup before connecting, in ms. The system resolver tries the next name
  * server after 5 s. */
-#define MSY_LINK_NAME_MS_MAX 30000
+#define MSY_LINK_DNS_MS_MAX 30000
 /* Maximum number of listeners, and of connections accepted per loop iteration. When file
  * descriptors run out, accepting pauses for MSY_LISTEN_PAUSE_MS. */
 #define MSY_LISTENERS_MAX 16u
@@ -32,16 +32,16 @@
 /* Minimum and maximum interval between DNS lookups of a peer's host name, in ms. The interval
  * doubles each time, and is reset when a peer is lost. The other two limits are the number of
  * concurrent lookups and the number of addresses used per name. */
-#define MSY_NAMES_MS_MIN 1000
-#define MSY_NAMES_MS_MAX 30000
-#define MSY_NAMES_AT_ONCE_MAX 16u
-#define MSY_NAME_ADDRESSES_MAX 64u
+#define MSY_DNS_MS_MIN 1000
+#define MSY_DNS_MS_MAX 30000
+#define MSY_DNS_LOOKUPS_MAX 16u
+#define MSY_DNS_ADDRESSES_MAX 64u
 /* Port mapping: the timeout for a router's reply, the requested lease, the longest renewal interval
  * and the first retry delay. Mappings are renewed well before the lease ends, because a router
- * loses them when it restarts. The retry delay doubles up to MSY_PORTS_LOOK_MS. */
+ * loses them when it restarts. The retry delay doubles up to MSY_PORTS_RENEW_MS. */
 #define MSY_PORTS_ANSWER_MS 2000
 #define MSY_PORTS_LEASE_S 3600u
-#define MSY_PORTS_LOOK_MS 300000u
+#define MSY_PORTS_RENEW_MS 300000u
 #define MSY_PORTS_RETRY_MS_MIN 1000u
 /*
  * Minimum and maximum backoff around a restart of the mesh state machine, in ms. Backoff is needed
@@ -49,21 +49,21 @@
  * the maximum delays the restart, and a full store delays only the intake of changes. The delay
  * doubles each time. The failure backoff is reset if the previous instance sent or stored changes.
  */
-#define MSY_ANEW_MS_MIN 200u
-#define MSY_ANEW_MS_MAX 30000u
+#define MSY_RESTART_MS_MIN 200u
+#define MSY_RESTART_MS_MAX 30000u
 /* Maximum rounds of work before the loop handles other events. */
 #define MSY_SETTLE_ROUNDS_MAX 16
 /* Maximum time that a closing node spends on shutting down its sessions, in ms. */
 #define MSY_CLOSE_MS_MAX 2000
 /* Slots in the cache of verified membership proofs, 32 bytes each. Must be a power of two. */
-#define MSY_VERIFIED_SLOTS 4096u
+#define MSY_SIG_CACHE_SLOTS 4096u
 /* Maximum number of addresses saved for the next run: dialled peers, this node's listeners, and
  * addresses that devices advertised. */
-#define MSY_REMEMBER_PEERS_MAX 64u
-#define MSY_REMEMBER_LISTENS_MAX 8u
-#define MSY_REMEMBER_TOLD_MAX 128u
+#define MSY_ADDRFILE_PEERS_MAX 64u
+#define MSY_ADDRFILE_LISTENS_MAX 8u
+#define MSY_ADDRFILE_ADVERTISED_MAX 128u
 /* Interval for checking the local addresses while a listener is bound to a wildcard address, in
  * ms. */
-#define MSY_HOSTS_MS 10000u
+#define MSY_LOCAL_ADDRESSES_MS 10000u
 
 #endif

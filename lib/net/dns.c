@@ -15,7 +15,7 @@
 struct msy_lookup {
     struct msy_alloc alloc;  /* Uses malloc, because the thread may outlive the node. */
     struct msy_lookup *next; /* Only the loop thread uses this member and the next. */
-    bool tells;              /* Report every address to the mesh state machine. */
+    bool reports_all;        /* Report every address to the mesh state machine. */
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
     struct msy_address address;
     pthread_mutex_t lock;    /* Guards the members below. */
@@ -49,7 +49,7 @@ static void *lookup_main(void *user)
     lookup->done = true;
     bool abandoned = lookup->net == NULL;
     if (!abandoned) {
-        msy_network_again(lookup->net);
+        msy_network_wake(lookup->net);
     }
     (void)pthread_mutex_unlock(&lookup->lock);
     if (abandoned) {
@@ -76,7 +76,7 @@ static struct msy_lookup *dns_begin(struct msy_network *net, const char *text,
     meshsync_error error;
     pthread_t thread;
     struct msy_lookup *lookup = dns_find(net, text);
-    if (lookup != NULL || net->lookups_count >= MSY_NAMES_AT_ONCE_MAX) {
+    if (lookup != NULL || net->lookups_count >= MSY_DNS_LOOKUPS_MAX) {
         return lookup;
     }
     msy_alloc_init(&alloc, NULL, NULL, 0);
@@ -100,7 +100,7 @@ static struct msy_lookup *dns_begin(struct msy_network *net, const char *text,
     return lookup;
 }
 
-bool msy_names_ask(struct msy_network *net, const char *text, const struct msy_address *address)
+bool msy_dns_start(struct msy_network *net, const char *text, const struct msy_address *address)
 {
     return dns_begin(net, text, address) != NULL;
 }
@@ -111,7 +111,7 @@ static void dns_report(struct msy_network *net, const struct addrinfo *found)
 {
     uint32_t count = 0;
     for (const struct addrinfo *at = found;
-         found != NULL && found->ai_next != NULL && at != NULL && count < MSY_NAME_ADDRESSES_MAX;
+         found != NULL && found->ai_next != NULL && at != NULL && count < MSY_DNS_ADDRESSES_MAX;
          at = at->ai_next) {
         char text[MESHSYNC_ADDRESS_BYTES_MAX];
         struct msy_mesh_event event = {.type = MSY_MESH_FOUND, .text = text};
@@ -121,7 +121,7 @@ static void dns_report(struct msy_network *net, const struct addrinfo *found)
     }
 }
 
-bool msy_names_take(struct msy_network *net, struct msy_named *answer)
+bool msy_dns_take(struct msy_network *net, struct msy_dns_result *answer)
 {
     struct msy_lookup **at = &net->lookups;
     bool done = false;
@@ -141,14 +141,14 @@ bool msy_names_take(struct msy_network *net, struct msy_named *answer)
     answer->result = lookup->result;
     answer->found = lookup->found;
     lookup->found = NULL;
-    if (lookup->tells) {
+    if (lookup->reports_all) {
         dns_report(net, answer->found);
     }
     lookup_free(lookup);
     return true;
 }
 
-void msy_names_leave(struct msy_network *net)
+void msy_dns_abandon(struct msy_network *net)
 {
     while (net->lookups != NULL) {
         struct msy_lookup *lookup = net->lookups;
@@ -158,7 +158,7 @@ void msy_names_leave(struct msy_network *net)
         lookup->net = NULL;
         if (!done) {
             /* The thread will return into this library's code, so prevent unloading. */
-            msy_gateway_stay();
+            msy_gateway_pin_library();
         }
         (void)pthread_mutex_unlock(&lookup->lock);
         if (done) {
@@ -168,20 +168,20 @@ void msy_names_leave(struct msy_network *net)
     net->lookups_count = 0;
 }
 
-void msy_names_soon(struct msy_network *net)
+void msy_dns_soon(struct msy_network *net)
 {
-    const uint64_t soon_ms = net->names_looked_ms + MSY_NAMES_MS_MIN;
-    net->names_wait_ms = MSY_NAMES_MS_MIN;
-    if (net->names && soon_ms < net->names_at_ms) {
-        net->names_at_ms = soon_ms;
+    const uint64_t soon_ms = net->dns_last_ms + MSY_DNS_MS_MIN;
+    net->dns_wait_ms = MSY_DNS_MS_MIN;
+    if (net->has_dns_names && soon_ms < net->dns_at_ms) {
+        net->dns_at_ms = soon_ms;
     }
 }
 
-void msy_names_due(struct msy_network *net)
+void msy_dns_due(struct msy_network *net)
 {
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
     bool has_names = false;
-    const uint64_t wait_ms = net->names_wait_ms > 0 ? net->names_wait_ms : MSY_NAMES_MS_MIN;
+    const uint64_t wait_ms = net->dns_wait_ms > 0 ? net->dns_wait_ms : MSY_DNS_MS_MIN;
     for (uint32_t i = 0; msy_network_dial_at(net, i, text); i++) {
         struct msy_address address;
         meshsync_error error;
@@ -190,12 +190,12 @@ void msy_names_due(struct msy_network *net)
             has_names = true;
             struct msy_lookup *lookup = dns_begin(net, text, &address);
             if (lookup != NULL) {
-                lookup->tells = true;
+                lookup->reports_all = true;
             }
         }
     }
-    net->names = has_names;
-    net->names_looked_ms = msy_clock_mono_ms();
-    net->names_at_ms = has_names ? net->names_looked_ms + wait_ms : UINT64_MAX;
-    net->names_wait_ms = wait_ms * 2 < MSY_NAMES_MS_MAX ? wait_ms * 2 : MSY_NAMES_MS_MAX;
+    net->has_dns_names = has_names;
+    net->dns_last_ms = msy_clock_mono_ms();
+    net->dns_at_ms = has_names ? net->dns_last_ms + wait_ms : UINT64_MAX;
+    net->dns_wait_ms = wait_ms * 2 < MSY_DNS_MS_MAX ? wait_ms * 2 : MSY_DNS_MS_MAX;
 }

@@ -18,7 +18,7 @@
 #include "net/network.h"
 
 /* The result of a lookup. */
-struct msy_named {
+struct msy_dns_result {
     char text[MESHSYNC_ADDRESS_BYTES_MAX]; /* The address that was looked up. */
     int result;                            /* Return value of getaddrinfo(). */
     struct addrinfo *found;                /* NULL on failure. The caller must call
@@ -28,15 +28,15 @@ struct msy_named {
 /* Call these functions on the loop thread only. */
 /* Starts resolving the host of an address. Returns false if too many lookups are running or
  * resources are exhausted. */
-bool msy_names_ask(struct msy_network *net, const char *text, const struct msy_address *address);
+bool msy_dns_start(struct msy_network *net, const char *text, const struct msy_address *address);
 /* Takes the result of one finished lookup. Returns false if there is none. */
-bool msy_names_take(struct msy_network *net, struct msy_named *answer);
+bool msy_dns_take(struct msy_network *net, struct msy_dns_result *answer);
 /* Abandons all running lookups. Does not block. */
-void msy_names_leave(struct msy_network *net);
+void msy_dns_abandon(struct msy_network *net);
 /* Starts the periodic lookups, and sets net->names_at_ms to the time of the next call. */
-void msy_names_due(struct msy_network *net);
+void msy_dns_due(struct msy_network *net);
 /* Schedules the next lookups early, because a peer was lost and its name may now point to a new
  * node. */
-void msy_names_soon(struct msy_network *net);
+void msy_dns_soon(struct msy_network *net);
 
 #endif

@@ -40,7 +40,7 @@ void msy_gateway_unload(void *library)
     }
 }
 
-void msy_gateway_stay(void)
+void msy_gateway_pin_library(void)
 {
     static const char here = 0;
     Dl_info info;
@@ -50,7 +50,7 @@ void msy_gateway_stay(void)
     }
 }
 
-bool msy_gateway_good(struct in_addr outside)
+bool msy_gateway_address_valid(struct in_addr outside)
 {
     uint32_t host = ntohl(outside.s_addr);
     return host >> 24 != 0 && !IN_MULTICAST(host) && !IN_BADCLASS(host);

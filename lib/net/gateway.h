@@ -4,7 +4,7 @@
  * ports. Only their headers are needed at build time. The libraries are loaded when a node first
  * needs them, so that other programs do not depend on them.
  *
- * The protocol functions block, so only the thread of net/ports.c calls them.
+ * The protocol functions block, so only the thread of net/port_mapping.c calls them.
  */
 #ifndef MSY_NET_GATEWAY_H
 #define MSY_NET_GATEWAY_H
@@ -66,10 +66,10 @@ struct msy_gateway_call {
 void *msy_gateway_load(const char *soname, const struct msy_gateway_call *calls, size_t count);
 void msy_gateway_unload(void *library);
 /* Prevents the meshsync library from being unloaded before the process ends. */
-void msy_gateway_stay(void);
+void msy_gateway_pin_library(void);
 /* True if an external address is plausible, that is, not in 0.0.0.0/8, multicast or reserved.
  * Private addresses are accepted. */
-bool msy_gateway_good(struct in_addr outside);
+bool msy_gateway_address_valid(struct in_addr outside);
 
 /* The build passes the names of the libraries without quotes, because quotes would have to pass
  * through make and a shell. */

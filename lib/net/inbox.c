@@ -68,7 +68,7 @@ struct msy_post *msy_posts_take(struct msy_network *net)
     return first;
 }
 
-void msy_network_tell(struct msy_network *net, const struct msy_mesh_event *event)
+void msy_network_post(struct msy_network *net, const struct msy_mesh_event *event)
 {
     (void)pthread_mutex_lock(&net->lock);
     if (net->open && !inbox_coalesce(net, event)) {
@@ -83,7 +83,7 @@ void msy_network_tell(struct msy_network *net, const struct msy_mesh_event *even
     (void)pthread_mutex_unlock(&net->lock);
 }
 
-void msy_network_again(struct msy_network *net)
+void msy_network_wake(struct msy_network *net)
 {
     (void)pthread_mutex_lock(&net->lock);
     inbox_wake(net);
@@ -144,10 +144,10 @@ bool msy_network_listens_at(struct msy_network *net, uint32_t index, struct sock
     return exists;
 }
 
-struct msy_ports *msy_network_ports(struct msy_network *net)
+struct msy_port_mapper *msy_network_ports(struct msy_network *net)
 {
     (void)pthread_mutex_lock(&net->lock);
-    struct msy_ports *ports = net->ports;
+    struct msy_port_mapper *ports = net->ports;
     (void)pthread_mutex_unlock(&net->lock);
     return ports;
 }

@@ -279,7 +279,7 @@ static uint16_t lan_port(struct msy_network *net, const struct msy_lan_host *hos
     return port;
 }
 
-void msy_lan_look(struct msy_lan *lan)
+void msy_lan_refresh(struct msy_lan *lan)
 {
     lan->due = false;
     for (uint32_t i = 0; i < MSY_LAN_SOCKETS; i++) {

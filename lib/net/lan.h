@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The multicast sockets for LAN discovery (presence/beacon.c), one for IPv4 and one for IPv6. Each
- * joins its group on all selected interfaces. The interfaces are enumerated again before each round
- * of beacons. */
+/* The multicast sockets for LAN discovery (presence/lan_beacon.c), one for IPv4 and one for IPv6.
+ * Each joins its group on all selected interfaces. The interfaces are enumerated again before each
+ * round of beacons. */
 #ifndef MSY_NET_LAN_H
 #define MSY_NET_LAN_H
 
@@ -58,7 +58,7 @@ void msy_lan_drop(struct msy_alloc *alloc, struct msy_lan *lan);
 /* Call the remaining functions on the loop thread only. */
 bool msy_lan_open(struct msy_network *net, struct msy_lan *lan);
 /* Refreshes the list of local addresses for a round of beacons. */
-void msy_lan_look(struct msy_lan *lan);
+void msy_lan_refresh(struct msy_lan *lan);
 /* Requests the beacon for the local address at index from the mesh state machine. The beacon must
  * be sent with msy_lan_send() before the next request. Returns false after the last address. */
 bool msy_lan_ask(struct msy_network *net, uint32_t index);

@@ -47,7 +47,7 @@ static void link_fail(struct msy_link *link, meshsync_status status, const char 
     if (!link->failed) {
         link->failed = true;
         link->status = status;
-        (void)snprintf(link->words, sizeof link->words, "%.*s", (int)sizeof link->words - 1,
+        (void)snprintf(link->message, sizeof link->message, "%.*s", (int)sizeof link->message - 1,
                        message);
     }
     msy_link_mark(link);
@@ -55,7 +55,7 @@ static void link_fail(struct msy_link *link, meshsync_status status, const char 
 
 static void link_fail_errno(struct msy_link *link, const char *what, int errno_value)
 {
-    char message[sizeof link->words];
+    char message[sizeof link->message];
     char text[64] = "";
     const char *reason = strerror_r(errno_value, text, sizeof text);
     (void)snprintf(message, sizeof message, "%s: %s", what, reason);
@@ -103,8 +103,8 @@ static void link_poll_closed(uv_handle_t *handle)
     if (!link->destroyed && link->retry) {
         link->retry = false;
         link_connect(link);
-        msy_network_again(net); /* Otherwise the loop would block in poll before handling the
-                                   link. */
+        msy_network_wake(net); /* Otherwise the loop would block in poll before handling the
+                                  link. */
     }
     link_free(link);
     msy_network_handle_gone(net); /* Must be last: closing the last handle may free the node. */
@@ -273,8 +273,8 @@ static void link_resolved(struct msy_link *link, int result, const struct addrin
     link_connect(link);
 }
 
-void msy_link_named(struct msy_network *net, const char *text, int result,
-                    const struct addrinfo *found)
+void msy_link_resolved(struct msy_network *net, const char *text, int result,
+                       const struct addrinfo *found)
 {
     for (struct msy_link *link = net->links; link != NULL; link = link->next) {
         if (link->resolving && !link->closing && !link->failed && strcmp(link->text, text) == 0) {
@@ -285,12 +285,12 @@ void msy_link_named(struct msy_network *net, const char *text, int result,
 
 static void link_resolve(struct msy_link *link, const struct msy_address *address)
 {
-    if (!msy_names_ask(link->net, link->text, address)) {
+    if (!msy_dns_start(link->net, link->text, address)) {
         link_fail(link, MESHSYNC_E_RESOURCE, "DNS lookup failed: no thread available");
         return;
     }
     link->resolving = true;
-    link_set_deadline(link, msy_clock_mono_ms() + MSY_LINK_NAME_MS_MAX);
+    link_set_deadline(link, msy_clock_mono_ms() + MSY_LINK_DNS_MS_MAX);
 }
 
 bool msy_link_dial(struct msy_network *net, uint32_t number, const char *text)
@@ -441,7 +441,7 @@ static void link_report_up(struct msy_link *link)
                                    .link = link->number,
                                    .accepted = link->accepted ? 1 : 0,
                                    .text = link->text};
-    link->told_up = true;
+    link->reported_up = true;
     link_set_deadline(link, 0);
     msy_network_step(link->net, &event);
 }
@@ -451,7 +451,7 @@ static void link_report_down(struct msy_link *link)
     struct msy_mesh_event event = {.type = MSY_MESH_LINK_DOWN,
                                    .link = link->number,
                                    .status = link->status,
-                                   .text = link->words};
+                                   .text = link->message};
     bool was_closing = link->closing;
     link_destroy(link); /* Destroy the link first, because the step may dial the peer again. */
     if (!was_closing) {
@@ -462,7 +462,7 @@ static void link_report_down(struct msy_link *link)
 static void link_advance(struct msy_link *link)
 {
     bool works = !link->failed && link->state >= MSY_LINK_UP;
-    if (works && !link->told_up && !link->closing) {
+    if (works && !link->reported_up && !link->closing) {
         link_report_up(link);
     }
     if (works) {

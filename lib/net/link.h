@@ -35,10 +35,10 @@ struct msy_link {
     enum msy_link_state state;
     bool is_dirty;
     bool accepted;
-    bool told_up;   /* LINK_UP was reported to the state machine. */
-    bool closing;   /* Closed by the state machine: flush the output, then end. */
-    bool failed;    /* The link must be destroyed; `status` says why. */
-    bool destroyed; /* Only the libuv handle remains. */
+    bool reported_up; /* LINK_UP was reported to the state machine. */
+    bool closing;     /* Closed by the state machine: flush the output, then end. */
+    bool failed;      /* The link must be destroyed; `status` says why. */
+    bool destroyed;   /* Only the libuv handle remains. */
     meshsync_status status;
     int fd;     /* -1 if there is no socket. */
     int events; /* The events that libuv polls for. */
@@ -56,7 +56,7 @@ struct msy_link {
     socklen_t targets_len[MSY_LINK_TARGETS_MAX];
     uint32_t targets_count, target_next;
     char text[MESHSYNC_ADDRESS_BYTES_MAX]; /* The dialled or remote address. */
-    char words[128];
+    char message[128];
 };
 
 /* Returns the link with this number, or NULL. */
@@ -66,8 +66,8 @@ struct msy_link *msy_link_find(struct msy_network *net, uint32_t number);
 bool msy_link_dial(struct msy_network *net, uint32_t number, const char *text);
 /* Passes the addresses of a host name, or the error of getaddrinfo, to the links that wait for
  * them. */
-void msy_link_named(struct msy_network *net, const char *text, int result,
-                    const struct addrinfo *found);
+void msy_link_resolved(struct msy_network *net, const char *text, int result,
+                       const struct addrinfo *found);
 void msy_link_send(struct msy_link *link, meshsync_bytes bytes);
 void msy_link_close(struct msy_link *link);
 /* Reads once and passes the data to the mesh state machine. Returns false if there is nothing more

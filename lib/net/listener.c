@@ -113,7 +113,7 @@ bool msy_listener_open(struct msy_network *net, int fd)
     listener->next = net->listeners;
     net->listeners = listener;
     net->listeners_count += 1;
-    net->hosts_at_ms = msy_clock_mono_ms() + MSY_HOSTS_MS;
+    net->local_at_ms = msy_clock_mono_ms() + MSY_LOCAL_ADDRESSES_MS;
     net->handles += 1;
     net->armed = true;
     (void)uv_poll_start(&listener->poll, UV_READABLE, listener_polled); /* Only bad flags fail. */

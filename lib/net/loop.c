@@ -82,7 +82,7 @@ static void net_stop_loop(struct msy_network *net)
 static void net_dial_saved(struct msy_network *net)
 {
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
-    for (uint32_t i = 0; msy_remember_peer_at(net->port.remember, i, text); i++) {
+    for (uint32_t i = 0; msy_addrfile_peer_at(net->port.addrfile, i, text); i++) {
         meshsync_error error;
         (void)msy_network_dial(net, text, &error); /* Other addresses may work. */
     }
@@ -133,8 +133,8 @@ meshsync_status msy_network_start(struct msy_network *net, enum msy_net_mode mod
     if (net->read_buffer == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "network: out of memory");
     }
-    net->verified = msy_verified_new(net->port.alloc, MSY_VERIFIED_SLOTS);
-    msy_judges_init(&net->judges, net->port.alloc, net->verified);
+    net->verified = msy_sig_cache_new(net->port.alloc, MSY_SIG_CACHE_SLOTS);
+    msy_perms_cache_init(&net->perms_cache, net->port.alloc, net->verified);
     /* The inbox accepts commit events from here on, so that the state machine misses none. */
     msy_network_set_open(net, true, false);
     meshsync_status status = msy_network_open_mesh(net, error);
@@ -147,13 +147,13 @@ meshsync_status msy_network_start(struct msy_network *net, enum msy_net_mode mod
         (void)msy_network_close_mesh(net);
         msy_free(net->port.alloc, net->read_buffer, MSY_LINK_READ_BYTES);
         net->read_buffer = NULL;
-        msy_judges_fini(&net->judges);
-        msy_verified_free(net->verified);
+        msy_perms_cache_fini(&net->perms_cache);
+        msy_sig_cache_free(net->verified);
         net->verified = NULL;
         return status;
     }
     atomic_store(&net->started, true);
-    msy_network_again(net);
+    msy_network_wake(net);
     if (mode == MSY_NET_EXTERNAL) {
         msy_network_process(net); /* libuv sees new handles only when the loop runs. */
     }
@@ -190,8 +190,8 @@ void msy_network_free(struct msy_network *net)
     struct msy_alloc *alloc = net->port.alloc;
     msy_mesh_effects_fini(&net->effects);
     msy_free(alloc, net->read_buffer, MSY_LINK_READ_BYTES);
-    msy_judges_fini(&net->judges);
-    msy_verified_free(net->verified);
+    msy_perms_cache_fini(&net->perms_cache);
+    msy_sig_cache_free(net->verified);
     msy_free(alloc, net->dials, net->dials_cap * sizeof net->dials[0]);
     (void)pthread_mutex_destroy(&net->mesh_lock);
     (void)pthread_mutex_destroy(&net->lock);
@@ -230,7 +230,7 @@ enum msy_net_mode msy_network_mode(const struct msy_network *net)
     return net->mode;
 }
 
-bool msy_network_here(const struct msy_network *net)
+bool msy_network_on_loop_thread(const struct msy_network *net)
 {
     return pthread_equal(pthread_self(), atomic_load(&net->self));
 }
@@ -265,5 +265,5 @@ void msy_network_process(struct msy_network *net)
             return;
         }
     }
-    msy_network_again(net);
+    msy_network_wake(net);
 }

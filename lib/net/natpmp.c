@@ -126,7 +126,7 @@ static meshsync_status natpmp_find(void *user, struct msy_gateway *gateway)
     }
     (void)state->close(&natpmp); /* An error here does not matter. */
     if (status == MESHSYNC_OK && (answer.type != NATPMP_RESPTYPE_PUBLICADDRESS ||
-                                  !msy_gateway_good(answer.pnu.publicaddress.addr))) {
+                                  !msy_gateway_address_valid(answer.pnu.publicaddress.addr))) {
         status = MESHSYNC_E_UNREACHABLE;
     }
     if (status == MESHSYNC_OK) {

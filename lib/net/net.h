@@ -11,7 +11,7 @@
 #include <meshsync/watch.h>
 
 #include "mesh/mesh.h"
-#include "net/remember.h"
+#include "net/address_file.h"
 
 enum msy_net_mode {
     MSY_NET_NONE = 0,
@@ -29,7 +29,7 @@ struct msy_net_port {
     struct msy_entropy entropy;
     struct msy_store *store;
     const struct msy_identity *identity;
-    struct msy_remember *remember;
+    struct msy_addrfile *addrfile;
 
     void *node; /* Passed to the callbacks below, which never block. */
     /* Notifies the application. May be called on any thread. `message` may be NULL. */
@@ -41,7 +41,7 @@ struct msy_net_port {
      * effect was not queued. */
     meshsync_status (*submit)(void *node, const struct msy_mesh_effect *effect);
     /* Backpressure: true while the replica's queue is so long that links must not be read. The node
-     * calls msy_network_again() when that ends. */
+     * calls msy_network_wake() when that ends. */
     bool (*busy)(void *node);
     /* Signals that the set of changes held by peers has changed. */
     void (*held)(void *node);
@@ -51,7 +51,7 @@ struct msy_net_port {
     uint64_t (*turn)(void *node, bool committed);
     /* Asks the node to stop the replica state machine, because the sessions have ended. */
     void (*stop)(void *node);
-    /* True once the replica state machine has stopped. The node calls msy_network_again() when that
+    /* True once the replica state machine has stopped. The node calls msy_network_wake() when that
      * happens. */
     bool (*stopped)(void *node);
     /* Cancels all work that is still waiting for peers. */
@@ -68,13 +68,13 @@ meshsync_status msy_network_new(const struct msy_net_port *port, struct msy_netw
 void msy_network_free(struct msy_network *net);
 /* Attaches a mesh state machine that the simulator runs, so that its peers and statistics can be
  * queried. NULL detaches it. */
-void msy_network_show(struct msy_network *net, struct msy_mesh *mesh);
+void msy_network_attach_mesh(struct msy_network *net, struct msy_mesh *mesh);
 meshsync_status msy_network_start(struct msy_network *net, enum msy_net_mode mode,
                                   struct uv_loop_s *loop, meshsync_error *error);
 bool msy_network_started(const struct msy_network *net);
 enum msy_net_mode msy_network_mode(const struct msy_network *net);
 /* True on the thread that runs the loop. */
-bool msy_network_here(const struct msy_network *net);
+bool msy_network_on_loop_thread(const struct msy_network *net);
 /* Closes a started network, and returns when the loop has ended. */
 void msy_network_close(struct msy_network *net);
 /* Starts closing a started network. The `ended` callback signals completion. */
@@ -82,10 +82,10 @@ void msy_network_close_async(struct msy_network *net);
 
 /* Posts an event to the mesh state machine. The event is dropped if the network is not started. If
  * memory runs out, the node closes its sessions, and new sessions catch up without losing data. */
-void msy_network_tell(struct msy_network *net, const struct msy_mesh_event *event);
+void msy_network_post(struct msy_network *net, const struct msy_mesh_event *event);
 void msy_network_committed(struct msy_network *net);
 /* Wakes the loop, which runs the node's callback and resumes pending work. */
-void msy_network_again(struct msy_network *net);
+void msy_network_wake(struct msy_network *net);
 void msy_network_restart(struct msy_network *net);
 /* Restarts the mesh state machine because the store is full. The new instance accepts no changes
  * for a while. */

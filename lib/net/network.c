@@ -17,11 +17,11 @@
 
 #include "couple/couple.h"
 #include "net/dns.h"
-#include "net/hosts.h"
 #include "net/lan.h"
 #include "net/link.h"
 #include "net/listener.h"
-#include "net/ports.h"
+#include "net/local_addresses.h"
+#include "net/port_mapping.h"
 #include "system/clock.h"
 
 /* ---- Effects ---- */
@@ -39,11 +39,11 @@ static void net_peer(struct msy_network *net, const struct msy_mesh_effect *effe
 {
     const struct msy_link *link = msy_link_find(net, effect->link);
     if (effect->status == MESHSYNC_OK && link != NULL && !link->accepted) {
-        msy_remember_peer(net->port.remember, link->text);
+        msy_addrfile_add_peer(net->port.addrfile, link->text);
     }
     if (effect->status != MESHSYNC_OK) {
-        msy_names_soon(net);
-        msy_hosts_soon(net); /* Perhaps this machine has a new address. */
+        msy_dns_soon(net);
+        msy_local_addresses_soon(net); /* Perhaps this machine has a new address. */
     }
 }
 
@@ -53,7 +53,7 @@ static void net_perform_one(struct msy_network *net, const struct msy_mesh_effec
     struct msy_link *link = msy_link_find(net, effect->link);
     struct msy_couple_notice notice;
     if (msy_couple_notice(effect, &notice)) {
-        port->notice(port->node, notice.type, notice.space, notice.device, notice.words);
+        port->notice(port->node, notice.type, notice.space, notice.device, notice.message);
     }
     switch (effect->type) {
     case MSY_MESH_DIAL:
@@ -80,14 +80,14 @@ static void net_perform_one(struct msy_network *net, const struct msy_mesh_effec
     case MSY_MESH_SYNCED:
     case MSY_MESH_ALARM:
     case MSY_MESH_MEMBER: return; /* Notifications, already delivered above. */
-    case MSY_MESH_TOLD:
+    case MSY_MESH_SAVE_ADDRESS:
         if (effect->status == MESHSYNC_OK) {
-            msy_remember_told(port->remember, effect->device, effect->text);
+            msy_addrfile_add_advertised(port->addrfile, effect->device, effect->text);
         } else {
-            msy_remember_untold(port->remember, effect->text);
+            msy_addrfile_remove_advertised(port->addrfile, effect->text);
         }
         return;
-    case MSY_MESH_HELD: port->held(port->node); return;
+    case MSY_MESH_ACKED: port->held(port->node); return;
     case MSY_MESH_BEACON_DUE:
         if (net->lan != NULL) {
             net->lan->due = true; /* Send beacons after this step. */
@@ -132,7 +132,7 @@ static void net_take_posts(struct msy_network *net)
         }
         net_perform(net);
         if (post->event.type == MSY_MESH_PEER_ADD) {
-            net->names_at_ms = 0; /* The address may have a host name to look up. */
+            net->dns_at_ms = 0; /* The address may have a host name to look up. */
         }
         msy_free(net->port.alloc, post, post->size);
         post = next;
@@ -142,9 +142,9 @@ static void net_take_posts(struct msy_network *net)
 /* Passes the addresses of host names to the links that wait for them. */
 static void net_take_lookups(struct msy_network *net)
 {
-    struct msy_named answer;
-    while (msy_names_take(net, &answer)) {
-        msy_link_named(net, answer.text, answer.result, answer.found);
+    struct msy_dns_result answer;
+    while (msy_dns_take(net, &answer)) {
+        msy_link_resolved(net, answer.text, answer.result, answer.found);
         if (answer.found != NULL) {
             freeaddrinfo(answer.found);
         }
@@ -165,15 +165,15 @@ static void net_timers(struct msy_network *net)
             net_perform(net);
         }
     }
-    if (net->names_at_ms <= now_ms && net->phase == MSY_NET_OPEN) {
-        msy_names_due(net);
+    if (net->dns_at_ms <= now_ms && net->phase == MSY_NET_OPEN) {
+        msy_dns_due(net);
     }
-    if (net->hosts_at_ms <= now_ms && net->phase == MSY_NET_OPEN) {
-        msy_hosts_look(net);
+    if (net->local_at_ms <= now_ms && net->phase == MSY_NET_OPEN) {
+        msy_local_addresses_check(net);
         net_perform(net);
     }
     if (net->lan != NULL && net->lan->due) {
-        msy_lan_look(net->lan);
+        msy_lan_refresh(net->lan);
         for (uint32_t i = 0; msy_lan_ask(net, i); i++) {
             net_perform(net); /* Sends the beacon. */
         }
@@ -196,11 +196,11 @@ static void net_arm_timer(struct msy_network *net)
     next_ms = links_ms < next_ms ? links_ms : next_ms;
     next_ms = listeners_ms < next_ms ? listeners_ms : next_ms;
     next_ms = net->turn_at_ms < next_ms ? net->turn_at_ms : next_ms;
-    if (net->phase == MSY_NET_OPEN && net->names_at_ms < next_ms) {
-        next_ms = net->names_at_ms;
+    if (net->phase == MSY_NET_OPEN && net->dns_at_ms < next_ms) {
+        next_ms = net->dns_at_ms;
     }
-    if (net->phase == MSY_NET_OPEN && net->hosts_at_ms < next_ms) {
-        next_ms = net->hosts_at_ms;
+    if (net->phase == MSY_NET_OPEN && net->local_at_ms < next_ms) {
+        next_ms = net->local_at_ms;
     }
     if (net->phase == MSY_NET_CLOSING && net->close_at_ms < next_ms) {
         next_ms = net->close_at_ms;
@@ -246,7 +246,7 @@ static bool net_round(struct msy_network *net)
         msy_network_feed(net);
     }
     if (restart && net->phase == MSY_NET_OPEN) {
-        msy_network_renew(net, full);
+        msy_network_replace_mesh(net, full);
     }
     net_perform(net);
     net->turn_committed = net->turn_committed || committed;
@@ -269,7 +269,7 @@ static void closing_begin(struct msy_network *net)
     net->close_at_ms = msy_clock_mono_ms() + MSY_CLOSE_MS_MAX;
     msy_listener_close_all(net);
     msy_lan_close(net);
-    msy_ports_stop(msy_network_ports(net));
+    msy_port_mapper_stop(msy_network_ports(net));
     msy_network_step(net, &stop);
     net_perform(net); /* Queue the final messages now, because a closing link drops new data. */
     for (struct msy_link *link = net->links; link != NULL; link = link->next) {
@@ -287,11 +287,11 @@ static void closing_handle_closed(uv_handle_t *handle)
 static void closing_release_mapper(struct msy_network *net)
 {
     (void)pthread_mutex_lock(&net->lock);
-    struct msy_ports *ports = net->ports;
+    struct msy_port_mapper *ports = net->ports;
     net->ports = NULL;
     (void)pthread_mutex_unlock(&net->lock);
-    msy_ports_stop(ports);
-    msy_ports_leave(ports);
+    msy_port_mapper_stop(ports);
+    msy_port_mapper_release(ports);
 }
 
 /* Closes the inbox, processes the last posts and releases all resources of the loop. */
@@ -300,7 +300,7 @@ static void closing_end(struct msy_network *net)
     net_take_posts(net);
     msy_network_set_open(net, false, false);
     closing_release_mapper(net);
-    msy_names_leave(net);
+    msy_dns_abandon(net);
     net_take_posts(net);
     msy_listener_close_all(net);
     msy_lan_close(net);
@@ -323,7 +323,7 @@ static void net_closing(struct msy_network *net)
         closing_begin(net);
     }
     net->stopped = net->stopped || net->port.stopped(net->port.node);
-    bool others_done = (net->links == NULL && msy_ports_done(msy_network_ports(net))) ||
+    bool others_done = (net->links == NULL && msy_port_mapper_done(msy_network_ports(net))) ||
                        msy_clock_mono_ms() >= net->close_at_ms;
     if (net->phase == MSY_NET_CLOSING && net->stopped && others_done) {
         closing_end(net);
@@ -362,6 +362,6 @@ void msy_network_settle(struct msy_network *net)
     }
     net_arm_timer(net);
     if (more) {
-        msy_network_again(net);
+        msy_network_wake(net);
     }
 }

@@ -20,7 +20,7 @@
 struct msy_link;
 struct msy_listener;
 struct msy_lan;
-struct msy_ports;
+struct msy_port_mapper;
 
 /* An inbox entry: an event for the mesh state machine, or sockets for the loop to take over. */
 struct msy_post {
@@ -59,11 +59,11 @@ struct msy_network {
     struct msy_listener *listeners;
     uint32_t listeners_count;
     struct msy_lan *lan;        /* Owned, or NULL if LAN discovery is off. */
-    uint64_t hosts_at_ms;       /* When to check this machine's own addresses. */
-    bool names;                 /* At least one peer is dialled by its host name. */
-    uint64_t names_at_ms;       /* When to resolve host names again. */
-    uint64_t names_looked_ms;   /* When host names were last resolved. */
-    uint64_t names_wait_ms;     /* Interval that follows the next lookup. */
+    uint64_t local_at_ms;       /* When to check this machine's own addresses. */
+    bool has_dns_names;         /* At least one peer is dialled by its host name. */
+    uint64_t dns_at_ms;         /* When to resolve host names again. */
+    uint64_t dns_last_ms;       /* When host names were last resolved. */
+    uint64_t dns_wait_ms;       /* Interval that follows the next lookup. */
     struct msy_lookup *lookups; /* DNS lookups in progress; owned. */
     uint32_t lookups_count;
     uint64_t turn_at_ms; /* Deadline for the next call of port.turn. */
@@ -71,17 +71,17 @@ struct msy_network {
     bool paused;         /* Reading from links is paused for backpressure. */
     bool armed;          /* A watcher was added since the last poll (MSY_NET_EXTERNAL). */
     bool settling;
-    uint64_t anew_at_ms;           /* When the mesh state machine last failed, or 0 if never. */
-    uint64_t anew_wait_ms;         /* Backoff after that failure, or 0 for none. */
-    uint64_t anew_until_ms;        /* Earliest time to restart the mesh state machine. */
-    uint64_t full_wait_ms;         /* Length of the last intake pause caused by a full store. */
-    uint64_t full_until_ms;        /* End of that intake pause. */
-    bool fed;                      /* The state machine has been given the listeners and the peers
-                                      to dial. */
-    uint8_t *read_buffer;          /* MSY_LINK_READ_BYTES; owned. */
-    struct msy_verified *verified; /* Signature cache (owned), or NULL if out of memory. */
-    struct msy_judges judges;      /* Cache of permission snapshots. */
-    struct msy_mesh_stats base;    /* Counters accumulated by earlier mesh state machines. */
+    uint64_t failed_at_ms;          /* When the mesh state machine last failed, or 0 if never. */
+    uint64_t restart_wait_ms;       /* Backoff after that failure, or 0 for none. */
+    uint64_t restart_at_ms;         /* Earliest time to restart the mesh state machine. */
+    uint64_t full_wait_ms;          /* Length of the last intake pause caused by a full store. */
+    uint64_t full_until_ms;         /* End of that intake pause. */
+    bool fed;                       /* The state machine has been given the listeners and the peers
+                                       to dial. */
+    uint8_t *read_buffer;           /* MSY_LINK_READ_BYTES; owned. */
+    struct msy_sig_cache *verified; /* Signature cache (owned), or NULL if out of memory. */
+    struct msy_perms_cache perms_cache; /* Cache of permission snapshots. */
+    struct msy_mesh_stats base;         /* Counters accumulated by earlier mesh state machines. */
     enum { MSY_NET_OPEN = 0, MSY_NET_CLOSING = 1, MSY_NET_ENDING = 2, MSY_NET_ENDED = 3 } phase;
     uint64_t close_at_ms; /* Deadline for the graceful shutdown. */
     bool stopped;         /* The replica state machine has stopped. */
@@ -94,15 +94,15 @@ struct msy_network {
     bool awake;           /* async may wake the loop. */
     struct msy_post *posts_first, *posts_tail;
     bool restart;
-    bool full;               /* The requested restart is due to a full store. */
-    bool listened;           /* The node has listened in this run. */
-    bool beacons;            /* The node sends beacons on the local network. */
-    bool mapping;            /* Port mapping is enabled. */
-    struct msy_ports *ports; /* The port mapper (owned), or NULL if it is not running. */
+    bool full;                     /* The requested restart is due to a full store. */
+    bool listened;                 /* The node has listened in this run. */
+    bool beacons;                  /* The node sends beacons on the local network. */
+    bool mapping;                  /* Port mapping is enabled. */
+    struct msy_port_mapper *ports; /* The port mapper (owned), or NULL if it is not running. */
     struct sockaddr_storage listens[MSY_LISTENERS_MAX]; /* Addresses of the listening sockets. */
     uint32_t listens_count;
-    bool committed;                /* There was a commit. */
-    struct msy_peer_time at_peers; /* Estimate of the peers' wall-clock time. */
+    bool committed;                 /* There was a commit. */
+    struct msy_peer_time peer_time; /* Estimate of the peers' wall-clock time. */
     bool close_wanted;
     char (*dials)[MESHSYNC_ADDRESS_BYTES_MAX]; /* Addresses to dial; owned. */
     uint32_t dials_count, dials_cap;
@@ -126,18 +126,18 @@ bool msy_network_listens_at(struct msy_network *net, uint32_t index, struct sock
 /* Gets the dialled address at index. Returns false after the last. */
 bool msy_network_dial_at(struct msy_network *net, uint32_t index, char *text);
 /* Returns the port mapper (borrowed), or NULL if there is none. */
-struct msy_ports *msy_network_ports(struct msy_network *net);
+struct msy_port_mapper *msy_network_ports(struct msy_network *net);
 
 /* --- net/handles.c: for libuv callbacks, on the loop thread --- */
 
 /* Flags work for the loop to do after the current poll. Callbacks that run later in the iteration,
- * such as close callbacks, must use msy_network_again() instead. */
+ * such as close callbacks, must use msy_network_wake() instead. */
 void msy_network_due(struct msy_network *net);
 /* Counts a closed handle. This must be the callback's last action, because closing the last handle
  * may free the node. */
 void msy_network_handle_gone(struct msy_network *net);
 
-/* --- net/machine.c: on the loop thread --- */
+/* --- net/mesh_driver.c: on the loop thread --- */
 
 meshsync_status msy_network_open_mesh(struct msy_network *net, meshsync_error *error);
 /* Passes an event to the mesh state machine. Its effects are appended to net->effects, for
@@ -153,7 +153,7 @@ bool msy_network_close_mesh(struct msy_network *net);
 void msy_network_feed(struct msy_network *net);
 /* Closes all links and replaces the mesh state machine, immediately or after a backoff. `full`
  * means that the store is full. */
-void msy_network_renew(struct msy_network *net, bool full);
+void msy_network_replace_mesh(struct msy_network *net, bool full);
 
 /* --- net/network.c: on the loop thread --- */
 

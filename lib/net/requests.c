@@ -9,7 +9,7 @@
 #include "base/inherit.h"
 #include "net/lan.h"
 #include "net/listener.h"
-#include "net/ports.h"
+#include "net/port_mapping.h"
 
 /* ---- Listening ---- */
 
@@ -36,17 +36,17 @@ static meshsync_status listen_post(struct msy_network *net, int fd,
             net->listens[net->listens_count++] = *name;
         }
         msy_post_append(net, post);
-        msy_ports_wake(net->ports);
+        msy_port_mapper_wake(net->ports);
     }
     (void)pthread_mutex_unlock(&net->lock);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         struct msy_mesh_event event = {.type = MSY_MESH_LISTENING, .text = texts[i]};
-        msy_remember_listen(net->port.remember, texts[i], first && i == 0);
-        msy_network_tell(net, &event);
+        msy_addrfile_add_listen(net->port.addrfile, texts[i], first && i == 0);
+        msy_network_post(net, &event);
     }
     if (status == MESHSYNC_OK) {
         /* Save now: another process may soon create a ticket with these addresses. */
-        (void)msy_remember_save(net->port.remember, NULL);
+        (void)msy_addrfile_save(net->port.addrfile, NULL);
     }
     return status;
 }
@@ -58,7 +58,7 @@ static meshsync_status listen_bind(struct msy_network *net, struct msy_address *
 {
     uint16_t port = 0;
     for (uint32_t i = 0; !address->is_unix && address->port == 0 &&
-                         (port = msy_remember_port_at(net->port.remember, i)) != 0;
+                         (port = msy_addrfile_port_at(net->port.addrfile, i)) != 0;
          i++) {
         struct msy_address again = *address;
         msy_address_set_port(&again, port);
@@ -75,7 +75,7 @@ meshsync_status msy_network_listen(struct msy_network *net, const char *text, ch
     struct msy_address address;
     struct sockaddr_storage name = {0};
     socklen_t name_len = sizeof name;
-    char texts[MSY_REMEMBER_LISTENS_MAX][MESHSYNC_ADDRESS_BYTES_MAX];
+    char texts[MSY_ADDRFILE_LISTENS_MAX][MESHSYNC_ADDRESS_BYTES_MAX];
     int fd = -1;
     meshsync_status status = msy_address_parse(text, &address, error);
     if (status == MESHSYNC_OK && !atomic_load(&net->started)) {
@@ -99,7 +99,7 @@ meshsync_status msy_network_listen(struct msy_network *net, const char *text, ch
         msy_address_format((const struct sockaddr *)&name, name_len, bound);
     }
     uint32_t count = msy_address_expand((const struct sockaddr *)&name, name_len, texts,
-                                        MSY_REMEMBER_LISTENS_MAX);
+                                        MSY_ADDRFILE_LISTENS_MAX);
     status = listen_post(net, fd, &name, texts, count);
     if (status != MESHSYNC_OK) {
         msy_inherit_close(fd);
@@ -148,7 +148,7 @@ meshsync_status msy_network_lan(struct msy_network *net, const char *group, cons
 meshsync_status msy_network_map_ports(struct msy_network *net, const char *gateway,
                                       meshsync_error *error)
 {
-    struct msy_ports *ports = NULL;
+    struct msy_port_mapper *ports = NULL;
     (void)pthread_mutex_lock(&net->lock);
     bool may = net->open && !net->close_wanted && !net->mapping;
     net->mapping = net->mapping || may;
@@ -157,7 +157,7 @@ meshsync_status msy_network_map_ports(struct msy_network *net, const char *gatew
         return msy_fail(error, MESHSYNC_E_STATE,
                         "ports: the node is not running, or already maps ports");
     }
-    meshsync_status status = msy_ports_start(net, gateway, &ports, error);
+    meshsync_status status = msy_port_mapper_start(net, gateway, &ports, error);
     (void)pthread_mutex_lock(&net->lock);
     net->mapping = status == MESHSYNC_OK;
     if (net->open) {
@@ -166,8 +166,8 @@ meshsync_status msy_network_map_ports(struct msy_network *net, const char *gatew
     }
     (void)pthread_mutex_unlock(&net->lock);
     if (ports != NULL) { /* The node was closed meanwhile. */
-        msy_ports_stop(ports);
-        msy_ports_leave(ports);
+        msy_port_mapper_stop(ports);
+        msy_port_mapper_release(ports);
         return msy_fail(error, MESHSYNC_E_STATE, "ports: the node is closing");
     }
     return status;
@@ -220,7 +220,7 @@ meshsync_status msy_network_dial(struct msy_network *net, const char *text, mesh
     }
     if (!known) {
         /* Before the start this event is dropped; msy_network_feed() passes the address later. */
-        msy_network_tell(net, &event);
+        msy_network_post(net, &event);
     }
     return MESHSYNC_OK;
 }
@@ -248,11 +248,11 @@ meshsync_status msy_network_undial(struct msy_network *net, const char *text, me
         net->dials_count -= 1;
     }
     (void)pthread_mutex_unlock(&net->lock);
-    msy_remember_forget(net->port.remember, text);
+    msy_addrfile_remove_peer(net->port.addrfile, text);
     if (!known && !shown) {
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "%.120s is not dialled", text);
     }
-    msy_network_tell(net, &event);
+    msy_network_post(net, &event);
     return MESHSYNC_OK;
 }
 
@@ -262,7 +262,7 @@ void msy_network_meter(struct msy_network *net, meshsync_metered metered)
 {
     const struct msy_mesh_event event = {.type = MSY_MESH_METER, .id = (uint64_t)metered};
     atomic_store(&net->metered, (uint64_t)metered); /* Survives restarts of the state machine. */
-    msy_network_tell(net, &event);
+    msy_network_post(net, &event);
 }
 
 uint64_t msy_network_metered(const struct msy_network *net)

@@ -2,7 +2,7 @@
 /* Restarts the mesh state machine, with backoff, after it has failed or the store has become
  * full. */
 #include "net/link.h"
-#include "net/ports.h"
+#include "net/port_mapping.h"
 #include "system/clock.h"
 
 /* Destroys all links and closes the mesh state machine. Resets the backoff if the state machine
@@ -11,14 +11,14 @@ static void restart_end(struct msy_network *net)
 {
     msy_link_destroy_all(net);
     if (msy_network_close_mesh(net)) {
-        net->anew_wait_ms = 0;
+        net->restart_wait_ms = 0;
     }
 }
 
 /* Returns the next delay of an exponential backoff, capped at ms_max. */
 static uint64_t restart_backoff(uint64_t last_ms, uint64_t ms_max)
 {
-    return msy_min_u64(last_ms == 0 ? MSY_ANEW_MS_MIN : last_ms * 2, ms_max);
+    return msy_min_u64(last_ms == 0 ? MSY_RESTART_MS_MIN : last_ms * 2, ms_max);
 }
 
 /* Delays the restart if the previous failure was recent, because a new instance would dial all
@@ -26,17 +26,17 @@ static uint64_t restart_backoff(uint64_t last_ms, uint64_t ms_max)
 static void restart_pause(struct msy_network *net)
 {
     const uint64_t now_ms = msy_clock_mono_ms();
-    const bool soon = net->anew_at_ms != 0 && now_ms - net->anew_at_ms < MSY_ANEW_MS_MAX;
+    const bool soon = net->failed_at_ms != 0 && now_ms - net->failed_at_ms < MSY_RESTART_MS_MAX;
     /* Cap the delay: nothing signals that memory is available again, and the node dials no peers
      * meanwhile. */
-    const uint64_t ms_max = msy_min_u64(net->port.options->retry_ms_max, MSY_ANEW_MS_MAX);
-    net->anew_at_ms = now_ms;
-    net->anew_wait_ms = soon ? restart_backoff(net->anew_wait_ms, ms_max) : 0;
+    const uint64_t ms_max = msy_min_u64(net->port.options->retry_ms_max, MSY_RESTART_MS_MAX);
+    net->failed_at_ms = now_ms;
+    net->restart_wait_ms = soon ? restart_backoff(net->restart_wait_ms, ms_max) : 0;
     if (soon) {
-        net->anew_until_ms = now_ms + net->anew_wait_ms;
+        net->restart_at_ms = now_ms + net->restart_wait_ms;
         msy_log_write(net->port.log, MSY_LOG_WARN, "network",
                       "failed again; reconnecting in %llu ms",
-                      (unsigned long long)net->anew_wait_ms);
+                      (unsigned long long)net->restart_wait_ms);
     }
 }
 
@@ -48,8 +48,8 @@ static void restart_full(struct msy_network *net)
     if (now_ms < net->full_until_ms) {
         return; /* A late report about changes that the previous instance received. */
     }
-    const bool soon = now_ms - net->full_until_ms < MSY_ANEW_MS_MAX;
-    net->full_wait_ms = restart_backoff(soon ? net->full_wait_ms : 0, MSY_ANEW_MS_MAX);
+    const bool soon = now_ms - net->full_until_ms < MSY_RESTART_MS_MAX;
+    net->full_wait_ms = restart_backoff(soon ? net->full_wait_ms : 0, MSY_RESTART_MS_MAX);
     net->full_until_ms = now_ms + net->full_wait_ms;
     msy_log_write(net->port.log, MSY_LOG_WARN, "network",
                   "the store is full; receiving changes again in %llu ms",
@@ -60,11 +60,11 @@ void msy_network_feed(struct msy_network *net)
 {
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
     for (uint32_t i = 0;
-         net->listeners != NULL && msy_remember_listen_at(net->port.remember, i, text); i++) {
+         net->listeners != NULL && msy_addrfile_listen_at(net->port.addrfile, i, text); i++) {
         struct msy_mesh_event event = {.type = MSY_MESH_LISTENING, .text = text};
         msy_network_step(net, &event);
     }
-    for (uint32_t i = 0; msy_ports_at(msy_network_ports(net), i, text); i++) {
+    for (uint32_t i = 0; msy_port_mapper_at(msy_network_ports(net), i, text); i++) {
         struct msy_mesh_event event = {.type = MSY_MESH_OUTSIDE, .text = text};
         msy_network_step(net, &event);
     }
@@ -72,8 +72,8 @@ void msy_network_feed(struct msy_network *net)
         struct msy_mesh_event event = {.type = MSY_MESH_PEER_ADD, .text = text};
         msy_network_step(net, &event);
     }
-    struct msy_told told;
-    for (uint32_t i = 0; msy_remember_told_at(net->port.remember, i, &told); i++) {
+    struct msy_advertised_address told;
+    for (uint32_t i = 0; msy_addrfile_advertised_at(net->port.addrfile, i, &told); i++) {
         struct msy_mesh_event event = {.type = MSY_MESH_KNOWN,
                                        .text = told.text,
                                        .bytes = msy_bytes(told.device, sizeof told.device)};
@@ -83,10 +83,10 @@ void msy_network_feed(struct msy_network *net)
         struct msy_mesh_event event = {.type = MSY_MESH_LAN};
         msy_network_step(net, &event);
     }
-    net->names_at_ms = 0;
+    net->dns_at_ms = 0;
 }
 
-void msy_network_renew(struct msy_network *net, bool full)
+void msy_network_replace_mesh(struct msy_network *net, bool full)
 {
     meshsync_error error;
     bool failed = net->mesh != NULL;
@@ -96,9 +96,9 @@ void msy_network_renew(struct msy_network *net, bool full)
     } else if (failed) {
         restart_pause(net);
     }
-    if (msy_clock_mono_ms() < net->anew_until_ms) {
+    if (msy_clock_mono_ms() < net->restart_at_ms) {
         /* The loop calls this function again at that time. */
-        net->mesh_timer_ms = net->anew_until_ms;
+        net->mesh_timer_ms = net->restart_at_ms;
         return;
     }
     meshsync_status status = msy_network_open_mesh(net, &error);

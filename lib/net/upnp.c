@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Port mapping by UPnP IGD, using miniupnpc. Its calls cannot be interrupted, and block for seconds
- * if a router does not answer. net/ports.c therefore detaches its thread at shutdown if
+ * if a router does not answer. net/port_mapping.c therefore detaches its thread at shutdown if
  * necessary. */
 #include "net/gateway.h"
 
@@ -110,7 +110,7 @@ static bool upnp_addresses(const struct upnp_state *state, struct msy_gateway *g
     struct in_addr found = {0};
     if (state->address(state->urls.controlURL, state->data.first.servicetype, outside) !=
             UPNPCOMMAND_SUCCESS ||
-        inet_pton(AF_INET, outside, &found) != 1 || !msy_gateway_good(found) ||
+        inet_pton(AF_INET, outside, &found) != 1 || !msy_gateway_address_valid(found) ||
         inet_pton(AF_INET, state->inside, &gateway->inside) != 1) {
         return false;
     }

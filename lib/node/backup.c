@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/inherit.h"
-#include "node/file.h"
+#include "node/sealed_file.h"
 
 enum {
     BACKUP_VERSION = 1,
@@ -64,7 +64,7 @@ static meshsync_status backup_header(meshsync_node *node, uint64_t length, uint8
     msy_put_be64(header + BACKUP_AT_LENGTH, length);
     memcpy(header + BACKUP_AT_NODE_ID, node->id, sizeof node->id);
     msy_identity_seed(node->identity, header + BACKUP_AT_SEED);
-    msy_remember_export(node->remember, (char *)header + BACKUP_AT_ADDRESSES,
+    msy_addrfile_export(node->remember, (char *)header + BACKUP_AT_ADDRESSES,
                         BACKUP_HEADER_BYTES - BACKUP_AT_ADDRESSES);
     return backup_store(node, header, error);
 }
@@ -105,7 +105,7 @@ meshsync_status msy_backup_write(meshsync_node *node, const char *path, meshsync
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     struct msy_file file = {.fd = -1,
-                            .what = backup_label,
+                            .label = backup_label,
                             .alloc = &node->alloc,
                             .header = header,
                             .header_len = BACKUP_HEADER_BYTES};
@@ -201,7 +201,7 @@ static meshsync_status restore_copy(struct restore *restore)
     }
     const struct msy_file data = {
         .fd = openat(restore->folder_fd, "data.mdb", O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600),
-        .what = "data.mdb",
+        .label = "data.mdb",
         .alloc = restore->alloc};
     if (data.fd < 0) {
         status = msy_file_fail(&restore->file, errno, "cannot create data.mdb", restore->error);
@@ -268,7 +268,7 @@ static meshsync_status restore_new_id(struct restore *restore)
 static void restore_undo(const struct restore *restore)
 {
     static const char *const names[] = {"data.mdb", "lock.mdb", "writer.lock", "identity.key",
-                                        MSY_REMEMBER_NAME};
+                                        MSY_ADDRFILE_NAME};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         (void)unlinkat(restore->folder_fd, names[i], 0); /* Some of these files may not exist. */
     }
@@ -285,7 +285,7 @@ static meshsync_status restore_fill(struct restore *restore)
     }
     if (status == MESHSYNC_OK) {
         restore->header[BACKUP_HEADER_BYTES - 1] = 0;
-        status = msy_remember_import(restore->alloc, restore->folder,
+        status = msy_addrfile_import(restore->alloc, restore->folder,
                                      (char *)restore->header + BACKUP_AT_ADDRESSES, restore->error);
     }
     if (status == MESHSYNC_OK) {
@@ -307,7 +307,7 @@ meshsync_status msy_backup_restore(const char *file, const char *folder, meshsyn
     struct msy_alloc alloc;
     struct restore restore = {.alloc = &alloc,
                               .folder = folder,
-                              .file = {.fd = -1, .what = backup_label, .alloc = &alloc},
+                              .file = {.fd = -1, .label = backup_label, .alloc = &alloc},
                               .folder_fd = -1,
                               .error = error};
     msy_alloc_init(&alloc, NULL, NULL, 0);

@@ -2,7 +2,7 @@
 /* Writes bundle files from the log and applies them to a space. bundle.h describes the layout. */
 #include "node/bundle.h"
 
-#include "node/file.h"
+#include "node/sealed_file.h"
 #include "secure/crypto.h"
 #include "wire/change.h"
 #include "wire/message.h"
@@ -44,7 +44,7 @@ static void bundle_init(struct bundle *bundle, struct msy_alloc *alloc, meshsync
 {
     memset(bundle, 0, sizeof *bundle);
     bundle->file = (struct msy_file){.fd = -1,
-                                     .what = bundle_label,
+                                     .label = bundle_label,
                                      .alloc = alloc,
                                      .header = bundle->header,
                                      .header_len = sizeof bundle->header};
@@ -148,7 +148,7 @@ static meshsync_status bundle_base(struct bundle *base, const char *path,
     meshsync_bytes content = {NULL, 0};
     struct msy_tips tips;
     struct msy_tip tip;
-    base->file.what = "the base";
+    base->file.label = "the base";
     meshsync_status status = bundle_open(base, space->node, path);
     if (status == MESHSYNC_OK &&
         memcmp(base->info.space, space->id, sizeof base->info.space) != 0) {
@@ -200,7 +200,7 @@ static meshsync_status bundle_put_vector(struct bundle *bundle)
 /* Checks that a log record contains the change whose hash it claims. */
 static meshsync_status bundle_check(struct bundle *bundle, const struct msy_record *record)
 {
-    if (msy_record_sealed(record)) {
+    if (msy_record_has_checksum(record)) {
         return MESHSYNC_OK; /* The checksum was compared when the record was read. */
     }
     if (bundle->change == NULL) {
@@ -320,7 +320,7 @@ static meshsync_status bundle_plan_in(struct bundle *bundle, struct msy_store_tx
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_history_name_vector(txn, space, theirs);
+    status = msy_history_resolve_vector(txn, space, theirs);
     if (status == MESHSYNC_OK && stream != NULL) {
         status =
             msy_stream_plan(stream, txn, space, theirs, bundle->vector.tips, bundle->vector.count);
@@ -517,7 +517,7 @@ static meshsync_status bundle_precheck(struct bundle *bundle, meshsync_bytes lis
         if (form == MSY_FORM_PARTIAL) {
             return bundle_malformed(bundle);
         }
-        if (form == MSY_FORM_BLANKED && !bundle->trusted) {
+        if (form == MSY_FORM_REDACTED && !bundle->trusted) {
             return msy_fail(bundle->error, MESHSYNC_E_REFUSED,
                             "values in the bundle are marked as erased, which cannot be verified: "
                             "if nobody can have altered the file, apply it as trusted (--trust)");

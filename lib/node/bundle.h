@@ -9,7 +9,7 @@
 
 #include "node/common.h"
 
-enum msy_bundle_content { MSY_BUNDLE_VERSION_ALONE = 0, MSY_BUNDLE_CHANGES = 1 };
+enum msy_bundle_content { MSY_BUNDLE_VECTOR_ONLY = 0, MSY_BUNDLE_CHANGES = 1 };
 
 /* Writes a bundle to path. base is the path of another bundle; the changes that its version vector
  * covers are left out. base may be NULL. */

@@ -124,14 +124,14 @@ meshsync_status msy_node_add_merge(meshsync_node *node, const char *name, uint32
 void msy_node_notice(meshsync_node *node, meshsync_event_type type, uint32_t space,
                      const uint8_t *device, const char *message)
 {
-    struct msy_notice notice = {.type = (int32_t)type, .space = space, .words = message};
+    struct msy_notice notice = {.type = (int32_t)type, .space = space, .message = message};
     if (device != NULL) {
         memcpy(notice.device, device, sizeof notice.device);
     }
-    msy_notices_tell(&node->notices, &notice);
+    msy_notices_post(&node->notices, &notice);
 }
 
-bool msy_node_show(meshsync_node *node, const struct msy_replica_effects *effects)
+bool msy_node_publish(meshsync_node *node, const struct msy_replica_effects *effects)
 {
     bool committed = false;
     bool spaces = false;
@@ -151,7 +151,7 @@ bool msy_node_show(meshsync_node *node, const struct msy_replica_effects *effect
     return committed || spaces;
 }
 
-void msy_node_clash(meshsync_node *node, uint32_t space, const char *message)
+void msy_node_report_clash(meshsync_node *node, uint32_t space, const char *message)
 {
     msy_node_notice(node, MESHSYNC_EVENT_ALARM, space, NULL, message);
     msy_log_write(&node->log, MSY_LOG_WARN, "replica",
@@ -160,20 +160,20 @@ void msy_node_clash(meshsync_node *node, uint32_t space, const char *message)
                   (unsigned)space);
 }
 
-void msy_node_guard(meshsync_node *node, const struct msy_replica_effect *effect)
+void msy_node_report_guard(meshsync_node *node, const struct msy_replica_effect *effect)
 {
     char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
     meshsync_token version;
     struct msy_notice notice = {.type = MESHSYNC_EVENT_GUARD,
                                 .space = effect->space,
                                 .number = effect->lsn_first,
-                                .words = effect->error.message};
+                                .message = effect->error.message};
     (void)msy_token_make(&effect->tip, 1, &version); /* One tip always fits. */
     memcpy(notice.device, effect->device, sizeof notice.device);
     memcpy(notice.collection, effect->collection, sizeof notice.collection);
     notice.version_len = version.len;
     memcpy(notice.version, version.bytes, version.len);
-    msy_notices_tell(&node->notices, &notice);
+    msy_notices_post(&node->notices, &notice);
     (void)msy_base64url_encode(text, version.bytes, version.len);
     msy_log_write(&node->log, MSY_LOG_WARN, "replica",
                   "a peer removed %llu values of a guarded collection of space %u; version %s "
@@ -184,14 +184,14 @@ void msy_node_guard(meshsync_node *node, const struct msy_replica_effect *effect
 void msy_node_alarm(meshsync_node *node, uint32_t space, const meshsync_error *error)
 {
     if (error->status == MESHSYNC_E_TYPE) {
-        msy_node_clash(node, space, error->message);
+        msy_node_report_clash(node, space, error->message);
         return;
     }
     msy_node_notice(node, MESHSYNC_EVENT_ALARM, space, NULL, error->message);
     msy_log_write(&node->log, MSY_LOG_ERROR, "replica", "%s", error->message);
 }
 
-void msy_node_say_full(const meshsync_node *node, meshsync_status status, meshsync_error *error)
+void msy_node_explain_full(const meshsync_node *node, meshsync_status status, meshsync_error *error)
 {
     if (status == MESHSYNC_E_DISK_FULL) {
         (void)msy_fail(error, status,

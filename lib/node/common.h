@@ -15,10 +15,10 @@
 #include "log/log.h"
 #include "net/net.h"
 #include "node/handle.h"
-#include "node/news.h"
-#include "node/notice.h"
+#include "node/notifications.h"
+#include "node/progress.h"
 #include "node/simulation.h"
-#include "node/spaces.h"
+#include "node/space_table.h"
 #include "node/wait.h"
 #include "node/watch.h"
 #include "node/writer.h"
@@ -54,9 +54,9 @@ struct meshsync_node {
     struct msy_entropy entropy;
     struct msy_identity *identity;
     struct msy_store *store;
-    struct msy_remember *remember;           /* NULL for a read-only or simulated node. */
+    struct msy_addrfile *remember;           /* NULL for a read-only or simulated node. */
     const struct msy_simulation *simulation; /* Borrowed. NULL for a real node. */
-    struct msy_news news;
+    struct msy_progress progress;
     struct msy_notices notices;
     struct msy_spaces spaces;
     struct msy_writer writer;
@@ -111,7 +111,8 @@ meshsync_status msy_node_not_simulated(const meshsync_node *node, const char *in
 
 /* Writes a message with a remedy for E_DISK_FULL and E_STORE_FULL. Leaves other errors
  * unchanged. */
-void msy_node_say_full(const meshsync_node *node, meshsync_status status, meshsync_error *error);
+void msy_node_explain_full(const meshsync_node *node, meshsync_status status,
+                           meshsync_error *error);
 
 void msy_node_own(meshsync_node *node, struct msy_owned *owned);
 void msy_node_disown(meshsync_node *node, struct msy_owned *owned);
@@ -128,13 +129,13 @@ void msy_node_notice(meshsync_node *node, meshsync_event_type type, uint32_t spa
                      const uint8_t *device, const char *message);
 /* Makes the effects of a commit visible to the application. Must be called before any committer
  * receives its result. Returns true if there are new changes or spaces. */
-bool msy_node_show(meshsync_node *node, const struct msy_replica_effects *effects);
+bool msy_node_publish(meshsync_node *node, const struct msy_replica_effects *effects);
 /* Reports that programs disagree on a collection's type or view. The notification names the
  * collection, but the log message does not. */
-void msy_node_clash(meshsync_node *node, uint32_t space, const char *message);
+void msy_node_report_clash(meshsync_node *node, uint32_t space, const char *message);
 /* Reports that a peer mass-deleted values in a guarded collection. */
-void msy_node_guard(meshsync_node *node, const struct msy_replica_effect *effect);
-/* Reports an alarm from the replica state machine. E_TYPE is passed to msy_node_clash(). */
+void msy_node_report_guard(meshsync_node *node, const struct msy_replica_effect *effect);
+/* Reports an alarm from the replica state machine. E_TYPE is passed to msy_node_report_clash(). */
 void msy_node_alarm(meshsync_node *node, uint32_t space, const meshsync_error *error);
 
 #endif

@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#include "node/steps.h"
+#include "node/throttle.h"
 #include "system/clock.h"
 
 /* The background thread pauses between rounds for a tenth of the shortest retention period, clamped
@@ -26,7 +26,7 @@ enum { COMPACT_ANSWERS_MS = 3000 };
 struct compact_plan {
     uint32_t collection; /* Selects the watermark (log/compact_collections.h). */
     uint64_t keep_ms;
-    struct msy_keep keep;
+    struct msy_limit keep;
     uint64_t from;      /* The watermark before this run. */
     uint64_t wanted;    /* What keep.lsn would be if the administrators had acknowledged
                            everything. */
@@ -35,7 +35,7 @@ struct compact_plan {
 };
 
 meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
-                                    struct msy_judge **judge, meshsync_error *error)
+                                    struct msy_perms **judge, meshsync_error *error)
 {
     struct msy_space_row_descriptor row;
     bool known = true;
@@ -47,7 +47,7 @@ meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn 
         status = msy_checkpoint_allowed(txn, space->number, &known, &allowed);
     }
     if (status == MESHSYNC_OK && version2 && allowed && judge != NULL) {
-        status = msy_spaces_judge(space->node, txn, space->number, judge);
+        status = msy_spaces_copy_perms(space->node, txn, space->number, judge);
     }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "space \"%s\": %s", space->name, meshsync_strerror(status));
@@ -59,8 +59,8 @@ meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn 
                               space->name);
 }
 
-/* Callback for msy_keep_limit(). Returns how many changes a device lags behind, or UINT64_MAX if it
- * is not a known peer. */
+/* Callback for msy_limit_compute(). Returns how many changes a device lags behind, or UINT64_MAX if
+ * it is not a known peer. */
 static uint64_t compact_lag(void *user, const uint8_t device[MESHSYNC_NODE_ID_BYTES])
 {
     meshsync_node *node = (meshsync_node *)user;
@@ -74,28 +74,28 @@ static uint64_t compact_lag(void *user, const uint8_t device[MESHSYNC_NODE_ID_BY
 }
 
 static meshsync_status compact_limit(meshsync_space *space, struct msy_store_txn *txn,
-                                     const struct msy_keep_wish *spec, struct compact_plan *plan,
+                                     const struct msy_limit_params *spec, struct compact_plan *plan,
                                      meshsync_error *error)
 {
     meshsync_node *node = space->node;
     const struct msy_checkpoints in = {txn, &node->alloc, space->number};
-    struct msy_floor watermark;
+    struct msy_watermark watermark;
     meshsync_status status =
-        msy_keep_limit(txn, &node->alloc, space->number, spec, &plan->keep, error);
+        msy_limit_compute(txn, &node->alloc, space->number, spec, &plan->keep, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     uint64_t listed = 0;
     plan->wanted = plan->keep.lsn;
     plan->trims = msy_history_next_trim(txn, space->number, &listed) == MESHSYNC_OK;
-    status = msy_floors_read(txn, space->number, plan->collection, &watermark);
-    if (status == MESHSYNC_OK && spec->judge != NULL) {
-        status = msy_keep_final(&in, spec->judge, node->id, &plan->keep);
+    status = msy_watermarks_read(txn, space->number, plan->collection, &watermark);
+    if (status == MESHSYNC_OK && spec->perms != NULL) {
+        status = msy_limit_to_stable(&in, spec->perms, node->id, &plan->keep);
     }
     if (status == MESHSYNC_OK) {
         plan->from = watermark.lsn;
-        status =
-            msy_keep_count(txn, space->number, watermark.lsn, plan->keep.lsn, &plan->looked_at);
+        status = msy_limit_count_changes(txn, space->number, watermark.lsn, plan->keep.lsn,
+                                         &plan->looked_at);
     }
     return status == MESHSYNC_OK
                ? MESHSYNC_OK
@@ -108,22 +108,22 @@ static meshsync_status compact_plan(meshsync_space *space, struct compact_plan *
 {
     meshsync_node *node = space->node;
     struct msy_store_txn *txn = NULL;
-    struct msy_judge *judge = NULL;
+    struct msy_perms *judge = NULL;
     meshsync_status status = msy_node_begin_read(node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_compact_allowed(space, txn, &judge, error);
     if (status == MESHSYNC_OK) {
-        const struct msy_keep_wish spec = {.now_ms = msy_node_unix_ms(node),
-                                           .keep_ms = plan->keep_ms,
-                                           .collection = plan->collection,
-                                           .lag = compact_lag,
-                                           .user = node,
-                                           .judge = judge};
+        const struct msy_limit_params spec = {.now_ms = msy_node_unix_ms(node),
+                                              .keep_ms = plan->keep_ms,
+                                              .collection = plan->collection,
+                                              .lag = compact_lag,
+                                              .user = node,
+                                              .perms = judge};
         status = compact_limit(space, txn, &spec, plan, error);
     }
-    msy_judge_free(judge);
+    msy_perms_free(judge);
     msy_node_end_read(txn);
     return status;
 }
@@ -147,22 +147,22 @@ static meshsync_status compact_run(meshsync_space *space, const struct compact_p
                                    uint32_t ask_bytes, meshsync_compact_report *report,
                                    meshsync_error *error)
 {
-    struct msy_steps steps;
+    struct msy_throttle steps;
     struct msy_answer answer = {.space = space->number};
-    msy_steps_init(&steps, space->node);
-    const struct msy_replica_event event = {.type = MSY_REPLICA_FORGET,
+    msy_throttle_init(&steps, space->node);
+    const struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
                                             .space = space->number,
                                             .lsn = plan->wanted,
                                             .collection = plan->collection,
                                             .ask_bytes = ask_bytes,
-                                            .brake = &steps.brake};
+                                            .limiter = &steps.brake};
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && answer.space != 0) {
-        msy_steps_begin(&steps);
+        msy_throttle_begin(&steps);
         status = msy_compact_step(space->node, &event, &answer, error);
         report->changes += status == MESHSYNC_OK ? answer.received.accepted : 0;
         report->trimmed += status == MESHSYNC_OK ? answer.received.duplicate : 0;
-        msy_steps_end(&steps, status == MESHSYNC_OK ? answer.received.pending : 0);
+        msy_throttle_end(&steps, status == MESHSYNC_OK ? answer.received.pending : 0);
     }
     return status;
 }
@@ -172,8 +172,8 @@ static meshsync_status compact_run(meshsync_space *space, const struct compact_p
 static uint64_t compact_used(meshsync_node *node)
 {
     struct msy_store_stats stats;
-    (void)msy_store_rest(node->store); /* The next commit reports any error. */
-    return msy_store_get_room(node->store, &stats) == MESHSYNC_OK ? stats.used_bytes : 0;
+    (void)msy_store_flush(node->store); /* The next commit reports any error. */
+    return msy_store_get_usage(node->store, &stats) == MESHSYNC_OK ? stats.used_bytes : 0;
 }
 
 static meshsync_status compact_horizon(meshsync_space *space, uint64_t *ms, meshsync_error *error)
@@ -181,7 +181,7 @@ static meshsync_status compact_horizon(meshsync_space *space, uint64_t *ms, mesh
     struct msy_store_txn *txn = NULL;
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status == MESHSYNC_OK) {
-        status = msy_keep_since(txn, space->number, ms);
+        status = msy_limit_horizon_ms(txn, space->number, ms);
         msy_node_end_read(txn);
         if (status != MESHSYNC_OK) {
             (void)msy_fail(error, status, "the log cannot be read: %s", meshsync_strerror(status));
@@ -202,12 +202,12 @@ static bool compact_has_peer(meshsync_node *node)
 }
 
 /* Never waits in a simulation, where time stands still during a call. */
-bool msy_compact_rest(meshsync_node *node, uint32_t *waited_ms)
+bool msy_compact_wait(meshsync_node *node, uint32_t *waited_ms)
 {
     enum { POLL_MS = 50 };
     *waited_ms += POLL_MS;
     return *waited_ms <= COMPACT_ANSWERS_MS && node->simulation == NULL && compact_has_peer(node) &&
-           msy_news_rest(&node->news, POLL_MS);
+           msy_progress_sleep(&node->progress, POLL_MS);
 }
 
 /* Recomputes the plan for as long as acknowledgements of a checkpoint may still arrive. */
@@ -218,7 +218,7 @@ static meshsync_status compact_await(meshsync_space *space, struct compact_plan 
     meshsync_status status = MESHSYNC_OK;
     const uint64_t wanted = plan->wanted; /* Ignore changes that are written during the wait. */
     while (status == MESHSYNC_OK && plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR &&
-           plan->keep.lsn < wanted && msy_compact_rest(space->node, &waited_ms)) {
+           plan->keep.lsn < wanted && msy_compact_wait(space->node, &waited_ms)) {
         status = compact_plan(space, plan, error);
     }
     return status;
@@ -248,7 +248,7 @@ static meshsync_status compact_round(meshsync_space *space, const struct compact
 struct compact_job {
     meshsync_space *space;
     meshsync_compact_options options;
-    bool asked;           /* The application requested the compaction. */
+    bool requested;       /* The application requested the compaction. */
     bool others;          /* Also compact collections that have no retention policy. */
     bool waited;          /* The job has waited for administrators, which it does only once. */
     uint64_t shortest_ms; /* Shortest retention period seen so far. */
@@ -266,8 +266,9 @@ static meshsync_status compact_to_watermark(struct compact_job *job, struct comp
     const uint64_t from = plan->from;
     report->looked_at = status == MESHSYNC_OK && job->options.dry_run != 0 ? plan->looked_at : 0;
     if (status == MESHSYNC_OK && job->options.dry_run == 0) {
-        status = compact_round(job->space, plan, job->asked ? 1 : COMPACT_ASK_BYTES, report, error);
-        if (status == MESHSYNC_OK && job->asked && !job->waited &&
+        status =
+            compact_round(job->space, plan, job->requested ? 1 : COMPACT_ASK_BYTES, report, error);
+        if (status == MESHSYNC_OK && job->requested && !job->waited &&
             plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR) {
             job->waited = true;
             plan->looked_at = 0;
@@ -299,7 +300,7 @@ static meshsync_status compact_recount(const struct compact_job *job, meshsync_e
         return status;
     }
     /* Compaction has already succeeded, so a damaged record only cuts the count short. */
-    (void)msy_keep_count(txn, job->space->number, job->from, job->until, &kept);
+    (void)msy_limit_count_changes(txn, job->space->number, job->from, job->until, &kept);
     msy_node_end_read(txn);
     report->looked_at = report->changes + (kept > report->trimmed ? kept : report->trimmed);
     return MESHSYNC_OK;
@@ -326,7 +327,7 @@ static meshsync_status compact_next(meshsync_space *space, struct msy_schema *sc
             has = *history_ms != 0;
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
             if (status == MESHSYNC_OK && !has && schema->collection != 0) {
-                status = msy_floors_has(txn, space->number, schema->collection, &has);
+                status = msy_watermarks_has(txn, space->number, schema->collection, &has);
             }
         }
     }
@@ -336,7 +337,7 @@ static meshsync_status compact_next(meshsync_space *space, struct msy_schema *sc
 
 /* Records in the report what blocks compaction, unless an earlier blocker is already recorded.
  * collection names the collection whose policy set the retention period, or is NULL. */
-static void compact_report_blocker(meshsync_compact_report *report, const struct msy_keep *keep,
+static void compact_report_blocker(meshsync_compact_report *report, const struct msy_limit *keep,
                                    const char *collection)
 {
     if (report->held_by != MESHSYNC_HELD_BY_NOTHING) {
@@ -373,7 +374,8 @@ static meshsync_status compact_collection(struct compact_job *job, const struct 
 
 static meshsync_status compact_space(struct compact_job *job, meshsync_error *error)
 {
-    struct compact_plan plan = {.collection = MSY_FLOORS_OTHERS, .keep_ms = job->options.keep_ms};
+    struct compact_plan plan = {.collection = MSY_WATERMARKS_SHARED,
+                                .keep_ms = job->options.keep_ms};
     struct msy_schema schema = {.name = ""};
     meshsync_status status = job->others ? compact_to_watermark(job, &plan, error) : MESHSYNC_OK;
     compact_report_blocker(job->report, &plan.keep, NULL);
@@ -395,7 +397,7 @@ meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_
                                   meshsync_compact_report *report, meshsync_error *error)
 {
     struct compact_job job = {
-        .space = space, .options = *options, .asked = true, .others = true, .report = report};
+        .space = space, .options = *options, .requested = true, .others = true, .report = report};
     meshsync_status status = compact_space(&job, error);
     return status == MESHSYNC_OK && report->changes + report->trimmed > 0
                ? compact_recount(&job, error)
@@ -411,7 +413,7 @@ static uint64_t compact_all(meshsync_node *node)
     const uint64_t history_ms = node->options.history_ms;
     uint64_t shortest_ms = history_ms != 0 ? history_ms : UINT64_MAX;
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; status != MESHSYNC_E_END && !msy_news_closing(&node->news); i++) {
+    for (uint32_t i = 0; status != MESHSYNC_E_END && !msy_progress_closing(&node->progress); i++) {
         meshsync_compact_report report = {.changes = 0};
         struct compact_job job = {.options = {.keep_ms = history_ms},
                                   .others = history_ms != 0,
@@ -445,7 +447,7 @@ static void *compact_main(void *user)
     for (;;) {
         pause_ms = pause_ms < COMPACT_ROUND_MS_MAX ? pause_ms : COMPACT_ROUND_MS_MAX;
         pause_ms = pause_ms > COMPACT_ROUND_MS_MIN ? pause_ms : COMPACT_ROUND_MS_MIN;
-        if (!msy_news_rest(&node->news, pause_ms)) {
+        if (!msy_progress_sleep(&node->progress, pause_ms)) {
             return NULL;
         }
         pause_ms = compact_all(node) / COMPACT_ROUNDS;
@@ -492,7 +494,7 @@ meshsync_status msy_compact_start(meshsync_node *node, meshsync_error *error)
     return wanted ? compact_begin(node, error) : MESHSYNC_OK;
 }
 
-void msy_compact_look(meshsync_node *node, uint32_t space)
+void msy_compact_recheck(meshsync_node *node, uint32_t space)
 {
     meshsync_error error;
     if (space != 0 && atomic_load(&node->may_compact) && !atomic_load(&node->compacts) &&

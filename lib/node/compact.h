@@ -16,22 +16,22 @@ meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_
  * history. If judge is not NULL, it receives a permission snapshot that the caller must free.
  * *judge is left unchanged for a version 1 space. */
 meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
-                                    struct msy_judge **judge, meshsync_error *error);
+                                    struct msy_perms **judge, meshsync_error *error);
 /* Submits one event to the writer and waits for the result. */
 meshsync_status msy_compact_step(meshsync_node *node, const struct msy_replica_event *event,
                                  struct msy_answer *answer, meshsync_error *error);
 /* Sleeps briefly while administrators may still acknowledge a checkpoint, and adds the time to
  * *waited_ms. Returns false if the caller should stop waiting: the time is up, no peer is
  * connected, or the node is closing. */
-bool msy_compact_rest(meshsync_node *node, uint32_t *waited_ms);
+bool msy_compact_wait(meshsync_node *node, uint32_t *waited_ms);
 
 /* Called when the node starts. Starts the background thread if the history_ms option or a policy
  * limits history. */
 meshsync_status msy_compact_start(meshsync_node *node, meshsync_error *error);
 /* Called when a space's control records have changed. Starts the background thread if a policy now
  * needs it. */
-void msy_compact_look(meshsync_node *node, uint32_t space);
-/* Waits for the background thread to end. Call this after msy_news_close(), once the writer has
+void msy_compact_recheck(meshsync_node *node, uint32_t space);
+/* Waits for the background thread to end. Call this after msy_progress_close(), once the writer has
  * ended. */
 void msy_compact_join(meshsync_node *node);
 

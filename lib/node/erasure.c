@@ -4,7 +4,7 @@
 #include "node/erasure.h"
 
 #include "node/compact.h"
-#include "node/steps.h"
+#include "node/throttle.h"
 
 /* Keys per change. The number is small because each CLEAR op lists all devices that have
  * written. */
@@ -86,14 +86,14 @@ static meshsync_status erasure_steps(meshsync_space *space, struct msy_answer *a
                                      meshsync_error *error)
 {
     const struct msy_replica_event event = {.type = MSY_REPLICA_ERASURE, .space = space->number};
-    struct msy_steps steps;
+    struct msy_throttle steps;
     meshsync_status status = MESHSYNC_OK;
-    msy_steps_init(&steps, space->node);
+    msy_throttle_init(&steps, space->node);
     answer->space = space->number;
     while (status == MESHSYNC_OK && answer->space != 0) {
-        msy_steps_begin(&steps);
+        msy_throttle_begin(&steps);
         status = msy_compact_step(space->node, &event, answer, error);
-        msy_steps_end(&steps, 0);
+        msy_throttle_end(&steps, 0);
     }
     return status;
 }
@@ -104,8 +104,8 @@ static meshsync_status erasure_report_blocker(meshsync_space *space, meshsync_er
                                               meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
-    struct msy_judge *judge = NULL;
-    struct msy_final final = {.until = 0};
+    struct msy_perms *judge = NULL;
+    struct msy_stable final = {.until = 0};
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -113,14 +113,14 @@ static meshsync_status erasure_report_blocker(meshsync_space *space, meshsync_er
     const struct msy_checkpoints in = {txn, &space->node->alloc, space->number};
     status = msy_compact_allowed(space, txn, &judge, error);
     if (status == MESHSYNC_OK && judge != NULL) {
-        status = msy_checkpoint_final(&in, judge, NULL, &final);
+        status = msy_checkpoint_stable(&in, judge, NULL, &final);
     }
     if (status == MESHSYNC_OK) {
         status = msy_device_name(txn, space->number, final.device, report->name);
     }
     report->held_by = MESHSYNC_HELD_BY_ADMINISTRATOR;
     memcpy(report->device, final.device, sizeof report->device);
-    msy_judge_free(judge);
+    msy_perms_free(judge);
     msy_node_end_read(txn);
     return status;
 }
@@ -143,7 +143,7 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
     for (bool again = true; again && status == MESHSYNC_OK;) {
         status = erasure_steps(space, &answer, error);
         again = status == MESHSYNC_OK && answer.received.pending != 0 &&
-                msy_compact_rest(space->node, &waited_ms);
+                msy_compact_wait(space->node, &waited_ms);
     }
     report->values = answer.received.accepted - before;
     return status == MESHSYNC_OK && answer.received.pending != 0

@@ -15,8 +15,8 @@ struct msy_exclusive {
 };
 
 /* Acquires the object. Returns E_STATE if another call is using it. */
-static inline meshsync_status msy_exclusive_take(struct msy_exclusive *exclusive, const char *what,
-                                                 meshsync_error *error)
+static inline meshsync_status msy_exclusive_acquire(struct msy_exclusive *exclusive,
+                                                    const char *what, meshsync_error *error)
 {
     return !atomic_exchange_explicit(&exclusive->taken, true, memory_order_acquire)
                ? MESHSYNC_OK
@@ -24,7 +24,7 @@ static inline meshsync_status msy_exclusive_take(struct msy_exclusive *exclusive
                           "the %s is in use by another call: one thread at a time", what);
 }
 
-static inline void msy_exclusive_give(struct msy_exclusive *exclusive)
+static inline void msy_exclusive_release(struct msy_exclusive *exclusive)
 {
     atomic_store_explicit(&exclusive->taken, false, memory_order_release);
 }

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "node/admin.h"
+#include "node/space_admin.h"
 #include "wire/msgpack_check.h"
 
 /* Maximum encoded size of one column: its name and type, each with a msgpack header. */
@@ -80,7 +80,7 @@ meshsync_status msy_fields_set(meshsync_space *space, const char *name,
     msy_buf_init(&array, &space->node->alloc, 5 + count * FIELD_BYTES_MAX);
     status = fields_write(fields, count, &array);
     if (status == MESHSYNC_OK) {
-        const struct msy_collection_wish wish = {.name = name,
+        const struct msy_collection_spec wish = {.name = name,
                                                  .merge_name = schema.merge_name,
                                                  .type = schema.type,
                                                  .view = schema.view,

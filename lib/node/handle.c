@@ -31,9 +31,8 @@ struct handle_slot {
 
 static _Atomic(struct handle_slot *) handle_chunks[HANDLE_CHUNKS_MAX]; /* Never freed. */
 static _Atomic uint32_t handle_slots;                                  /* Number of slots in all
-                                                                           chunks. */
-static _Atomic uint32_t handle_count;                                  /* Number of slots in
-                                                                           use. */
+                                                                          chunks. */
+static _Atomic uint32_t handle_count;                                  /* Number of slots in use. */
 static _Atomic uint32_t handle_next; /* Search start. It rotates, to delay reusing slots. */
 
 static const char *handle_name(int kind)

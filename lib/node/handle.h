@@ -33,7 +33,7 @@ void *msy_handle_get(const void *handle, enum msy_handle_kind kind, meshsync_sta
                      meshsync_error *error);
 
 /* Returns the object of a handle that is known to be valid. */
-static inline void *msy_handle_own(const void *handle, enum msy_handle_kind kind)
+static inline void *msy_handle_object(const void *handle, enum msy_handle_kind kind)
 {
     meshsync_status status = MESHSYNC_OK;
     return msy_handle_get(handle, kind, &status, NULL);

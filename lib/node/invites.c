@@ -3,7 +3,7 @@
 #include "node/invites.h"
 
 #include "base/path.h"
-#include "node/admin.h"
+#include "node/space_admin.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 
@@ -15,7 +15,7 @@ enum {
 /* The state that is read before an invitation is created or withdrawn. */
 struct invites_facts {
     struct msy_space_row_descriptor row; /* May hold a secret. */
-    struct msy_fold_answer now;          /* This device's permissions. Set only for space version
+    struct msy_rules_answer now;         /* This device's permissions. Set only for space version
                                             2. */
 };
 
@@ -32,7 +32,7 @@ static meshsync_status invites_read_facts(meshsync_space *space, struct msy_stor
     meshsync_status status = msy_access_row(txn, space->number, &facts->row);
     if (status == MESHSYNC_OK && facts->row.version == 2) {
         status = msy_spaces_may(space->node, txn, space->number, space->node->id, &access);
-        facts->now = (struct msy_fold_answer){
+        facts->now = (struct msy_rules_answer){
             .member = access.member, .actions = access.actions, .level = access.level};
     }
     return status;
@@ -59,7 +59,7 @@ static meshsync_status invites_read(meshsync_space *space, struct invites_facts 
 /* ---- Creating a ticket ---- */
 
 static meshsync_status invites_check(const meshsync_space *space, const struct invites_facts *facts,
-                                     const struct msy_invite_wish *spec, meshsync_error *error)
+                                     const struct msy_invite_spec *spec, meshsync_error *error)
 {
     if (facts->row.version != 2) {
         return spec->uses == 0 && spec->actions == MSY_ACTIONS_ALL && !spec->own
@@ -83,7 +83,7 @@ static meshsync_status invites_check(const meshsync_space *space, const struct i
     return MESHSYNC_OK;
 }
 
-static meshsync_status invites_array(uint32_t version, const struct msy_invite_wish *spec,
+static meshsync_status invites_array(uint32_t version, const struct msy_invite_spec *spec,
                                      struct msy_buf *array)
 {
     const struct msy_decision_invite invite = {.expires_ms = spec->expires_ms,
@@ -102,7 +102,7 @@ static meshsync_status invites_array(uint32_t version, const struct msy_invite_w
 }
 
 static meshsync_status invites_record(meshsync_space *space, const uint8_t id[32], uint32_t version,
-                                      const struct msy_invite_wish *spec, meshsync_error *error)
+                                      const struct msy_invite_spec *spec, meshsync_error *error)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
@@ -127,7 +127,7 @@ static meshsync_status invites_record(meshsync_space *space, const uint8_t id[32
 static void invites_addresses(meshsync_node *node, struct msy_ticket *ticket)
 {
     while (node->remember != NULL && ticket->addresses_count < MSY_TICKET_ADDRESSES_MAX &&
-           msy_remember_listen_at(node->remember, ticket->addresses_count,
+           msy_addrfile_listen_at(node->remember, ticket->addresses_count,
                                   ticket->addresses[ticket->addresses_count])) {
         ticket->addresses_count += 1;
     }
@@ -149,11 +149,11 @@ static void invites_ticket(meshsync_node *node, const struct msy_space_row_descr
     invites_addresses(node, ticket);
 }
 
-meshsync_status msy_invites_make(meshsync_space *space, const struct msy_invite_wish *requested,
-                                 char *text, meshsync_error *error)
+meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invite_spec *requested,
+                                   char *text, meshsync_error *error)
 {
     meshsync_node *node = space->node;
-    struct msy_invite_wish spec = *requested;
+    struct msy_invite_spec spec = *requested;
     struct invites_facts facts;
     struct msy_ticket ticket;
     uint8_t id[MSY_SIGN_PUBLIC_BYTES];
@@ -191,21 +191,21 @@ static meshsync_status invites_used(meshsync_space *space, struct msy_store_txn 
                                     meshsync_invite *invite, uint64_t *last_ms)
 {
     meshsync_node *node = space->node;
-    struct msy_judge *judge = NULL;
-    struct msy_judge *made = NULL;
-    meshsync_status status = msy_spaces_borrow_judge(node, txn, space->number, &judge);
+    struct msy_perms *judge = NULL;
+    struct msy_perms *made = NULL;
+    meshsync_status status = msy_spaces_borrow_perms(node, txn, space->number, &judge);
     invite->open = judge == NULL || msy_guests_authorized(judge, invite->id);
     if (status == MESHSYNC_OK && judge == NULL) { /* Version 1 has no cached permissions. */
-        status = msy_judge_new(&node->alloc, txn, space->number, NULL, NULL, &made);
+        status = msy_perms_new(&node->alloc, txn, space->number, NULL, NULL, &made);
         judge = made;
     }
     *last_ms = 0;
     if (status == MESHSYNC_OK) {
         invite->used = invite->uses == 0 ? msy_guests_count(judge, invite->id, last_ms)
-                                         : msy_judge_used(judge, invite->id);
+                                         : msy_perms_used(judge, invite->id);
     }
-    msy_spaces_return_judge(node);
-    msy_judge_free(made);
+    msy_spaces_return_perms(node);
+    msy_perms_free(made);
     return status;
 }
 
@@ -216,9 +216,9 @@ static meshsync_status invites_describe(meshsync_space *space, struct msy_store_
 {
     meshsync_node *node = space->node;
     struct msy_space_row_descriptor row;
-    struct msy_ruling_invite found;
+    struct msy_query_invite found;
     struct msy_access inviter;
-    meshsync_status status = msy_ruling_invite(txn, space->number, invite->id, &found);
+    meshsync_status status = msy_query_invite(txn, space->number, invite->id, &found);
     invite->uses = found.uses;
     if (status == MESHSYNC_OK) {
         status = invites_used(space, txn, invite, last_ms);
@@ -260,7 +260,7 @@ meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
         return status;
     }
     do { /* Skip records that are not valid invitations. */
-        status = msy_ruling_next(txn, space->number, "invite", invite->id);
+        status = msy_query_next(txn, space->number, "invite", invite->id);
         if (status == MESHSYNC_OK) {
             status = invites_describe(space, txn, invite, &last_ms);
         }
@@ -275,11 +275,11 @@ meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
 const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_space *space,
                                    const uint8_t ticket[32])
 {
-    struct msy_judge *judge = NULL;
-    struct msy_ruling_invite invite;
+    struct msy_perms *judge = NULL;
+    struct msy_query_invite invite;
     int32_t reason = MESHSYNC_REFUSAL_PENDING;
-    if (msy_spaces_borrow_judge(space->node, txn, space->number, &judge) != MESHSYNC_OK ||
-        judge == NULL || msy_ruling_invite(txn, space->number, ticket, &invite) != MESHSYNC_OK) {
+    if (msy_spaces_borrow_perms(space->node, txn, space->number, &judge) != MESHSYNC_OK ||
+        judge == NULL || msy_query_invite(txn, space->number, ticket, &invite) != MESHSYNC_OK) {
         reason = MESHSYNC_REFUSAL_TICKET_UNKNOWN;
     } else if (invite.withdrawn) {
         reason = MESHSYNC_REFUSAL_TICKET_WITHDRAWN;
@@ -287,10 +287,10 @@ const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_spa
         reason = MESHSYNC_REFUSAL_INVITER;
     } else if (invite.expires_ms != 0 && invites_now_ms(space->node) > invite.expires_ms) {
         reason = MESHSYNC_REFUSAL_TICKET_EXPIRED;
-    } else if (msy_judge_used(judge, ticket) >= invite.uses) {
+    } else if (msy_perms_used(judge, ticket) >= invite.uses) {
         reason = MESHSYNC_REFUSAL_TICKET_USED_UP;
     }
-    msy_spaces_return_judge(space->node);
+    msy_spaces_return_perms(space->node);
     return msy_refusal_text(reason);
 }
 
@@ -302,7 +302,7 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
     meshsync_node *node = space->node;
     struct msy_store_txn *txn = NULL;
     struct invites_facts facts;
-    struct msy_ruling_invite found;
+    struct msy_query_invite found;
     char text[17];
     meshsync_status status = invites_read(space, &facts, error);
     msy_wipe(&facts.row.invite_seed, sizeof facts.row.invite_seed);
@@ -321,7 +321,7 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
     meshsync_invite invite = {.uses = 0};
     uint64_t last_ms = 0;
     memcpy(invite.id, id, sizeof invite.id);
-    status = msy_ruling_invite(txn, space->number, id, &found);
+    status = msy_query_invite(txn, space->number, id, &found);
     if (status == MESHSYNC_OK) {
         invite.uses = found.uses;
         status = invites_used(space, txn, &invite, &last_ms);
@@ -343,7 +343,7 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
      * right, the new record must not admit the ticket's holders. */
     const bool unauthorized = invite.open == 0 && (facts.now.actions & MSY_ACTION_INVITE) != 0;
     const uint64_t end_ms = last_ms > ago_ms ? last_ms : ago_ms;
-    const struct msy_invite_wish spec = {.expires_ms = unauthorized ? found.made_ms - 1 : end_ms,
+    const struct msy_invite_spec spec = {.expires_ms = unauthorized ? found.made_ms - 1 : end_ms,
                                          .uses = found.uses,
                                          .actions = found.actions,
                                          .own = found.own};

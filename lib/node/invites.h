@@ -9,7 +9,7 @@
 #include "node/common.h"
 
 /* The properties of a new ticket. In a version 1 space only the expiry time can be chosen. */
-struct msy_invite_wish {
+struct msy_invite_spec {
     uint64_t expires_ms; /* Unix time in ms, or 0 for no expiry. */
     uint64_t uses;       /* Number of devices to admit, or 0 for any number. */
     uint32_t actions;    /* Bit mask of enum msy_action. */
@@ -19,8 +19,8 @@ struct msy_invite_wish {
 /* Creates a ticket in text, which must hold MESHSYNC_TICKET_TEXT_BYTES_MAX bytes. Returns E_REFUSED
  * if this device may not invite, or if a version 1 space does not support the requested
  * properties. */
-meshsync_status msy_invites_make(meshsync_space *space, const struct msy_invite_wish *spec,
-                                 char *text, meshsync_error *error);
+meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invite_spec *spec,
+                                   char *text, meshsync_error *error);
 /* Iterates over the invitations in order of id. Start with an id of zeros; each call replaces
  * *invite with the next one. Returns E_END after the last one. */
 meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,

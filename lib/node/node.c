@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "base/call.h"
-#include "node/place.h"
-#include "node/turn.h"
+#include "node/folder_check.h"
+#include "node/net_callbacks.h"
 #include "system/clock.h"
 
 /* ---- Opening: the folder, the store, the identity ---- */
@@ -41,11 +41,11 @@ static meshsync_status node_check_folder(meshsync_node *node, meshsync_error *er
         (void)close(folder); /* No data was written through this descriptor. */
     }
     if (result == 0) {
-        msy_place_look(path, &node->log);
+        msy_folder_warn_remote(path, &node->log);
         return MESHSYNC_OK;
     }
     if (node->options.create != 0 && !node->read_only) {
-        return node->options.create == 1 ? msy_place_check_new(&node->alloc, path, error)
+        return node->options.create == 1 ? msy_folder_check_new(&node->alloc, path, error)
                                          : MESHSYNC_OK;
     }
     return errno_value == ENOENT || errno_value == ENOTDIR
@@ -98,7 +98,7 @@ static meshsync_status node_read_id(meshsync_node *node, bool *known, meshsync_e
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_log_known(txn, error);
+    status = msy_log_check_format(txn, error);
     if (status == MESHSYNC_OK) {
         status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_IDENTITY), &value);
         if (status == MESHSYNC_OK && value.len == sizeof node->id) {
@@ -168,11 +168,11 @@ static meshsync_status node_open_parts(meshsync_node *node, const char *path, me
         return status;
     }
     if (!node->read_only) {
-        node->remember = msy_remember_new(&node->alloc, node->options.path, &node->log);
+        node->remember = msy_addrfile_new(&node->alloc, node->options.path, &node->log);
         status = node->remember != NULL ? msy_writer_init(&node->writer, node, error)
                                         : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
         if (status == MESHSYNC_OK && node->options.remember == 0) {
-            msy_remember_no_peers(node->remember);
+            msy_addrfile_no_peers(node->remember);
         }
     }
     if (status != MESHSYNC_OK) {
@@ -192,7 +192,7 @@ static void node_ended(void *user)
 
 meshsync_status msy_node_open_network(meshsync_node *node, meshsync_error *error)
 {
-    struct msy_net_port port = msy_turn_port(node);
+    struct msy_net_port port = msy_node_net_port(node);
     port.ended = node_ended;
     meshsync_status status = msy_network_new(&port, &node->network);
     return status == MESHSYNC_OK ? MESHSYNC_OK
@@ -215,7 +215,7 @@ static void node_fini_locks(meshsync_node *node, int count)
         msy_notices_fini(&node->notices);
     }
     if (count > 1) {
-        msy_news_fini(&node->news);
+        msy_progress_fini(&node->progress);
     }
     if (count > 0) {
         (void)pthread_mutex_destroy(&node->lock);
@@ -229,7 +229,7 @@ static meshsync_status node_init_locks(meshsync_node *node)
         pthread_mutex_init(&node->lock, NULL) == 0 ? MESHSYNC_OK : MESHSYNC_E_RESOURCE;
     if (status == MESHSYNC_OK) {
         count = 1;
-        status = msy_news_init(&node->news);
+        status = msy_progress_init(&node->progress);
     }
     if (status == MESHSYNC_OK) {
         count = 2;
@@ -258,11 +258,11 @@ static void node_log(void *user, int32_t level, const char *component, const cha
 {
     meshsync_node *node = (meshsync_node *)user;
     const struct msy_notice notice = {
-        .type = MESHSYNC_EVENT_LOG, .code = level, .component = component, .words = message};
+        .type = MESHSYNC_EVENT_LOG, .code = level, .component = component, .message = message};
     if (node->options.log != NULL) {
         msy_call_log(node->options.log, node->options.log_user, level, component, message);
     }
-    msy_notices_tell(&node->notices, &notice);
+    msy_notices_post(&node->notices, &notice);
 }
 
 meshsync_status msy_node_new(const meshsync_options *options, meshsync_node **out,
@@ -305,18 +305,18 @@ meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **o
     if (node == NULL) {
         return status;
     }
-    msy_place_hold_descriptors();
+    msy_reserve_std_fds();
     status = node_open_parts(node, options->path, error);
     if (status == MESHSYNC_OK && !node->read_only) {
         status = msy_writer_start(&node->writer, error);
     }
     if (status != MESHSYNC_OK) {
-        msy_place_explain(options->path, error);
+        msy_folder_explain_denied(options->path, error);
         msy_node_finish(node);
         return status;
     }
     if (!node->read_only) {
-        msy_place_mark(options->path);
+        msy_folder_mark(options->path);
     }
     *out = node;
     return MESHSYNC_OK;
@@ -336,7 +336,7 @@ meshsync_status msy_node_start(meshsync_node *node, enum msy_net_mode mode, stru
         return status;
     }
     /* A daemon may have closed its standard descriptors after opening the node. */
-    msy_place_hold_descriptors();
+    msy_reserve_std_fds();
     (void)pthread_mutex_lock(&node->lock);
     if (node->closing) {
         status = msy_fail(error, MESHSYNC_E_STATE, "the node is closing");
@@ -370,11 +370,11 @@ void msy_node_finish(meshsync_node *node)
     if (node->simulation != NULL) {
         node->simulation->closing(node->simulation->user);
     }
-    msy_news_close(&node->news);
+    msy_progress_close(&node->progress);
     msy_writer_stop(&node->writer);
     msy_writer_join(&node->writer);
     msy_compact_join(node);
-    msy_news_drain(&node->news);
+    msy_progress_drain(&node->progress);
     msy_waits_end(node);
     msy_watches_end(node); /* Also ends the watches of a node that was never started. */
     node->finishing = true;
@@ -389,7 +389,7 @@ void msy_node_finish(meshsync_node *node)
     msy_network_free(node->network);
     msy_store_close(node->simulation == NULL ? node->store : NULL);
     msy_identity_free(node->identity);
-    msy_remember_free(node->remember, &node->alloc);
+    msy_addrfile_free(node->remember, &node->alloc);
     node_fini_locks(node, 6);
     if (node->options.path != NULL) {
         msy_free(&node->alloc, (char *)(uintptr_t)node->options.path, node->path_size);
@@ -417,7 +417,7 @@ static meshsync_status node_begin_close(meshsync_node *node, bool async, meshsyn
     }
     (void)pthread_mutex_unlock(&node->lock);
     if (first) {
-        msy_news_close(&node->news);
+        msy_progress_close(&node->progress);
     }
     return first ? MESHSYNC_OK : MESHSYNC_E_STATE;
 }
@@ -460,7 +460,7 @@ meshsync_status msy_node_close_async(meshsync_node *node, meshsync_close_fn call
         return MESHSYNC_OK;
     }
     status = msy_thread_start(&closer, "meshsync-close", true, node_closer, node, NULL);
-    if (status != MESHSYNC_OK && !msy_writer_here(&node->writer)) {
+    if (status != MESHSYNC_OK && !msy_writer_is_current(&node->writer)) {
         /* No thread could be started. Blocking for a moment is better than not closing. */
         msy_node_finish(node);
         status = MESHSYNC_OK;
@@ -473,11 +473,11 @@ meshsync_status msy_node_close_async(meshsync_node *node, meshsync_close_fn call
 meshsync_status msy_node_may_block(const meshsync_node *node, bool peers, meshsync_error *error)
 {
     const struct msy_network *net = node->network;
-    if (msy_writer_here(&node->writer)) {
+    if (msy_writer_is_current(&node->writer)) {
         return msy_fail(error, MESHSYNC_E_IN_CALLBACK,
                         "this call would deadlock on the writer thread");
     }
-    if (msy_network_here(net) &&
+    if (msy_network_on_loop_thread(net) &&
         (msy_network_mode(net) == MSY_NET_THREAD || node->in_callback || peers)) {
         return msy_fail(error, MESHSYNC_E_IN_CALLBACK, "this call would block the network thread");
     }
@@ -514,7 +514,7 @@ meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
     struct msy_mesh_stats mesh = {0};
     struct msy_store_stats store = {0};
     struct msy_store_txn *txn = NULL;
-    meshsync_status status = msy_store_get_room(node->store, &store);
+    meshsync_status status = msy_store_get_usage(node->store, &store);
     if (status == MESHSYNC_OK) {
         status = msy_node_begin_read(node, &txn, NULL);
     }

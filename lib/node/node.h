@@ -5,25 +5,25 @@
 #ifndef MSY_NODE_NODE_H
 #define MSY_NODE_NODE_H
 
-#include "node/admin.h"     /* Creates and changes spaces and collections. */
-#include "node/backup.h"    /* A whole node in one file. */
-#include "node/build.h"     /* Versions of the library's parts. */
-#include "node/bundle.h"    /* Changes in a file. */
-#include "node/common.h"    /* The node itself: checks, the application's objects, reading. */
-#include "node/compact.h"   /* Forgetting old changes. */
-#include "node/decide.h"    /* Decisions about devices. */
-#include "node/erasure.h"   /* Destroying values for good. */
-#include "node/exclusive.h" /* One thread at a time. */
-#include "node/fields.h"    /* Columns of collections. */
-#include "node/invites.h"   /* Tickets, and what is on record of them. */
-#include "node/place.h"     /* The folder of a node. */
-#include "node/policy.h"    /* Policies of collections. */
-#include "node/round.h"     /* Syncing over metered links. */
-#include "node/snapshot.h"  /* Reading one state. */
-#include "node/txn.h"       /* Transactions before their commit. */
-#include "node/upgrade.h"   /* From version 1 of a space to version 2. */
-#include "node/wait.h"      /* Waiting for versions and peers. */
-#include "node/watch.h"     /* Events for callbacks. */
+#include "node/backup.h"       /* A whole node in one file. */
+#include "node/build_info.h"   /* Versions of the library's parts. */
+#include "node/bundle.h"       /* Changes in a file. */
+#include "node/common.h"       /* The node itself: checks, the application's objects, reading. */
+#include "node/compact.h"      /* Forgetting old changes. */
+#include "node/erasure.h"      /* Destroying values for good. */
+#include "node/exclusive.h"    /* One thread at a time. */
+#include "node/fields.h"       /* Columns of collections. */
+#include "node/folder_check.h" /* The folder of a node. */
+#include "node/grant_revoke.h" /* Decisions about devices. */
+#include "node/invites.h"      /* Tickets, and what is on record of them. */
+#include "node/policy.h"       /* Policies of collections. */
+#include "node/snapshot.h"     /* Reading one state. */
+#include "node/space_admin.h"  /* Creates and changes spaces and collections. */
+#include "node/sync_round.h"   /* Syncing over metered links. */
+#include "node/txn.h"          /* Transactions before their commit. */
+#include "node/upgrade.h"      /* From version 1 of a space to version 2. */
+#include "node/wait.h"         /* Waiting for versions and peers. */
+#include "node/watch.h"        /* Events for callbacks. */
 
 /* Opens a node. options must be complete and validated. */
 meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **node,

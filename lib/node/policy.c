@@ -3,8 +3,8 @@
 #include "node/policy.h"
 
 #include "base/path.h"
-#include "node/admin.h"
 #include "node/compact.h"
+#include "node/space_admin.h"
 #include "wire/msgpack_check.h"
 
 enum { POLICY_BYTES_MAX = 1 << 20, POLICY_ELEMENTS = 7 };
@@ -12,7 +12,7 @@ enum { POLICY_BYTES_MAX = 1 << 20, POLICY_ELEMENTS = 7 };
 static enum msy_policy_history policy_history(uint64_t ms)
 {
     switch (ms) {
-    case 0: return MSY_HISTORY_UNSAID;
+    case 0: return MSY_HISTORY_UNSET;
     case MESHSYNC_HISTORY_LIVE: return MSY_HISTORY_LIVE;
     case MESHSYNC_HISTORY_ALL: return MSY_HISTORY_ALL;
     default: return MSY_HISTORY_SPAN;
@@ -87,17 +87,18 @@ static meshsync_status policy_write(meshsync_space *space, meshsync_bytes name,
 static bool policy_refused(meshsync_space *space, struct msy_store_txn *txn)
 {
     struct msy_space_row_descriptor row;
-    struct msy_judge *judge = NULL;
+    struct msy_perms *judge = NULL;
     const bool version2 =
         msy_access_row(txn, space->number, &row) == MESHSYNC_OK && row.version == 2 && !row.joining;
     msy_wipe(&row, sizeof row); /* The row may hold the secret of an invitation. */
-    if (!version2 || msy_spaces_judge(space->node, txn, space->number, &judge) != MESHSYNC_OK) {
+    if (!version2 ||
+        msy_spaces_copy_perms(space->node, txn, space->number, &judge) != MESHSYNC_OK) {
         return false;
     }
-    const struct msy_fold_answer now = msy_judge_now(judge, space->node->id);
-    const bool trusted = msy_judge_lenient(judge) && now.actions == MSY_ACTIONS_ALL;
-    msy_judge_free(judge);
-    return now.member && now.level >= MSY_FOLD_LEVELS && !trusted;
+    const struct msy_rules_answer now = msy_perms_now(judge, space->node->id);
+    const bool trusted = msy_perms_lenient(judge) && now.actions == MSY_ACTIONS_ALL;
+    msy_perms_free(judge);
+    return now.member && now.level >= MSY_RULES_LEVELS && !trusted;
 }
 
 meshsync_status msy_policy_set(meshsync_space *space, const char *collection,

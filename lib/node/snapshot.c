@@ -63,10 +63,10 @@ meshsync_status msy_snapshot_pin(meshsync_snapshot *snapshot, meshsync_space *sp
     if (snapshot->handle == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    meshsync_status status = snapshot->joins != NULL
-                                 ? snapshot_share(snapshot, snapshot->joins, error)
+    meshsync_status status = snapshot->shares != NULL
+                                 ? snapshot_share(snapshot, snapshot->shares, error)
                                  : snapshot_begin(snapshot, over, error);
-    snapshot->joins = NULL;
+    snapshot->shares = NULL;
     if (status != MESHSYNC_OK) {
         msy_handle_end(snapshot->handle, false);
     }
@@ -76,17 +76,17 @@ meshsync_status msy_snapshot_pin(meshsync_snapshot *snapshot, meshsync_space *sp
 static void scan_end(meshsync_scan *scan)
 {
     if (scan->open) {
-        msy_walk_close(&scan->walk);
+        msy_scanner_close(&scan->walk);
         scan->open = false;
     }
 }
 
 static void snapshot_end_rewind(meshsync_snapshot *snapshot)
 {
-    if (snapshot->without != NULL) {
-        msy_without_fini(snapshot->without);
-        msy_free(&snapshot->space->node->alloc, snapshot->without, sizeof *snapshot->without);
-        snapshot->without = NULL;
+    if (snapshot->rewind != NULL) {
+        msy_rewind_fini(snapshot->rewind);
+        msy_free(&snapshot->space->node->alloc, snapshot->rewind, sizeof *snapshot->rewind);
+        snapshot->rewind = NULL;
     }
 }
 
@@ -131,7 +131,7 @@ void msy_snapshot_hold(meshsync_snapshot *snapshot)
     }
 }
 
-void msy_snapshot_let_go(meshsync_snapshot *snapshot)
+void msy_snapshot_unhold(meshsync_snapshot *snapshot)
 {
     uint32_t holds = atomic_load(&snapshot->holds);
     while (holds > 0 && !atomic_compare_exchange_weak(&snapshot->holds, &holds, holds - 1)) {
@@ -147,7 +147,7 @@ static void snapshot_release(struct msy_owned *owned)
                                                                          member. */
     struct msy_alloc *alloc = &snapshot->space->node->alloc;
     while (atomic_load(&snapshot->holds) > 0) {
-        msy_snapshot_let_go(snapshot);
+        msy_snapshot_unhold(snapshot);
     }
     msy_snapshot_unpin(snapshot);
     msy_snapshot_free_scans(snapshot);
@@ -167,7 +167,7 @@ meshsync_status msy_snapshot_new(meshsync_space *space, const meshsync_snapshot 
     if (snapshot == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    snapshot->joins = other;
+    snapshot->shares = other;
     meshsync_status status = msy_snapshot_pin(snapshot, space, NULL, error);
     if (status != MESHSYNC_OK) {
         msy_free(&node->alloc, snapshot, sizeof *snapshot);
@@ -181,26 +181,27 @@ meshsync_status msy_snapshot_new(meshsync_space *space, const meshsync_snapshot 
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_snapshot_look_back(meshsync_snapshot *snapshot, const struct msy_cut *cut,
-                                       meshsync_error *error)
+meshsync_status msy_snapshot_rewind(meshsync_snapshot *snapshot, const struct msy_cut *cut,
+                                    meshsync_error *error)
 {
     struct msy_alloc *alloc = &snapshot->space->node->alloc;
     snapshot->past = true;
     msy_cut_init(&snapshot->cut, alloc);
-    snapshot->without = (struct msy_without *)msy_new(alloc, sizeof *snapshot->without);
-    if (snapshot->without == NULL ||
-        msy_without_init(snapshot->without, alloc, snapshot->txn, snapshot->space->number) !=
+    snapshot->rewind = (struct msy_rewind *)msy_new(alloc, sizeof *snapshot->rewind);
+    if (snapshot->rewind == NULL ||
+        msy_rewind_init(snapshot->rewind, alloc, snapshot->txn, snapshot->space->number) !=
             MESHSYNC_OK ||
         msy_cut_copy(&snapshot->cut, cut) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    msy_cut_apply(&snapshot->cut, snapshot->without);
-    if (msy_cut_kept(cut, snapshot->txn, snapshot->space->number, MSY_FLOORS_ANY) != MESHSYNC_OK) {
+    msy_cut_apply(&snapshot->cut, snapshot->rewind);
+    if (msy_cut_retained(cut, snapshot->txn, snapshot->space->number, MSY_WATERMARKS_LOWEST) !=
+        MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_FORGOTTEN,
                         "the version was compacted while it was being opened");
     }
-    snapshot->view.without = snapshot->without;
-    snapshot->view.then = true;
+    snapshot->view.rewind = snapshot->rewind;
+    snapshot->view.past_schema = true;
     snapshot->view.cut = &snapshot->cut;
     return MESHSYNC_OK;
 }

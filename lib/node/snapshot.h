@@ -13,7 +13,7 @@ struct meshsync_scan {
     void *handle;   /* The application's handle. */
     bool open;      /* walk is open. False once the snapshot has expired. */
     uint32_t steps; /* Step count, used to read the clock only on some steps. */
-    struct msy_walk walk;
+    struct msy_scanner walk;
 };
 
 struct meshsync_snapshot {
@@ -25,14 +25,14 @@ struct meshsync_snapshot {
     bool of_txn;
     bool open; /* txn and view are valid. */
     uint64_t opened_ms;
-    const meshsync_snapshot *joins; /* During creation, the snapshot whose state to share, or NULL
-                                       for the current state. */
-    _Atomic uint32_t holds;         /* Number of holds. A held snapshot does not expire. */
+    const meshsync_snapshot *shares; /* During creation, the snapshot whose state to share, or NULL
+                                        for the current state. */
+    _Atomic uint32_t holds;          /* Number of holds. A held snapshot does not expire. */
     struct msy_store_txn *txn;
     struct msy_view view;
     bool past;                   /* The snapshot shows an earlier version. */
     struct msy_cut cut;          /* If past is set, the changes that the version includes. Owned. */
-    struct msy_without *without; /* If past is set, computes the earlier state. Owned. NULL after
+    struct msy_rewind *rewind;   /* If past is set, computes the earlier state. Owned. NULL after
                                     expiry. */
     struct meshsync_scan *scans; /* Owned. */
 };
@@ -48,8 +48,8 @@ meshsync_status msy_snapshot_new(meshsync_space *space, const meshsync_snapshot 
                                  meshsync_snapshot **snapshot, meshsync_error *error);
 /* Restricts a newly created snapshot to the changes of a cut. The snapshot's log must contain the
  * cut. */
-meshsync_status msy_snapshot_look_back(meshsync_snapshot *snapshot, const struct msy_cut *cut,
-                                       meshsync_error *error);
+meshsync_status msy_snapshot_rewind(meshsync_snapshot *snapshot, const struct msy_cut *cut,
+                                    meshsync_error *error);
 void msy_snapshot_free(meshsync_snapshot *snapshot);
 /* If the snapshot is too old, releases its store transaction and returns E_EXPIRED. */
 meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *error);
@@ -58,7 +58,7 @@ meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *
 meshsync_status msy_snapshot_renew(meshsync_snapshot *snapshot, meshsync_error *error);
 void msy_snapshot_hold(meshsync_snapshot *snapshot);
 /* Releases one hold, if there is any. May be called from any thread. */
-void msy_snapshot_let_go(meshsync_snapshot *snapshot);
+void msy_snapshot_unhold(meshsync_snapshot *snapshot);
 /* Adds an empty scan to the snapshot's list, or returns NULL if memory ran out. The caller opens
  * scan->walk and then sets scan->open. */
 meshsync_scan *msy_scan_new(meshsync_snapshot *snapshot);

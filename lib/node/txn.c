@@ -6,7 +6,7 @@
 #include <stddef.h>
 
 #include "wire/lineage.h"
-#include "wire/msgpack_pack.h"
+#include "wire/msgpack_canonicalize.h"
 #include "wire/value.h"
 
 /* ---- The pool ---- */
@@ -93,7 +93,7 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
     txn->due_ms = 0;
     txn->ttl_applied = false;
     txn->ttl_missed = false;
-    msy_exclusive_give(&txn->exclusive);
+    msy_exclusive_release(&txn->exclusive);
     *out = txn;
     return MESHSYNC_OK;
 }
@@ -211,17 +211,18 @@ meshsync_status msy_txn_encode(meshsync_txn *txn, const meshsync_value *value,
     return status;
 }
 
-meshsync_status msy_txn_time(meshsync_txn *txn, meshsync_bytes *payload, meshsync_error *error)
+meshsync_status msy_txn_add_expiry(meshsync_txn *txn, meshsync_bytes *payload,
+                                   meshsync_error *error)
 {
     const uint64_t ttl_ms = txn->ttl_ms != 0 ? txn->ttl_ms : txn->policy_ttl_ms;
     if (txn->due_ms == 0 && (ttl_ms == 0 || ttl_ms == MESHSYNC_TTL_NONE)) {
         return MESHSYNC_OK;
     }
-    const uint64_t due_ms = txn->due_ms != 0          ? txn->due_ms
-                            : ttl_ms < MSY_DUE_MS_MAX ? msy_node_unix_ms(txn->work.node) + ttl_ms
-                                                      : MSY_DUE_MS_MAX;
+    const uint64_t due_ms = txn->due_ms != 0             ? txn->due_ms
+                            : ttl_ms < MSY_EXPIRY_MS_MAX ? msy_node_unix_ms(txn->work.node) + ttl_ms
+                                                         : MSY_EXPIRY_MS_MAX;
     meshsync_status status =
-        msy_timed_wrap(&txn->value, due_ms < MSY_DUE_MS_MAX ? due_ms : MSY_DUE_MS_MAX);
+        msy_timed_wrap(&txn->value, due_ms < MSY_EXPIRY_MS_MAX ? due_ms : MSY_EXPIRY_MS_MAX);
     *payload = msy_buf_bytes(&txn->value);
     return status == MESHSYNC_E_LIMIT
                ? msy_fail(error, status, "a value with a time to live is limited to %u bytes",

@@ -22,8 +22,7 @@ struct meshsync_txn {
     struct msy_owned owned; /* Valid from the creation of the object until the node closes. */
     struct meshsync_txn *idle_next;
     meshsync_space *space; /* Borrowed. */
-    void *handle;          /* The application's handle; a new one each time the object is
-                                    reused. */
+    void *handle;          /* The application's handle; a new one each time the object is reused. */
     struct msy_exclusive
         exclusive;        /* A finished transaction stays acquired until its object is reused. */
     struct msy_buf value; /* The value being encoded. */
@@ -59,7 +58,8 @@ meshsync_status msy_txn_encode(meshsync_txn *txn, const meshsync_value *value,
                                meshsync_bytes *payload, meshsync_error *error);
 /* Adds an expiry time to the most recently encoded value, if the transaction or the collection's
  * policy sets one. */
-meshsync_status msy_txn_time(meshsync_txn *txn, meshsync_bytes *payload, meshsync_error *error);
+meshsync_status msy_txn_add_expiry(meshsync_txn *txn, meshsync_bytes *payload,
+                                   meshsync_error *error);
 /* Sets the lineage, which records why the change was made. Fails with E_INVALID or E_LIMIT. */
 meshsync_status msy_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage,
                                 meshsync_error *error);

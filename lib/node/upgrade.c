@@ -3,15 +3,15 @@
 #include "node/upgrade.h"
 
 #include "base/path.h"
-#include "node/admin.h"
-#include "node/spaces.h"
+#include "node/space_admin.h"
+#include "node/space_table.h"
 
 /* The state that is read before the upgrade record is written. */
 struct upgrade_facts {
     bool done, left, founder;
     uint32_t old_count;               /* Number of connected members that do not support version
                                          2. */
-    char old[MSY_DEVICE_WORDS_BYTES]; /* Name of one of these members. */
+    char old[MSY_DEVICE_LABEL_BYTES]; /* Name of one of these members. */
 };
 
 static meshsync_status upgrade_find_old(meshsync_space *space, struct msy_store_txn *txn,
@@ -28,7 +28,7 @@ static meshsync_status upgrade_find_old(meshsync_space *space, struct msy_store_
         }
         if (access.member) {
             facts->old_count += 1;
-            msy_device_words(txn, space->number, peer.id, facts->old);
+            msy_device_label(txn, space->number, peer.id, facts->old);
         }
     }
     return status;

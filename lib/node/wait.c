@@ -108,10 +108,10 @@ meshsync_status msy_wait_refusal(meshsync_node *node, uint32_t space, meshsync_r
     if (status != MESHSYNC_OK) {
         return status;
     }
-    (void)pthread_mutex_lock(&spaces->judging);
-    spaces->judges.alloc = &node->alloc;
-    status = msy_refusal_own(&spaces->judges, txn, space, &self, refusal);
-    (void)pthread_mutex_unlock(&spaces->judging);
+    (void)pthread_mutex_lock(&spaces->perms_lock);
+    spaces->perms_cache.alloc = &node->alloc;
+    status = msy_refusal_own(&spaces->perms_cache, txn, space, &self, refusal);
+    (void)pthread_mutex_unlock(&spaces->perms_lock);
     msy_node_end_read(txn);
     return status;
 }
@@ -164,7 +164,7 @@ bool msy_waits_add(meshsync_node *node, struct msy_work *work)
     }
     (void)pthread_mutex_unlock(&waits->lock);
     if (taken) {
-        msy_network_again(node->network);
+        msy_network_wake(node->network);
     }
     return taken;
 }
@@ -273,11 +273,11 @@ void msy_waits_end(meshsync_node *node)
 
 /* ---- Blocking waits ---- */
 
-meshsync_status msy_wait_news(meshsync_node *node, enum msy_news_kind kind, uint64_t version,
-                              uint64_t deadline_ms)
+meshsync_status msy_wait_progress(meshsync_node *node, enum msy_progress_kind kind,
+                                  uint64_t version, uint64_t deadline_ms)
 {
     if (!node->read_only) {
-        return msy_news_wait(&node->news, kind, version, deadline_ms);
+        return msy_progress_wait(&node->progress, kind, version, deadline_ms);
     }
     uint64_t now_ms = msy_clock_mono_ms();
     uint64_t left_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 0;
@@ -287,7 +287,7 @@ meshsync_status msy_wait_news(meshsync_node *node, enum msy_news_kind kind, uint
         return MESHSYNC_E_TIMEOUT;
     }
     (void)nanosleep(&pause, NULL); /* A signal only shortens the pause. */
-    return msy_news_closing(&node->news) ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
+    return msy_progress_closing(&node->progress) ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
 }
 
 meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
@@ -342,7 +342,7 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
     bool here = false;
     bool held = false;
     for (;;) {
-        uint64_t version = msy_news_version(&node->news);
+        uint64_t version = msy_progress_version(&node->progress);
         meshsync_status status = MESHSYNC_OK;
         if (!here) {
             status = wait_here(node, space->number, wait, &here);
@@ -360,8 +360,8 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
         /* Check the deadline first, so that unrelated progress cannot prolong the wait. */
         status = msy_clock_mono_ms() >= wait->deadline_ms
                      ? MESHSYNC_E_TIMEOUT
-                     : msy_wait_news(node, here ? MSY_NEWS_PEERS : MSY_NEWS_COMMITS, version,
-                                     wait->deadline_ms);
+                     : msy_wait_progress(node, here ? MSY_PROGRESS_PEERS : MSY_PROGRESS_COMMITS,
+                                         version, wait->deadline_ms);
         if (status == MESHSYNC_E_TIMEOUT && msy_wait_explain(node, space->number, error)) {
             return status;
         }
@@ -387,7 +387,7 @@ meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
         return msy_fail(error, MESHSYNC_E_UNREACHABLE,
                         "%u peers were asked for, but the node is not started", (unsigned)wait->k);
     }
-    status = msy_news_enter(&node->news);
+    status = msy_progress_enter(&node->progress);
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the node is closing");
     }
@@ -401,11 +401,11 @@ meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
         status = wait_loop(space, &full, error);
     }
     msy_vector_fini(&heads);
-    msy_news_leave(&node->news);
+    msy_progress_leave(&node->progress);
     return status;
 }
 
-meshsync_status msy_wait_later(meshsync_space *space, const struct msy_wait *wait,
+meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wait,
                                meshsync_commit_fn callback, void *user, meshsync_error *error)
 {
     meshsync_node *node = space->node;
@@ -453,16 +453,16 @@ meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, mes
         return msy_fail(error, MESHSYNC_E_UNREACHABLE,
                         "\"%s\" has no data yet, and the node is not started", space->name);
     }
-    if (msy_news_enter(&node->news) != MESHSYNC_OK) {
+    if (msy_progress_enter(&node->progress) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
     }
     while (status == MESHSYNC_OK && !atomic_load(&space->synced)) {
-        uint64_t version = msy_news_version(&node->news);
+        uint64_t version = msy_progress_version(&node->progress);
         if (!atomic_load(&space->synced)) { /* Check again: the signal may have preceded version. */
-            status = msy_wait_news(node, MSY_NEWS_PEERS, version, deadline_ms);
+            status = msy_wait_progress(node, MSY_PROGRESS_PEERS, version, deadline_ms);
         }
     }
-    msy_news_leave(&node->news);
+    msy_progress_leave(&node->progress);
     if (status == MESHSYNC_E_TIMEOUT && msy_wait_explain(node, space->number, error)) {
         return status;
     }

@@ -11,7 +11,7 @@
 #include <meshsync/write.h>
 
 #include "clock/vector.h"
-#include "node/news.h"
+#include "node/progress.h"
 
 struct msy_work;
 
@@ -39,8 +39,7 @@ struct msy_wait {
     /* NULL if any peer counts. Otherwise the 32-byte id of the only device that counts, which may
      * be this node, and k is 1. Borrowed for the call. */
     const uint8_t *peer;
-    bool agreed; /* Count only peers whose digest has matched since this node got the
-                            tips. */
+    bool agreed; /* Count only peers whose digest has matched since this node got the tips. */
     uint64_t deadline_ms;
 };
 
@@ -50,7 +49,7 @@ meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
                              meshsync_error *error);
 /* The asynchronous form of msy_wait_for(), which needs at least one tip. If it returns OK, callback
  * is called exactly once on the network thread. Returns E_BUSY if too many waits are pending. */
-meshsync_status msy_wait_later(meshsync_space *space, const struct msy_wait *wait,
+meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wait,
                                meshsync_commit_fn callback, void *user, meshsync_error *error);
 /* Waits for the initial sync of a joined space. Fails with E_TIMEOUT, E_UNREACHABLE or
  * E_CANCELLED. */
@@ -65,8 +64,8 @@ meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
                                meshsync_error *error);
 /* Blocks until the node makes progress. Returns OK, E_TIMEOUT or E_CANCELLED. A read-only node is
  * never signalled, so there this returns OK after a short sleep and the caller polls. */
-meshsync_status msy_wait_news(meshsync_node *node, enum msy_news_kind kind, uint64_t version,
-                              uint64_t deadline_ms);
+meshsync_status msy_wait_progress(meshsync_node *node, enum msy_progress_kind kind,
+                                  uint64_t version, uint64_t deadline_ms);
 
 meshsync_status msy_waits_init(struct msy_waits *waits);
 void msy_waits_fini(struct msy_waits *waits);

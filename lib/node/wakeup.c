@@ -13,17 +13,17 @@ _Static_assert(sizeof(_Atomic uint32_t) == 4, "a futex word has 32 bits");
 void msy_wakeup_wait(struct msy_wakeup *wakeup, const atomic_bool *done)
 {
     while (!atomic_load(done)) {
-        uint32_t rings = atomic_load(&wakeup->rings);
+        uint32_t rings = atomic_load(&wakeup->count);
         if (!atomic_load(done)) {
             /* Returns at once if the counter has changed, and also on a signal, so the loop checks
              * *done again. */
-            (void)syscall(SYS_futex, &wakeup->rings, FUTEX_WAIT_PRIVATE, rings, NULL, NULL, 0);
+            (void)syscall(SYS_futex, &wakeup->count, FUTEX_WAIT_PRIVATE, rings, NULL, NULL, 0);
         }
     }
 }
 
-void msy_wakeup_ring(struct msy_wakeup *wakeup)
+void msy_wakeup_signal(struct msy_wakeup *wakeup)
 {
-    (void)atomic_fetch_add(&wakeup->rings, 1);
-    (void)syscall(SYS_futex, &wakeup->rings, FUTEX_WAKE_PRIVATE, INT_MAX, NULL, NULL, 0);
+    (void)atomic_fetch_add(&wakeup->count, 1);
+    (void)syscall(SYS_futex, &wakeup->count, FUTEX_WAKE_PRIVATE, INT_MAX, NULL, NULL, 0);
 }

@@ -9,13 +9,13 @@
 #include <stdint.h>
 
 struct msy_wakeup {
-    _Atomic uint32_t rings; /* The futex word, which counts wake-ups. Zeroed memory is valid. */
+    _Atomic uint32_t count; /* The futex word, which counts wake-ups. Zeroed memory is valid. */
 };
 
-/* Waits until *done is true. The thread that sets *done must then call msy_wakeup_ring(), and
+/* Waits until *done is true. The thread that sets *done must then call msy_wakeup_signal(), and
  * *wakeup must exist until that call returns. A waiting thread does not touch *wakeup once *done is
  * true. */
 void msy_wakeup_wait(struct msy_wakeup *wakeup, const atomic_bool *done);
-void msy_wakeup_ring(struct msy_wakeup *wakeup);
+void msy_wakeup_signal(struct msy_wakeup *wakeup);
 
 #endif

@@ -24,7 +24,7 @@ void msy_watch_start(meshsync_node *node, struct meshsync_watch *watch)
     watch->next = watches->added;
     watches->added = watch;
     (void)pthread_mutex_unlock(&watches->lock);
-    msy_network_again(node->network);
+    msy_network_wake(node->network);
 }
 
 void msy_watch_stop(struct meshsync_watch *watch)
@@ -32,7 +32,7 @@ void msy_watch_stop(struct meshsync_watch *watch)
     /* Read this first: the network thread may free the watch as soon as `stopping` is set. */
     struct msy_network *net = watch->space->node->network;
     atomic_store(&watch->stopping, true);
-    msy_network_again(net);
+    msy_network_wake(net);
 }
 
 static void watch_deliver(meshsync_node *node, struct meshsync_watch *watch,

@@ -17,7 +17,7 @@ struct msy_answer {
     uint32_t space;
     struct {
         uint32_t accepted, duplicate, pending, rejected;
-    } received; /* Counts for CHANGES. MSY_REPLICA_FORGET reuses them: accepted counts discarded
+    } received; /* Counts for CHANGES. MSY_REPLICA_COMPACT reuses them: accepted counts discarded
                    changes, duplicate trimmed changes, and pending the ops processed. */
     meshsync_error error;
 };

@@ -15,7 +15,7 @@ static void writer_wake_callers(struct msy_writer *writer)
 {
     for (uint32_t i = 0; i < MSY_WRITER_WAKEUPS; i++) {
         if ((writer->wakeups_due & 1u << i) != 0) {
-            msy_wakeup_ring(&writer->wakeups[i]);
+            msy_wakeup_signal(&writer->wakeups[i]);
         }
     }
     writer->wakeups_due = 0;
@@ -34,7 +34,7 @@ static bool writer_full(const struct msy_writer *writer, const struct msy_work *
 static void writer_add(struct msy_writer *writer, struct msy_work *work)
 {
     if (work->answer != NULL) {
-        work->answer->wakeup = writer->takes % MSY_WRITER_WAKEUPS;
+        work->answer->wakeup = writer->batches % MSY_WRITER_WAKEUPS;
     }
     work->next = NULL;
     *writer->last = work;
@@ -60,7 +60,7 @@ meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
     (void)pthread_mutex_lock(&writer->lock);
     while (how == MSY_WRITER_BLOCK && writer_full(writer, work) && !writer->stopping) {
         writer->inbox_waiting += 1;
-        (void)pthread_cond_wait(&writer->room, &writer->lock);
+        (void)pthread_cond_wait(&writer->not_full, &writer->lock);
         writer->inbox_waiting -= 1;
     }
     if (writer->stopping) {
@@ -108,7 +108,7 @@ bool msy_writer_ended(struct msy_writer *writer)
     return true;
 }
 
-bool msy_writer_here(const struct msy_writer *writer)
+bool msy_writer_is_current(const struct msy_writer *writer)
 {
     return pthread_equal(pthread_self(), atomic_load(&writer->self));
 }
@@ -132,7 +132,7 @@ static void writer_take(struct msy_writer *writer)
 {
     uint64_t ops = 0;
     size_t bytes = 0;
-    writer->takes += 1;
+    writer->batches += 1;
     writer->count = 0;
     while (writer->first != NULL && writer->count < MSY_BATCH_COUNT_MAX) {
         struct msy_work *work = writer->first;
@@ -155,7 +155,7 @@ static void writer_take(struct msy_writer *writer)
         writer->last = &writer->first;
     }
     if (writer->inbox_waiting > 0) {
-        (void)pthread_cond_broadcast(&writer->room);
+        (void)pthread_cond_broadcast(&writer->not_full);
     }
 }
 
@@ -174,7 +174,7 @@ static void writer_notify_mesh(struct msy_writer *writer, const struct msy_repli
     struct msy_mesh_event event;
     uint64_t submit_id = work != NULL ? work->submit_id : 0;
     if (msy_couple_to_mesh(effect, work != NULL ? &work->event : NULL, submit_id, &event)) {
-        msy_network_tell(writer->node->network, &event);
+        msy_network_post(writer->node->network, &event);
     }
 }
 
@@ -234,10 +234,10 @@ static void writer_perform_one(struct msy_writer *writer, const struct msy_repli
     case MSY_REPLICA_VERIFIED:
     case MSY_REPLICA_QUEUED: return; /* writer_early() has performed this. */
     case MSY_REPLICA_RECEIVED: writer_received(writer, effect); return;
-    case MSY_REPLICA_SPACES: msy_compact_look(node, effect->space); break;
+    case MSY_REPLICA_SPACES: msy_compact_recheck(node, effect->space); break;
     case MSY_REPLICA_COMMITTED:
     case MSY_REPLICA_MISSING: break;
-    case MSY_REPLICA_LATER:
+    case MSY_REPLICA_HELD:
         if (effect->error.message[0] != '\0') {
             msy_node_notice(node, MESHSYNC_EVENT_HELD, effect->space, NULL, effect->error.message);
             msy_log_write(&node->log, MSY_LOG_WARN, "replica", "%s", effect->error.message);
@@ -245,11 +245,11 @@ static void writer_perform_one(struct msy_writer *writer, const struct msy_repli
         break;
     case MSY_REPLICA_AHEAD:
         if (msy_network_lacking(node->network, effect->space, &effect->tip)) {
-            msy_replica_put_right(writer->replica);
+            msy_replica_recover_clock(writer->replica);
         }
         return;
     case MSY_REPLICA_ALARM: msy_node_alarm(node, effect->space, &effect->error); return;
-    case MSY_REPLICA_GUARD: msy_node_guard(node, effect); return;
+    case MSY_REPLICA_GUARD: msy_node_report_guard(node, effect); return;
     }
     writer_notify_mesh(writer, effect, NULL);
 }
@@ -276,14 +276,14 @@ static void writer_perform(struct msy_writer *writer)
     meshsync_node *node = writer->node;
     const struct msy_replica_effects *effects = &writer->effects;
     writer_publish_stats(writer);
-    bool changed = msy_node_show(node, effects);
+    bool changed = msy_node_publish(node, effects);
     for (uint32_t i = 0; i < effects->count; i++) {
         writer_perform_one(writer, &effects->items[i]);
     }
     writer_wake_callers(writer);
     if (changed) {
         msy_network_committed(node->network);
-        msy_news_raise(&node->news, MSY_NEWS_COMMITS);
+        msy_progress_signal(&node->progress, MSY_PROGRESS_COMMITS);
     }
 }
 
@@ -365,7 +365,7 @@ static void writer_free_space(struct msy_writer *writer)
     meshsync_error error;
     uint32_t count = 0;
     for (uint32_t i = 0; i < writer->count; i++) {
-        if (msy_replica_makes_room(&writer->events[i], 1)) {
+        if (msy_replica_frees_space(&writer->events[i], 1)) {
             writer->events[count++] = writer->events[i];
         }
     }
@@ -400,7 +400,7 @@ static bool writer_loses_received(const struct msy_writer *writer)
 static void writer_failed(struct msy_writer *writer, meshsync_status status, meshsync_error *error)
 {
     const bool loses_received = writer_loses_received(writer);
-    msy_node_say_full(writer->node, status, error);
+    msy_node_explain_full(writer->node, status, error);
     msy_log_write(&writer->node->log, MSY_LOG_WARN, "writer",
                   "a batch of %u failed, restarting: %s", (unsigned)writer->count,
                   error->status == status ? error->message : meshsync_strerror(status));
@@ -414,7 +414,7 @@ static void writer_failed(struct msy_writer *writer, meshsync_status status, mes
     if (!writer_is_full(status)) {
         msy_network_restart(writer->node->network);
     } else if (loses_received) {
-        atomic_store(&writer->intake_refused, status);
+        atomic_store(&writer->receive_refused, status);
         msy_network_restart_full(writer->node->network);
     }
     if (writer_is_full(status)) {
@@ -443,7 +443,7 @@ static void writer_release(struct msy_writer *writer)
 
 static void writer_run(struct msy_writer *writer)
 {
-    writer->rests = false;
+    writer->quiet = false;
     meshsync_error error;
     meshsync_status status = MESHSYNC_OK;
     msy_error_clear(&error);
@@ -475,7 +475,7 @@ static void writer_run(struct msy_writer *writer)
  */
 static bool writer_may_lead(const struct msy_writer *writer, const struct msy_work *work)
 {
-    return writer->idle && !writer->led && !writer->turn && writer->first == NULL &&
+    return writer->idle && !writer->led && !writer->thread_waiting && writer->first == NULL &&
            writer->last_count <= 1 && !writer->stopping && writer->frozen == MESHSYNC_OK &&
            work->event.type == MSY_REPLICA_COMMIT && work->event.early == 0;
 }
@@ -504,7 +504,7 @@ static bool writer_lead(struct msy_writer *writer, struct msy_work *work)
     msy_thread_unguard(&guard);
     (void)pthread_mutex_lock(&writer->lock);
     writer->led = false;
-    bool wake = writer->first != NULL || writer->turn || writer->stopping;
+    bool wake = writer->first != NULL || writer->thread_waiting || writer->stopping;
     (void)pthread_mutex_unlock(&writer->lock);
     if (wake) { /* The writer still exists, because closing waits for this caller. */
         (void)pthread_cond_signal(&writer->filled);
@@ -548,11 +548,11 @@ static void writer_tick(struct msy_writer *writer)
         writer->sweep_at_ms = now_ms + MSY_WRITER_SWEEP_MS;
         (void)msy_store_sweep_readers(writer->node->store, &freed); /* The next sweep retries. */
     }
-    if (writer->rests) {
-        (void)msy_store_rest(writer->node->store); /* The next commit reports any error. */
+    if (writer->quiet) {
+        (void)msy_store_flush(writer->node->store); /* The next commit reports any error. */
     }
-    writer->rests = true;
-    (void)msy_remember_save(writer->node->remember, NULL); /* The next tick retries on failure. */
+    writer->quiet = true;
+    (void)msy_addrfile_save(writer->node->remember, NULL); /* The next tick retries on failure. */
     writer_check_assertions(writer);
     /* Values must keep expiring when the store is full, because that frees space. */
     if (writer->replica == NULL && writer->refused_full && writer->frozen == MESHSYNC_OK &&
@@ -593,11 +593,11 @@ static void writer_gather(struct msy_writer *writer)
  * the lock. */
 static void writer_take_turn(struct msy_writer *writer)
 {
-    writer->turn = true;
+    writer->thread_waiting = true;
     while (writer->led) {
         (void)pthread_cond_wait(&writer->filled, &writer->lock);
     }
-    writer->turn = false;
+    writer->thread_waiting = false;
     writer->idle = false;
 }
 
@@ -635,12 +635,12 @@ static void writer_cancel(struct msy_writer *writer)
     writer->last = &writer->first;
     writer->inbox_count = 0;
     writer->inbox_bytes = 0;
-    (void)pthread_cond_broadcast(&writer->room);
+    (void)pthread_cond_broadcast(&writer->not_full);
     (void)pthread_mutex_unlock(&writer->lock);
     while (work != NULL) {
         struct msy_work *next = work->next;
-        if (work->event.type == MSY_REPLICA_REMEMBER && writer->replica != NULL) {
-            msy_replica_remember(writer->replica, &work->event);
+        if (work->event.type == MSY_REPLICA_SAVE_PEER && writer->replica != NULL) {
+            msy_replica_save_peer(writer->replica, &work->event);
         }
         msy_work_answer(work, MESHSYNC_E_CANCELLED, NULL, 0, NULL);
         work->release(work);
@@ -657,7 +657,7 @@ static void *writer_main(void *user)
     atomic_store(&writer->self, pthread_self());
     while (writer_wait(writer, tick_at_ms, &resume)) {
         if (resume) {
-            msy_network_again(writer->node->network);
+            msy_network_wake(writer->node->network);
         }
         if (writer->count > 0) {
             uint64_t start_us = msy_clock_mono_us();
@@ -672,10 +672,10 @@ static void *writer_main(void *user)
     }
     writer_cancel(writer);
     if (writer->replica != NULL && writer->frozen == MESHSYNC_OK) {
-        msy_replica_rest(writer->replica);
+        msy_replica_flush_peers(writer->replica);
     }
     atomic_store(&writer->ended, true);
-    msy_network_again(writer->node->network);
+    msy_network_wake(writer->node->network);
     return NULL;
 }
 
@@ -700,7 +700,7 @@ meshsync_status msy_writer_init(struct msy_writer *writer, meshsync_node *node,
         writer->node = NULL;
         return msy_fail(error, status, "cannot create a lock");
     }
-    status = msy_cond_init(&writer->room);
+    status = msy_cond_init(&writer->not_full);
     if (status != MESHSYNC_OK) {
         (void)pthread_cond_destroy(&writer->filled);
         (void)pthread_mutex_destroy(&writer->lock);
@@ -734,7 +734,7 @@ void msy_writer_stop(struct msy_writer *writer)
     (void)pthread_mutex_lock(&writer->lock);
     writer->stopping = true;
     (void)pthread_cond_broadcast(&writer->filled);
-    (void)pthread_cond_broadcast(&writer->room);
+    (void)pthread_cond_broadcast(&writer->not_full);
     (void)pthread_mutex_unlock(&writer->lock);
 }
 
@@ -757,7 +757,7 @@ void msy_writer_fini(struct msy_writer *writer)
     msy_replica_effects_fini(&writer->effects);
     msy_free(alloc, writer->events, MSY_BATCH_COUNT_MAX * sizeof *writer->events);
     msy_free(alloc, writer->works, MSY_BATCH_COUNT_MAX * sizeof(struct msy_work *));
-    (void)pthread_cond_destroy(&writer->room);
+    (void)pthread_cond_destroy(&writer->not_full);
     (void)pthread_cond_destroy(&writer->filled);
     (void)pthread_mutex_destroy(&writer->lock);
     writer->node = NULL;

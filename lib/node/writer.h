@@ -19,7 +19,7 @@
 #include <stdatomic.h>
 
 #include "node/bounds.h"
-#include "node/helper.h"
+#include "node/hash_thread.h"
 #include "node/simulation.h"
 #include "node/wakeup.h"
 #include "node/work.h"
@@ -34,9 +34,10 @@ struct msy_writer {
                                                 work. */
     pthread_t thread;                        /* Must be joined while running is true. */
     bool running;
-    atomic_bool ended;         /* The thread has finished its work and is exiting. */
-    atomic_int intake_refused; /* The "full" status with which changes from peers were last refused.
-                                  A sync round resets it. */
+    atomic_bool ended; /* The thread has finished its work and is exiting. */
+    atomic_int
+        receive_refused; /* The "full" status with which changes from peers were last refused. A
+                            sync round resets it. */
     bool checked; /* The state machine has opened the store before, so skip the content check. */
     _Atomic(pthread_t) self;         /* The thread that runs the state machine or ran it last, or
                                         0. */
@@ -50,9 +51,9 @@ struct msy_writer {
     uint32_t count;
     uint64_t id_first; /* In this batch works[i] has the id id_first + i. */
     uint64_t sweep_at_ms;
-    bool rests;        /* No batch has run since the last tick. */
+    bool quiet;        /* No batch has run since the last tick. */
     bool refused_full; /* The last failure was a batch refused by a full store or disk. */
-    struct msy_ticking ticking;
+    struct msy_clock_trust ticking;
     uint32_t last_count; /* Size and duration of the last batch. */
     uint64_t last_us;
     struct msy_replica_stats base; /* Totals from earlier instances of the state machine. */
@@ -61,9 +62,9 @@ struct msy_writer {
 
     pthread_mutex_t lock; /* Guards the members below. */
     pthread_cond_t filled;
-    pthread_cond_t room;
+    pthread_cond_t not_full;
     struct msy_work *first, **last;
-    uint32_t takes; /* Number of batches taken so far. */
+    uint32_t batches; /* Number of batches taken so far. */
     uint32_t inbox_count;
     size_t inbox_bytes;
     uint32_t inbox_goal;    /* If not 0, signal `filled` when the inbox reaches this many items. */
@@ -71,7 +72,7 @@ struct msy_writer {
     bool idle;              /* The thread is waiting, so a caller may lead. */
     bool led;               /* A caller is running a batch and has exclusive use of the members
                                above lock. */
-    bool turn;              /* The thread is waiting for the leading caller, and no other caller may
+    bool thread_waiting;    /* The thread is waiting for the leading caller, and no other caller may
                                lead. */
     bool stopping;
     bool paused;            /* Backpressure: connections are not read (see msy_writer_busy()). */
@@ -105,12 +106,12 @@ meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work
                                 struct msy_answer *answer);
 /* Returns true while the network must not read from its connections: from when the inbox exceeds
  * MSY_INBOX_BYTES_HIGH until it has drained to half of that. The writer then calls
- * msy_network_again(). */
+ * msy_network_wake(). */
 bool msy_writer_busy(struct msy_writer *writer);
 /* Returns true, and joins the thread, once the thread has ended after msy_writer_stop(). */
 bool msy_writer_ended(struct msy_writer *writer);
 /* Returns true on the thread that runs the state machine: the writer thread or a leading caller. */
-bool msy_writer_here(const struct msy_writer *writer);
+bool msy_writer_is_current(const struct msy_writer *writer);
 void msy_writer_get_stats(struct msy_writer *writer, struct msy_replica_stats *stats);
 
 #endif

@@ -18,7 +18,7 @@
 /* Maximum plaintext size of a record: the most that Noise can encrypt in one message. */
 #define MSY_RECORD_PLAIN_BYTES_MAX 65519u
 /* Target size of a CHANGES message. It is small enough that other traffic can be interleaved. */
-#define MSY_CHANGES_BYTES_GOOD 65536u
+#define MSY_CHANGES_BYTES_TARGET 65536u
 /* Send backlog at which a session is closed. It stops a peer that sends requests but does not read
  * the replies. */
 #define MSY_SESSION_OUT_BYTES_HARD (MSY_SESSION_OUT_BYTES_MAX + MSY_MESSAGE_BYTES_MAX)
@@ -26,7 +26,7 @@
 #define MSY_SESSION_KEPT_BYTES_MAX (256u << 10)
 /* Delay before a duplicate session is resolved. It gives the peer time to answer a PING on the
  * older session. */
-#define MSY_TWIN_MS 500u
+#define MSY_DUPLICATE_SESSION_MS 500u
 /* Delay between a change in a space and the re-evaluation of the peers that were refused access to
  * it. */
 #define MSY_RECHECK_MS 50u
@@ -35,7 +35,7 @@
 #define MSY_RECONSIDER_MS 10000u
 /* When two known peers reconnect, messages that only a long-lived session needs are deferred by
  * this time. */
-#define MSY_REST_MS 250u
+#define MSY_DEFERRED_MS 250u
 /* A session is closed when nothing has been received for this many heartbeat intervals. */
 #define MSY_SILENT_KEEPALIVES 4u
 /* Maximum number of peers whose clocks are used to estimate the time. */
@@ -90,7 +90,7 @@
  * pushed. */
 #define MSY_PUSH_OUT_BYTES_MAX (1u << 20)
 /* Maximum number of pruned devices per channel. Their changes are announced instead of pushed. */
-#define MSY_LAZY_MAX 1024u
+#define MSY_PRUNED_MAX 1024u
 /* Maximum number of actors per channel for which early pushes are tracked, which covers a few disk
  * syncs. Changes of further actors are pushed once they are durable here. */
 #define MSY_EARLY_TIPS_MAX 256u
@@ -117,14 +117,14 @@
 /* Jitter of up to this multiple of the base wait is added. It differs for each node and change. */
 #define MSY_PUSH_WAIT_SPREAD 3u
 /* A pushed change is requested if it is not durable here after this time. */
-#define MSY_PUSH_LANDS_MS 1000u
+#define MSY_PUSH_DURABLE_MS 1000u
 /* Minimum interval between PRUNE messages to one peer for the same device. */
 #define MSY_PRUNE_MS 1000u
 /* Maximum size of the missing changes that are pushed unrequested to a peer with no other session.
  * A new connection carries about this much in its first round trip. */
-#define MSY_LACKS_BYTES_MAX 16384u
+#define MSY_PUSH_MISSING_BYTES_MAX 16384u
 /* Maximum number of log records that are read to find the changes for that unrequested push. */
-#define MSY_LACKS_RECORDS_MAX 256u
+#define MSY_PUSH_MISSING_RECORDS_MAX 256u
 
 /* --- fetching and streaming ------------------------------------------------------------------- */
 
@@ -186,18 +186,18 @@
  * period. */
 #define MSY_PULL_MS 250u
 /* Interval between progress checks during a parallel fetch. */
-#define MSY_FETCH_PARTS_LOOK_MS 250u
+#define MSY_FETCH_PARTS_CHECK_MS 250u
 /* A part is reassigned to an idle peer once it has taken this multiple of the idle peer's time per
  * part, plus MSY_PULL_SLOW_MS. */
 #define MSY_PULL_SLOW_TIMES 4u
 /* Fixed allowance before a part is reassigned to an idle peer. */
 #define MSY_PULL_SLOW_MS 500u
 /* How long no parts are requested from a peer that was too slow. */
-#define MSY_PULL_REST_MS 10000u
+#define MSY_PULL_BACKOFF_MS 10000u
 /* A parallel fetch is abandoned after this long without progress. */
 #define MSY_FETCH_PARTS_STUCK_MS 6000u
 /* Delay before a new parallel fetch may start after a failed one. */
-#define MSY_FETCH_PARTS_REST_MS 10000u
+#define MSY_FETCH_PARTS_BACKOFF_MS 10000u
 
 /* --- live-set reconciliation ------------------------------------------------------------------ */
 
@@ -218,19 +218,19 @@
 /* --- repair of damaged log records ------------------------------------------------------------ */
 
 /* Maximum number of index rows that one step scans to identify a damaged log record. */
-#define MSY_MEND_ROWS_MAX 8192u
+#define MSY_LOG_REPAIR_ROWS_MAX 8192u
 /* Pause between two steps of the index scan for damaged records. */
-#define MSY_MEND_TURN_MS 10u
+#define MSY_LOG_REPAIR_SCAN_MS 10u
 /* Timeout for a peer's reply to a repair request. */
-#define MSY_MEND_ANSWER_MS 5000u
+#define MSY_LOG_REPAIR_REPLY_MS 5000u
 /* Time allowed for the replica to store the replacement of a damaged record. */
-#define MSY_MEND_LANDS_MS 1000u
+#define MSY_LOG_REPAIR_STORE_MS 1000u
 /* Retry interval while no peer can be asked for a damaged record. */
-#define MSY_MEND_ALONE_MS 2000u
+#define MSY_LOG_REPAIR_NO_PEER_MS 2000u
 /* Initial backoff after a failed repair. It doubles with each failure. */
-#define MSY_MEND_BACKOFF_MS_MIN 500u
+#define MSY_LOG_REPAIR_BACKOFF_MS_MIN 500u
 /* Maximum backoff after a failed repair. */
-#define MSY_MEND_BACKOFF_MS_MAX 60000u
+#define MSY_LOG_REPAIR_BACKOFF_MS_MAX 60000u
 
 /* --- compression ------------------------------------------------------------------------------ */
 
@@ -252,31 +252,31 @@
 /* Interval between NOTEs on a metered link. */
 #define MSY_METERED_NOTE_MS 10000u
 /* Heartbeat interval on a metered link. Heartbeats keep NAT mappings alive. */
-#define MSY_METERED_BEAT_MS 60000u
+#define MSY_METERED_HEARTBEAT_MS 60000u
 /* Minimum interval between content digests on a metered link. */
 #define MSY_METERED_DIGEST_MS 3600000u
 /* Delay before changes are requested again from a peer that has sent all that its metering limits
  * allow. */
 #define MSY_METERED_ASK_MS 600000u
 /* Maximum heartbeat interval that a peer may announce. */
-#define MSY_BEAT_MS_MAX 3600000u
+#define MSY_HEARTBEAT_MS_MAX 3600000u
 /* Minimum interval between TERMS messages that make this node repeat its requests. Each one causes
  * a scan of all wanted tips. */
 #define MSY_PACE_METERED_AGAIN_MS 50u
 /* A peer's turn in a sync round ends when nothing has been in flight for this long. */
-#define MSY_PACE_ROUND_REST_MS 20u
+#define MSY_PACE_ROUND_IDLE_MS 20u
 /* Minimum duration of one throughput sample of a link. */
 #define MSY_FLOW_MS_MIN 200u
 /* Minimum number of bytes in one throughput sample. */
 #define MSY_FLOW_BYTES_MIN 16384u
 /* Maximum delay before a pause due to the sending hours or the daily quota is checked again. The
  * wall clock may have been set meanwhile. */
-#define MSY_QUOTA_LOOK_MS 60000u
+#define MSY_QUOTA_CHECK_MS 60000u
 /* Maximum rate (bytes per second) and burst size. It keeps their products with durations within 64
  * bits. */
 #define MSY_RATE_BYTES_MAX ((uint64_t)1 << 40)
 /* Extra delay for a rate-limited sender, so that several changes can share a message. */
-#define MSY_RATE_REST_MS 20u
+#define MSY_RATE_BATCH_MS 20u
 /* Maximum number of collections per space with a priority other than normal. Further collections
  * are treated as normal. */
 #define MSY_RANKED_MAX 1024u
@@ -304,7 +304,7 @@
 #define MSY_LISTENING_MAX 8u
 /* Soft limit on stored addresses. From this count on, a new address evicts the address of a device
  * that is in neither neighbour view. */
-#define MSY_ADDRESSES_GOOD 192u
+#define MSY_ADDRESSES_SOFT_MAX 192u
 /* Maximum number of addresses whose device is not yet known. They come from beacons and DNS. */
 #define MSY_CANDIDATES_MAX 64u
 /* Initial interval between LAN beacons. The interval doubles after each beacon. */
@@ -316,7 +316,7 @@
 /* Maximum number of beacons from unknown senders that are processed per second. */
 #define MSY_BEACONS_PER_S_MAX 50u
 /* Delay between an address change and its announcement to peers. */
-#define MSY_TELL_MS 200u
+#define MSY_ADDRESS_ANNOUNCE_MS 200u
 
 /* --- neighbours (HyParView) ------------------------------------------------------------------- */
 
@@ -387,7 +387,7 @@
 /* Interval between searches for members of spaces that have too few sessions. */
 #define MSY_KEEP_SEEK_MS 5000u
 /* Maximum number of membership lookups in one search, across all spaces. */
-#define MSY_KEEP_LOOKS_MAX 256u
+#define MSY_KEEP_LOOKUPS_MAX 256u
 /* Maximum number of effects of one step of the neighbour state machine: the walks for a joining
  * node, a LEAVE, and requests. */
 #define MSY_NEIGHBOURS_EFFECTS_MAX 32u
@@ -401,7 +401,7 @@
 #define MSY_SWIM_LEASE_MS (48u * 3600000u)
 /* An update about an unknown device is ignored if its incarnation is older than this. Otherwise
  * nodes that have discarded it would learn it again from nodes that have not. */
-#define MSY_SWIM_TEACH_MS (47u * 3600000u)
+#define MSY_SWIM_ADOPT_MS (47u * 3600000u)
 /* Maximum increase of an incarnation number in one update, so that a malicious peer cannot exhaust
  * the numbers. */
 #define MSY_SWIM_JUMP_MAX (1u << 20)
@@ -424,7 +424,7 @@
 /* Maximum number of peers that are asked at once about a silent peer. */
 #define MSY_SWIM_ASKS_MAX 3u
 /* Minimum interval between membership updates to one peer. */
-#define MSY_SWIM_TELL_MS 100u
+#define MSY_SWIM_GOSSIP_MS 100u
 /* Minimum interval between two refutations by this node. */
 #define MSY_SWIM_REFUTE_MS 500u
 /* A timer that fires this late indicates that this node itself is slow. */
@@ -439,11 +439,11 @@
 /* How long a node keeps asking for extra time after its last late timer. */
 #define MSY_SWIM_PATIENCE_KEPT_MS 300000u
 /* Minimum interval between comparisons of membership checksums (TALLY) after membership changes. */
-#define MSY_SWIM_LOOK_MS 1000u
+#define MSY_SWIM_TALLY_MS 1000u
 /* Maximum number of messages that one SWIM step emits. The rest follow in the next step. */
 #define MSY_SWIM_SENDS_MAX 32u
 /* Maximum number of membership updates that one SWIM step emits. */
-#define MSY_SWIM_WORDS_MAX 256u
+#define MSY_SWIM_UPDATES_MAX 256u
 /* Maximum number of member state changes that one SWIM step reports. */
 #define MSY_SWIM_TURNS_MAX 128u
 

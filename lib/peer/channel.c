@@ -20,11 +20,13 @@
 
 static const struct msy_sm_row channel_rows[MSY_CHANNEL_STATE_COUNT] = {
     [MSY_CHANNEL_REFUSED] = {"refused",
-                             MSY_SM_BIT(MSY_CHANNEL_LISTENS) | MSY_SM_BIT(MSY_CHANNEL_TELLS)},
-    [MSY_CHANNEL_LISTENS] = {"listens",
+                             MSY_SM_BIT(MSY_CHANNEL_INBOUND) | MSY_SM_BIT(MSY_CHANNEL_OUTBOUND)},
+    [MSY_CHANNEL_INBOUND] = {"listens",
                              MSY_SM_BIT(MSY_CHANNEL_REFUSED) | MSY_SM_BIT(MSY_CHANNEL_OPEN)},
-    [MSY_CHANNEL_TELLS] = {"tells", MSY_SM_BIT(MSY_CHANNEL_REFUSED) | MSY_SM_BIT(MSY_CHANNEL_OPEN)},
-    [MSY_CHANNEL_OPEN] = {"open", MSY_SM_BIT(MSY_CHANNEL_LISTENS) | MSY_SM_BIT(MSY_CHANNEL_TELLS)},
+    [MSY_CHANNEL_OUTBOUND] = {"tells",
+                              MSY_SM_BIT(MSY_CHANNEL_REFUSED) | MSY_SM_BIT(MSY_CHANNEL_OPEN)},
+    [MSY_CHANNEL_OPEN] = {"open",
+                          MSY_SM_BIT(MSY_CHANNEL_INBOUND) | MSY_SM_BIT(MSY_CHANNEL_OUTBOUND)},
 };
 
 static void channel_move(struct msy_channel *channel, enum msy_channel_state next)
@@ -84,17 +86,17 @@ struct msy_channel *msy_channel_make(struct msy_mesh *mesh, struct msy_mesh_link
     return channel;
 }
 
-void msy_channel_open_way(struct msy_channel *channel, enum msy_channel_way way)
+void msy_channel_open_dir(struct msy_channel *channel, enum msy_channel_dir way)
 {
     channel_move(channel, (enum msy_channel_state)((unsigned)channel->state | (unsigned)way));
 }
 
-void msy_channel_close_way(struct msy_channel *channel, enum msy_channel_way way)
+void msy_channel_close_dir(struct msy_channel *channel, enum msy_channel_dir way)
 {
     channel_move(channel, (enum msy_channel_state)((unsigned)channel->state & ~(unsigned)way));
 }
 
-void msy_channel_take_out(struct msy_mesh_link *link, const struct msy_channel *channel)
+void msy_channel_detach(struct msy_mesh_link *link, const struct msy_channel *channel)
 {
     uint32_t at = channel_lower(link, channel->space);
     link->channels_count -= 1;
@@ -116,14 +118,14 @@ bool msy_channels_open(const struct msy_mesh_link *link)
 }
 
 meshsync_status msy_channel_slot(const struct msy_mesh_link *link, uint64_t number,
-                                 enum msy_channel_way way, struct msy_channel **channel)
+                                 enum msy_channel_dir way, struct msy_channel **channel)
 {
     *channel = NULL;
     if (number >= link->slots_count) {
         return MESHSYNC_E_PROTOCOL;
     }
     struct msy_channel *found = link->slots[number];
-    bool is_void = found != NULL && way == MSY_WAY_OUT && found->fence > link->pong_number;
+    bool is_void = found != NULL && way == MSY_DIR_OUT && found->fence > link->pong_number;
     if (found != NULL && msy_channel_is(found, way) && !is_void) {
         *channel = found;
     }
@@ -166,7 +168,7 @@ meshsync_status msy_channel_set_slot(struct msy_mesh *mesh, struct msy_mesh_link
     return MESHSYNC_OK;
 }
 
-uint64_t msy_channel_knows(const struct msy_channel *channel, const struct msy_actor *actor)
+uint64_t msy_channel_peer_seq(const struct msy_channel *channel, const struct msy_actor *actor)
 {
     const struct msy_tip *durable = msy_vector_get(&channel->durable, actor);
     const struct msy_tip *sent = msy_vector_get(&channel->sent, actor);
@@ -175,7 +177,7 @@ uint64_t msy_channel_knows(const struct msy_channel *channel, const struct msy_a
 }
 
 struct msy_channel *msy_channel_next(struct msy_mesh *mesh, uint32_t space,
-                                     enum msy_channel_way ways, uint32_t *at,
+                                     enum msy_channel_dir ways, uint32_t *at,
                                      struct msy_mesh_link **link)
 {
     while (*at < mesh->links_count) {

@@ -10,26 +10,26 @@ struct msy_channel *msy_channel_find(const struct msy_mesh_link *link, uint32_t 
  * memory or if the link has too many channels. */
 struct msy_channel *msy_channel_make(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      uint32_t space);
-void msy_channel_open_way(struct msy_channel *channel, enum msy_channel_way way);
-void msy_channel_close_way(struct msy_channel *channel, enum msy_channel_way way);
+void msy_channel_open_dir(struct msy_channel *channel, enum msy_channel_dir way);
+void msy_channel_close_dir(struct msy_channel *channel, enum msy_channel_dir way);
 /* Removes the channel from the link. The caller must free it. */
-void msy_channel_take_out(struct msy_mesh_link *link, const struct msy_channel *channel);
+void msy_channel_detach(struct msy_mesh_link *link, const struct msy_channel *channel);
 /* Returns true if any channel of the link is open in both directions. */
 bool msy_channels_open(const struct msy_mesh_link *link);
 /* Looks up a channel by the peer's channel number. Returns E_PROTOCOL if the peer never used that
  * number. Sets *channel to NULL if the given direction is not open; the caller then ignores the
  * message. */
 meshsync_status msy_channel_slot(const struct msy_mesh_link *link, uint64_t number,
-                                 enum msy_channel_way way, struct msy_channel **channel);
+                                 enum msy_channel_dir way, struct msy_channel **channel);
 meshsync_status msy_channel_set_slot(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      struct msy_channel *channel, uint64_t number);
 /* Returns the highest seq of the actor that the peer has acknowledged or has been sent. Only the
  * actor's own vector entry is considered, so the result is 0 if a later epoch implies the actor. */
-uint64_t msy_channel_knows(const struct msy_channel *channel, const struct msy_actor *actor);
+uint64_t msy_channel_peer_seq(const struct msy_channel *channel, const struct msy_actor *actor);
 /* Iterates, in link order, over the channels of a space that are open in the given directions. Set
  * *at to 0 before the first call. Returns NULL at the end. */
 struct msy_channel *msy_channel_next(struct msy_mesh *mesh, uint32_t space,
-                                     enum msy_channel_way ways, uint32_t *at,
+                                     enum msy_channel_dir ways, uint32_t *at,
                                      struct msy_mesh_link **link);
 
 #endif

@@ -7,7 +7,7 @@
 
 #include "base/array.h"
 #include "peer/machine.h"
-#include "peer/wake.h"
+#include "peer/timers.h"
 
 enum { EFFECT_BLOCK_BYTES = 64 << 10, EFFECT_KEPT_BYTES_MAX = 1 << 20 };
 
@@ -75,7 +75,7 @@ struct msy_mesh_effect *msy_effect_add(struct msy_mesh *mesh, enum msy_mesh_effe
     return effect;
 }
 
-uint8_t *msy_effect_room(struct msy_mesh *mesh, size_t n)
+uint8_t *msy_effect_alloc(struct msy_mesh *mesh, size_t n)
 {
     struct msy_mesh_effects *effects = mesh->effects;
     struct msy_mesh_block *block = effects->blocks;
@@ -101,7 +101,7 @@ uint8_t *msy_effect_room(struct msy_mesh *mesh, size_t n)
 const char *msy_effect_text(struct msy_mesh *mesh, const char *text)
 {
     size_t n = strlen(text) + 1;
-    char *copy = (char *)msy_effect_room(mesh, n);
+    char *copy = (char *)msy_effect_alloc(mesh, n);
     if (copy != NULL) {
         memcpy(copy, text, n);
     }

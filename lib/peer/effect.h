@@ -14,7 +14,7 @@ void msy_mesh_effects_fini(struct msy_mesh_effects *effects);
 struct msy_mesh_effect *msy_effect_add(struct msy_mesh *mesh, enum msy_mesh_effect_type type);
 /* Allocates n bytes that the effect list owns. If out of memory, fails the step and returns
  * NULL. */
-uint8_t *msy_effect_room(struct msy_mesh *mesh, size_t n);
+uint8_t *msy_effect_alloc(struct msy_mesh *mesh, size_t n);
 /* Returns a copy of text that the effect list owns, or NULL if out of memory. */
 const char *msy_effect_text(struct msy_mesh *mesh, const char *text);
 void msy_effect_alarm(struct msy_mesh *mesh, uint32_t space, const char *message);

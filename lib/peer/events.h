@@ -14,7 +14,7 @@
 #include "clock/dot.h"
 #include "log/log.h"
 #include "secure/identity.h"
-#include "secure/verified.h"
+#include "secure/signature_cache.h"
 
 struct msy_mesh; /* Defined in peer/machine.h; opaque to the host. */
 
@@ -25,7 +25,7 @@ struct msy_mesh_collection {
 
 /* Buffers for comparing a peer's live-set reply with the local live values. See struct
  * msy_living_pass. */
-struct msy_mesh_roll {
+struct msy_mesh_live_set {
     struct msy_buf *owed;
     struct msy_buf *dead;
     struct msy_buf *ask;
@@ -54,8 +54,8 @@ struct msy_mesh_ports {
                                struct msy_mesh_verdict *verdict);
     /* Gets the LSN of the change that revoked the device, or 0 if it is not revoked. If this
      * callback is NULL, no device is considered revoked. */
-    meshsync_status (*removal)(void *user, struct msy_store_txn *txn, uint32_t space,
-                               const uint8_t device[32], uint64_t *lsn);
+    meshsync_status (*revocation)(void *user, struct msy_store_txn *txn, uint32_t space,
+                                  const uint8_t device[32], uint64_t *lsn);
     /* Checks whether a device has the delete permission. Only such devices are trusted about
      * compacted changes. If this callback is NULL, all devices are trusted. */
     meshsync_status (*may_delete)(void *user, struct msy_store_txn *txn, uint32_t space,
@@ -73,7 +73,7 @@ struct msy_mesh_ports {
     meshsync_status (*living_write)(void *user, struct msy_store_txn *txn, uint32_t space,
                                     meshsync_bytes ask, size_t bytes_max, struct msy_buf *answer);
     meshsync_status (*living_compare)(void *user, struct msy_store_txn *txn, uint32_t space,
-                                      meshsync_bytes answer, const struct msy_mesh_roll *roll);
+                                      meshsync_bytes answer, const struct msy_mesh_live_set *roll);
     void *user;
 };
 
@@ -108,7 +108,7 @@ struct msy_mesh_options {
     uint64_t exchange;           /* enum meshsync_exchange. */
     uint64_t full_until_ms;      /* The store was full: accept no changes before this time. */
     struct msy_mesh_offer offer;
-    struct msy_verified *verified; /* Borrowed; may be NULL. */
+    struct msy_sig_cache *verified; /* Borrowed; may be NULL. */
 };
 
 enum msy_mesh_event_type {
@@ -175,24 +175,26 @@ enum msy_mesh_effect_type {
                             disconnected, and `status` is the reason. */
     MSY_MESH_SYNCED = 6, /* Notification: nothing in `space` is left to fetch from `device`. */
     MSY_MESH_ALARM = 7,  /* Notification: an alarm with the message `text`. */
-    MSY_MESH_HELD = 8,   /* Notification: a peer acknowledged more changes, so check waiting callers
+    MSY_MESH_ACKED = 8,  /* Notification: a peer acknowledged more changes, so check waiting callers
                             again. */
     MSY_MESH_BEACON_DUE = 9, /* After this step, deliver BEACON_FROM for each local host. */
     MSY_MESH_BEACON = 10,    /* Send `bytes` as one datagram to the local network. */
     MSY_MESH_REMEMBER = 11,  /* Pass `bytes` of `space` to the replica, to be stored. */
-    MSY_MESH_TOLD = 12,      /* Store for the next run that `device` listens at `text`. If `status`
-                                is not OK, delete that entry. */
-    MSY_MESH_MEMBER = 20     /* Notification: the state of `device` changed to `id` (enum
-                                meshsync_member_state). */
+    MSY_MESH_SAVE_ADDRESS =
+        12,              /* Store for the next run that `device` listens at `text`. If `status` is
+                            not OK, delete that entry. */
+    MSY_MESH_MEMBER = 20 /* Notification: the state of `device` changed to `id` (enum
+                            meshsync_member_state). */
 };
 
 /* The kind of payload that an effect passes to the replica state machine. */
 enum msy_mesh_load {
     MSY_MESH_LOAD_CHANGES = 0, /* Changes to apply. */
-    MSY_MESH_LOAD_NAMES = 1,   /* Stubs of compacted changes to store. */
-    MSY_MESH_LOAD_DEAD = 2,    /* Values to remove, because a compacted change superseded them. */
-    MSY_MESH_LOAD_SETTLED = 3, /* Stubs whose reconciliation is complete. */
-    MSY_MESH_LOAD_REFUSAL = 4  /* For REMEMBER: the reason why peers refuse this device. */
+    MSY_MESH_LOAD_STUBS = 1,   /* Stubs of compacted changes to store. */
+    MSY_MESH_LOAD_SUPERSEDED =
+        2, /* Values to remove, because a compacted change superseded them. */
+    MSY_MESH_LOAD_RECONCILED = 3, /* Stubs whose reconciliation is complete. */
+    MSY_MESH_LOAD_REFUSAL = 4     /* For REMEMBER: the reason why peers refuse this device. */
 };
 
 /* One effect. `bytes` and `text` belong to the effect list and are valid until it is reset. */
@@ -220,20 +222,20 @@ struct msy_mesh_effects {
 
 struct msy_mesh_stats {
     MESHSYNC_STATS_MAP(MSY_STATS_MEMBER) /* changes_in counts changes that the replica accepted. */
-    uint64_t clock_bytes_out;  /* Bytes sent to compare version vectors, without record framing. */
-    uint64_t packed_bytes_in;  /* Size of compressed messages before compression. */
-    uint64_t packed_bytes_out; /* Size of compressed messages after compression. */
-    uint64_t rate_waits;       /* Times that streaming waited for a rate limit. */
-    uint64_t clocks_equal;     /* Peer vectors that were found equal by their digest. */
-    uint64_t clocks_asked;     /* Peer vectors that were requested in full. */
-    uint64_t clocks_since;     /* Peer vectors that were derived from a common base. */
-    uint64_t clocks_sought;    /* Sketch comparisons that this node started. */
-    uint64_t clocks_swapped;   /* Peer vectors that were derived from a sketch comparison. */
-    uint64_t lifts;            /* Priority scans of the log. */
-    uint64_t mends_asked;      /* Repair requests sent for damaged log records. */
-    uint64_t changes_early;    /* Changes pushed before they were durable here. */
-    uint64_t changes_again;    /* Fetched changes that were duplicates. */
-    uint64_t parts_in;         /* Parts announced to this node in parallel fetches. */
+    uint64_t clock_bytes_out;   /* Bytes sent to compare version vectors, without record framing. */
+    uint64_t packed_bytes_in;   /* Size of compressed messages before compression. */
+    uint64_t packed_bytes_out;  /* Size of compressed messages after compression. */
+    uint64_t rate_waits;        /* Times that streaming waited for a rate limit. */
+    uint64_t clocks_equal;      /* Peer vectors that were found equal by their digest. */
+    uint64_t clocks_asked;      /* Peer vectors that were requested in full. */
+    uint64_t clocks_since;      /* Peer vectors that were derived from a common base. */
+    uint64_t clocks_sought;     /* Sketch comparisons that this node started. */
+    uint64_t clocks_swapped;    /* Peer vectors that were derived from a sketch comparison. */
+    uint64_t priority_scans;    /* Priority scans of the log. */
+    uint64_t repairs_requested; /* Repair requests sent for damaged log records. */
+    uint64_t changes_early;     /* Changes pushed before they were durable here. */
+    uint64_t changes_again;     /* Fetched changes that were duplicates. */
+    uint64_t parts_in;          /* Parts announced to this node in parallel fetches. */
 };
 
 /* The result of comparing content digests with the connected peers. */

@@ -16,7 +16,7 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "peer/machine.h"
-#include "peer/wake.h"
+#include "peer/timers.h"
 
 static const struct msy_sm_row link_rows[MSY_LINK_STATE_COUNT] = {
     [MSY_LINK_DIALING] = {"dialing", MSY_SM_BIT(MSY_LINK_GREETING) | MSY_SM_BIT(MSY_LINK_GONE)},
@@ -57,11 +57,11 @@ struct msy_mesh_link *msy_mesh_link_find(struct msy_mesh *mesh, uint32_t number)
 
 static void link_init(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    link->beat_at_ms = MSY_NEVER;
+    link->heartbeat_at_ms = MSY_NEVER;
     link->serve_at_ms = MSY_NEVER;
-    link->twin_at_ms = MSY_NEVER;
-    link->tell_at_ms = MSY_NEVER;
-    link->rest_at_ms = MSY_NEVER;
+    link->duplicate_at_ms = MSY_NEVER;
+    link->addresses_at_ms = MSY_NEVER;
+    link->deferred_at_ms = MSY_NEVER;
     link->heard_ms = mesh->now_ms;
     link->sent_ms = mesh->now_ms;
     link->message_bytes_max = MSY_MESSAGE_BYTES_MAX;
@@ -143,7 +143,7 @@ void msy_mesh_link_close(struct msy_mesh *mesh, struct msy_mesh_link *link, mesh
         mesh->stats.handshakes_failed += 1;
     }
     link->end_status = status;
-    link->end_words = reason;
+    link->end_reason = reason;
     link->was_live = live;
     msy_mesh_link_move(link, MSY_LINK_GONE);
     mesh->links_ended = true;

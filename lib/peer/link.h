@@ -20,7 +20,7 @@ struct msy_mesh_link *msy_session_with(struct msy_mesh *mesh,
                                        const uint8_t device[MSY_DEVICE_BYTES],
                                        const struct msy_mesh_link *except);
 uint32_t msy_session_count(const struct msy_mesh *mesh);
-/* Closes the link, and sends BYE if it is a session. Buffered output is still sent. mesh/closing.c
+/* Closes the link, and sends BYE if it is a session. Buffered output is still sent. mesh/teardown.c
  * notifies the subsystems before the step ends, so `reason` must stay valid until then. */
 void msy_mesh_link_close(struct msy_mesh *mesh, struct msy_mesh_link *link, meshsync_status status,
                          const char *reason);

@@ -28,14 +28,14 @@
 
 /* Which side has granted the other access to the space. channel.c has the state diagram. */
 enum msy_channel_state {
-    MSY_CHANNEL_REFUSED = 0, /* Both sides have the space, but neither grants access. */
-    MSY_CHANNEL_LISTENS = 1, /* The peer grants us access: it advertises and we fetch. */
-    MSY_CHANNEL_TELLS = 2,   /* We grant the peer access: we advertise and it fetches. */
-    MSY_CHANNEL_OPEN = 3,    /* Both sides grant access. */
+    MSY_CHANNEL_REFUSED = 0,  /* Both sides have the space, but neither grants access. */
+    MSY_CHANNEL_INBOUND = 1,  /* The peer grants us access: it advertises and we fetch. */
+    MSY_CHANNEL_OUTBOUND = 2, /* We grant the peer access: we advertise and it fetches. */
+    MSY_CHANNEL_OPEN = 3,     /* Both sides grant access. */
     MSY_CHANNEL_STATE_COUNT = 4
 };
 /* Directions of data flow on a channel, for msy_channel_is(). IN is from the peer to us. */
-enum msy_channel_way { MSY_WAY_ANY = 0, MSY_WAY_IN = 1, MSY_WAY_OUT = 2, MSY_WAY_BOTH = 3 };
+enum msy_channel_dir { MSY_DIR_ANY = 0, MSY_DIR_IN = 1, MSY_DIR_OUT = 2, MSY_DIR_BOTH = 3 };
 
 struct msy_channel {
     enum msy_channel_state state;
@@ -44,22 +44,22 @@ struct msy_channel {
     uint32_t theirs; /* Channel number in the peer's messages, if has_theirs is set. */
     bool has_ours;
     bool has_theirs;
-    bool was_let_in; /* We have withdrawn a grant on this channel before. */
-    uint64_t fence;  /* Requests are ignored until the peer answers the PING with this number,
-                        because they were made under the withdrawn grant. */
-    bool grants;     /* The peer's last OPEN granted us access. */
-    bool has_invite; /* The peer is joining and has presented an invitation. */
-    bool unheard;    /* We accept no data from the peer: it is revoked or its ticket is invalid. */
-    bool objects;    /* The peer disputes our refusal, based on records that we lack. */
-    bool rejoined;   /* The peer awaits a member record of ours that is not in our introduction. */
-    uint8_t refuses; /* Why we refuse the peer (enum meshsync_refusal_reason), or 0. */
-    uint8_t refused; /* Why the peer refuses us according to its last OPEN, or 0. */
-    uint32_t ticket; /* The value of the space's `ticket` when we sent our last OPEN. */
+    bool was_granted; /* We have withdrawn a grant on this channel before. */
+    uint64_t fence;   /* Requests are ignored until the peer answers the PING with this number,
+                         because they were made under the withdrawn grant. */
+    bool grants;      /* The peer's last OPEN granted us access. */
+    bool has_invite;  /* The peer is joining and has presented an invitation. */
+    bool ignored;     /* We accept no data from the peer: it is revoked or its ticket is invalid. */
+    bool disputes;    /* The peer disputes our refusal, based on records that we lack. */
+    bool rejoined;    /* The peer awaits a member record of ours that is not in our introduction. */
+    uint8_t refuses;  /* Why we refuse the peer (enum meshsync_refusal_reason), or 0. */
+    uint8_t refused;  /* Why the peer refuses us according to its last OPEN, or 0. */
+    uint32_t ticket;  /* The value of the space's `ticket` when we sent our last OPEN. */
     uint64_t opened_ms; /* When the peer's last OPEN arrived. */
     uint8_t invite[32];
     uint8_t proof[64];
     /* Sync state that all components may read. */
-    bool told;                 /* `durable` holds the peer's complete version vector. */
+    bool vector_known;         /* `durable` holds the peer's complete version vector. */
     struct msy_vector durable; /* The changes that the peer has reported as durable. */
     struct msy_vector sent;    /* The changes that we sent to the peer in this session. */
     bool fetching;             /* We sent a WANT and have not received its END. */
@@ -109,11 +109,11 @@ struct msy_mesh_link {
     uint64_t heard_ms; /* When we last received bytes (monotonic). */
     uint64_t heard_unix_ms;
     uint64_t sent_ms;
-    uint64_t beat_at_ms;  /* Timer for heartbeats and timeouts. */
-    uint64_t serve_at_ms; /* Timer for streaming more changes. */
-    uint64_t twin_at_ms;  /* Timer for resolving a duplicate session. */
-    uint64_t tell_at_ms;  /* Timer for advertising addresses. */
-    uint64_t rest_at_ms;  /* Timer for messages that only a long-lived session needs. */
+    uint64_t heartbeat_at_ms; /* Timer for heartbeats and timeouts. */
+    uint64_t serve_at_ms;     /* Timer for streaming more changes. */
+    uint64_t duplicate_at_ms; /* Timer for resolving a duplicate session. */
+    uint64_t addresses_at_ms; /* Timer for advertising addresses. */
+    uint64_t deferred_at_ms;  /* Timer for messages that only a long-lived session needs. */
     char remote[MSY_ADDRESS_BYTES_MAX];
     struct msy_noise noise;
     struct msy_noise_cipher sending;
@@ -141,9 +141,10 @@ struct msy_mesh_link {
     uint64_t pong_number; /* Number of the latest PING that the peer answered. */
     uint64_t ping_ms;
     bool ping_out;
-    uint64_t peer_beat_ms; /* Heartbeat interval that the peer announced, or 0 for the default. */
-    bool beat_told;        /* We have announced the longer, metered heartbeat interval. */
-    uint64_t clock_at_ms;  /* From this time on, a PING also requests the peer's clock. */
+    uint64_t
+        peer_heartbeat_ms; /* Heartbeat interval that the peer announced, or 0 for the default. */
+    bool heartbeat_announced; /* We have announced the longer, metered heartbeat interval. */
+    uint64_t clock_at_ms;     /* From this time on, a PING also requests the peer's clock. */
     uint64_t rtt_us;
     struct msy_channel **channels; /* Owned, sorted by space. */
     uint32_t channels_count;
@@ -157,9 +158,9 @@ struct msy_mesh_link {
     uint32_t expected_cap;
     uint8_t pad_key[32];        /* Key for the padding ids that hide how many spaces we have. */
     meshsync_status end_status; /* Why the link was closed. */
-    const char *end_words;      /* The reason as text; valid until the end of the step. */
+    const char *end_reason;     /* The reason as text; valid until the end of the step. */
     bool was_live;              /* The link was a session before it was closed. */
-    bool parted;                /* The subsystems have been notified of the close. */
+    bool close_notified;        /* The subsystems have been notified of the close. */
     /* Private state of the components; owned, and allocated when the session starts. */
     struct msy_compare_link *compare;
     struct msy_fetch_link *fetch;
@@ -216,11 +217,11 @@ struct msy_mesh {
     uint64_t exchange; /* enum meshsync_exchange. */
     uint64_t peer_bytes_per_s;
     uint64_t burst_bytes;
-    uint64_t metered;              /* enum meshsync_metered. */
-    uint64_t clock_ahead_ms_max;   /* 0 disables checks of the peers' clocks. */
-    struct msy_mesh_offer offer;   /* With the defaults filled in. */
-    struct msy_verified *verified; /* Borrowed; may be NULL. */
-    uint64_t assertions;           /* The process's count of failed assertions at opening. */
+    uint64_t metered;               /* enum meshsync_metered. */
+    uint64_t clock_ahead_ms_max;    /* 0 disables checks of the peers' clocks. */
+    struct msy_mesh_offer offer;    /* With the defaults filled in. */
+    struct msy_sig_cache *verified; /* Borrowed; may be NULL. */
+    uint64_t assertions;            /* The process's count of failed assertions at opening. */
     uint8_t device[MSY_DEVICE_BYTES];
     uint8_t instance[MSY_INSTANCE_BYTES];
     uint64_t now_ms;
@@ -229,7 +230,7 @@ struct msy_mesh {
     bool offer_due;                   /* The list of spaces has changed since it was last sent. */
     uint64_t offer_at_ms;             /* When the list of spaces may be sent again. */
     uint64_t offered_ms;              /* When the list of spaces was last sent. */
-    bool held;                        /* This step must emit MSY_MESH_HELD. */
+    bool acked;                       /* This step must emit MSY_MESH_ACKED. */
     meshsync_status failed;           /* The first failure of this step, which the step returns. */
     struct msy_mesh_effects *effects; /* The effect list of this step. */
     struct msy_mesh_link **links;     /* Owned, sorted by number. */
@@ -261,7 +262,7 @@ static inline uint64_t msy_min_u64(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-static inline bool msy_channel_is(const struct msy_channel *channel, enum msy_channel_way ways)
+static inline bool msy_channel_is(const struct msy_channel *channel, enum msy_channel_dir ways)
 {
     return ((unsigned)channel->state & (unsigned)ways) == (unsigned)ways;
 }

@@ -4,16 +4,16 @@
 
 #include "peer/machine.h"
 
-bool msy_pace_metered_cost(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
+bool msy_link_is_metered(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    return mesh->metered != MESHSYNC_METERED_NOT || link->peer_beat_ms > 0;
+    return mesh->metered != MESHSYNC_METERED_NOT || link->peer_heartbeat_ms > 0;
 }
 
-uint64_t msy_pace_metered_beat_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
+uint64_t msy_link_heartbeat_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     uint64_t beat_ms = mesh->keepalive_ms;
-    if (link->beat_told && beat_ms < MSY_METERED_BEAT_MS) {
-        beat_ms = MSY_METERED_BEAT_MS;
+    if (link->heartbeat_announced && beat_ms < MSY_METERED_HEARTBEAT_MS) {
+        beat_ms = MSY_METERED_HEARTBEAT_MS;
     }
-    return link->peer_beat_ms > beat_ms ? link->peer_beat_ms : beat_ms;
+    return link->peer_heartbeat_ms > beat_ms ? link->peer_heartbeat_ms : beat_ms;
 }

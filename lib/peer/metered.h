@@ -6,8 +6,8 @@
 #include "peer/machine.h"
 
 /* Returns true if either side of the link is metered. */
-bool msy_pace_metered_cost(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
+bool msy_link_is_metered(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
 /* Returns the heartbeat interval of the link. */
-uint64_t msy_pace_metered_beat_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
+uint64_t msy_link_heartbeat_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
 
 #endif

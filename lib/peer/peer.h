@@ -8,13 +8,13 @@
 #include "peer/channel.h"
 #include "peer/effect.h"
 #include "peer/events.h"
-#include "peer/lazy.h"
 #include "peer/link.h"
 #include "peer/machine.h"
 #include "peer/metered.h"
+#include "peer/pruned.h"
+#include "peer/send.h"
 #include "peer/space.h"
-#include "peer/subject.h"
-#include "peer/wake.h"
-#include "peer/write.h"
+#include "peer/subsystem.h"
+#include "peer/timers.h"
 
 #endif

@@ -56,7 +56,7 @@ struct msy_mesh_space *msy_space_new(struct msy_mesh *mesh, uint32_t number)
     return space;
 }
 
-void msy_space_take_out(struct msy_mesh *mesh, const struct msy_mesh_space *space)
+void msy_space_detach(struct msy_mesh *mesh, const struct msy_mesh_space *space)
 {
     uint32_t at = space_lower(mesh, space->number);
     mesh->spaces_count -= 1;
@@ -64,8 +64,8 @@ void msy_space_take_out(struct msy_mesh *mesh, const struct msy_mesh_space *spac
             (mesh->spaces_count - at) * sizeof *mesh->spaces);
 }
 
-bool msy_space_believes(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                        const struct msy_mesh_space *space, const uint8_t device[32])
+bool msy_space_trusts(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                      const struct msy_mesh_space *space, const uint8_t device[32])
 {
     const struct msy_mesh_ports *ports = &mesh->ports;
     struct msy_store_txn *own = NULL;

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "peer/peer.h"
-#include "presence/address.h"
+#include "presence/address_book.h"
 #include "presence/neighbour_state.h"
 #include "presence/state.h"
 
@@ -34,7 +34,8 @@ void msy_mesh_address_listening(struct msy_mesh *mesh, const struct msy_mesh_eve
     mesh->presence->listening_count += 1;
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         if (mesh->links[i]->state == MSY_LINK_LIVE) {
-            msy_mesh_link_wake(mesh, &mesh->links[i]->tell_at_ms, mesh->now_ms + MSY_TELL_MS);
+            msy_mesh_link_wake(mesh, &mesh->links[i]->addresses_at_ms,
+                               mesh->now_ms + MSY_ADDRESS_ANNOUNCE_MS);
         }
     }
 }
@@ -45,8 +46,8 @@ static bool address_shares(struct msy_mesh *mesh, const struct msy_mesh_link *li
                            const uint8_t device[MSY_DEVICE_BYTES])
 {
     const struct msy_mesh_link *other = msy_session_with(mesh, device, link);
-    for (uint32_t i = 0; other != NULL && !other->presence->keep.spare && i < link->channels_count;
-         i++) {
+    for (uint32_t i = 0;
+         other != NULL && !other->presence->need.unneeded && i < link->channels_count; i++) {
         const struct msy_channel *mine = link->channels[i];
         const struct msy_channel *theirs = msy_channel_find(other, mine->space);
         if (mine->state == MSY_CHANNEL_OPEN && theirs != NULL &&
@@ -77,7 +78,7 @@ static meshsync_status address_entries(struct msy_mesh *mesh, const struct msy_m
         mesh->exchange == MESHSYNC_EXCHANGE_ALL ? mesh->presence->addresses_count : 0;
     for (uint32_t i = 0; i < others && status == MESHSYNC_OK; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (!address->own_word || *count >= MSY_MESSAGE_ENTRIES_MAX ||
+        if (!address->first_hand || *count >= MSY_MESSAGE_ENTRIES_MAX ||
             memcmp(address->device, link->device, sizeof address->device) == 0 ||
             (!local && address_is_host_only(address->text)) ||
             !address_shares(mesh, link, address->device)) {
@@ -90,9 +91,9 @@ static meshsync_status address_entries(struct msy_mesh *mesh, const struct msy_m
     return status;
 }
 
-void msy_mesh_address_tell(struct msy_mesh *mesh, struct msy_mesh_link *link)
+void msy_mesh_address_advertise(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    uint8_t hash[sizeof link->presence->told_hash];
+    uint8_t hash[sizeof link->presence->sent_hash];
     uint32_t count = 0;
     size_t start = link->plain.len;
     if (!msy_channels_open(link)) {
@@ -111,8 +112,8 @@ void msy_mesh_address_tell(struct msy_mesh *mesh, struct msy_mesh_link *link)
         msy_message_end(&link->plain, start);
         const meshsync_bytes part = {link->plain.data + start, link->plain.len - start};
         msy_hash(hash, sizeof hash, &part, 1);
-        if (memcmp(hash, link->presence->told_hash, sizeof hash) != 0) {
-            memcpy(link->presence->told_hash, hash, sizeof hash);
+        if (memcmp(hash, link->presence->sent_hash, sizeof hash) != 0) {
+            memcpy(link->presence->sent_hash, hash, sizeof hash);
             msy_session_wrote(mesh, link, MESHSYNC_OK);
             return;
         }
@@ -179,7 +180,8 @@ static void address_persist(struct msy_mesh *mesh, const struct msy_mesh_address
                             bool gone)
 {
     const char *text = msy_effect_text(mesh, address->text);
-    struct msy_mesh_effect *effect = text != NULL ? msy_effect_add(mesh, MSY_MESH_TOLD) : NULL;
+    struct msy_mesh_effect *effect =
+        text != NULL ? msy_effect_add(mesh, MSY_MESH_SAVE_ADDRESS) : NULL;
     if (effect != NULL) {
         effect->text = text;
         effect->status = gone ? MESHSYNC_E_NOT_FOUND : MESHSYNC_OK;
@@ -195,7 +197,7 @@ static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t
     uint32_t known = 0;
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        known += address->has_device && !address->old && strcmp(address->text, text) != 0 &&
+        known += address->has_device && !address->stale && strcmp(address->text, text) != 0 &&
                          memcmp(address->device, device, MSY_DEVICE_BYTES) == 0
                      ? 1
                      : 0;
@@ -204,7 +206,7 @@ static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t
     if (address == NULL && known < MSY_DEVICE_ADDRESSES_MAX) {
         address = msy_mesh_address_make(mesh, text);
         if (address != NULL) {
-            msy_mesh_address_soon(mesh, address);
+            msy_mesh_address_schedule(mesh, address);
         }
     }
     if (address == NULL || address->self) {
@@ -214,11 +216,11 @@ static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t
     if (address->has_device && !same && !first_hand) {
         return false; /* A third party cannot reassign an address to another device. */
     }
-    bool news = first_hand && !(same && address->own_word);
+    bool news = first_hand && !(same && address->first_hand);
     address->has_device = true;
-    address->told = true;
-    address->own_word = first_hand || (same && address->own_word);
-    address->old = address->old && !first_hand;
+    address->advertised = true;
+    address->first_hand = first_hand || (same && address->first_hand);
+    address->stale = address->stale && !first_hand;
     memcpy(address->device, device, MSY_DEVICE_BYTES);
     if (news) {
         address_persist(mesh, address, false);
@@ -256,9 +258,9 @@ static void address_mark_stale(struct msy_mesh *mesh, const struct msy_mesh_link
     bool alone = msy_session_with(mesh, link->device, link) == NULL;
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
-        address->old = alone && address->own_word &&
-                       (local || !address_is_host_only(address->text)) &&
-                       memcmp(address->device, link->device, sizeof address->device) == 0;
+        address->stale = alone && address->first_hand &&
+                         (local || !address_is_host_only(address->text)) &&
+                         memcmp(address->device, link->device, sizeof address->device) == 0;
     }
 }
 
@@ -267,11 +269,11 @@ static void address_drop_stale(struct msy_mesh *mesh)
     uint32_t i = 0;
     while (i < mesh->presence->addresses_count) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (address->old) {
+        if (address->stale) {
             address_persist(mesh, address, true);
-            address->old = false;
-            address->own_word = false;
-            address->told = false;
+            address->stale = false;
+            address->first_hand = false;
+            address->advertised = false;
             if (!address->seed && address->link == 0) {
                 msy_mesh_address_remove(mesh, address);
                 continue;
@@ -281,8 +283,8 @@ static void address_drop_stale(struct msy_mesh *mesh)
     }
 }
 
-meshsync_status msy_mesh_address_on_told(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                         meshsync_bytes content)
+meshsync_status msy_mesh_address_on_message(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                            meshsync_bytes content)
 {
     struct msy_addresses addresses;
     struct msy_store_txn *txn = NULL;
@@ -306,13 +308,14 @@ meshsync_status msy_mesh_address_on_told(struct msy_mesh *mesh, struct msy_mesh_
     }
     for (uint32_t i = 0; news && i < mesh->links_count; i++) {
         if (mesh->links[i] != link && mesh->links[i]->state == MSY_LINK_LIVE) {
-            msy_mesh_link_wake(mesh, &mesh->links[i]->tell_at_ms, mesh->now_ms + MSY_TELL_MS);
+            msy_mesh_link_wake(mesh, &mesh->links[i]->addresses_at_ms,
+                               mesh->now_ms + MSY_ADDRESS_ANNOUNCE_MS);
         }
     }
     return status;
 }
 
-void msy_mesh_address_remembered(struct msy_mesh *mesh, const struct msy_mesh_event *event)
+void msy_mesh_address_restore(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 {
     const char *text = event->text;
     meshsync_bytes device = event->bytes;
@@ -323,10 +326,10 @@ void msy_mesh_address_remembered(struct msy_mesh *mesh, const struct msy_mesh_ev
     struct msy_mesh_address *address = msy_mesh_address_make(mesh, text);
     if (address != NULL && !address->has_device) {
         address->has_device = true;
-        address->own_word = true;
-        address->told = true;
+        address->first_hand = true;
+        address->advertised = true;
         memcpy(address->device, device.data, device.len);
-        msy_mesh_address_soon(mesh, address);
+        msy_mesh_address_schedule(mesh, address);
     }
 }
 
@@ -356,7 +359,7 @@ meshsync_status msy_mesh_address_put(struct msy_mesh *mesh, struct msy_store_txn
     for (uint32_t i = 0;
          !self && good && i < mesh->presence->addresses_count && status == MESHSYNC_OK; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (address->told && address->has_device &&
+        if (address->advertised && address->has_device &&
             (local || !msy_mesh_address_is_local(address->text)) &&
             memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
             *count += 1;

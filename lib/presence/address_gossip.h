@@ -9,11 +9,11 @@
 struct msy_store_txn;
 
 void msy_mesh_address_listening(struct msy_mesh *mesh, const struct msy_mesh_event *event);
-void msy_mesh_address_tell(struct msy_mesh *mesh, struct msy_mesh_link *link);
-meshsync_status msy_mesh_address_on_told(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                         meshsync_bytes content);
+void msy_mesh_address_advertise(struct msy_mesh *mesh, struct msy_mesh_link *link);
+meshsync_status msy_mesh_address_on_message(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                            meshsync_bytes content);
 /* Restores an address that its device advertised during an earlier run of this node. */
-void msy_mesh_address_remembered(struct msy_mesh *mesh, const struct msy_mesh_event *event);
+void msy_mesh_address_restore(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 /* Appends the addresses of device that the peer may learn, and adds their number to *count. */
 meshsync_status msy_mesh_address_put(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      const struct msy_mesh_link *link, const uint8_t *device,

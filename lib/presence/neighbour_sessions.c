@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "peer/peer.h"
-#include "presence/address.h"
+#include "presence/address_book.h"
 #include "presence/address_gossip.h"
 #include "presence/neighbour_state.h"
 #include "presence/neighbours.h"
@@ -27,7 +27,7 @@ static struct msy_mesh_link *neighbour_link(const struct msy_mesh *mesh, const u
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         struct msy_mesh_link *link = mesh->links[i];
-        if (link->state == MSY_LINK_LIVE && link->presence->keep.met &&
+        if (link->state == MSY_LINK_LIVE && link->presence->need.met &&
             memcmp(link->device, device, sizeof link->device) == 0 && msy_channels_open(link)) {
             return link;
         }
@@ -37,7 +37,7 @@ static struct msy_mesh_link *neighbour_link(const struct msy_mesh *mesh, const u
 
 void msy_neighbour_note(struct msy_mesh *mesh)
 {
-    struct msy_neighbours *near = &mesh->presence->neighbours.near;
+    struct msy_neighbours *near = &mesh->presence->neighbours.views;
     for (uint32_t i = 0; i < near->active_count + near->passive_count; i++) {
         const struct msy_neighbours_device *device =
             i < near->active_count ? &near->active[i].device
@@ -82,7 +82,7 @@ static meshsync_status neighbour_devices(struct msy_mesh *mesh, const struct msy
 static void neighbour_write(struct msy_mesh *mesh, struct msy_mesh_link *link,
                             const struct msy_neighbours_message *message)
 {
-    struct msy_neighbours_words wire = {
+    struct msy_near_message wire = {
         .kind = message->type, .word = message->word, .hops = message->hops};
     bool has_devices = message->type == MSY_NEIGHBOURS_WALK ||
                        message->type == MSY_NEIGHBOURS_SHUFFLE ||
@@ -115,17 +115,17 @@ static void neighbour_enqueue(struct msy_mesh *mesh, const struct msy_neighbours
     if (mesh->presence->neighbours.posts_count == MSY_NEIGHBOURS_POSTS_MAX) {
         return; /* The views will retry. */
     }
-    struct msy_neighbours_post *post =
+    struct msy_neighbours_queued *post =
         &mesh->presence->neighbours.posts[mesh->presence->neighbours.posts_count];
     mesh->presence->neighbours.posts_count += 1;
     memset(post, 0, sizeof *post);
     memcpy(post->device, effect->device.key, sizeof post->device);
-    post->words.kind = message->type;
-    post->words.word = message->word;
-    post->words.hops = message->hops;
+    post->message.kind = message->type;
+    post->message.word = message->word;
+    post->message.hops = message->hops;
     post->until_ms = reachable ? mesh->now_ms + MSY_NEIGHBOURS_POST_MS : mesh->now_ms;
-    mesh->presence->neighbours.look_at_ms =
-        msy_min_u64(mesh->presence->neighbours.look_at_ms, post->until_ms);
+    mesh->presence->neighbours.check_at_ms =
+        msy_min_u64(mesh->presence->neighbours.check_at_ms, post->until_ms);
     msy_mesh_address_wake(mesh);
 }
 
@@ -135,7 +135,7 @@ static void neighbour_send(struct msy_mesh *mesh, const struct msy_neighbours_ef
     struct msy_mesh_link *link = neighbour_link(mesh, effect->device.key);
     if (link != NULL) {
         /* Shuffles are background maintenance, so skip them on metered links. */
-        if (message->type != MSY_NEIGHBOURS_SHUFFLE || !msy_pace_metered_cost(mesh, link)) {
+        if (message->type != MSY_NEIGHBOURS_SHUFFLE || !msy_link_is_metered(mesh, link)) {
             neighbour_write(mesh, link, message);
         }
         return;
@@ -159,24 +159,24 @@ static void neighbour_step(struct msy_mesh *mesh, enum msy_neighbours_event_type
     if (device != NULL) {
         memcpy(event.device.key, device, sizeof event.device.key);
     }
-    msy_neighbours_step(&mesh->presence->neighbours.near, &event,
+    msy_neighbours_step(&mesh->presence->neighbours.views, &event,
                         &mesh->presence->neighbours.effects,
-                        &mesh->presence->neighbours.near_at_ms);
+                        &mesh->presence->neighbours.views_at_ms);
     for (uint32_t i = 0; i < effects->count; i++) {
         if (effects->list[i].type == MSY_NEIGHBOURS_SEND) {
             neighbour_send(mesh, &effects->list[i]);
             continue;
         }
-        mesh->presence->neighbours.keep_at_ms =
-            msy_min_u64(mesh->presence->neighbours.keep_at_ms, mesh->now_ms + MSY_KEEP_MS);
+        mesh->presence->neighbours.need_at_ms =
+            msy_min_u64(mesh->presence->neighbours.need_at_ms, mesh->now_ms + MSY_KEEP_MS);
         msy_mesh_address_wake(mesh);
     }
 }
 
-void msy_neighbour_turned(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
-                          bool returned)
+void msy_neighbour_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
+                             bool returned)
 {
-    const struct msy_neighbours *near = &mesh->presence->neighbours.near;
+    const struct msy_neighbours *near = &mesh->presence->neighbours.views;
     struct msy_neighbours_device key;
     memcpy(key.key, device, sizeof key.key);
     if (mesh->stopping || msy_neighbours_is_active(near, &key)) {
@@ -232,7 +232,7 @@ static meshsync_status neighbour_read(struct msy_mesh *mesh, const struct msy_me
 meshsync_status msy_neighbour_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  meshsync_bytes content)
 {
-    struct msy_neighbours_words wire;
+    struct msy_near_message wire;
     bool good = true;
     if ((link->features & MSY_FEATURE_NEAR) == 0 || !msy_message_get_near(content, &wire) ||
         wire.kind < MSY_NEIGHBOURS_JOIN || wire.kind > MSY_NEIGHBOURS_SHOW ||
@@ -260,16 +260,16 @@ static void neighbour_add_sessions(struct msy_mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         struct msy_mesh_link *link = mesh->links[i];
-        if (link->state != MSY_LINK_LIVE || !link->presence->keep.met_now) {
+        if (link->state != MSY_LINK_LIVE || !link->presence->need.met_now) {
             continue;
         }
-        link->presence->keep.met_now = false;
+        link->presence->need.met_now = false;
         if (msy_mesh_address_is_seed(mesh, link->device)) {
             neighbour_step(mesh, MSY_NEIGHBOURS_CONTACT, link->device, NULL);
         }
         neighbour_step(mesh, MSY_NEIGHBOURS_KNOWN, link->device, NULL);
         if (msy_neighbour_enough(mesh)) {
-            mesh->presence->neighbours.keep_at_ms =
+            mesh->presence->neighbours.need_at_ms =
                 mesh->now_ms; /* Decide now, to avoid advertising a transient peer. */
         }
     }
@@ -279,15 +279,15 @@ static void neighbour_add_sessions(struct msy_mesh *mesh)
 static void neighbour_drop_lost(struct msy_mesh *mesh)
 {
     uint32_t i = 0;
-    while (i < mesh->presence->neighbours.near.active_count) {
+    while (i < mesh->presence->neighbours.views.active_count) {
         const struct msy_neighbours_device device =
-            mesh->presence->neighbours.near.active[i].device;
+            mesh->presence->neighbours.views.active[i].device;
         if (neighbour_link(mesh, device.key) != NULL) {
             i += 1;
             continue;
         }
         neighbour_step(mesh, MSY_NEIGHBOURS_LOST, device.key, NULL);
-        if (msy_neighbours_is_active(&mesh->presence->neighbours.near, &device)) {
+        if (msy_neighbours_is_active(&mesh->presence->neighbours.views, &device)) {
             return; /* Unreachable, but guarantees that the loop ends. */
         }
     }
@@ -296,18 +296,18 @@ static void neighbour_drop_lost(struct msy_mesh *mesh)
 /* Sends queued messages whose session now exists, and drops those that have timed out. */
 static void neighbour_deliver(struct msy_mesh *mesh)
 {
-    struct msy_neighbours_post posts[MSY_NEIGHBOURS_POSTS_MAX];
+    struct msy_neighbours_queued posts[MSY_NEIGHBOURS_POSTS_MAX];
     uint32_t count = mesh->presence->neighbours.posts_count;
     memcpy(posts, mesh->presence->neighbours.posts, count * sizeof posts[0]);
     mesh->presence->neighbours.posts_count = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const struct msy_neighbours_post *post = &posts[i];
+        const struct msy_neighbours_queued *post = &posts[i];
         struct msy_mesh_link *link = neighbour_link(mesh, post->device);
         if (link != NULL) {
             struct msy_neighbours_message message = {
-                .type = (enum msy_neighbours_message_type)post->words.kind,
-                .word = (enum msy_neighbours_word)post->words.word,
-                .hops = (uint32_t)post->words.hops};
+                .type = (enum msy_neighbours_message_type)post->message.kind,
+                .word = (enum msy_neighbours_word)post->message.word,
+                .hops = (uint32_t)post->message.hops};
             memcpy(message.origin.key, mesh->device, sizeof message.origin.key);
             neighbour_write(mesh, link, &message);
         } else if (post->until_ms <= mesh->now_ms) {
@@ -315,18 +315,18 @@ static void neighbour_deliver(struct msy_mesh *mesh)
         } else if (mesh->presence->neighbours.posts_count < MSY_NEIGHBOURS_POSTS_MAX) {
             mesh->presence->neighbours.posts[mesh->presence->neighbours.posts_count] = *post;
             mesh->presence->neighbours.posts_count += 1;
-            mesh->presence->neighbours.look_at_ms =
-                msy_min_u64(mesh->presence->neighbours.look_at_ms, post->until_ms);
+            mesh->presence->neighbours.check_at_ms =
+                msy_min_u64(mesh->presence->neighbours.check_at_ms, post->until_ms);
         }
     }
 }
 
 void msy_neighbour_due(struct msy_mesh *mesh)
 {
-    bool look = mesh->presence->neighbours.look_at_ms <= mesh->now_ms;
-    mesh->presence->neighbours.look_at_ms = MSY_NEVER;
+    bool look = mesh->presence->neighbours.check_at_ms <= mesh->now_ms;
+    mesh->presence->neighbours.check_at_ms = MSY_NEVER;
     if (mesh->stopping) {
-        mesh->presence->neighbours.near_at_ms = MSY_NEVER;
+        mesh->presence->neighbours.views_at_ms = MSY_NEVER;
         return;
     }
     if (look) {
@@ -334,7 +334,7 @@ void msy_neighbour_due(struct msy_mesh *mesh)
         neighbour_drop_lost(mesh);
         neighbour_deliver(mesh);
     }
-    if (mesh->presence->neighbours.near_at_ms <= mesh->now_ms) {
+    if (mesh->presence->neighbours.views_at_ms <= mesh->now_ms) {
         neighbour_step(mesh, MSY_NEIGHBOURS_TICK, NULL, NULL);
     }
 }
@@ -343,9 +343,9 @@ void msy_neighbour_init(struct msy_mesh *mesh)
 {
     struct msy_neighbours_device self;
     memcpy(self.key, mesh->device, sizeof self.key);
-    msy_neighbours_init(&mesh->presence->neighbours.near, &self,
+    msy_neighbours_init(&mesh->presence->neighbours.views, &self,
                         msy_prng_below(&mesh->prng, UINT64_MAX), mesh->now_ms);
-    mesh->presence->neighbours.near_at_ms = MSY_NEVER; /* Until the first session opens. */
-    mesh->presence->neighbours.look_at_ms = MSY_NEVER;
-    mesh->presence->neighbours.keep_at_ms = MSY_NEVER;
+    mesh->presence->neighbours.views_at_ms = MSY_NEVER; /* Until the first session opens. */
+    mesh->presence->neighbours.check_at_ms = MSY_NEVER;
+    mesh->presence->neighbours.need_at_ms = MSY_NEVER;
 }

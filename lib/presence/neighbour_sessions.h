@@ -11,8 +11,8 @@ void msy_neighbour_init(struct msy_mesh *mesh);
 void msy_neighbour_due(struct msy_mesh *mesh);
 /* Called when SWIM reports that a device is dead or has left, which removes it from the passive
  * view, or that it has returned, which adds it again. */
-void msy_neighbour_turned(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
-                          bool returned);
+void msy_neighbour_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
+                             bool returned);
 /* Updates the round-trip time and network group of every device in the views. */
 void msy_neighbour_note(struct msy_mesh *mesh);
 meshsync_status msy_neighbour_on(struct msy_mesh *mesh, struct msy_mesh_link *link,

@@ -401,7 +401,7 @@ static void view_walk(struct view_step *step, const struct msy_neighbours_device
 static void view_force_walks(struct view_step *step)
 {
     struct msy_neighbours *view = step->view;
-    if (view->active_count == 0 || view->insist_at_ms > view->now_ms) {
+    if (view->active_count == 0 || view->force_at_ms > view->now_ms) {
         return;
     }
     for (uint32_t i = 0; i < view->passive_count; i++) {
@@ -413,7 +413,7 @@ static void view_force_walks(struct view_step *step)
     for (uint32_t i = view->active_count; i < MSY_NEIGHBOURS_ACTIVE_MIN; i++) {
         view_walk(step, &view->active[(first + i) % view->active_count].device,
                   MSY_NEIGHBOURS_MUST);
-        view->insist_at_ms = view_jitter(view, MSY_NEIGHBOURS_REFUSED_MS);
+        view->force_at_ms = view_jitter(view, MSY_NEIGHBOURS_REFUSED_MS);
     }
 }
 
@@ -494,7 +494,7 @@ static void view_on_shuffle(struct view_step *step, const struct msy_neighbours_
     const struct msy_neighbours_device *next = active_pick_other(view, from, &message->origin);
     if (!msy_neighbours_is_active(view, from)) {
         view_send_verb(step, from, MSY_NEIGHBOURS_LEAVE); /* The sender wrongly considers us a
-                                                       neighbour. */
+                                                             neighbour. */
     }
     if (view_same(&message->origin, &view->self)) {
         return;

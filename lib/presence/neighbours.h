@@ -120,7 +120,7 @@ struct msy_neighbours {
     uint64_t shuffle_at_ms, shuffle_ms; /* Time of the next shuffle, and the current interval. */
     uint32_t shuffles_count;
     uint64_t join_at_ms, join_ms; /* Earliest time of the next JOIN, and the current backoff. */
-    uint64_t insist_at_ms;        /* Earliest time of the next MUST walks. */
+    uint64_t force_at_ms;         /* Earliest time of the next MUST walks. */
     uint64_t evicted_at_ms;       /* When a neighbour was last evicted. */
     uint64_t joins_until_ms;      /* End of the one-second window for joins_count. */
     uint32_t joins_count;

@@ -30,8 +30,8 @@ static bool time_apart(const struct msy_peer_time *times, int64_t a, int64_t b)
     return distance > (half > WALL_JUMP_MS_MIN ? half : WALL_JUMP_MS_MIN);
 }
 
-bool msy_peer_time_hear(struct msy_peer_time_vote *vote, uint64_t peer_unix_ms, uint64_t unix_ms,
-                        uint64_t now_ms, uint64_t rtt_ms)
+bool msy_peer_time_sample(struct msy_peer_time_vote *vote, uint64_t peer_unix_ms, uint64_t unix_ms,
+                          uint64_t now_ms, uint64_t rtt_ms)
 {
     if (rtt_ms > WALL_RTT_MS_MAX || peer_unix_ms > MSY_PEER_TIME_UNIX_MS_MAX) {
         return false;
@@ -115,10 +115,10 @@ static bool time_votes(struct msy_mesh *mesh, const struct msy_mesh_link *link)
     }
     for (uint32_t i = 0; i < link->channels_count && !member; i++) {
         const struct msy_mesh_space *space = msy_space_find(mesh, link->channels[i]->space);
-        member = space != NULL && !space->joining && msy_channel_is(link->channels[i], MSY_WAY_OUT);
+        member = space != NULL && !space->joining && msy_channel_is(link->channels[i], MSY_DIR_OUT);
         /* A joining node also counts the peers whose data it accepts. */
         member = member ||
-                 (space != NULL && space->joining && msy_channel_is(link->channels[i], MSY_WAY_IN));
+                 (space != NULL && space->joining && msy_channel_is(link->channels[i], MSY_DIR_IN));
     }
     return member;
 }
@@ -150,7 +150,7 @@ static void time_check_skew(struct msy_mesh *mesh)
         msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "this machine's clock is correct again");
     } else if (!mesh->presence->clock_off && off_ms > mesh->presence->peer_time.ahead_ms_max) {
         mesh->presence->clock_off = true;
-        (void)snprintf(message, sizeof message, MSY_PEER_TIME_WORDS " is %llu s %s %s%s",
+        (void)snprintf(message, sizeof message, MSY_PEER_TIME_ALARM " is %llu s %s %s%s",
                        (unsigned long long)(off_ms / 1000), ahead_ms < 0 ? "behind" : "ahead of",
                        mesh->presence->peer_time.votes > 1 ? "its peers'" : "its only peer's",
                        ahead_ms > 0 && mesh->presence->peer_time.votes > 1 ? ": commits are refused"
@@ -170,7 +170,7 @@ static void time_ask_all(struct msy_mesh *mesh)
     }
 }
 
-void msy_peer_time_look(struct msy_mesh *mesh)
+void msy_peer_time_check(struct msy_mesh *mesh)
 {
     bool jumped = msy_peer_time_jumped(&mesh->presence->peer_time, mesh->unix_ms, mesh->now_ms);
     if (mesh->presence->peer_time.ahead_ms_max == 0 ||
@@ -192,8 +192,8 @@ void msy_peer_time_start(const struct msy_mesh *mesh, struct msy_mesh_link *link
 
 void msy_peer_time_on_pong(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t peer_unix_ms)
 {
-    if (msy_peer_time_hear(&link->presence->peer_time, peer_unix_ms, mesh->unix_ms, mesh->now_ms,
-                           mesh->now_ms - link->ping_ms)) {
+    if (msy_peer_time_sample(&link->presence->peer_time, peer_unix_ms, mesh->unix_ms, mesh->now_ms,
+                             mesh->now_ms - link->ping_ms)) {
         mesh->presence->peer_time_at_ms = 0;
         if (link->clock_at_ms != MSY_NEVER) {
             link->clock_at_ms = mesh->now_ms + MSY_PEER_TIME_ASK_MS;

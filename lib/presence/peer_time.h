@@ -36,7 +36,7 @@ struct msy_peer_time_range {
 };
 
 /* Prefix of every alarm about the local clock. */
-#define MSY_PEER_TIME_WORDS "this machine's clock"
+#define MSY_PEER_TIME_ALARM "this machine's clock"
 
 /* 2020-01-01, which predates the library. An earlier reading means that the clock is not set. */
 #define MSY_PEER_TIME_UNIX_MS_MIN UINT64_C(1577836800000)
@@ -44,8 +44,8 @@ struct msy_peer_time_range {
 #define MSY_PEER_TIME_UNIX_MS_MAX UINT64_C(253402300799999)
 
 /* Records a sample, whose age is at most rtt_ms. Returns false if the sample is unusable. */
-bool msy_peer_time_hear(struct msy_peer_time_vote *vote, uint64_t peer_unix_ms, uint64_t unix_ms,
-                        uint64_t now_ms, uint64_t rtt_ms);
+bool msy_peer_time_sample(struct msy_peer_time_vote *vote, uint64_t peer_unix_ms, uint64_t unix_ms,
+                          uint64_t now_ms, uint64_t rtt_ms);
 /* Computes the median of the votes, which it reorders. Ignores votes that predate a jump of the
  * local clock. */
 void msy_peer_time_count(struct msy_peer_time *times, struct msy_peer_time_vote *votes,
@@ -65,7 +65,7 @@ struct msy_mesh;
 struct msy_mesh_link;
 
 /* Recounts the votes when due, and raises an alarm if the local clock is wrong. */
-void msy_peer_time_look(struct msy_mesh *mesh);
+void msy_peer_time_check(struct msy_mesh *mesh);
 /* Called when a session begins. If skew checks are enabled, schedules a PING that asks for the
  * peer's clock. */
 void msy_peer_time_start(const struct msy_mesh *mesh, struct msy_mesh_link *link);

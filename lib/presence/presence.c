@@ -8,21 +8,21 @@
 #include <string.h>
 
 #include "peer/peer.h"
-#include "presence/address.h"
+#include "presence/address_book.h"
+#include "presence/address_external.h"
 #include "presence/address_gossip.h"
-#include "presence/beacon.h"
-#include "presence/keep.h"
+#include "presence/lan_beacon.h"
 #include "presence/neighbour_sessions.h"
-#include "presence/outside.h"
 #include "presence/state.h"
 #include "presence/swim.h"
 #include "presence/swim_table.h"
+#include "presence/unneeded_sessions.h"
 
 /* True if the session has an open space and is long-lived. Short sessions carry no membership
  * gossip. */
 static bool member_has_open(const struct msy_mesh_link *link)
 {
-    if (link->rest_at_ms != MSY_NEVER) {
+    if (link->deferred_at_ms != MSY_NEVER) {
         return false;
     }
     for (uint32_t i = 0; i < link->channels_count; i++) {
@@ -41,7 +41,7 @@ static bool member_is_in(struct msy_mesh *mesh, uint32_t space,
     bool has = false;
     struct msy_swim_member *member = msy_swim_get(&mesh->presence->swim, device);
     if (member != NULL && member->in_space == space &&
-        member->in_look == mesh->presence->members_looks) {
+        member->in_epoch == mesh->presence->members_epoch) {
         return true; /* Cached, because a TALLY checks every member and store reads are too slow. */
     }
     if (mesh->presence->members_txn == NULL &&
@@ -53,7 +53,7 @@ static bool member_is_in(struct msy_mesh *mesh, uint32_t space,
         mesh->ports.is_member(mesh->ports.user, mesh->presence->members_txn, space, device, &has);
     if (status == MESHSYNC_OK && has && member != NULL) {
         member->in_space = space;
-        member->in_look = mesh->presence->members_looks;
+        member->in_epoch = mesh->presence->members_epoch;
     }
     return status == MESHSYNC_OK && has;
 }
@@ -89,10 +89,10 @@ static void member_send(struct msy_mesh *mesh, const struct msy_swim_send *send)
         return;
     }
     switch (send->type) {
-    case MSY_SWIM_SEND_WORDS:
-        status = msy_message_put_words(&link->plain, send->patience_s,
-                                       &mesh->presence->members->words[send->words_first],
-                                       send->words_count);
+    case MSY_SWIM_SEND_UPDATES:
+        status = msy_message_put_members(&link->plain, send->grace_s,
+                                         &mesh->presence->members->updates[send->updates_first],
+                                         send->updates_count);
         break;
     case MSY_SWIM_SEND_SIGHT: status = msy_message_put_sight(&link->plain, &send->sight); break;
     case MSY_SWIM_SEND_TALLY: status = msy_message_put_tally(&link->plain, &send->tally); break;
@@ -100,16 +100,17 @@ static void member_send(struct msy_mesh *mesh, const struct msy_swim_send *send)
     msy_session_wrote(mesh, link, status);
 }
 
-static void member_on_transition(struct msy_mesh *mesh, const struct msy_swim_turn *transition)
+static void member_on_transition(struct msy_mesh *mesh,
+                                 const struct msy_swim_transition *transition)
 {
     struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_MEMBER);
     if (effect != NULL) {
         effect->id = (uint64_t)transition->state;
         memcpy(effect->device, transition->device, sizeof effect->device);
     }
-    msy_mesh_address_turned(mesh, transition->device, transition->state == MSY_WORD_ALIVE);
-    if (transition->returned || transition->state >= MSY_WORD_DEAD) {
-        msy_neighbour_turned(mesh, transition->device, transition->returned);
+    msy_mesh_address_on_member(mesh, transition->device, transition->state == MSY_SWIM_ALIVE);
+    if (transition->returned || transition->state >= MSY_SWIM_DEAD) {
+        msy_neighbour_on_member(mesh, transition->device, transition->returned);
     }
 }
 
@@ -120,11 +121,11 @@ static meshsync_status member_step(struct msy_mesh *mesh, struct msy_swim_event 
     event->unix_ms = mesh->unix_ms;
     uint64_t timer_ms = MSY_NEVER;
     meshsync_status status = msy_swim_step(&mesh->presence->swim, event, effects, &timer_ms);
-    mesh->presence->members_at_ms = msy_min_u64(timer_ms, mesh->presence->members_look_ms);
+    mesh->presence->members_at_ms = msy_min_u64(timer_ms, mesh->presence->members_tally_ms);
     msy_store_abort(mesh->presence->members_txn);
     mesh->presence->members_txn = NULL;
-    for (uint32_t i = 0; i < effects->turns_count; i++) {
-        member_on_transition(mesh, &effects->turns[i]);
+    for (uint32_t i = 0; i < effects->transitions_count; i++) {
+        member_on_transition(mesh, &effects->transitions[i]);
     }
     for (uint32_t i = 0; i < effects->sends_count; i++) {
         member_send(mesh, &effects->sends[i]);
@@ -138,7 +139,7 @@ static bool member_register(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     struct msy_swim_event event = {.type = MSY_SWIM_MET,
                                    .device = link->device,
-                                   .mute = (link->features & MSY_FEATURE_MEMBERS) == 0};
+                                   .legacy = (link->features & MSY_FEATURE_MEMBERS) == 0};
     if (link->presence == NULL) {
         return false;
     }
@@ -150,26 +151,26 @@ static bool member_register(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 void msy_presence_began(struct msy_mesh *mesh, uint64_t unix_ms)
 {
-    mesh->presence->swim.self->shown_unix_ms = unix_ms;
+    mesh->presence->swim.self->reported_unix_ms = unix_ms;
 }
 
-void msy_presence_look(struct msy_mesh *mesh, bool changed)
+void msy_presence_recheck(struct msy_mesh *mesh, bool changed)
 {
     mesh->presence->members_at_ms = mesh->now_ms;
-    mesh->presence->members_looks += changed ? 1 : 0;
-    if (changed && mesh->presence->members_look_ms == MSY_NEVER) {
-        mesh->presence->members_look_ms = mesh->now_ms + MSY_SWIM_LOOK_MS;
+    mesh->presence->members_epoch += changed ? 1 : 0;
+    if (changed && mesh->presence->members_tally_ms == MSY_NEVER) {
+        mesh->presence->members_tally_ms = mesh->now_ms + MSY_SWIM_TALLY_MS;
     }
 }
 
 void msy_presence_opened(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    msy_presence_look(mesh, link->presence->met);
+    msy_presence_recheck(mesh, link->presence->met);
 }
 
 void msy_presence_members(struct msy_mesh *mesh)
 {
-    mesh->presence->members_looks += 1;
+    mesh->presence->members_epoch += 1;
 }
 
 static void member_due(struct msy_mesh *mesh)
@@ -181,32 +182,32 @@ static void member_due(struct msy_mesh *mesh)
         struct msy_swim_event heard = {.type = MSY_SWIM_HEARD,
                                        .device = link->device,
                                        .heard_ms = link->heard_ms,
-                                       .beat_ms = msy_pace_metered_beat_ms(mesh, link)};
+                                       .beat_ms = msy_link_heartbeat_ms(mesh, link)};
         if (member_register(mesh, link)) {
             (void)member_step(mesh, &heard);
         } else {
             unmet = unmet || (link->state == MSY_LINK_LIVE && member_has_open(link));
         }
     }
-    if (mesh->presence->members_look_ms <= mesh->now_ms) {
-        mesh->presence->members_look_ms = MSY_NEVER;
+    if (mesh->presence->members_tally_ms <= mesh->now_ms) {
+        mesh->presence->members_tally_ms = MSY_NEVER;
         tick.type = MSY_SWIM_LOOK;
         (void)member_step(mesh, &tick);
         tick.type = MSY_SWIM_TICK;
     }
     (void)member_step(mesh, &tick);
-    if (unmet && mesh->presence->members_look_ms == MSY_NEVER) { /* Registration ran out of
-                                                                    memory. */
-        mesh->presence->members_look_ms = mesh->now_ms + MSY_SWIM_LOOK_MS;
+    if (unmet && mesh->presence->members_tally_ms == MSY_NEVER) { /* Registration ran out of
+                                                                     memory. */
+        mesh->presence->members_tally_ms = mesh->now_ms + MSY_SWIM_TALLY_MS;
         mesh->presence->members_at_ms =
-            msy_min_u64(mesh->presence->members_at_ms, mesh->presence->members_look_ms);
+            msy_min_u64(mesh->presence->members_at_ms, mesh->presence->members_tally_ms);
     }
 }
 
 void msy_presence_gone(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                        meshsync_status status)
 {
-    mesh->presence->neighbours.look_at_ms = mesh->now_ms;
+    mesh->presence->neighbours.check_at_ms = mesh->now_ms;
     if (link->presence != NULL && link->presence->met &&
         msy_session_with(mesh, link->device, link) == NULL) {
         msy_swim_gone(&mesh->presence->swim, link->device,
@@ -240,9 +241,9 @@ static meshsync_status member_heard(struct msy_mesh *mesh, struct msy_mesh_link 
 static meshsync_status member_on_updates(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                          meshsync_bytes content)
 {
-    struct msy_words updates;
-    struct msy_swim_event event = {.type = MSY_SWIM_WORDS, .words = &updates};
-    return member_heard(mesh, link, &event, msy_message_get_words(content, &updates));
+    struct msy_swim_updates updates;
+    struct msy_swim_event event = {.type = MSY_SWIM_UPDATES, .updates = &updates};
+    return member_heard(mesh, link, &event, msy_message_get_members(content, &updates));
 }
 
 static meshsync_status member_on_sight(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -271,9 +272,9 @@ static meshsync_status presence_open(struct msy_mesh *mesh, const struct msy_mes
     }
     mesh->presence = presence;
     presence->peer_time.ahead_ms_max = options->clock_ahead_ms_max;
-    presence->reunite_at_ms = MSY_NEVER;
+    presence->heal_at_ms = MSY_NEVER;
     presence->members_at_ms = MSY_NEVER;
-    presence->members_look_ms = MSY_NEVER;
+    presence->members_tally_ms = MSY_NEVER;
     presence->addresses_at_ms = MSY_NEVER;
     presence->beacon_at_ms = MSY_NEVER;
     msy_neighbour_init(mesh);
@@ -322,17 +323,17 @@ static void presence_due(struct msy_mesh *mesh)
     if (presence->members_at_ms <= mesh->now_ms) {
         member_due(mesh);
     }
-    if (presence->neighbours.near_at_ms <= mesh->now_ms ||
-        presence->neighbours.look_at_ms <= mesh->now_ms) {
+    if (presence->neighbours.views_at_ms <= mesh->now_ms ||
+        presence->neighbours.check_at_ms <= mesh->now_ms) {
         msy_neighbour_due(mesh);
     }
-    if (msy_timer_rings(mesh, &presence->neighbours.keep_at_ms)) {
-        msy_keep_due(mesh);
+    if (msy_timer_expired(mesh, &presence->neighbours.need_at_ms)) {
+        msy_unneeded_sessions_due(mesh);
     }
     if (presence->addresses_at_ms <= mesh->now_ms) {
         msy_mesh_address_due(mesh);
     }
-    if (msy_timer_rings(mesh, &presence->beacon_at_ms)) {
+    if (msy_timer_expired(mesh, &presence->beacon_at_ms)) {
         msy_beacon_due(mesh);
     }
 }
@@ -342,14 +343,14 @@ static uint64_t presence_next_ms(const struct msy_mesh *mesh)
     const struct msy_presence *presence = mesh->presence;
     uint64_t next_ms = msy_min_u64(presence->members_at_ms, presence->addresses_at_ms);
     next_ms = msy_min_u64(next_ms, presence->beacon_at_ms);
-    next_ms = msy_min_u64(next_ms, presence->neighbours.near_at_ms);
-    next_ms = msy_min_u64(next_ms, presence->neighbours.look_at_ms);
-    return msy_min_u64(next_ms, presence->neighbours.keep_at_ms);
+    next_ms = msy_min_u64(next_ms, presence->neighbours.views_at_ms);
+    next_ms = msy_min_u64(next_ms, presence->neighbours.check_at_ms);
+    return msy_min_u64(next_ms, presence->neighbours.need_at_ms);
 }
 
 /* --- Subsystem table --- */
 
-const struct msy_subject msy_presence_subject = {
+const struct msy_subsystem msy_presence_subject = {
     .open = presence_open,
     .end = presence_end,
     .event =
@@ -357,21 +358,21 @@ const struct msy_subject msy_presence_subject = {
             [MSY_MESH_PEER_ADD] = msy_mesh_address_seed,
             [MSY_MESH_PEER_REMOVE] = msy_mesh_address_seed,
             [MSY_MESH_LISTENING] = msy_mesh_address_listening,
-            [MSY_MESH_KNOWN] = msy_mesh_address_remembered,
-            [MSY_MESH_FOUND] = msy_mesh_address_spotted,
-            [MSY_MESH_OUTSIDE] = msy_mesh_address_outside,
+            [MSY_MESH_KNOWN] = msy_mesh_address_restore,
+            [MSY_MESH_FOUND] = msy_mesh_address_discovered,
+            [MSY_MESH_OUTSIDE] = msy_mesh_address_external,
             [MSY_MESH_LAN] = msy_beacon_start,
             [MSY_MESH_BEACON_FROM] = msy_beacon_make,
             [MSY_MESH_BEACON_IN] = msy_beacon_on,
         },
     .message =
         {
-            [MSY_MESSAGE_ADDRESSES] = msy_mesh_address_on_told,
+            [MSY_MESSAGE_ADDRESSES] = msy_mesh_address_on_message,
             [MSY_MESSAGE_MEMBERS] = member_on_updates,
             [MSY_MESSAGE_SIGHT] = member_on_sight,
             [MSY_MESSAGE_TALLY] = member_on_tally,
             [MSY_MESSAGE_NEAR] = msy_neighbour_on,
-            [MSY_MESSAGE_LEAN] = msy_keep_on,
+            [MSY_MESSAGE_LEAN] = msy_unneeded_sessions_on_lean,
         },
     .due = presence_due,
     .next_ms = presence_next_ms,

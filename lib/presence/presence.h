@@ -5,12 +5,12 @@
 #define MSY_PRESENCE_PRESENCE_H
 
 #include "peer/peer.h"
-#include "presence/address.h"
+#include "presence/address_book.h"
 #include "presence/address_gossip.h"
-#include "presence/listing.h"
+#include "presence/peer_info.h"
 #include "presence/peer_time.h"
 
-extern const struct msy_subject msy_presence_subject;
+extern const struct msy_subsystem msy_presence_subject;
 
 /* These functions allocate and free the presence state of a link. */
 meshsync_status msy_presence_open_link(struct msy_mesh *mesh, struct msy_mesh_link *link);
@@ -19,7 +19,7 @@ void msy_presence_close_link(struct msy_mesh *mesh, struct msy_mesh_link *link);
 void msy_presence_began(struct msy_mesh *mesh, uint64_t unix_ms);
 /* Schedules a membership check because a space opened in a session. `changed` means that the
  * members of a space have changed. */
-void msy_presence_look(struct msy_mesh *mesh, bool changed);
+void msy_presence_recheck(struct msy_mesh *mesh, bool changed);
 void msy_presence_opened(struct msy_mesh *mesh, const struct msy_mesh_link *link);
 /* Invalidates cached memberships, because the members of a space may have changed. */
 void msy_presence_members(struct msy_mesh *mesh);

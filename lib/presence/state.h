@@ -11,13 +11,13 @@
 
 struct msy_mesh_address {
     char text[MSY_ADDRESS_BYTES_MAX];
-    bool seed;     /* Supplied by the user, and retried forever. */
-    bool self;     /* Leads back to this node. */
-    bool own_word; /* Advertised by the device itself. */
-    bool told;     /* Advertised by some peer, so it may be passed on. */
-    bool old;      /* Not yet repeated in the device's new list of addresses. */
-    bool near;     /* The device supports NEAR, so a permanent session is optional. */
-    bool sought;   /* Needed by a space that has too few sessions. */
+    bool seed;       /* Supplied by the user, and retried forever. */
+    bool self;       /* Leads back to this node. */
+    bool first_hand; /* Advertised by the device itself. */
+    bool advertised; /* Advertised by some peer, so it may be passed on. */
+    bool stale;      /* Not yet repeated in the device's new list of addresses. */
+    bool near;       /* The device supports NEAR, so a permanent session is optional. */
+    bool sought;     /* Needed by a space that has too few sessions. */
     bool has_device;
     uint8_t device[MSY_DEVICE_BYTES];
     uint8_t instance[MSY_INSTANCE_BYTES]; /* Instance id from the last session. */
@@ -26,14 +26,14 @@ struct msy_mesh_address {
     uint64_t retry_at_ms;
     uint64_t heard_unix_ms;
     meshsync_status last_error;
-    char last_words[64];
+    char last_message[64];
 };
 
 struct msy_presence_link {
     bool met;                     /* The session is registered with SWIM. */
-    struct msy_session_need keep; /* Which side needs the session. */
+    struct msy_session_need need; /* Which side needs the session. */
     struct msy_peer_time_vote peer_time;
-    uint8_t told_hash[16]; /* Hash of the last ADDRESSES message sent. */
+    uint8_t sent_hash[16]; /* Hash of the last ADDRESSES message sent. */
 };
 
 struct msy_presence {
@@ -41,8 +41,8 @@ struct msy_presence {
     struct msy_swim swim;              /* Which devices are alive. */
     struct msy_swim_effects *members;  /* Effects of the last SWIM step; owned. */
     struct msy_store_txn *members_txn; /* Read transaction for the current step, or NULL. */
-    uint64_t members_looks;            /* Generation counter that invalidates cached memberships. */
-    uint64_t members_look_ms;          /* When to compare member tables with peers again. */
+    uint64_t members_epoch;            /* Generation counter that invalidates cached memberships. */
+    uint64_t members_tally_ms;         /* When to compare member tables with peers again. */
     uint64_t members_at_ms;            /* When to step SWIM next. */
     struct msy_neighbour_sessions neighbours;
     /* Address book. */
@@ -50,7 +50,7 @@ struct msy_presence {
     uint32_t addresses_count;
     uint32_t addresses_cap;
     uint64_t addresses_at_ms; /* Earliest time at which an address is due for dialling. */
-    uint64_t reunite_at_ms;   /* When to dial an unreachable device next, or MSY_NEVER. */
+    uint64_t heal_at_ms;      /* When to dial an unreachable device next, or MSY_NEVER. */
     char listening[MSY_LISTENING_MAX][MSY_ADDRESS_BYTES_MAX];
     uint32_t listening_count;
     /* LAN discovery. */

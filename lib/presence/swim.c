@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The SWIM state machine: merges membership updates, gossips them to peers and expires old members.
- * Failure detection is in presence/swim_watch.c. */
+ * Failure detection is in presence/swim_failure_detector.c. */
 #include "presence/swim.h"
 
 #include <string.h>
 
 #include "presence/swim_effects.h"
+#include "presence/swim_failure_detector.h"
 #include "presence/swim_table.h"
-#include "presence/swim_watch.h"
 
 enum {
     SWIM_AGE_ERROR_MS = 600000, /* Tolerated error in an age, from clock drift and network
@@ -21,7 +21,7 @@ static bool swim_may_share(const struct msy_swim *swim, const struct msy_swim_pe
                            const uint8_t device[MSY_DEVICE_BYTES], bool incoming)
 {
     const struct msy_swim_ports *ports = &swim->ports;
-    const uint8_t *to = peer->member->word.device;
+    const uint8_t *to = peer->member->update.device;
     return ports->may == NULL || memcmp(to, device, MSY_DEVICE_BYTES) == 0 ||
            ports->may(ports->user, to, device, incoming);
 }
@@ -29,20 +29,21 @@ static bool swim_may_share(const struct msy_swim *swim, const struct msy_swim_pe
 static bool swim_may_send(const struct msy_swim *swim, const struct msy_swim_peer *peer,
                           const struct msy_swim_member *member)
 {
-    return member->word.incarnation > 0 &&
-           (member == swim->self || swim_may_share(swim, peer, member->word.device, false));
+    return member->update.incarnation > 0 &&
+           (member == swim->self || swim_may_share(swim, peer, member->update.device, false));
 }
 
 static bool swim_has_capacity(const struct msy_swim_run *run, const struct msy_swim_send *send)
 {
-    return send->words_count < MSY_WORDS_MAX && run->effects->words_count < MSY_SWIM_WORDS_MAX;
+    return send->updates_count < MSY_MESSAGE_UPDATES_MAX &&
+           run->effects->updates_count < MSY_SWIM_UPDATES_MAX;
 }
 
 static void swim_put(struct msy_swim_run *run, struct msy_swim_send *send,
-                     const struct msy_word *update, uint64_t born_ms)
+                     const struct msy_swim_update *update, uint64_t born_ms)
 {
-    struct msy_word *put = &run->effects->words[run->effects->words_count++];
-    send->words_count += 1;
+    struct msy_swim_update *put = &run->effects->updates[run->effects->updates_count++];
+    send->updates_count += 1;
     *put = *update;
     put->age_s = (uint32_t)((run->swim->long_ms - born_ms) / 1000);
 }
@@ -51,19 +52,19 @@ static void swim_send_news(struct msy_swim_run *run, struct msy_swim_peer *peer,
                            struct msy_swim_send *send)
 {
     const struct msy_swim_member *member = run->swim->newest;
-    if (member == NULL || member->change <= peer->told) {
+    if (member == NULL || member->change <= peer->sent_change) {
         return;
     }
-    while (member->older != NULL && member->older->change > peer->told) {
+    while (member->older != NULL && member->older->change > peer->sent_change) {
         member = member->older;
     }
     for (; member != NULL && swim_has_capacity(run, send); member = member->newer) {
-        peer->told = member->change;
-        bool knows = (member->told_by & msy_swim_bit(peer)) != 0 ||
-                     (member == peer->member && member->word.state == MSY_WORD_ALIVE &&
-                      peer->said >= member->word.incarnation);
+        peer->sent_change = member->change;
+        bool knows = (member->known_by & msy_swim_bit(peer)) != 0 ||
+                     (member == peer->member && member->update.state == MSY_SWIM_ALIVE &&
+                      peer->own_incarnation >= member->update.incarnation);
         if (!knows && swim_may_send(run->swim, peer, member)) {
-            swim_put(run, send, &member->word, member->born_ms);
+            swim_put(run, send, &member->update, member->born_ms);
         }
     }
 }
@@ -77,12 +78,12 @@ static void swim_send_bins(struct msy_swim_run *run, struct msy_swim_peer *peer,
     for (; peer->fill != 0 && at < swim->members_count; at++) {
         const struct msy_swim_member *member = swim->members[at];
         if (!swim_has_capacity(run, send)) {
-            memcpy(peer->fill_from, member->word.device, sizeof peer->fill_from);
+            memcpy(peer->fill_from, member->update.device, sizeof peer->fill_from);
             return;
         }
-        if ((peer->fill >> msy_swim_bin(member->word.device) & 1) != 0 &&
+        if ((peer->fill >> msy_swim_bin(member->update.device) & 1) != 0 &&
             swim_may_send(swim, peer, member)) {
-            swim_put(run, send, &member->word, member->born_ms);
+            swim_put(run, send, &member->update, member->born_ms);
         }
     }
     peer->fill = 0;
@@ -97,16 +98,16 @@ static void swim_tally(const struct msy_swim *swim, const struct msy_swim_peer *
     for (uint32_t i = 0; i < swim->members_count; i++) {
         const struct msy_swim_member *member = swim->members[i];
         if (swim_may_send(swim, peer, member)) {
-            tally->bins[msy_swim_bin(member->word.device) % count] ^= member->sum;
+            tally->bins[msy_swim_bin(member->update.device) % count] ^= member->sum;
         }
     }
 }
 
 static bool swim_has_pending(const struct msy_swim *swim, const struct msy_swim_peer *peer)
 {
-    return peer->live && !peer->mute &&
-           (peer->warned || peer->tallies != 0 || peer->fill != 0 || peer->told < swim->change ||
-            peer->told_s != swim->patience_s);
+    return peer->live && !peer->legacy &&
+           (peer->warned || peer->tallies != 0 || peer->fill != 0 ||
+            peer->sent_change < swim->change || peer->sent_grace_s != swim->grace_s);
 }
 
 /* Schedules a send after a short random delay. If the same update arrives from the peer meanwhile,
@@ -114,34 +115,35 @@ static bool swim_has_pending(const struct msy_swim *swim, const struct msy_swim_
 static void swim_schedule(struct msy_swim *swim, struct msy_swim_peer *peer)
 {
     bool wait = peer->tallies == 0 && !peer->warned;
-    uint64_t at_ms = swim->now_ms + (wait ? msy_prng_below(&swim->prng, MSY_SWIM_TELL_MS / 2) : 0);
-    peer->owed = true;
+    uint64_t at_ms =
+        swim->now_ms + (wait ? msy_prng_below(&swim->prng, MSY_SWIM_GOSSIP_MS / 2) : 0);
+    peer->scheduled = true;
     peer->tell_at_ms = at_ms > peer->tell_at_ms ? at_ms : peer->tell_at_ms;
 }
 
 static void swim_send_updates(struct msy_swim_run *run, struct msy_swim_peer *peer)
 {
     const struct msy_swim *swim = run->swim;
-    struct msy_swim_send *send = msy_swim_send(run, peer, MSY_SWIM_SEND_WORDS);
+    struct msy_swim_send *send = msy_swim_send(run, peer, MSY_SWIM_SEND_UPDATES);
     if (send == NULL) {
         return;
     }
-    send->words_first = run->effects->words_count;
-    send->patience_s = swim->patience_s;
+    send->updates_first = run->effects->updates_count;
+    send->grace_s = swim->grace_s;
     if (peer->warned) {
         swim_put(run, send, &peer->warning, swim->long_ms);
         peer->warned = false;
     }
     swim_send_news(run, peer, send);
     swim_send_bins(run, peer, send);
-    if (send->words_count == 0 && peer->told_s == swim->patience_s) {
+    if (send->updates_count == 0 && peer->sent_grace_s == swim->grace_s) {
         run->effects->sends_count -= 1; /* Nothing was new to this peer, so drop the message. */
     } else {
         bool metered =
             peer->beat_ms > swim->beat_ms; /* A metered link batches updates for longer. */
-        peer->tell_at_ms = swim->now_ms + (metered ? peer->beat_ms : MSY_SWIM_TELL_MS);
+        peer->tell_at_ms = swim->now_ms + (metered ? peer->beat_ms : MSY_SWIM_GOSSIP_MS);
     }
-    peer->told_s = swim->patience_s;
+    peer->sent_grace_s = swim->grace_s;
 }
 
 static void swim_send_tally(struct msy_swim_run *run, struct msy_swim_peer *peer)
@@ -160,17 +162,17 @@ static void swim_flush(struct msy_swim_run *run, struct msy_swim_peer *peer)
 {
     struct msy_swim *swim = run->swim;
     const struct msy_swim_effects *effects = run->effects;
-    bool leaving = swim->self->word.state == MSY_WORD_LEFT;
+    bool leaving = swim->self->update.state == MSY_SWIM_LEFT;
     if (!swim_has_pending(swim, peer)) {
         return;
     }
-    if (!peer->owed) {
+    if (!peer->scheduled) {
         swim_schedule(swim, peer);
     }
     if ((leaving || swim->now_ms >= peer->tell_at_ms) &&
         effects->sends_count + 2 <= MSY_SWIM_SENDS_MAX &&
-        effects->words_count + 3 <= MSY_SWIM_WORDS_MAX) {
-        peer->owed = false;
+        effects->updates_count + 3 <= MSY_SWIM_UPDATES_MAX) {
+        peer->scheduled = false;
         swim_send_updates(run, peer);
         swim_send_tally(run, peer);
     }
@@ -180,31 +182,32 @@ static void swim_flush(struct msy_swim_run *run, struct msy_swim_peer *peer)
 
 /* Handles an update about this node. A false claim is refuted with a new incarnation. Incarnations
  * from an earlier run are not persisted, and are overridden in the same way. */
-static void swim_on_self(struct msy_swim *swim, const struct msy_word *update)
+static void swim_on_self(struct msy_swim *swim, const struct msy_swim_update *update)
 {
     const struct msy_swim_member *self = swim->self;
     uint64_t age_ms = swim->long_ms - self->born_ms;
-    bool ours = update->incarnation == self->word.incarnation && update->state == MSY_WORD_ALIVE &&
+    bool ours = update->incarnation == self->update.incarnation &&
+                update->state == MSY_SWIM_ALIVE &&
                 (uint64_t)update->age_s * 1000 <= age_ms + SWIM_AGE_ERROR_MS;
-    if (self->word.state == MSY_WORD_LEFT || update->incarnation < self->word.incarnation || ours ||
-        update->incarnation - self->word.incarnation > MSY_SWIM_JUMP_MAX) {
+    if (self->update.state == MSY_SWIM_LEFT || update->incarnation < self->update.incarnation ||
+        ours || update->incarnation - self->update.incarnation > MSY_SWIM_JUMP_MAX) {
         return;
     }
-    if (update->state == MSY_WORD_SUSPECT && swim->refutes == 0) {
-        msy_swim_ail(swim);
+    if (update->state == MSY_SWIM_SUSPECT && swim->refutes == 0) {
+        msy_swim_degrade_health(swim);
     }
     swim->refutes = update->incarnation > swim->refutes ? update->incarnation : swim->refutes;
 }
 
 static void swim_apply(struct msy_swim_run *run, struct msy_swim_member *member,
-                       const struct msy_word *update, const struct msy_swim_peer *from)
+                       const struct msy_swim_update *update, const struct msy_swim_peer *from)
 {
     struct msy_swim *swim = run->swim;
     uint64_t age_ms = (uint64_t)update->age_s * 1000;
-    bool same = update->incarnation == member->word.incarnation;
-    bool begins = !same || update->state != member->word.state;
-    member->word = *update;
-    member->word.age_s = 0;
+    bool same = update->incarnation == member->update.incarnation;
+    bool begins = !same || update->state != member->update.state;
+    member->update = *update;
+    member->update.age_s = 0;
     /* Within one incarnation, keep the earliest start time reported. */
     uint64_t born_ms = swim->long_ms - age_ms;
     member->born_ms = same && member->born_ms < born_ms ? member->born_ms : born_ms;
@@ -213,14 +216,14 @@ static void swim_apply(struct msy_swim_run *run, struct msy_swim_member *member,
     member->asked_count = 0;
     msy_swim_changed(swim, member, from);
     swim->members_at_ms = swim->now_ms; /* Recompute the members' deadlines. */
-    msy_swim_watch_told(run, member, age_ms);
-    msy_swim_show(run, member);
+    msy_swim_watch_on_update(run, member, age_ms);
+    msy_swim_report(run, member);
 }
 
 /* True if the update supersedes the known state of the member. */
-static bool swim_is_news(struct msy_swim_member *member, const struct msy_word *update)
+static bool swim_is_news(struct msy_swim_member *member, const struct msy_swim_update *update)
 {
-    const struct msy_word *own = &member->word;
+    const struct msy_swim_update *own = &member->update;
     if (own->incarnation != 0 && update->incarnation > own->incarnation + MSY_SWIM_JUMP_MAX) {
         return false;
     }
@@ -231,24 +234,25 @@ static bool swim_is_news(struct msy_swim_member *member, const struct msy_word *
 /* Handles an update that matches the known state. Merges new accusers, which shorten the suspicion
  * timeout, or records that the peer is up to date. */
 static void swim_merge(struct msy_swim *swim, struct msy_swim_member *member,
-                       const struct msy_word *update, const struct msy_swim_peer *from)
+                       const struct msy_swim_update *update, const struct msy_swim_peer *from)
 {
     bool more = false;
-    if (update->incarnation != member->word.incarnation || update->state != member->word.state) {
+    if (update->incarnation != member->update.incarnation ||
+        update->state != member->update.state) {
         return;
     }
-    for (uint32_t i = 0; i < update->accusers_count && update->state == MSY_WORD_SUSPECT; i++) {
-        more = msy_swim_name(member, update->accusers[i]) || more;
+    for (uint32_t i = 0; i < update->accusers_count && update->state == MSY_SWIM_SUSPECT; i++) {
+        more = msy_swim_add_accuser(member, update->accusers[i]) || more;
     }
     if (more) {
         msy_swim_changed(swim, member, from);
-    } else if (update->accusers_count >= member->word.accusers_count) {
-        member->told_by |= msy_swim_bit(from);
+    } else if (update->accusers_count >= member->update.accusers_count) {
+        member->known_by |= msy_swim_bit(from);
     }
 }
 
 static void swim_on_update(struct msy_swim_run *run, struct msy_swim_peer *from,
-                           const struct msy_word *update)
+                           const struct msy_swim_update *update)
 {
     struct msy_swim *swim = run->swim;
     struct msy_swim_member *member = msy_swim_get(swim, update->device);
@@ -261,24 +265,24 @@ static void swim_on_update(struct msy_swim_run *run, struct msy_swim_peer *from,
         return;
     }
     if (member == NULL) {
-        member = (uint64_t)update->age_s * 1000 < MSY_SWIM_TEACH_MS
+        member = (uint64_t)update->age_s * 1000 < MSY_SWIM_ADOPT_MS
                      ? msy_swim_add(swim, update->device)
                      : NULL;
     }
     if (member == NULL) {
         return;
     }
-    if (member->peer == from && update->incarnation > from->said) {
-        from->said = update->incarnation;
+    if (member->peer == from && update->incarnation > from->own_incarnation) {
+        from->own_incarnation = update->incarnation;
     }
-    if (member->peer == from && update->state != MSY_WORD_ALIVE && update->state != MSY_WORD_LEFT) {
+    if (member->peer == from && update->state != MSY_SWIM_ALIVE && update->state != MSY_SWIM_LEFT) {
         return; /* The sender is evidently neither suspect nor dead. */
     }
     if (!swim_is_news(member, update)) {
         swim_merge(swim, member, update, from);
         return;
     }
-    if (update->state != MSY_WORD_ALIVE && member->peer != from &&
+    if (update->state != MSY_SWIM_ALIVE && member->peer != from &&
         msy_swim_hears(swim, member->peer)) {
         /* This node still hears the device, so it forwards the claim only to the device, which can
          * refute it. */
@@ -290,14 +294,14 @@ static void swim_on_update(struct msy_swim_run *run, struct msy_swim_peer *from,
 }
 
 static void swim_on_updates(struct msy_swim_run *run, struct msy_swim_peer *from,
-                            const struct msy_words *updates)
+                            const struct msy_swim_updates *updates)
 {
-    struct msy_words rest = *updates;
-    struct msy_word update;
-    from->member->patience_ms = updates->patience_s < MSY_SWIM_PATIENCE_S_MAX
-                                    ? (uint64_t)updates->patience_s * 1000
-                                    : (uint64_t)MSY_SWIM_PATIENCE_S_MAX * 1000;
-    while (msy_words_next(&rest, &update)) {
+    struct msy_swim_updates rest = *updates;
+    struct msy_swim_update update;
+    from->member->grace_ms = updates->grace_s < MSY_SWIM_PATIENCE_S_MAX
+                                 ? (uint64_t)updates->grace_s * 1000
+                                 : (uint64_t)MSY_SWIM_PATIENCE_S_MAX * 1000;
+    while (msy_swim_updates_next(&rest, &update)) {
         swim_on_update(run, from, &update);
     }
 }
@@ -308,7 +312,7 @@ static void swim_on_sight(struct msy_swim_run *run, struct msy_swim_peer *from,
     struct msy_swim_member *member = msy_swim_by_prefix(run->swim, sight->device);
     struct msy_swim_peer *peer = member != NULL ? member->peer : NULL;
     if (peer != NULL && peer != from &&
-        swim_may_share(run->swim, from, member->word.device, false)) {
+        swim_may_share(run->swim, from, member->update.device, false)) {
         msy_swim_on_sight(run, from, peer, sight);
     }
 }
@@ -333,7 +337,7 @@ static void swim_on_tally(struct msy_swim *swim, struct msy_swim_peer *from,
     from->fill |= differ;
     memset(from->fill_from, 0, sizeof from->fill_from);
     if (!theirs->reply &&
-        (from->tallied_ms == 0 || swim->now_ms - from->tallied_ms >= MSY_SWIM_LOOK_MS)) {
+        (from->tallied_ms == 0 || swim->now_ms - from->tallied_ms >= MSY_SWIM_TALLY_MS)) {
         from->tallies = MSY_TALLY_BINS; /* The peer does not have our checksums yet. */
         from->replies = true;
     }
@@ -351,29 +355,29 @@ static uint64_t swim_member_at(const struct msy_swim *swim, const struct msy_swi
     if (member == swim->self || member->peer != NULL) {
         return UINT64_MAX;
     }
-    return member->word.state == MSY_WORD_SUSPECT && verdict_ms < at_ms ? verdict_ms : at_ms;
+    return member->update.state == MSY_SWIM_SUSPECT && verdict_ms < at_ms ? verdict_ms : at_ms;
 }
 
 static void swim_members_due(struct msy_swim_run *run)
 {
     struct msy_swim *swim = run->swim;
     uint64_t next_ms = UINT64_MAX;
-    if (swim->now_ms < swim->members_at_ms && !swim->unshown) {
+    if (swim->now_ms < swim->members_at_ms && !swim->unreported) {
         return;
     }
-    swim->unshown = false;
+    swim->unreported = false;
     for (uint32_t i = swim->members_count; i-- > 0;) {
         struct msy_swim_member *member = swim->members[i];
         if (swim_member_at(swim, member) <= swim->now_ms) {
             if (swim->long_ms - member->born_ms >= MSY_SWIM_LEASE_MS) {
-                msy_swim_forget(swim, i);
+                msy_swim_remove(swim, i);
                 continue;
             }
-            member->word.state = MSY_WORD_DEAD; /* The suspicion timed out without a verdict. */
+            member->update.state = MSY_SWIM_DEAD; /* The suspicion timed out without a verdict. */
             member->since_ms = swim->now_ms;
             msy_swim_changed(swim, member, NULL);
         }
-        msy_swim_show(run, member);
+        msy_swim_report(run, member);
         uint64_t at_ms = swim_member_at(swim, member);
         next_ms = at_ms < next_ms ? at_ms : next_ms;
     }
@@ -386,13 +390,13 @@ static void swim_renew(struct msy_swim *swim)
 {
     struct msy_swim_member *self = swim->self;
     bool doubted = swim->refutes != 0 && swim->now_ms >= swim->refuted_ms + MSY_SWIM_REFUTE_MS;
-    if (self->word.state == MSY_WORD_LEFT || (!doubted && swim->long_ms < swim->renew_at_ms)) {
+    if (self->update.state == MSY_SWIM_LEFT || (!doubted && swim->long_ms < swim->renew_at_ms)) {
         return;
     }
-    uint64_t last = doubted ? swim->refutes : self->word.incarnation;
+    uint64_t last = doubted ? swim->refutes : self->update.incarnation;
     swim->refuted_ms = doubted ? swim->now_ms : swim->refuted_ms;
     swim->refutes = doubted ? 0 : swim->refutes;
-    self->word.incarnation = last < MSY_SEQ_MAX ? last + 1 : last;
+    self->update.incarnation = last < MSY_SEQ_MAX ? last + 1 : last;
     self->born_ms = swim->long_ms;
     swim->renew_at_ms =
         swim->long_ms + MSY_SWIM_LEASE_MS / 4 + msy_prng_below(&swim->prng, MSY_SWIM_LEASE_MS / 4);
@@ -404,12 +408,12 @@ static uint64_t swim_timer(const struct msy_swim *swim)
     uint64_t next_ms = swim->members_at_ms;
     uint64_t renew_ms = swim->now_ms + (swim->renew_at_ms - swim->long_ms);
     uint64_t refute_ms = swim->refuted_ms + MSY_SWIM_REFUTE_MS;
-    if (swim->self->word.state == MSY_WORD_LEFT) {
+    if (swim->self->update.state == MSY_SWIM_LEFT) {
         return UINT64_MAX;
     }
     next_ms = renew_ms < next_ms ? renew_ms : next_ms;
     next_ms = swim->refutes != 0 && refute_ms < next_ms ? refute_ms : next_ms;
-    next_ms = swim->unshown ? swim->now_ms : next_ms;
+    next_ms = swim->unreported ? swim->now_ms : next_ms;
     for (uint32_t i = 0; i < swim->peers_count; i++) {
         const struct msy_swim_peer *peer = swim->peers[i];
         uint64_t at_ms = msy_swim_watch_at(swim, peer);
@@ -436,7 +440,7 @@ static void swim_compare_all(struct msy_swim *swim)
 
 static void swim_leave(struct msy_swim *swim)
 {
-    swim->self->word.state = MSY_WORD_LEFT;
+    swim->self->update.state = MSY_SWIM_LEFT;
     msy_swim_changed(swim, swim->self, NULL);
 }
 
@@ -453,7 +457,7 @@ static meshsync_status swim_event(struct msy_swim_run *run, const struct msy_swi
     case MSY_SWIM_LOOK: swim_compare_all(swim); return MESHSYNC_OK;
     case MSY_SWIM_LEAVE: swim_leave(swim); return MESHSYNC_OK;
     case MSY_SWIM_HEARD:
-    case MSY_SWIM_WORDS:
+    case MSY_SWIM_UPDATES:
     case MSY_SWIM_SIGHT:
     case MSY_SWIM_TALLY: break;
     }
@@ -463,8 +467,8 @@ static meshsync_status swim_event(struct msy_swim_run *run, const struct msy_swi
     if (event->type == MSY_SWIM_HEARD) {
         peer->beat_ms = event->beat_ms > swim->beat_ms ? event->beat_ms : swim->beat_ms;
         msy_swim_heard(run, peer, event->heard_ms);
-    } else if (event->type == MSY_SWIM_WORDS) {
-        swim_on_updates(run, peer, event->words);
+    } else if (event->type == MSY_SWIM_UPDATES) {
+        swim_on_updates(run, peer, event->updates);
     } else if (event->type == MSY_SWIM_SIGHT) {
         swim_on_sight(run, peer, event->sight);
     } else {
@@ -484,16 +488,15 @@ static void swim_clock(struct msy_swim *swim, const struct msy_swim_event *event
     swim->long_ms += slept ? wall_ms : passed_ms;
     if (slept) {
         swim_compare_all(
-            swim); /* If the clock was merely set, peers restore the members that expire
-                            now. */
+            swim); /* If the clock was merely set, peers restore the members that expire now. */
         swim->members_at_ms = now_ms;
     }
-    if (swim->self->shown_unix_ms == 0) {
-        swim->self->shown_unix_ms = event->unix_ms; /* The time was unknown at initialization. */
+    if (swim->self->reported_unix_ms == 0) {
+        swim->self->reported_unix_ms = event->unix_ms; /* The time was unknown at initialization. */
     }
     swim->now_ms = now_ms;
     swim->unix_ms = event->unix_ms;
-    msy_swim_judge_self(swim);
+    msy_swim_check_stall(swim);
 }
 
 meshsync_status msy_swim_step(struct msy_swim *swim, const struct msy_swim_event *event,
@@ -501,8 +504,8 @@ meshsync_status msy_swim_step(struct msy_swim *swim, const struct msy_swim_event
 {
     struct msy_swim_run run = {.swim = swim, .effects = effects};
     effects->sends_count = 0;
-    effects->words_count = 0;
-    effects->turns_count = 0;
+    effects->updates_count = 0;
+    effects->transitions_count = 0;
     swim_clock(swim, event);
     meshsync_status status = swim_event(&run, event);
     swim_members_due(&run);
@@ -549,8 +552,8 @@ meshsync_status msy_swim_init(struct msy_swim *swim, const struct msy_swim_optio
     }
     swim->renew_at_ms = swim->long_ms;
     swim_renew(swim);
-    swim->self->shown = MSY_WORD_ALIVE;
-    swim->self->shown_unix_ms = unix_ms;
+    swim->self->reported = MSY_SWIM_ALIVE;
+    swim->self->reported_unix_ms = unix_ms;
     return MESHSYNC_OK;
 }
 

@@ -40,14 +40,14 @@ struct msy_swim_options {
 };
 
 enum msy_swim_event_type {
-    MSY_SWIM_TICK = 1,  /* Runs failure detection. Report HEARD events first. */
-    MSY_SWIM_MET = 2,   /* device has a new session and shares a space with this node. */
-    MSY_SWIM_HEARD = 3, /* Data arrived from device at heard_ms. */
-    MSY_SWIM_WORDS = 4, /* device sent MEMBERS. */
-    MSY_SWIM_SIGHT = 5, /* device sent SIGHT. */
-    MSY_SWIM_TALLY = 6, /* device sent TALLY. */
-    MSY_SWIM_LOOK = 7,  /* The members of a space changed. */
-    MSY_SWIM_LEAVE = 8  /* This node is stopping and must notify all peers. */
+    MSY_SWIM_TICK = 1,    /* Runs failure detection. Report HEARD events first. */
+    MSY_SWIM_MET = 2,     /* device has a new session and shares a space with this node. */
+    MSY_SWIM_HEARD = 3,   /* Data arrived from device at heard_ms. */
+    MSY_SWIM_UPDATES = 4, /* device sent MEMBERS. */
+    MSY_SWIM_SIGHT = 5,   /* device sent SIGHT. */
+    MSY_SWIM_TALLY = 6,   /* device sent TALLY. */
+    MSY_SWIM_LOOK = 7,    /* The members of a space changed. */
+    MSY_SWIM_LEAVE = 8    /* This node is stopping and must notify all peers. */
 };
 
 struct msy_swim_event {
@@ -57,14 +57,14 @@ struct msy_swim_event {
     const uint8_t *device; /* Unset for TICK, LOOK and LEAVE. All pointers are borrowed. */
     uint64_t heard_ms;
     uint64_t beat_ms; /* HEARD: the peer's heartbeat interval, or 0 for the default. */
-    bool mute;        /* MET: the peer does not support the SWIM messages. */
-    const struct msy_words *words;
+    bool legacy;      /* MET: the peer does not support the SWIM messages. */
+    const struct msy_swim_updates *updates;
     const struct msy_sight *sight;
     const struct msy_tally *tally;
 };
 
 enum msy_swim_send_type {
-    MSY_SWIM_SEND_WORDS = 1, /* A MEMBERS message: a range of the step's updates. */
+    MSY_SWIM_SEND_UPDATES = 1, /* A MEMBERS message: a range of the step's updates. */
     MSY_SWIM_SEND_SIGHT = 2,
     MSY_SWIM_SEND_TALLY = 3
 };
@@ -72,24 +72,25 @@ enum msy_swim_send_type {
 struct msy_swim_send {
     enum msy_swim_send_type type;
     uint8_t device[MSY_DEVICE_BYTES];
-    uint32_t words_first, words_count;
-    uint32_t patience_s;
+    uint32_t updates_first, updates_count;
+    uint32_t grace_s;
     struct msy_sight sight;
     struct msy_tally tally;
 };
 
-struct msy_swim_turn {
+struct msy_swim_transition {
     uint8_t device[MSY_DEVICE_BYTES];
-    enum msy_word_state state;
+    enum msy_swim_state state;
     bool returned; /* The device is alive after having been dead or having left. */
 };
 
 /* Output of a step, owned by the caller. Each step resets it. */
 struct msy_swim_effects {
-    uint32_t sends_count, words_count, turns_count;
+    uint32_t sends_count, updates_count, transitions_count;
     struct msy_swim_send sends[MSY_SWIM_SENDS_MAX];
-    struct msy_word words[MSY_SWIM_WORDS_MAX];
-    struct msy_swim_turn turns[MSY_SWIM_TURNS_MAX]; /* Changes of a device's reported state. */
+    struct msy_swim_update updates[MSY_SWIM_UPDATES_MAX];
+    struct msy_swim_transition
+        transitions[MSY_SWIM_TURNS_MAX]; /* Changes of a device's reported state. */
 };
 
 /* A monitored device: it has a session, or lost its session and has no verdict yet. */
@@ -99,13 +100,13 @@ struct msy_swim_peer {
     uint32_t slot;    /* Index for msy_swim_bit(); unique if below 64. */
     bool live;        /* The peer has a session. */
     bool parted;      /* The session was closed deliberately, so monitoring ends. */
-    bool mute;        /* The peer does not support the SWIM messages. */
-    bool owed;        /* A send is scheduled for tell_at_ms. */
+    bool legacy;      /* The peer does not support the SWIM messages. */
+    bool scheduled;   /* A send is scheduled for tell_at_ms. */
     bool alone;       /* Suspected while no other peer could be asked. */
     bool replies;     /* The pending TALLY is a reply. */
     bool warned;      /* `warning`, an update about this peer, must be sent to it. */
-    struct msy_word warning;
-    enum msy_word_state verdict; /* Local verdict: ALIVE, SUSPECT or DEAD. */
+    struct msy_swim_update warning;
+    enum msy_swim_state verdict; /* Local verdict: ALIVE, SUSPECT or DEAD. */
     uint64_t heard_ms;           /* When this node last heard from the peer. */
     uint64_t seen_ms;            /* When another node last heard from the peer. */
     uint64_t accused_ms;         /* When this node began to suspect the peer, or 0. */
@@ -113,10 +114,10 @@ struct msy_swim_peer {
     uint64_t tell_at_ms;                 /* Earliest time of the next send. */
     uint32_t tallies;                    /* Number of checksums in the pending TALLY, or 0. */
     uint64_t tallied_ms;                 /* When a full TALLY was last sent, or 0 if never. */
-    uint64_t told;                       /* Number of the last table change processed for this
+    uint64_t sent_change;                /* Number of the last table change processed for this
                                             peer. */
-    uint64_t said;                       /* Latest incarnation that the peer reported for itself. */
-    uint32_t told_s;                     /* The grace period that was last sent to the peer. */
+    uint64_t own_incarnation;            /* Latest incarnation that the peer reported for itself. */
+    uint32_t sent_grace_s;               /* The grace period that was last sent to the peer. */
     uint32_t fill;                       /* Bit mask of the bins whose members must all be sent. */
     uint8_t fill_from[MSY_DEVICE_BYTES]; /* The device at which to resume sending bins. */
     uint32_t asked_count;                /* Most peers probed in one round since the peer fell
@@ -124,21 +125,21 @@ struct msy_swim_peer {
 };
 
 struct msy_swim_member {
-    struct msy_word word;          /* Latest update; not gossiped if incarnation is 0. age_s is
+    struct msy_swim_update update; /* Latest update; not gossiped if incarnation is 0. age_s is
                                       unused. */
     uint64_t born_ms;              /* Start of the incarnation, on the long_ms clock. */
     uint64_t since_ms;             /* When the current state began. */
     uint64_t change;               /* Number of the last table change to this member. */
-    uint64_t told_by;              /* Bit mask of the peers that already have this update. */
+    uint64_t known_by;             /* Bit mask of the peers that already have this update. */
     uint32_t sum;                  /* Checksum of the update, for TALLY. */
-    enum msy_word_state shown;     /* State reported to the application, or 0 if none yet. */
-    uint64_t shown_unix_ms;        /* When the reported state began. */
-    uint64_t patience_ms;          /* The grace period that the member last requested. */
+    enum msy_swim_state reported;  /* State reported to the application, or 0 if none yet. */
+    uint64_t reported_unix_ms;     /* When the reported state began. */
+    uint64_t grace_ms;             /* The grace period that the member last requested. */
     uint32_t silent_s;             /* Length of its silence when this node suspected it. */
     uint32_t asked_count;          /* Number of peers probed before this node suspected it. */
     struct msy_swim_peer *peer;    /* Owned, or NULL if the member is not monitored. */
     uint32_t in_space;             /* Cache for the caller: a space that the member belongs to. */
-    uint64_t in_look;              /* The caller's generation counter for that cache entry. */
+    uint64_t in_epoch;             /* The caller's generation counter for that cache entry. */
     struct msy_swim_member *newer; /* List ordered by change number. */
     struct msy_swim_member *older;
 };
@@ -164,10 +165,10 @@ struct msy_swim {
     uint64_t refutes; /* Incarnation of this node that must be refuted, or 0. */
     uint32_t health;  /* Lifeguard score: 0 is healthy, and higher values extend timeouts. */
     uint64_t health_at_ms;
-    uint32_t patience_s; /* The grace period that this node requests from its peers. */
-    uint64_t patience_until_ms;
+    uint32_t grace_s; /* The grace period that this node requests from its peers. */
+    uint64_t grace_until_ms;
     uint64_t refused_count; /* Devices rejected because the table was full. */
-    bool unshown;           /* A state change did not fit in the effects. */
+    bool unreported;        /* A state change did not fit in the effects. */
 };
 
 meshsync_status msy_swim_init(struct msy_swim *swim, const struct msy_swim_options *options,

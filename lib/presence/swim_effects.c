@@ -14,37 +14,38 @@ struct msy_swim_send *msy_swim_send(struct msy_swim_run *run, const struct msy_s
     struct msy_swim_send *send = &effects->sends[effects->sends_count++];
     memset(send, 0, sizeof *send);
     send->type = type;
-    memcpy(send->device, peer->member->word.device, sizeof send->device);
+    memcpy(send->device, peer->member->update.device, sizeof send->device);
     return send;
 }
 
 /* Returns the state to report. For a monitored device the local verdict takes precedence, unless
  * the device announced that it left. */
-static enum msy_word_state effects_state(const struct msy_swim_member *member)
+static enum msy_swim_state effects_state(const struct msy_swim_member *member)
 {
-    if (member->peer == NULL || member->word.state == MSY_WORD_LEFT) {
-        return (enum msy_word_state)member->word.state;
+    if (member->peer == NULL || member->update.state == MSY_SWIM_LEFT) {
+        return (enum msy_swim_state)member->update.state;
     }
     return member->peer->verdict;
 }
 
-void msy_swim_show(struct msy_swim_run *run, struct msy_swim_member *member)
+void msy_swim_report(struct msy_swim_run *run, struct msy_swim_member *member)
 {
     struct msy_swim_effects *effects = run->effects;
-    enum msy_word_state state = effects_state(member);
-    if (state == member->shown) {
+    enum msy_swim_state state = effects_state(member);
+    if (state == member->reported) {
         return;
     }
     if (member != run->swim->self) {
-        if (effects->turns_count >= MSY_SWIM_TURNS_MAX) {
-            run->swim->unshown = true;
+        if (effects->transitions_count >= MSY_SWIM_TURNS_MAX) {
+            run->swim->unreported = true;
             return;
         }
-        struct msy_swim_turn *transition = &effects->turns[effects->turns_count++];
-        memcpy(transition->device, member->word.device, sizeof transition->device);
+        struct msy_swim_transition *transition =
+            &effects->transitions[effects->transitions_count++];
+        memcpy(transition->device, member->update.device, sizeof transition->device);
         transition->state = state;
-        transition->returned = state == MSY_WORD_ALIVE && member->shown >= MSY_WORD_DEAD;
+        transition->returned = state == MSY_SWIM_ALIVE && member->reported >= MSY_SWIM_DEAD;
     }
-    member->shown = state;
-    member->shown_unix_ms = run->swim->unix_ms;
+    member->reported = state;
+    member->reported_unix_ms = run->swim->unix_ms;
 }

@@ -15,6 +15,6 @@ struct msy_swim_run {
 struct msy_swim_send *msy_swim_send(struct msy_swim_run *run, const struct msy_swim_peer *peer,
                                     enum msy_swim_send_type type);
 /* Recomputes a member's reported state, and emits an effect if it changed. */
-void msy_swim_show(struct msy_swim_run *run, struct msy_swim_member *member);
+void msy_swim_report(struct msy_swim_run *run, struct msy_swim_member *member);
 
 #endif

@@ -14,7 +14,7 @@ uint32_t msy_swim_lower(const struct msy_swim *swim, const uint8_t device[MSY_DE
     uint32_t high = swim->members_count;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
-        if (memcmp(swim->members[middle]->word.device, device, MSY_DEVICE_BYTES) < 0) {
+        if (memcmp(swim->members[middle]->update.device, device, MSY_DEVICE_BYTES) < 0) {
             low = middle + 1;
         } else {
             high = middle;
@@ -28,14 +28,14 @@ struct msy_swim_member *msy_swim_get(const struct msy_swim *swim,
 {
     uint32_t at = msy_swim_lower(swim, device);
     bool found = at < swim->members_count &&
-                 memcmp(swim->members[at]->word.device, device, MSY_DEVICE_BYTES) == 0;
+                 memcmp(swim->members[at]->update.device, device, MSY_DEVICE_BYTES) == 0;
     return found ? swim->members[at] : NULL;
 }
 
 bool msy_swim_is_gone(const struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES])
 {
     const struct msy_swim_member *member = msy_swim_get(swim, device);
-    return member != NULL && member->shown >= MSY_WORD_DEAD;
+    return member != NULL && member->reported >= MSY_SWIM_DEAD;
 }
 
 struct msy_swim_member *msy_swim_by_prefix(const struct msy_swim *swim,
@@ -45,7 +45,7 @@ struct msy_swim_member *msy_swim_by_prefix(const struct msy_swim *swim,
     memcpy(first, prefix, MSY_SIGHT_DEVICE_BYTES);
     uint32_t at = msy_swim_lower(swim, first);
     bool found = at < swim->members_count &&
-                 memcmp(swim->members[at]->word.device, prefix, MSY_SIGHT_DEVICE_BYTES) == 0;
+                 memcmp(swim->members[at]->update.device, prefix, MSY_SIGHT_DEVICE_BYTES) == 0;
     return found ? swim->members[at] : NULL;
 }
 
@@ -62,8 +62,8 @@ struct msy_swim_member *msy_swim_add(struct msy_swim *swim, const uint8_t device
     if (member == NULL) {
         return NULL;
     }
-    memcpy(member->word.device, device, MSY_DEVICE_BYTES);
-    member->word.state = MSY_WORD_ALIVE;
+    memcpy(member->update.device, device, MSY_DEVICE_BYTES);
+    member->update.state = MSY_SWIM_ALIVE;
     member->born_ms = swim->long_ms;
     member->since_ms = swim->now_ms;
     memmove(&swim->members[at + 1], &swim->members[at],
@@ -88,7 +88,7 @@ static void table_unlink(struct msy_swim *swim, struct msy_swim_member *member)
     member->older = NULL;
 }
 
-void msy_swim_forget(struct msy_swim *swim, uint32_t at)
+void msy_swim_remove(struct msy_swim *swim, uint32_t at)
 {
     struct msy_swim_member *member = swim->members[at];
     table_unlink(swim, member);
@@ -98,7 +98,7 @@ void msy_swim_forget(struct msy_swim *swim, uint32_t at)
     msy_free(swim->alloc, member, sizeof *member);
 }
 
-static uint32_t table_sum(const struct msy_word *update)
+static uint32_t table_sum(const struct msy_swim_update *update)
 {
     uint8_t hash[16];
     uint8_t rest[9];
@@ -115,8 +115,8 @@ void msy_swim_changed(struct msy_swim *swim, struct msy_swim_member *member,
     table_unlink(swim, member);
     swim->change += 1;
     member->change = swim->change;
-    member->told_by = msy_swim_bit(from);
-    member->sum = table_sum(&member->word);
+    member->known_by = msy_swim_bit(from);
+    member->sum = table_sum(&member->update);
     member->older = swim->newest;
     if (swim->newest != NULL) {
         swim->newest->newer = member;
@@ -125,26 +125,27 @@ void msy_swim_changed(struct msy_swim *swim, struct msy_swim_member *member,
 }
 
 void msy_swim_accuser(const uint8_t accuser[MSY_DEVICE_BYTES],
-                      const uint8_t device[MSY_DEVICE_BYTES], uint8_t name[MSY_WORD_ACCUSER_BYTES])
+                      const uint8_t device[MSY_DEVICE_BYTES], uint8_t name[MSY_SWIM_ACCUSER_BYTES])
 {
     uint8_t hash[16];
     const meshsync_bytes parts[2] = {{accuser, MSY_DEVICE_BYTES}, {device, MSY_DEVICE_BYTES}};
     msy_hash(hash, sizeof hash, parts, 2);
-    memcpy(name, hash, MSY_WORD_ACCUSER_BYTES);
+    memcpy(name, hash, MSY_SWIM_ACCUSER_BYTES);
 }
 
-bool msy_swim_name(struct msy_swim_member *member, const uint8_t name[MSY_WORD_ACCUSER_BYTES])
+bool msy_swim_add_accuser(struct msy_swim_member *member,
+                          const uint8_t name[MSY_SWIM_ACCUSER_BYTES])
 {
-    struct msy_word *update = &member->word;
+    struct msy_swim_update *update = &member->update;
     for (uint32_t i = 0; i < update->accusers_count; i++) {
-        if (memcmp(update->accusers[i], name, MSY_WORD_ACCUSER_BYTES) == 0) {
+        if (memcmp(update->accusers[i], name, MSY_SWIM_ACCUSER_BYTES) == 0) {
             return false;
         }
     }
-    if (update->accusers_count >= MSY_WORD_ACCUSERS_MAX) {
+    if (update->accusers_count >= MSY_SWIM_ACCUSERS_MAX) {
         return false;
     }
-    memcpy(update->accusers[update->accusers_count], name, MSY_WORD_ACCUSER_BYTES);
+    memcpy(update->accusers[update->accusers_count], name, MSY_SWIM_ACCUSER_BYTES);
     update->accusers_count += 1;
     return true;
 }

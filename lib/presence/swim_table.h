@@ -19,7 +19,7 @@ struct msy_swim_member *msy_swim_by_prefix(const struct msy_swim *swim,
  * memory runs out. */
 struct msy_swim_member *msy_swim_add(struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES]);
 /* Removes the member at an index. It must be neither monitored nor this node. */
-void msy_swim_forget(struct msy_swim *swim, uint32_t at);
+void msy_swim_remove(struct msy_swim *swim, uint32_t at);
 /* Records that a member's update has changed, so that it is gossiped to all peers except `from`.
  * `from` is NULL for a local change. */
 void msy_swim_changed(struct msy_swim *swim, struct msy_swim_member *member,
@@ -33,10 +33,11 @@ static inline uint64_t msy_swim_bit(const struct msy_swim_peer *peer)
 /* Computes the hash that identifies an accuser in updates about device. Only nodes that know the
  * accuser can resolve it. */
 void msy_swim_accuser(const uint8_t accuser[MSY_DEVICE_BYTES],
-                      const uint8_t device[MSY_DEVICE_BYTES], uint8_t name[MSY_WORD_ACCUSER_BYTES]);
+                      const uint8_t device[MSY_DEVICE_BYTES], uint8_t name[MSY_SWIM_ACCUSER_BYTES]);
 /* Adds an accuser to a member's update. Returns false if it is already listed or the list is
  * full. */
-bool msy_swim_name(struct msy_swim_member *member, const uint8_t name[MSY_WORD_ACCUSER_BYTES]);
+bool msy_swim_add_accuser(struct msy_swim_member *member,
+                          const uint8_t name[MSY_SWIM_ACCUSER_BYTES]);
 static inline uint32_t msy_swim_bin(const uint8_t device[MSY_DEVICE_BYTES])
 {
     return device[0] / (256 / MSY_TALLY_BINS);

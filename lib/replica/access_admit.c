@@ -16,7 +16,7 @@ enum {
     ADMIT_SLOTS = 16,              /* Number of slots; the two device ids select the slot. */
     ADMIT_RECORD_BYTES_MAX = 1024, /* Enough for an access decision that references no changes. */
     ADMIT_REVOKED_MAX = 1024,      /* Late guests revoked per change; the next batch does the
-                                     rest. */
+                                      rest. */
     ADMIT_LINKS_MAX = 16           /* Longest chain of linked devices that is followed. */
 };
 
@@ -26,22 +26,22 @@ enum {
  * identifies the owner. */
 static meshsync_status admit_owner(struct msy_replica *replica, uint32_t space, uint8_t device[32])
 {
-    struct msy_ruling ruling;
-    struct msy_ruling_invite invite;
+    struct msy_query ruling;
+    struct msy_query_invite invite;
     meshsync_status status = MESHSYNC_OK;
-    msy_ruling_init(&ruling, replica->alloc);
+    msy_query_init(&ruling, replica->alloc);
     for (uint32_t i = 0; i < ADMIT_LINKS_MAX && status == MESHSYNC_OK; i++) {
-        status = msy_ruling_read(&ruling, replica->txn, space, device);
+        status = msy_query_read(&ruling, replica->txn, space, device);
         if (status != MESHSYNC_OK || !ruling.own || !ruling.has_invite) {
             break;
         }
-        status = msy_ruling_invite(replica->txn, space, ruling.invite, &invite);
+        status = msy_query_invite(replica->txn, space, ruling.invite, &invite);
         if (status != MESHSYNC_OK || !invite.own) {
             break;
         }
         memcpy(device, invite.author, sizeof invite.author);
     }
-    msy_ruling_fini(&ruling);
+    msy_query_fini(&ruling);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
@@ -66,7 +66,7 @@ static meshsync_status admit_same_owner(struct msy_replica *replica, uint32_t sp
 struct admit_guest {
     const uint8_t *device;
     uint8_t key[32]; /* Key of the invitation that the guest used. */
-    struct msy_ruling_invite invite;
+    struct msy_query_invite invite;
     uint32_t actions; /* Actions to grant to the guest. */
     bool may;         /* This device may admit the guest, now or later. */
 };
@@ -75,19 +75,19 @@ static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_sp
                                       struct admit_guest *guest)
 {
     const uint8_t *self = msy_identity_public(replica->identity);
-    const struct msy_ruling_invite *invite = &guest->invite;
+    const struct msy_query_invite *invite = &guest->invite;
     struct msy_access issuer = {0};
     struct msy_access own = {0};
     bool open = false;
     bool same = true;
-    meshsync_status status = msy_standing_now(replica, space, invite->author, &issuer);
+    meshsync_status status = msy_authz_now(replica, space, invite->author, &issuer);
     if (status == MESHSYNC_OK) {
-        status = msy_standing_now(replica, space, self, &own);
+        status = msy_authz_now(replica, space, self, &own);
     }
     if (status == MESHSYNC_OK) {
-        const struct msy_judge *judge = msy_judging_latest(space);
+        const struct msy_perms *judge = msy_track_latest_perms(space);
         open = msy_guests_authorized(judge, guest->key) &&
-               msy_judge_used(judge, guest->key) < invite->uses;
+               msy_perms_used(judge, guest->key) < invite->uses;
     }
     if (status == MESHSYNC_OK && invite->own) {
         status = admit_same_owner(replica, space->number, self, invite->author, &same);
@@ -103,22 +103,22 @@ static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_sp
 static meshsync_status admit_check(struct msy_replica *replica, struct msy_space_state *space,
                                    const uint8_t device[32], struct admit_guest *guest)
 {
-    struct msy_ruling ruling;
+    struct msy_query ruling;
     struct msy_access access;
     *guest = (struct admit_guest){.device = device};
-    meshsync_status status = msy_standing_now(replica, space, device, &access);
+    meshsync_status status = msy_authz_now(replica, space, device, &access);
     if (status != MESHSYNC_OK || access.member || access.why == MSY_ACCESS_REMOVED) {
         return status;
     }
-    msy_ruling_init(&ruling, replica->alloc);
-    status = msy_ruling_read(&ruling, replica->txn, space->number, device);
+    msy_query_init(&ruling, replica->alloc);
+    status = msy_query_read(&ruling, replica->txn, space->number, device);
     const bool waits = status == MESHSYNC_OK && ruling.decisions_count == 0 && ruling.has_invite;
     memcpy(guest->key, ruling.invite, sizeof guest->key);
-    msy_ruling_fini(&ruling);
+    msy_query_fini(&ruling);
     if (!waits) {
         return status;
     }
-    status = msy_ruling_invite(replica->txn, space->number, guest->key, &guest->invite);
+    status = msy_query_invite(replica->txn, space->number, guest->key, &guest->invite);
     if (status == MESHSYNC_E_NOT_FOUND || guest->invite.uses == 0 ||
         (guest->invite.expires_ms != 0 && replica->now_ms > guest->invite.expires_ms)) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -134,7 +134,7 @@ static meshsync_status admit_grant(struct msy_replica *replica, struct msy_space
     struct msy_decision decision = {.own = guest->invite.own,
                                     .has_invite = true,
                                     .actions = guest->actions,
-                                    .level = MSY_FOLD_LEVEL_OTHERS};
+                                    .level = MSY_RULES_LEVEL_OTHERS};
     struct msy_buf array;
     memcpy(decision.invite, guest->key, sizeof decision.invite);
     msy_buf_init(&array, replica->alloc, ADMIT_RECORD_BYTES_MAX);
@@ -176,7 +176,7 @@ static uint64_t admit_due_ms(const struct msy_replica *replica, const struct adm
 static meshsync_status admit_collect(struct msy_replica *replica, struct msy_space_state *space)
 {
     uint8_t device[32] = {0};
-    meshsync_status status = msy_ruling_next(replica->txn, space->number, "member", device);
+    meshsync_status status = msy_query_next(replica->txn, space->number, "member", device);
     while (status == MESHSYNC_OK && replica->guests_count < MSY_GUESTS_MAX) {
         struct admit_guest guest;
         if (admit_find(replica, space->number, device) == NULL) {
@@ -189,7 +189,7 @@ static meshsync_status admit_collect(struct msy_replica *replica, struct msy_spa
             }
         }
         if (status == MESHSYNC_OK) {
-            status = msy_ruling_next(replica->txn, space->number, "member", device);
+            status = msy_query_next(replica->txn, space->number, "member", device);
         }
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
@@ -201,26 +201,26 @@ static meshsync_status admit_collect(struct msy_replica *replica, struct msy_spa
 static meshsync_status admit_revoke(struct msy_replica *replica, struct msy_space_state *space,
                                     const uint8_t device[32], struct msy_request *request)
 {
-    const struct msy_decision out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
-    struct msy_ruling ruling;
-    msy_ruling_init(&ruling, replica->alloc);
-    meshsync_status status = msy_ruling_read(&ruling, replica->txn, space->number, device);
+    const struct msy_decision out = {.revokes = true, .level = MSY_RULES_LEVEL_OTHERS};
+    struct msy_query ruling;
+    msy_query_init(&ruling, replica->alloc);
+    meshsync_status status = msy_query_read(&ruling, replica->txn, space->number, device);
     /* All changes of a guest that arrived in this batch are excluded. A guest that this node
      * already treated as a member keeps its changes, because this node may have acknowledged them
      * in a checkpoint. */
-    if (status == MESHSYNC_OK && (space->judge == NULL || space->judge_unsure ||
-                                  msy_judge_now(space->judge, device).member)) {
-        status = msy_ruling_from(&ruling, replica->txn, space->number, msy_judging_latest(space),
-                                 device);
+    if (status == MESHSYNC_OK && (space->perms == NULL || space->perms_unsure ||
+                                  msy_perms_now(space->perms, device).member)) {
+        status = msy_query_cutoff(&ruling, replica->txn, space->number,
+                                  msy_track_latest_perms(space), device);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_ruling_put(&ruling, device, out, request);
+        status = msy_query_put(&ruling, device, out, request);
     }
-    msy_ruling_fini(&ruling);
+    msy_query_fini(&ruling);
     return status == MESHSYNC_OK
-               ? msy_standing_alarm_guest(replica, space, device,
-                                          "through a withdrawn ticket and was revoked: grant it a "
-                                          "role if it should be a member")
+               ? msy_authz_alarm_guest(replica, space, device,
+                                       "through a withdrawn ticket and was revoked: grant it a "
+                                       "role if it should be a member")
                : status;
 }
 
@@ -233,11 +233,11 @@ static meshsync_status admit_revoke_late(struct msy_replica *replica, struct msy
     struct msy_access own;
     struct msy_request request;
     struct msy_tip tip;
-    meshsync_status status = msy_standing_now(replica, space, self, &own);
-    if (status != MESHSYNC_OK || !own.member || own.level >= MSY_FOLD_LEVELS) {
+    meshsync_status status = msy_authz_now(replica, space, self, &own);
+    if (status != MESHSYNC_OK || !own.member || own.level >= MSY_RULES_LEVELS) {
         return status;
     }
-    struct msy_judge *judge = msy_judging_latest(space);
+    struct msy_perms *judge = msy_track_latest_perms(space);
     msy_request_init(&request, replica->alloc);
     status = msy_guests_find(judge, replica->txn, space->number, MSY_GUESTS_LATE_OWN, self);
     while (status == MESHSYNC_OK && request.intents_count < ADMIT_REVOKED_MAX &&
@@ -283,13 +283,13 @@ static meshsync_status admit_due(struct msy_replica *replica)
     return status;
 }
 
-meshsync_status msy_door_pass(struct msy_replica *replica)
+meshsync_status msy_admit_pass(struct msy_replica *replica)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         struct msy_space_state *space = &replica->spaces[i];
-        if (admit_enabled(space) && space->door_controls != space->controls) {
-            space->door_controls = space->controls;
+        if (admit_enabled(space) && space->admit_controls != space->controls) {
+            space->admit_controls = space->controls;
             status = admit_revoke_late(replica, space);
             status = status == MESHSYNC_OK ? admit_collect(replica, space) : status;
         }

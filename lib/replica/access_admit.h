@@ -16,6 +16,6 @@
 #include "replica/machine.h"
 
 /* Finds the waiting guests and admits those whose delay has elapsed. Call at the end of a batch. */
-meshsync_status msy_door_pass(struct msy_replica *replica);
+meshsync_status msy_admit_pass(struct msy_replica *replica);
 
 #endif

@@ -23,7 +23,8 @@ static meshsync_status check_refusal_note(struct msy_commit *at)
     }
     status = msy_refusal_now(at->replica, at->space, &now);
     if (now.reason == MESHSYNC_REFUSAL_REMOVED) {
-        at->rights = (struct msy_access){.why = MSY_ACCESS_REMOVED, .level = MSY_FOLD_LEVEL_OTHERS};
+        at->rights =
+            (struct msy_access){.why = MSY_ACCESS_REMOVED, .level = MSY_RULES_LEVEL_OTHERS};
         return status;
     }
     note.reason = MESHSYNC_REFUSAL_NONE; /* The note is obsolete; later commits can skip it. */
@@ -31,7 +32,7 @@ static meshsync_status check_refusal_note(struct msy_commit *at)
                                  : status;
 }
 
-meshsync_status msy_rights_begin(struct msy_commit *at)
+meshsync_status msy_permit_begin(struct msy_commit *at)
 {
     const uint8_t *device = msy_identity_public(at->replica->identity);
     const struct msy_access unrestricted = {.member = true, .actions = MSY_ACTIONS_ALL, .level = 0};
@@ -39,7 +40,7 @@ meshsync_status msy_rights_begin(struct msy_commit *at)
     meshsync_status status = MESHSYNC_OK;
     at->rights = unrestricted;
     if (at->space->row.version == 2 && (!joining || at->space->changes > 0)) {
-        status = msy_standing_now(at->replica, at->space, device, &at->rights);
+        status = msy_authz_now(at->replica, at->space, device, &at->rights);
     }
     /* A device may write while it is joining or while its control records are damaged. Its changes
      * are evaluated later. */
@@ -122,18 +123,18 @@ static bool check_own_invite(const struct msy_intent *intent)
 static meshsync_status check_record(const struct msy_commit *at, const struct msy_intent *intent,
                                     bool removes, meshsync_error *error)
 {
-    const struct msy_fold_answer own = {
+    const struct msy_rules_answer own = {
         .member = at->rights.member, .actions = at->rights.actions, .level = at->rights.level};
-    const uint32_t needs = msy_judging_needs(intent->collection, intent->path, removes);
-    if ((msy_judging_powers(msy_judging_latest(at->space), own) & needs) == needs) {
+    const uint32_t needs = msy_powers_needed(intent->collection, intent->path, removes);
+    if ((msy_powers_granted(msy_track_latest_perms(at->space), own) & needs) == needs) {
         return MESHSYNC_OK;
     }
     if (needs == MSY_ACTION_READ) {
         return check_not_member(at, error);
     }
     if (needs == MSY_POWER_POLICY && own.member) {
-        const struct msy_judge *judge = msy_judging_latest(at->space);
-        const bool lenient = judge != NULL && msy_judge_lenient(judge);
+        const struct msy_perms *judge = msy_track_latest_perms(at->space);
+        const bool lenient = judge != NULL && msy_perms_lenient(judge);
         return msy_fail(error, MESHSYNC_E_REFUSED, "only an administrator of \"%s\"%s may %s",
                         at->space->row.name, lenient ? ", or a member with all rights," : "",
                         msy_control_is(intent->path, "erased")
@@ -147,18 +148,18 @@ static meshsync_status check_record(const struct msy_commit *at, const struct ms
 static meshsync_status check_upgrade(const struct msy_commit *at, meshsync_error *error)
 {
     const struct msy_space_row_descriptor *row = &at->space->row;
-    char founder[MSY_DEVICE_WORDS_BYTES];
+    char founder[MSY_DEVICE_LABEL_BYTES];
     return memcmp(row->founder, msy_identity_public(at->replica->identity), 32) == 0
                ? MESHSYNC_OK
                : msy_fail(
                      error, MESHSYNC_E_REFUSED,
                      "only %s can upgrade \"%s\": it founded the space, and becomes its "
                      "administrator",
-                     msy_device_words(at->replica->txn, at->space->number, row->founder, founder),
+                     msy_device_label(at->replica->txn, at->space->number, row->founder, founder),
                      row->name);
 }
 
-meshsync_status msy_rights_check(const struct msy_commit *at, const struct msy_intent *intent,
+meshsync_status msy_permit_check(const struct msy_commit *at, const struct msy_intent *intent,
                                  meshsync_error *error)
 {
     const uint32_t actions = at->rights.member ? at->rights.actions : 0;

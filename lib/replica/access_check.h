@@ -7,10 +7,10 @@
 #include "replica/machine.h"
 
 /* Loads this device's current permissions into `at`. Call before the first op of a change. */
-meshsync_status msy_rights_begin(struct msy_commit *at);
+meshsync_status msy_permit_begin(struct msy_commit *at);
 /* Returns E_REFUSED with an error message if this device may not perform the intent. at->collection
  * must be the intent's collection. */
-meshsync_status msy_rights_check(const struct msy_commit *at, const struct msy_intent *intent,
+meshsync_status msy_permit_check(const struct msy_commit *at, const struct msy_intent *intent,
                                  meshsync_error *error);
 
 #endif

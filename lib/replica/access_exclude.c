@@ -30,14 +30,14 @@ struct exclude_path {
 struct exclude {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    bool anew;                   /* Only rebuild the leaves; no exclusion mark changes. */
+    bool rebuild_only;           /* Only rebuild the leaves; no exclusion mark changes. */
     bool changed;                /* At least one leaf has changed. */
     struct msy_exclusion *marks; /* The changes of the current part whose mark has flipped. */
     uint32_t marks_count, marks_cap;
     struct exclude_path *paths;
     uint32_t paths_count, paths_cap;
     struct msy_arena arena;
-    struct msy_without without;
+    struct msy_rewind rewind;
     struct msy_leaf_entry *before; /* Entries of the current leaf before the rebuild. */
     uint32_t before_cap;
     struct msy_change *change; /* Scratch space for hashing individual ops. */
@@ -62,7 +62,7 @@ static bool exclude_counted(const void *user, uint64_t lsn, bool holds)
     uint32_t index = 0;
     return msy_array_find(at->marks, at->marks_count, sizeof *at->marks, &lsn, exclude_order,
                           &index)
-               ? !at->marks[index].counts
+               ? !at->marks[index].authorized
                : holds;
 }
 
@@ -72,8 +72,8 @@ static meshsync_status exclude_mark(struct exclude *at, const struct msy_exclusi
     struct msy_store_txn *txn = at->replica->txn;
     struct msy_record record;
     bool counts = true;
-    meshsync_status status = msy_history_counts(txn, at->space->number, mark->lsn, &counts);
-    if (status != MESHSYNC_OK || (!at->anew && counts == mark->counts)) {
+    meshsync_status status = msy_history_authorized(txn, at->space->number, mark->lsn, &counts);
+    if (status != MESHSYNC_OK || (!at->rebuild_only && counts == mark->authorized)) {
         return status;
     }
     status = msy_history_record_raw(txn, mark->lsn, &record);
@@ -87,7 +87,9 @@ static meshsync_status exclude_mark(struct exclude *at, const struct msy_exclusi
     }
     at->marks[at->marks_count] = *mark;
     at->marks_count += 1;
-    return at->anew ? MESHSYNC_OK : msy_holes_mark(txn, at->space->number, mark->lsn, mark->counts);
+    return at->rebuild_only
+               ? MESHSYNC_OK
+               : msy_excluded_mark(txn, at->space->number, mark->lsn, mark->authorized);
 }
 
 /* A leaf that is rebuilt from scratch starts without the effects of any change. */
@@ -102,8 +104,8 @@ static bool exclude_counted_none(const void *user, uint64_t lsn, bool holds)
 /* ---- Digests ---- */
 
 /* Computes the hash of one op of a change. */
-static meshsync_status exclude_hash(struct exclude *at, const struct msy_back_change *found,
-                                    const struct msy_back_op *op, const uint8_t **hash)
+static meshsync_status exclude_hash(struct exclude *at, const struct msy_pathlog_change *found,
+                                    const struct msy_pathlog_op *op, const uint8_t **hash)
 {
     const struct msy_op_place place = {.index = op->index, .at = op->at};
     msy_buf_reset(&at->hashes);
@@ -119,7 +121,7 @@ static meshsync_status exclude_hash(struct exclude *at, const struct msy_back_ch
 }
 
 static meshsync_status exclude_digest(struct exclude *at, uint32_t collection,
-                                      const struct msy_back_change *found, uint32_t index,
+                                      const struct msy_pathlog_change *found, uint32_t index,
                                       const uint8_t *hash, bool add)
 {
     const struct msy_dot dot = {.actor = found->actor, .seq = found->seq, .index = index};
@@ -143,39 +145,39 @@ static meshsync_status exclude_add_path(struct exclude *at, meshsync_bytes key, 
 }
 
 static meshsync_status exclude_op(struct exclude *at, const struct msy_exclusion *mark,
-                                  const struct msy_back_change *found, const struct msy_back_op *op,
-                                  uint32_t collection)
+                                  const struct msy_pathlog_change *found,
+                                  const struct msy_pathlog_op *op, uint32_t collection)
 {
     uint8_t key[MSY_KEY_BYTES_MAX];
-    struct msy_back_said said;
-    msy_back_read(found, op, &said);
+    struct msy_pathlog_decoded said;
+    msy_pathlog_read(found, op, &said);
     /* The meaning of a CLEAR does not depend on forks of its own author. */
-    if (at->anew ? said.kind == MSY_OP_CLEAR
-                 : msy_control_always(found->collections[op->collection], said.path)) {
+    if (at->rebuild_only ? said.kind == MSY_OP_CLEAR
+                         : msy_control_is_exempt(found->collections[op->collection], said.path)) {
         return MESHSYNC_OK;
     }
     meshsync_status status =
         exclude_add_path(at, msy_key_state(key, at->space->number, collection, said.path),
                          said.kind == MSY_OP_CLEAR);
-    if (status != MESHSYNC_OK || at->anew || at->space->row.totals ||
+    if (status != MESHSYNC_OK || at->rebuild_only || at->space->row.totals ||
         (said.kind != MSY_OP_ADD && said.kind != MSY_OP_RESET)) {
         return status;
     }
     const uint8_t *hash = NULL;
     status = exclude_hash(at, found, op, &hash);
     return status == MESHSYNC_OK
-               ? exclude_digest(at, collection, found, op->index, hash, mark->counts)
+               ? exclude_digest(at, collection, found, op->index, hash, mark->authorized)
                : status;
 }
 
 /* Records the paths that a marked change touched. */
 static meshsync_status exclude_change(struct exclude *at, const struct msy_exclusion *mark)
 {
-    struct msy_back_change *found = NULL;
+    struct msy_pathlog_change *found = NULL;
     uint32_t collection = 0;
-    meshsync_status status = msy_back_change(&at->without.back, mark->lsn, &found);
+    meshsync_status status = msy_pathlog_change(&at->rewind.pathlog, mark->lsn, &found);
     for (uint32_t i = 0; status == MESHSYNC_OK && i < found->ops_count; i++) {
-        const struct msy_back_op *op = &found->ops[i];
+        const struct msy_pathlog_op *op = &found->ops[i];
         const meshsync_bytes name = found->collections[op->collection];
         if (i == 0 || op->collection != found->ops[i - 1].collection) {
             status = msy_control_number(at->replica->txn, at->space->number, name, &collection);
@@ -198,16 +200,16 @@ static meshsync_status exclude_dot_added(struct exclude *at, meshsync_bytes key,
 {
     const meshsync_bytes path = {key.data + MSY_STATE_PREFIX_BYTES,
                                  key.len - MSY_STATE_PREFIX_BYTES};
-    struct msy_back_change *found = NULL;
-    const struct msy_back_op *op = NULL;
+    struct msy_pathlog_change *found = NULL;
+    const struct msy_pathlog_op *op = NULL;
     const uint8_t *hash = NULL;
-    struct msy_back_said said;
+    struct msy_pathlog_decoded said;
     uint32_t count = 0;
-    meshsync_status status = msy_back_change(&at->without.back, entry->lsn, &found);
+    meshsync_status status = msy_pathlog_change(&at->rewind.pathlog, entry->lsn, &found);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    msy_back_ops(found, msy_key_name(at->without.collection), path, &op, &count);
+    msy_pathlog_ops(found, msy_key_name(at->rewind.collection), path, &op, &count);
     while (count > 0 && op->index != entry->index) {
         op += 1;
         count -= 1;
@@ -220,7 +222,7 @@ static meshsync_status exclude_dot_added(struct exclude *at, meshsync_bytes key,
         return status;
     }
     memcpy(entry->op_hash, hash, sizeof entry->op_hash);
-    msy_back_read(found, op, &said);
+    msy_pathlog_read(found, op, &said);
     if (entry->payload_len > MSY_LEAF_INLINE_BYTES_MAX) {
         entry->payload_at = (uint32_t)(said.payload.data - found->bytes.data);
         entry->payload_crc = msy_crc32c(0, said.payload.data, said.payload.len);
@@ -243,8 +245,8 @@ static meshsync_status exclude_dot_added(struct exclude *at, meshsync_bytes key,
 static meshsync_status exclude_dot_removed(struct exclude *at, meshsync_bytes key,
                                            const struct msy_leaf_entry *entry)
 {
-    struct msy_back_change *found = NULL;
-    meshsync_status status = msy_back_change(&at->without.back, entry->lsn, &found);
+    struct msy_pathlog_change *found = NULL;
+    meshsync_status status = msy_pathlog_change(&at->rewind.pathlog, entry->lsn, &found);
     return status == MESHSYNC_OK ? exclude_digest(at, msy_get_be32(key.data + 4), found,
                                                   entry->index, entry->op_hash, false)
                                  : status;
@@ -289,14 +291,14 @@ static meshsync_status exclude_flush(struct exclude *at)
 {
     struct msy_writeset *set = &at->replica->set;
     meshsync_status status = msy_writeset_flush_leaves(set);
-    msy_without_forget(&at->without);
+    msy_rewind_invalidate(&at->rewind);
     for (size_t i = 0; i < at->due.len && status == MESHSYNC_OK; i += 16) {
-        status = msy_due_plan(at->replica, msy_get_be64(at->due.data + i),
-                              msy_get_be64(at->due.data + i + 8), 0);
+        status = msy_ttl_schedule(at->replica, msy_get_be64(at->due.data + i),
+                                  msy_get_be64(at->due.data + i + 8), 0);
     }
     msy_buf_reset(&at->due);
     if (status == MESHSYNC_OK && at->leaves >= EXCLUDE_LEAVES) {
-        msy_writeset_drop_lent(set);
+        msy_writeset_drop_leaves(set);
         msy_arena_reset(&set->arena);
     }
     at->leaves = 0;
@@ -320,12 +322,12 @@ static meshsync_status exclude_leaf(struct exclude *at, meshsync_bytes key)
     if (count > 0) {
         memcpy(at->before, leaf->leaf.entries, count * sizeof *at->before);
     }
-    if (at->anew) {
+    if (at->rebuild_only) {
         msy_leaf_reset(&leaf->leaf);
         leaf->leaf.last_lsn = last_lsn;
     }
-    status = msy_without(&at->without, key, &leaf->leaf);
-    leaf->leaf.last_lsn = last_lsn != 0 ? last_lsn : at->without.newest;
+    status = msy_rewind(&at->rewind, key, &leaf->leaf);
+    leaf->leaf.last_lsn = last_lsn != 0 ? last_lsn : at->rewind.newest;
     leaf->dirty = true;
     if (status == MESHSYNC_OK) {
         status = exclude_diff(at, key, &leaf->leaf, count);
@@ -420,8 +422,8 @@ static meshsync_status exclude_part(struct exclude *at, const struct msy_exclusi
     if (status != MESHSYNC_OK || at->marks_count == 0) {
         return status;
     }
-    msy_without_forget(&at->without);
-    at->without.from = at->anew ? 0 : at->marks[0].lsn;
+    msy_rewind_invalidate(&at->rewind);
+    at->rewind.from = at->rebuild_only ? 0 : at->marks[0].lsn;
     for (uint32_t i = 0; i < at->marks_count && status == MESHSYNC_OK; i++) {
         status = exclude_change(at, &at->marks[i]);
     }
@@ -434,7 +436,7 @@ static meshsync_status exclude_invalidate(struct exclude *at, const struct msy_e
 {
     const struct msy_replica *replica = at->replica;
     meshsync_bytes value;
-    meshsync_status status = msy_log_need(replica->txn, MSY_NEED_HOLES);
+    meshsync_status status = msy_log_need(replica->txn, MSY_NEED_EXCLUDED);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -446,8 +448,8 @@ static meshsync_status exclude_invalidate(struct exclude *at, const struct msy_e
     }
     return marks[0].lsn > before
                ? MESHSYNC_OK
-               : msy_holes_shown(replica->txn, at->space->number, marks[0].lsn,
-                                 replica->lsn_last + (replica->lsn_last > before ? 0 : 1));
+               : msy_excluded_invalidate(replica->txn, at->space->number, marks[0].lsn,
+                                         replica->lsn_last + (replica->lsn_last > before ? 0 : 1));
 }
 
 static meshsync_status exclude_all(struct exclude *at, const struct msy_exclusion *marks,
@@ -459,19 +461,19 @@ static meshsync_status exclude_all(struct exclude *at, const struct msy_exclusio
         return MESHSYNC_E_NO_MEMORY;
     }
     msy_change_init(at->change, replica->alloc);
-    at->without.counted = at->anew ? exclude_counted_none : exclude_counted;
-    at->without.user = at;
+    at->rewind.counted = at->rebuild_only ? exclude_counted_none : exclude_counted;
+    at->rewind.user = at;
     /* While the space had version 1, a kill reference that arrived before its dot was dropped. */
-    const struct msy_judge *judge = msy_judging_latest(at->space);
-    at->without.early_dropped = judge != NULL && msy_judge_upgraded(judge);
-    meshsync_status status = at->anew ? MESHSYNC_OK : exclude_invalidate(at, marks);
+    const struct msy_perms *judge = msy_track_latest_perms(at->space);
+    at->rewind.early_dropped = judge != NULL && msy_perms_upgraded(judge);
+    meshsync_status status = at->rebuild_only ? MESHSYNC_OK : exclude_invalidate(at, marks);
     if (status == MESHSYNC_OK) { /* The rebuild starts from the stored leaves, so flush them. */
         status = msy_writeset_flush_leaves(&replica->set);
     }
     for (uint32_t done = 0, taken = 0; done < count && status == MESHSYNC_OK; done += taken) {
         status = exclude_part(at, marks + done, count - done, &taken);
     }
-    if (status == MESHSYNC_OK && at->anew && at->changed) {
+    if (status == MESHSYNC_OK && at->rebuild_only && at->changed) {
         status = exclude_invalidate(at, marks);
     }
     if (at->space->control_changed) {
@@ -489,8 +491,8 @@ static meshsync_status exclude_needed(const struct msy_replica *replica,
     *due = false;
     for (uint32_t i = 0; i < count && !*due && status == MESHSYNC_OK; i++) {
         bool counts = true;
-        status = msy_history_counts(replica->txn, space->number, marks[i].lsn, &counts);
-        *due = counts != marks[i].counts;
+        status = msy_history_authorized(replica->txn, space->number, marks[i].lsn, &counts);
+        *due = counts != marks[i].authorized;
     }
     return status;
 }
@@ -498,22 +500,22 @@ static meshsync_status exclude_needed(const struct msy_replica *replica,
 static meshsync_status exclude_run(struct msy_replica *replica, struct msy_space_state *space,
                                    const struct msy_exclusion *marks, uint32_t count, bool anew)
 {
-    struct exclude at = {.replica = replica, .space = space, .anew = anew};
+    struct exclude at = {.replica = replica, .space = space, .rebuild_only = anew};
     msy_arena_init(&at.arena, replica->alloc);
     msy_buf_init(&at.due, replica->alloc, MSY_CHANGE_BYTES_MAX);
     msy_buf_init(&at.hashes, replica->alloc, MSY_CHANGE_HASH_BYTES);
     meshsync_status status =
-        msy_without_init(&at.without, replica->alloc, replica->txn, space->number);
+        msy_rewind_init(&at.rewind, replica->alloc, replica->txn, space->number);
     if (status == MESHSYNC_OK) {
         status = exclude_all(&at, marks, count);
     }
-    replica->mended = true;   /* The batch must be committed. */
+    replica->repaired = true; /* The batch must be committed. */
     msy_repair_drop(replica); /* A running repair would use the old exclusion marks. */
     if (at.change != NULL) {
         msy_change_fini(at.change);
         msy_free(replica->alloc, at.change, sizeof *at.change);
     }
-    msy_without_fini(&at.without);
+    msy_rewind_fini(&at.rewind);
     msy_buf_fini(&at.hashes);
     msy_buf_fini(&at.due);
     msy_arena_fini(&at.arena);
@@ -531,8 +533,8 @@ meshsync_status msy_exclude(struct msy_replica *replica, struct msy_space_state 
     return status == MESHSYNC_OK && due ? exclude_run(replica, space, marks, count, false) : status;
 }
 
-meshsync_status msy_exclude_anew(struct msy_replica *replica, struct msy_space_state *space,
-                                 const struct msy_exclusion *marks, uint32_t count)
+meshsync_status msy_exclude_rebuild(struct msy_replica *replica, struct msy_space_state *space,
+                                    const struct msy_exclusion *marks, uint32_t count)
 {
     return count > 0 ? exclude_run(replica, space, marks, count, true) : MESHSYNC_OK;
 }

@@ -9,7 +9,7 @@
 
 struct msy_exclusion {
     uint64_t lsn;
-    bool counts; /* True if the change is now authorized. */
+    bool authorized; /* True if the change is now authorized. */
 };
 
 /*
@@ -26,7 +26,7 @@ meshsync_status msy_exclude(struct msy_replica *replica, struct msy_space_state 
 /* Like msy_exclude(), but changes no marks and uses only the LSNs in `marks`. Rebuilds the leaves
  * that these changes touched, because a fork has changed the meaning of range deletes and
  * resets. */
-meshsync_status msy_exclude_anew(struct msy_replica *replica, struct msy_space_state *space,
-                                 const struct msy_exclusion *marks, uint32_t count);
+meshsync_status msy_exclude_rebuild(struct msy_replica *replica, struct msy_space_state *space,
+                                    const struct msy_exclusion *marks, uint32_t count);
 
 #endif

@@ -13,17 +13,17 @@ static bool track_affects_permissions(meshsync_bytes path)
            msy_control_is(path, "invite") || msy_control_is(path, "member");
 }
 
-uint32_t msy_judging_powers(const struct msy_judge *judge, struct msy_fold_answer answer)
+uint32_t msy_powers_granted(const struct msy_perms *judge, struct msy_rules_answer answer)
 {
     const bool keeps =
-        judge != NULL && msy_judge_lenient(judge) && answer.actions == MSY_ACTIONS_ALL;
-    const uint32_t policy = answer.level < MSY_FOLD_LEVELS || keeps ? MSY_POWER_POLICY : 0;
+        judge != NULL && msy_perms_lenient(judge) && answer.actions == MSY_ACTIONS_ALL;
+    const uint32_t policy = answer.level < MSY_RULES_LEVELS || keeps ? MSY_POWER_POLICY : 0;
     return answer.member ? answer.actions | policy : 0;
 }
 
-uint32_t msy_judging_needs(meshsync_bytes collection, meshsync_bytes path, bool removes)
+uint32_t msy_powers_needed(meshsync_bytes collection, meshsync_bytes path, bool removes)
 {
-    if (msy_control_always(collection, path)) {
+    if (msy_control_is_exempt(collection, path)) {
         return 0;
     }
     if (collection.len == 0 && msy_control_is(path, "tag")) {
@@ -49,37 +49,37 @@ static bool track_has_control(const struct msy_change *change)
 }
 
 /* Returns true if these permissions authorize every change that has no control records. */
-static bool track_allows_all_data(struct msy_fold_answer answer)
+static bool track_allows_all_data(struct msy_rules_answer answer)
 {
     const uint32_t edits = MSY_ACTION_WRITE | MSY_ACTION_DELETE;
     return answer.member && (answer.actions & edits) == edits;
 }
 
-struct msy_judge *msy_judging_latest(const struct msy_space_state *space)
+struct msy_perms *msy_track_latest_perms(const struct msy_space_state *space)
 {
-    return space->judge_next != NULL ? space->judge_next : space->judge;
+    return space->perms_next != NULL ? space->perms_next : space->perms;
 }
 
-void msy_judging_touch(struct msy_space_state *space, meshsync_bytes path)
+void msy_track_control(struct msy_space_state *space, meshsync_bytes path)
 {
-    if (space->row.version == 2 && !space->judge_stale) {
-        space->judge_stale = track_affects_permissions(path);
+    if (space->row.version == 2 && !space->perms_stale) {
+        space->perms_stale = track_affects_permissions(path);
     }
 }
 
-meshsync_status msy_judging_upgrade(struct msy_replica *replica, struct msy_space_state *space)
+meshsync_status msy_track_upgrade(struct msy_replica *replica, struct msy_space_state *space)
 {
     space->row.version = 2;
-    space->judge_stale = true;
+    space->perms_stale = true;
     replica->upgraded = true;
     msy_replica_space_changed(replica, space);
     return msy_replica_put_row(replica, space);
 }
 
-void msy_judging_forked(struct msy_space_state *space)
+void msy_track_fork(struct msy_space_state *space)
 {
-    space->judge_forked = space->row.version == 2;
-    space->judge_stale = space->judge_stale || space->judge_forked;
+    space->perms_forked = space->row.version == 2;
+    space->perms_stale = space->perms_stale || space->perms_forked;
 }
 
 /* Returns true if all data changes of `device` are authorized. The result is cached in the slot
@@ -89,31 +89,31 @@ static bool track_is_unrestricted(struct msy_replica *replica, const struct msy_
 {
     uint64_t at = msy_get_be64(device) ^ space->number;
     struct msy_access_slot *slot = &replica->access[at & (MSY_DEVICE_CACHE_SLOTS - 1)];
-    if (space->judge == NULL || slot->space != space->number || slot->controls == 0 ||
+    if (space->perms == NULL || slot->space != space->number || slot->controls == 0 ||
         memcmp(slot->device, device, sizeof slot->device) != 0) {
-        return space->judge != NULL && msy_judge_steady(space->judge, device) &&
-               track_allows_all_data(msy_judge_now(space->judge, device));
+        return space->perms != NULL && msy_perms_steady(space->perms, device) &&
+               track_allows_all_data(msy_perms_now(space->perms, device));
     }
-    if (slot->judged != space->judged) {
-        slot->judged = space->judged;
-        slot->free = msy_judge_steady(space->judge, device) &&
-                     track_allows_all_data(msy_judge_now(space->judge, device));
+    if (slot->perms_generation != space->perms_generation) {
+        slot->perms_generation = space->perms_generation;
+        slot->unrestricted = msy_perms_steady(space->perms, device) &&
+                             track_allows_all_data(msy_perms_now(space->perms, device));
     }
-    return slot->free;
+    return slot->unrestricted;
 }
 
-meshsync_status msy_judging_note(struct msy_replica *replica, struct msy_space_state *space,
+meshsync_status msy_track_change(struct msy_replica *replica, struct msy_space_state *space,
                                  const uint8_t device[32], uint64_t lsn)
 {
     if (space->row.version != 2 ||
         (!track_has_control(&replica->change) && track_is_unrestricted(replica, space, device))) {
         return MESHSYNC_OK; /* The device is rechecked if its permissions change. */
     }
-    if (!msy_array_grow(replica->alloc, &space->noted, &space->noted_cap, space->noted_count + 1,
-                        sizeof *space->noted)) {
+    if (!msy_array_grow(replica->alloc, &space->unevaluated, &space->unevaluated_cap,
+                        space->unevaluated_count + 1, sizeof *space->unevaluated)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    space->noted[space->noted_count] = lsn;
-    space->noted_count += 1;
+    space->unevaluated[space->unevaluated_count] = lsn;
+    space->unevaluated_count += 1;
     return MESHSYNC_OK;
 }

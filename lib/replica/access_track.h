@@ -7,26 +7,26 @@
 #include "replica/machine.h"
 
 /* Returns the newest permission snapshot of the space, or NULL if none has been built. */
-struct msy_judge *msy_judging_latest(const struct msy_space_state *space);
+struct msy_perms *msy_track_latest_perms(const struct msy_space_state *space);
 /* Call when a control op at `path` is applied. Marks the permission snapshot as stale if it depends
  * on that record. */
-void msy_judging_touch(struct msy_space_state *space, meshsync_bytes path);
+void msy_track_control(struct msy_space_state *space, meshsync_bytes path);
 /* Call when the founder's "upgrade" record is applied. Switches the space to version 2. */
-meshsync_status msy_judging_upgrade(struct msy_replica *replica, struct msy_space_state *space);
+meshsync_status msy_track_upgrade(struct msy_replica *replica, struct msy_space_state *space);
 /* Call when a fork is detected. A fork changes the chain ids that the permission snapshot uses. */
-void msy_judging_forked(struct msy_space_state *space);
+void msy_track_fork(struct msy_space_state *space);
 /* Call after applying replica->change, which `device` signed. Queues the change for evaluation
  * unless it is known to be authorized. */
-meshsync_status msy_judging_note(struct msy_replica *replica, struct msy_space_state *space,
+meshsync_status msy_track_change(struct msy_replica *replica, struct msy_space_state *space,
                                  const uint8_t device[32], uint64_t lsn);
 
 /* Powers are a device's actions (enum msy_action) plus the right to change policies. */
 enum { MSY_POWER_POLICY = MSY_ACTIONS_ALL + 1, MSY_POWERS_ALL = 2 * MSY_POWER_POLICY - 1 };
 /* Returns the powers that `answer` grants. `judge` is the permission snapshot that produced the
  * answer, or NULL if there is none. */
-uint32_t msy_judging_powers(const struct msy_judge *judge, struct msy_fold_answer answer);
+uint32_t msy_powers_granted(const struct msy_perms *judge, struct msy_rules_answer answer);
 /* Returns the power that the author of an op needs, or 0 if the op is authorized regardless of its
  * author. The same rule applies to local commits and to changes from peers. */
-uint32_t msy_judging_needs(meshsync_bytes collection, meshsync_bytes path, bool removes);
+uint32_t msy_powers_needed(meshsync_bytes collection, meshsync_bytes path, bool removes);
 
 #endif

@@ -17,15 +17,15 @@ enum { UPDATE_EDITS = MSY_ACTION_WRITE | MSY_ACTION_DELETE };
 struct update_scan {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    struct msy_judge *before; /* The snapshot behind the exclusion marks, or NULL if unknown. */
-    struct msy_judge *after;
+    struct msy_perms *before; /* The snapshot behind the exclusion marks, or NULL if unknown. */
+    struct msy_perms *after;
     uint8_t (*devices)[32]; /* Devices on which the snapshots differ; sorted. Owned. */
     uint32_t devices_count, devices_cap;
     struct msy_exclusion *marks; /* Owned. */
     uint32_t marks_count, marks_cap;
-    bool joining; /* This device has not been admitted yet. */
-    bool unsure;  /* A change could not be read. */
-    bool lost;    /* A compacted change should now be excluded. */
+    bool joining;    /* This device has not been admitted yet. */
+    bool unreadable; /* A change could not be read. */
+    bool lost;       /* A compacted change should now be excluded. */
 };
 
 /* ---- Evaluating one change ---- */
@@ -36,10 +36,10 @@ static uint32_t update_needs(const struct msy_change *change)
     uint32_t needs = 0;
     for (uint32_t i = 0; i < change->ops_count; i++) {
         const struct msy_op *op = &change->ops[i];
-        const bool takes = (op->kind == MSY_OP_ERASE && op->form == MSY_OP_WHOLE) ||
+        const bool takes = (op->kind == MSY_OP_ERASE && op->form == MSY_OP_INTACT) ||
                            op->kind == MSY_OP_CLEAR || op->kind == MSY_OP_RESET;
-        if (op->form != MSY_OP_GONE) {
-            needs |= msy_judging_needs(change->collections[op->collection], op->path, takes);
+        if (op->form != MSY_OP_DROPPED) {
+            needs |= msy_powers_needed(change->collections[op->collection], op->path, takes);
         }
     }
     return needs;
@@ -49,24 +49,25 @@ static uint32_t update_needs(const struct msy_change *change)
  * own writes and the writes of the devices that it invited. */
 static bool update_is_provisional(const struct update_scan *scan, const uint8_t device[32])
 {
-    return scan->joining && !msy_judge_now(scan->after, device).member &&
+    return scan->joining && !msy_perms_now(scan->after, device).member &&
            (memcmp(device, msy_identity_public(scan->replica->identity), 32) == 0 ||
             msy_guests_has(scan->after, MSY_GUESTS_EXPECTED, device));
 }
 
 /* Evaluates the change at `lsn`, and queues a new mark if the stored mark differs. */
 static meshsync_status update_evaluate(struct update_scan *scan, uint64_t lsn,
-                                       struct msy_fold_answer answer)
+                                       struct msy_rules_answer answer)
 {
     struct msy_replica *replica = scan->replica;
     struct msy_record record;
-    const uint32_t powers = msy_judging_powers(scan->after, answer);
+    const uint32_t powers = msy_powers_granted(scan->after, answer);
     bool counts = powers == MSY_POWERS_ALL;
     bool counted = true;
-    meshsync_status status = msy_history_counts(replica->txn, scan->space->number, lsn, &counted);
+    meshsync_status status =
+        msy_history_authorized(replica->txn, scan->space->number, lsn, &counted);
     if (status == MESHSYNC_OK && !counts) {
         status = msy_history_record(replica->txn, lsn, &record);
-        if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
+        if (status == MESHSYNC_OK && msy_record_is_stub(&record)) {
             scan->lost = scan->lost || (powers & UPDATE_EDITS) != UPDATE_EDITS;
             return MESHSYNC_OK;
         }
@@ -81,7 +82,7 @@ static meshsync_status update_evaluate(struct update_scan *scan, uint64_t lsn,
         }
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) { /* Everything is re-evaluated after the repair. */
-        scan->unsure = true;
+        scan->unreadable = true;
         return MESHSYNC_OK;
     }
     if (status != MESHSYNC_OK || counts == counted) {
@@ -91,7 +92,7 @@ static meshsync_status update_evaluate(struct update_scan *scan, uint64_t lsn,
                         sizeof *scan->marks)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    scan->marks[scan->marks_count] = (struct msy_exclusion){.lsn = lsn, .counts = counts};
+    scan->marks[scan->marks_count] = (struct msy_exclusion){.lsn = lsn, .authorized = counts};
     scan->marks_count += 1;
     return MESHSYNC_OK;
 }
@@ -108,9 +109,9 @@ static int update_order(const void *a, const void *b)
 static meshsync_status update_compare(struct update_scan *scan)
 {
     const uint8_t *device = NULL;
-    for (uint32_t i = 0; (device = msy_judge_device(scan->after, i)) != NULL; i++) {
-        if (scan->before != NULL && msy_judge_same(scan->before, scan->after, device) &&
-            (!scan->space->judge_forked || msy_judge_steady(scan->after, device))) {
+    for (uint32_t i = 0; (device = msy_perms_device(scan->after, i)) != NULL; i++) {
+        if (scan->before != NULL && msy_perms_same(scan->before, scan->after, device) &&
+            (!scan->space->perms_forked || msy_perms_steady(scan->after, device))) {
             continue;
         }
         if (!msy_array_grow(scan->replica->alloc, &scan->devices, &scan->devices_cap,
@@ -127,15 +128,15 @@ static meshsync_status update_compare(struct update_scan *scan)
 static meshsync_status update_range(struct update_scan *scan, const uint8_t device[32],
                                     const struct msy_actor *chain, uint64_t behind, uint64_t last)
 {
-    const struct msy_fold_answer now = msy_judge_at(scan->after, device, chain, last);
-    const uint32_t powers = msy_judging_powers(scan->after, now);
+    const struct msy_rules_answer now = msy_perms_at(scan->after, device, chain, last);
+    const uint32_t powers = msy_powers_granted(scan->after, now);
     meshsync_status status = MESHSYNC_OK;
-    if (powers == MSY_POWERS_ALL && !msy_store_holed(scan->replica->txn)) {
+    if (powers == MSY_POWERS_ALL && !msy_store_has_excluded(scan->replica->txn)) {
         return MESHSYNC_OK; /* All are and were authorized, so an upgrade reads no changes. */
     }
-    if (scan->before != NULL && !scan->space->judge_forked) { /* A fork changes the chain ids. */
-        const struct msy_fold_answer then = msy_judge_at(scan->before, device, chain, last);
-        if (then.member == now.member && msy_judging_powers(scan->before, then) == powers) {
+    if (scan->before != NULL && !scan->space->perms_forked) { /* A fork changes the chain ids. */
+        const struct msy_rules_answer then = msy_perms_at(scan->before, device, chain, last);
+        if (then.member == now.member && msy_powers_granted(scan->before, then) == powers) {
             return MESHSYNC_OK;
         }
     }
@@ -162,10 +163,10 @@ static meshsync_status update_walk(struct update_scan *scan, const uint8_t devic
         }
         while (tip.seq >= epoch.first_seq && status == MESHSYNC_OK) {
             uint64_t behind = epoch.first_seq - 1;
-            uint64_t cut = msy_judge_cut(scan->after, device, &tip.actor, tip.seq);
+            uint64_t cut = msy_perms_cutoff(scan->after, device, &tip.actor, tip.seq);
             behind = cut > behind ? cut : behind;
             if (scan->before != NULL) {
-                cut = msy_judge_cut(scan->before, device, &tip.actor, tip.seq);
+                cut = msy_perms_cutoff(scan->before, device, &tip.actor, tip.seq);
                 behind = cut > behind ? cut : behind;
             }
             status = update_range(scan, device, &tip.actor, behind, tip.seq);
@@ -211,8 +212,8 @@ static meshsync_status update_scan_new(struct update_scan *scan)
 {
     struct msy_replica *replica = scan->replica;
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < scan->space->noted_count && status == MESHSYNC_OK; i++) {
-        const uint64_t lsn = scan->space->noted[i];
+    for (uint32_t i = 0; i < scan->space->unevaluated_count && status == MESHSYNC_OK; i++) {
+        const uint64_t lsn = scan->space->unevaluated[i];
         uint8_t device[32];
         struct msy_record record;
         struct msy_tip tip;
@@ -221,7 +222,7 @@ static meshsync_status update_scan_new(struct update_scan *scan)
             status = msy_control_header(&record, &replica->scratch_header);
         }
         if (status == MESHSYNC_E_STORE_CORRUPT) {
-            scan->unsure = true;
+            scan->unreadable = true;
             status = MESHSYNC_OK;
             continue;
         }
@@ -233,11 +234,11 @@ static meshsync_status update_scan_new(struct update_scan *scan)
         memcpy(tip.hash, record.hash, sizeof tip.hash);
         status = msy_replica_device(replica, scan->space->number, &tip.actor, device);
         if (status == MESHSYNC_OK) {
-            status = msy_history_name(replica->txn, scan->space->number, &tip);
+            status = msy_history_resolve_tip(replica->txn, scan->space->number, &tip);
         }
         if (status == MESHSYNC_OK && !update_is_provisional(scan, device)) {
             status =
-                update_evaluate(scan, lsn, msy_judge_at(scan->after, device, &tip.actor, tip.seq));
+                update_evaluate(scan, lsn, msy_perms_at(scan->after, device, &tip.actor, tip.seq));
         }
     }
     return status;
@@ -262,8 +263,8 @@ static meshsync_status update_alarm_revoked(struct update_scan *scan)
 {
     struct msy_replica *replica = scan->replica;
     const uint8_t *device = msy_identity_public(replica->identity);
-    if (scan->before == NULL || !msy_judge_now(scan->before, device).member ||
-        msy_judge_now(scan->after, device).member) {
+    if (scan->before == NULL || !msy_perms_now(scan->before, device).member ||
+        msy_perms_now(scan->after, device).member) {
         return MESHSYNC_OK;
     }
     meshsync_error *error = update_alarm(scan);
@@ -283,10 +284,10 @@ static meshsync_status update_alarm_overuse(struct update_scan *scan)
 {
     for (uint32_t i = 0; i < scan->devices_count && scan->before != NULL; i++) {
         const uint8_t *device = scan->devices[i];
-        struct msy_judge_overuse over;
-        if (msy_judge_now(scan->before, device).member ||
-            !msy_judge_now(scan->after, device).member ||
-            !msy_judge_overuse(scan->after, device, &over)) {
+        struct msy_perms_overuse over;
+        if (msy_perms_now(scan->before, device).member ||
+            !msy_perms_now(scan->after, device).member ||
+            !msy_perms_overuse(scan->after, device, &over)) {
             continue;
         }
         meshsync_error *error = update_alarm(scan);
@@ -298,13 +299,13 @@ static meshsync_status update_alarm_overuse(struct update_scan *scan)
                        "by %016llx: revoke the unwanted ones",
                        (unsigned long long)over.uses, (unsigned long long)over.used,
                        scan->space->row.name, (unsigned long long)msy_get_be64(device),
-                       (unsigned long long)msy_get_be64(over.opener));
+                       (unsigned long long)msy_get_be64(over.admitter));
     }
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_standing_alarm_guest(struct msy_replica *replica, struct msy_space_state *space,
-                                         const uint8_t device[32], const char *how)
+meshsync_status msy_authz_alarm_guest(struct msy_replica *replica, struct msy_space_state *space,
+                                      const uint8_t device[32], const char *how)
 {
     const struct update_scan scan = {.replica = replica, .space = space};
     meshsync_error *error = update_alarm(&scan);
@@ -331,7 +332,7 @@ static meshsync_status update_alarm_late(struct update_scan *scan)
     while (status == MESHSYNC_OK &&
            (device = msy_guests_next(scan->after, MSY_GUESTS_LATE, device)) != NULL) {
         if (!msy_guests_has(scan->before, MSY_GUESTS_LATE, device)) {
-            status = msy_standing_alarm_guest(
+            status = msy_authz_alarm_guest(
                 replica, scan->space, device,
                 "through a withdrawn ticket: an administrator should revoke it or grant it a role");
         }
@@ -340,13 +341,13 @@ static meshsync_status update_alarm_late(struct update_scan *scan)
         struct msy_guests_ticket ticket;
         struct msy_access access;
         device = scan->devices[i];
-        msy_judge_why(scan->after, device, &access);
-        if (access.why == MSY_ACCESS_INVITED && !msy_judge_now(scan->before, device).member &&
+        msy_perms_why(scan->after, device, &access);
+        if (access.why == MSY_ACCESS_INVITED && !msy_perms_now(scan->before, device).member &&
             msy_guests_ticket(scan->after, device, &ticket) && ticket.expires_ms != 0 &&
             ticket.expires_ms < replica->now_ms) {
-            status = msy_standing_alarm_guest(replica, scan->space, device,
-                                              "with a ticket that had expired when this node saw "
-                                              "it: revoke it if it is unexpected");
+            status = msy_authz_alarm_guest(replica, scan->space, device,
+                                           "with a ticket that had expired when this node saw "
+                                           "it: revoke it if it is unexpected");
         }
     }
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Reported elsewhere. */
@@ -361,22 +362,22 @@ static meshsync_status update_alarm_late(struct update_scan *scan)
 static meshsync_status update_alarm_lost(struct update_scan *scan)
 {
     struct msy_store_txn *txn = scan->replica->txn;
-    struct msy_floor floor = {.lsn = 0};
+    struct msy_watermark floor = {.lsn = 0};
     bool settled = true;
     bool lost = false;
     meshsync_status status =
-        scan->marks_count > 0 ? msy_floor_read(txn, scan->space->number, &floor) : MESHSYNC_OK;
+        scan->marks_count > 0 ? msy_watermark_read(txn, scan->space->number, &floor) : MESHSYNC_OK;
     for (uint32_t i = 0; i < scan->marks_count && !lost && status == MESHSYNC_OK; i++) {
         struct msy_record record;
-        if (!scan->marks[i].counts && scan->marks[i].lsn < floor.lsn) {
+        if (!scan->marks[i].authorized && scan->marks[i].lsn < floor.lsn) {
             status = msy_history_record_raw(txn, scan->marks[i].lsn, &record);
-            lost = status == MESHSYNC_OK && (record.flags & MSY_RECORD_HOLE) == 0;
+            lost = status == MESHSYNC_OK && (record.flags & MSY_RECORD_EXCLUDED) == 0;
         }
     }
     if (status == MESHSYNC_OK && scan->lost) {
         struct msy_actor actor = {{0}};
         uint64_t seq = 0;
-        status = msy_history_next_owed(txn, scan->space->number, &actor, &seq);
+        status = msy_history_next_pending(txn, scan->space->number, &actor, &seq);
         settled = status == MESHSYNC_E_END;
         status = settled ? MESHSYNC_OK : status;
     }
@@ -428,29 +429,29 @@ static meshsync_status update_put_row(struct msy_replica *replica, uint32_t spac
     uint8_t key[5];
     uint8_t value[8];
     msy_put_be64(value, lsn);
-    replica->mended = true; /* The batch must be committed. */
+    replica->repaired = true; /* The batch must be committed. */
     return msy_store_put(replica->txn, MSY_TABLE_SPACES,
                          msy_key_space(key, space, MSY_SPACE_ROW_ACCESS),
                          msy_bytes(value, sizeof value), MSY_PUT_ANY);
 }
 
-/* Builds space->judge_next, the permission snapshot that includes this batch, if it is needed.
+/* Builds space->perms_next, the permission snapshot that includes this batch, if it is needed.
  * Returns E_STORE_CORRUPT if a damaged record must be repaired first. */
 static meshsync_status update_snapshot(struct msy_replica *replica, struct msy_space_state *space)
 {
-    struct msy_judge *made = NULL;
-    if (!space->judge_stale && (space->judge_next != NULL || space->judge != NULL)) {
+    struct msy_perms *made = NULL;
+    if (!space->perms_stale && (space->perms_next != NULL || space->perms != NULL)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_writeset_flush_leaves(&replica->set);
     if (status == MESHSYNC_OK) {
-        status = msy_judge_new(replica->alloc, replica->txn, space->number, replica->verified,
-                               msy_judging_latest(space), &made);
+        status = msy_perms_new(replica->alloc, replica->txn, space->number, replica->verified,
+                               msy_track_latest_perms(space), &made);
     }
     if (status == MESHSYNC_OK) {
-        msy_judge_free(space->judge_next);
-        space->judge_next = made;
-        space->judge_stale = false;
+        msy_perms_free(space->perms_next);
+        space->perms_next = made;
+        space->perms_stale = false;
     }
     return status;
 }
@@ -460,9 +461,9 @@ static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
 {
     struct msy_replica *replica = scan->replica;
     const uint8_t *self = msy_identity_public(replica->identity);
-    struct msy_judge *before = scan->before;
-    const bool member = msy_judge_now(scan->after, self).member;
-    const bool was_member = before != NULL && msy_judge_now(before, self).member;
+    struct msy_perms *before = scan->before;
+    const bool member = msy_perms_now(scan->after, self).member;
+    const bool was_member = before != NULL && msy_perms_now(before, self).member;
     meshsync_status status = MESHSYNC_OK;
     scan->joining = scan->space->row.joining && !member;
     if (scan->joining) {
@@ -495,16 +496,16 @@ static meshsync_status update_space(struct msy_replica *replica, struct msy_spac
     meshsync_status status = update_snapshot(replica, space);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         /* Keep the stored marks until the record is repaired, then re-evaluate everything. */
-        space->judge_unsure = true;
-        space->judge_stale = false;
-        space->noted_count = 0;
+        space->perms_unsure = true;
+        space->perms_stale = false;
+        space->unevaluated_count = 0;
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
                       "space %u: an access record is damaged", space->number);
         return update_put_row(replica, space->number, 0);
     }
-    const bool renewed = space->judge_next != NULL;
-    scan.before = space->judge_unsure ? NULL : space->judge;
-    scan.after = renewed ? space->judge_next : space->judge;
+    const bool renewed = space->perms_next != NULL;
+    scan.before = space->perms_unsure ? NULL : space->perms;
+    scan.after = renewed ? space->perms_next : space->perms;
     if (status == MESHSYNC_OK) {
         status = update_scan_all(&scan, renewed);
     }
@@ -525,30 +526,30 @@ static meshsync_status update_space(struct msy_replica *replica, struct msy_spac
     if (status != MESHSYNC_OK) {
         return status;
     }
-    space->noted_count = 0;
-    space->judge_forked = false;
+    space->unevaluated_count = 0;
+    space->perms_forked = false;
     if (renewed) {
-        msy_judge_free(space->judge);
-        space->judge = space->judge_next;
-        space->judge_next = NULL;
-        space->judged += 1;
-        space->final_lsn = 0; /* A decision that is not yet stable may reinstate a device. */
+        msy_perms_free(space->perms);
+        space->perms = space->perms_next;
+        space->perms_next = NULL;
+        space->perms_generation += 1;
+        space->stable_lsn = 0; /* A decision that is not yet stable may reinstate a device. */
     }
-    if (!renewed && !scan.unsure) {
+    if (!renewed && !scan.unreadable) {
         return MESHSYNC_OK;
     }
-    space->judge_unsure = scan.unsure || (space->judge_unsure && !renewed);
-    return update_put_row(replica, space->number, space->judge_unsure ? 0 : replica->lsn_last);
+    space->perms_unsure = scan.unreadable || (space->perms_unsure && !renewed);
+    return update_put_row(replica, space->number, space->perms_unsure ? 0 : replica->lsn_last);
 }
 
-meshsync_status msy_standing_end(struct msy_replica *replica)
+meshsync_status msy_authz_end(struct msy_replica *replica)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         struct msy_space_state *space = &replica->spaces[i];
-        space->judge_stale = space->judge_stale || (space->judge_unsure && replica->mended);
+        space->perms_stale = space->perms_stale || (space->perms_unsure && replica->repaired);
         if (space->row.version == 2 && !space->erased &&
-            (space->judge_stale || space->judge_next != NULL || space->noted_count > 0)) {
+            (space->perms_stale || space->perms_next != NULL || space->unevaluated_count > 0)) {
             status = update_space(replica, space);
         }
     }
@@ -567,37 +568,37 @@ static meshsync_status update_open(struct msy_replica *replica, struct msy_space
     if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
-    space->judge_unsure = status != MESHSYNC_OK || value.len != 8 || msy_get_be64(value.data) == 0;
-    if (!space->judge_unsure) {
-        status = msy_judge_new(replica->alloc, replica->txn, space->number, replica->verified, NULL,
-                               &space->judge);
-        space->judge_unsure = status == MESHSYNC_E_STORE_CORRUPT;
+    space->perms_unsure = status != MESHSYNC_OK || value.len != 8 || msy_get_be64(value.data) == 0;
+    if (!space->perms_unsure) {
+        status = msy_perms_new(replica->alloc, replica->txn, space->number, replica->verified, NULL,
+                               &space->perms);
+        space->perms_unsure = status == MESHSYNC_E_STORE_CORRUPT;
     }
-    space->judge_stale = space->judge_unsure;
-    space->judged += 1;
-    return space->judge_unsure ? MESHSYNC_OK : status;
+    space->perms_stale = space->perms_unsure;
+    space->perms_generation += 1;
+    return space->perms_unsure ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_standing_begin(struct msy_replica *replica)
+meshsync_status msy_authz_begin(struct msy_replica *replica)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         struct msy_space_state *space = &replica->spaces[i];
-        if (space->row.version == 2 && !space->erased && space->judge == NULL &&
-            !space->judge_stale && !space->judge_unsure) {
+        if (space->row.version == 2 && !space->erased && space->perms == NULL &&
+            !space->perms_stale && !space->perms_unsure) {
             status = update_open(replica, space);
         }
     }
     return status;
 }
 
-meshsync_status msy_standing_now(struct msy_replica *replica, struct msy_space_state *space,
-                                 const uint8_t device[32], struct msy_access *access)
+meshsync_status msy_authz_now(struct msy_replica *replica, struct msy_space_state *space,
+                              const uint8_t device[32], struct msy_access *access)
 {
     meshsync_status status = update_snapshot(replica, space);
-    struct msy_judge *judge = msy_judging_latest(space);
+    struct msy_perms *judge = msy_track_latest_perms(space);
     if (status == MESHSYNC_OK) {
-        const struct msy_fold_answer now = msy_judge_now(judge, device);
+        const struct msy_rules_answer now = msy_perms_now(judge, device);
         *access =
             (struct msy_access){.member = now.member, .actions = now.actions, .level = now.level};
         if (now.member && now.actions == MSY_ACTIONS_ALL) {
@@ -609,24 +610,25 @@ meshsync_status msy_standing_now(struct msy_replica *replica, struct msy_space_s
                                  : status;
 }
 
-void msy_standing_fini(struct msy_replica *replica, struct msy_space_state *space)
+void msy_authz_fini(struct msy_replica *replica, struct msy_space_state *space)
 {
-    msy_judge_free(space->judge);
-    msy_judge_free(space->judge_next);
-    msy_free(replica->alloc, space->noted, space->noted_cap * sizeof *space->noted);
-    space->judge = NULL;
-    space->judge_next = NULL;
-    space->noted = NULL;
-    space->noted_count = 0;
-    space->noted_cap = 0;
+    msy_perms_free(space->perms);
+    msy_perms_free(space->perms_next);
+    msy_free(replica->alloc, space->unevaluated,
+             space->unevaluated_cap * sizeof *space->unevaluated);
+    space->perms = NULL;
+    space->perms_next = NULL;
+    space->unevaluated = NULL;
+    space->unevaluated_count = 0;
+    space->unevaluated_cap = 0;
 }
 
-meshsync_status msy_standing_drop(struct msy_replica *replica, struct msy_space_state *space)
+meshsync_status msy_authz_drop(struct msy_replica *replica, struct msy_space_state *space)
 {
     uint8_t key[5];
-    msy_standing_fini(replica, space);
-    space->judge_stale = false;
-    space->judge_unsure = false;
+    msy_authz_fini(replica, space);
+    space->perms_stale = false;
+    space->perms_unsure = false;
     meshsync_status status = msy_store_del(replica->txn, MSY_TABLE_SPACES,
                                            msy_key_space(key, space->number, MSY_SPACE_ROW_ACCESS));
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;

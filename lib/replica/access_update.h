@@ -13,17 +13,17 @@
 
 /* Ensures that each version 2 space has the permission snapshot that matches its exclusion marks.
  * Call before a batch. */
-meshsync_status msy_standing_begin(struct msy_replica *replica);
+meshsync_status msy_authz_begin(struct msy_replica *replica);
 /* Gets the current permissions of `device`, including the effects of the batch so far. */
-meshsync_status msy_standing_now(struct msy_replica *replica, struct msy_space_state *space,
-                                 const uint8_t device[32], struct msy_access *access);
+meshsync_status msy_authz_now(struct msy_replica *replica, struct msy_space_state *space,
+                              const uint8_t device[32], struct msy_access *access);
 /* Raises the alarm "DEVICE joined SPACE ", followed by the text `how`. */
-meshsync_status msy_standing_alarm_guest(struct msy_replica *replica, struct msy_space_state *space,
-                                         const uint8_t device[32], const char *how);
+meshsync_status msy_authz_alarm_guest(struct msy_replica *replica, struct msy_space_state *space,
+                                      const uint8_t device[32], const char *how);
 /* Updates the exclusion marks. Call after a batch, before the final flush of its leaves. */
-meshsync_status msy_standing_end(struct msy_replica *replica);
-void msy_standing_fini(struct msy_replica *replica, struct msy_space_state *space);
+meshsync_status msy_authz_end(struct msy_replica *replica);
+void msy_authz_fini(struct msy_replica *replica, struct msy_space_state *space);
 /* Discards the permission state of a space that has turned out to have version 1. */
-meshsync_status msy_standing_drop(struct msy_replica *replica, struct msy_space_state *space);
+meshsync_status msy_authz_drop(struct msy_replica *replica, struct msy_space_state *space);
 
 #endif

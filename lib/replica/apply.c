@@ -6,11 +6,11 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "replica/access_track.h"
-#include "replica/clash.h"
 #include "replica/common.h"
+#include "replica/counter_reset.h"
 #include "replica/forks.h"
 #include "replica/range.h"
-#include "replica/reset.h"
+#include "replica/schema_conflict.h"
 #include "replica/ttl_queue.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
@@ -42,7 +42,7 @@ meshsync_status msy_apply_digest(struct msy_replica *replica, uint32_t space, ui
     return msy_writeset_dot(&replica->set, digest, key, nonce, add);
 }
 
-meshsync_status msy_apply_room(struct msy_replica *replica, uint32_t ops_count)
+meshsync_status msy_apply_reserve(struct msy_replica *replica, uint32_t ops_count)
 {
     if (!msy_array_grow(replica->alloc, &replica->previous, &replica->previous_cap, ops_count,
                         sizeof *replica->previous)) {
@@ -54,7 +54,7 @@ meshsync_status msy_apply_room(struct msy_replica *replica, uint32_t ops_count)
 meshsync_status msy_apply_touch(struct msy_replica *replica, struct msy_ws_leaf *leaf,
                                 uint32_t op_index, uint64_t lsn)
 {
-    meshsync_status status = msy_apply_room(replica, op_index + 1);
+    meshsync_status status = msy_apply_reserve(replica, op_index + 1);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -101,7 +101,7 @@ meshsync_status msy_apply_put_log(struct msy_replica *replica, uint32_t space, u
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_record_seal(&replica->record, lsn);
+    status = msy_record_add_checksum(&replica->record, lsn);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -119,13 +119,13 @@ meshsync_status msy_apply_flag(struct msy_replica *replica, uint64_t lsn, uint32
     if (status != MESHSYNC_OK || (record.flags & flags) == flags) {
         return status;
     }
-    const size_t seal = msy_record_sealed(&record) ? MSY_RECORD_SEAL_BYTES : 0;
+    const size_t seal = msy_record_has_checksum(&record) ? MSY_RECORD_CRC_BYTES : 0;
     msy_buf_reset(value);
     status = msy_buf_append(value, record.all.data, record.all.len - seal);
     if (status == MESHSYNC_OK) {
         value->data[0] = MSY_RECORD_VERSION;
         value->data[1] = (uint8_t)(record.flags | flags);
-        status = msy_record_seal(value, lsn);
+        status = msy_record_add_checksum(value, lsn);
     }
     return status == MESHSYNC_OK ? msy_store_put(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn),
                                                  msy_buf_bytes(value), MSY_PUT_ANY)
@@ -200,9 +200,9 @@ static meshsync_status apply_heads(struct msy_replica *replica, struct msy_space
     return msy_vector_raise(&space->heads, &head);
 }
 
-void msy_apply_stamp(struct msy_replica *replica, struct msy_space_state *space, uint64_t hlc)
+void msy_apply_timestamp(struct msy_replica *replica, struct msy_space_state *space, uint64_t hlc)
 {
-    if (!msy_hlc_too_far(&replica->hlc, hlc, msy_replica_judging_ms(replica),
+    if (!msy_hlc_too_far(&replica->hlc, hlc, msy_replica_accept_ms(replica),
                          replica->clock_ahead_ms_max)) {
         msy_hlc_observe(&replica->hlc, hlc);
     } else if (hlc > space->ahead_hlc) {
@@ -241,7 +241,7 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     struct msy_tip tip = {.actor = change->header.actor, .seq = change->header.seq};
     memcpy(tip.hash, hash, sizeof tip.hash);
     if (change->header.version > space->row.version) { /* Only an upgrade gets here. */
-        meshsync_status raised = msy_judging_upgrade(replica, space);
+        meshsync_status raised = msy_track_upgrade(replica, space);
         if (raised != MESHSYNC_OK) {
             return raised;
         }
@@ -271,7 +271,7 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     }
     status = apply_index(replica, space, &change->header, &place, &tip);
     if (status == MESHSYNC_OK) {
-        status = msy_due_note(replica, change, lsn, flags);
+        status = msy_ttl_schedule_change(replica, change, lsn, flags);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -279,7 +279,7 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     replica->lsn_last = lsn;
     space->changes += 1;
     space->dirty = true;
-    msy_apply_stamp(replica, space, change->header.hlc);
+    msy_apply_timestamp(replica, space, change->header.hlc);
     msy_pending_accepted(&replica->pending, space->number, &tip.actor, tip.seq);
     return MESHSYNC_OK;
 }
@@ -316,14 +316,14 @@ static meshsync_status apply_drop_kills(struct msy_replica *replica, uint32_t sp
     return status;
 }
 
-meshsync_status msy_apply_name(struct msy_replica *replica, struct msy_space_state *space,
+meshsync_status msy_apply_stub(struct msy_replica *replica, struct msy_space_state *space,
                                const struct msy_change_header *header, const struct msy_tip *tip)
 {
     const uint64_t lsn = replica->lsn_last + 1;
     struct msy_place place;
     meshsync_status status = msy_forks_place(replica, space->number, header, tip, 0, &place);
     if (status == MESHSYNC_OK) {
-        status = msy_floor_take_name(replica->txn, space->number, lsn, tip);
+        status = msy_watermark_accept_stub(replica->txn, space->number, lsn, tip);
     }
     if (status == MESHSYNC_OK) {
         status = apply_index(replica, space, header, &place, tip);
@@ -399,15 +399,15 @@ static meshsync_status apply_is_killed(const struct apply_op *at, uint64_t lsn_b
                                        const struct msy_ref *self, bool *killed)
 {
     uint8_t key[MSY_KEY_BYTES_MAX];
-    struct msy_without rewind_state;
+    struct msy_rewind rewind_state;
     meshsync_status status =
-        msy_without_init(&rewind_state, at->replica->alloc, at->replica->txn, at->space->number);
+        msy_rewind_init(&rewind_state, at->replica->alloc, at->replica->txn, at->space->number);
     if (status == MESHSYNC_OK) {
-        status = msy_without_killed(
+        status = msy_rewind_superseded(
             &rewind_state, msy_key_state(key, at->space->number, at->collection, at->op->path),
             lsn_before, self, at->index, killed);
     }
-    msy_without_fini(&rewind_state);
+    msy_rewind_fini(&rewind_state);
     return status;
 }
 
@@ -435,7 +435,7 @@ static meshsync_status apply_was_killed(const struct apply_op *at, uint64_t lsn_
         memcmp(old.data + 4, at->op->path.data, at->op->path.len) != 0) {
         return MESHSYNC_OK;
     }
-    if (at->space->row.version > 1 || msy_store_holed(at->replica->txn)) {
+    if (at->space->row.version > 1 || msy_store_has_excluded(at->replica->txn)) {
         /* The change that superseded the dot may be excluded. */
         return apply_is_killed(at, lsn_before, &self, killed);
     }
@@ -532,7 +532,7 @@ static meshsync_status apply_add_entry(const struct apply_op *at, struct msy_ws_
 struct apply_clear {
     const struct apply_op *at;
     const struct msy_vector *vector;
-    struct msy_past past;
+    struct msy_clear past;
 };
 
 static meshsync_status apply_clear_leaf(void *user, meshsync_bytes key, struct msy_leaf *leaf,
@@ -554,7 +554,7 @@ static meshsync_status apply_clear_leaf(void *user, meshsync_bytes key, struct m
         if (status == MESHSYNC_OK) {
             struct msy_tip tip = {.actor = ref.actor, .seq = ref.seq};
             msy_put_be64(tip.hash, ref.hash_prefix);
-            status = msy_past_clears(&clear->past, clear->vector, &tip, entry.lsn, &covers);
+            status = msy_clear_covers(&clear->past, clear->vector, &tip, entry.lsn, &covers);
         }
         if (status == MESHSYNC_OK && covers) {
             msy_leaf_remove(leaf, i);
@@ -583,13 +583,13 @@ static meshsync_status apply_clear_op(const struct apply_op *at)
                                          .lsn = at->lsn,
                                          .scratch = &at->replica->scratch_header}};
     msy_vector_init(&vector, at->replica->alloc);
-    msy_past_init(&clear.past, at->replica->alloc);
-    meshsync_status status = msy_past_read_clear(at->op->payload, &vector);
+    msy_clear_init(&clear.past, at->replica->alloc);
+    meshsync_status status = msy_clear_read_vector(at->op->payload, &vector);
     if (status == MESHSYNC_OK) {
         status = msy_range_each(at->replica, at->space->number, at->collection, at->op->path,
                                 apply_clear_leaf, &clear);
     }
-    msy_past_fini(&clear.past);
+    msy_clear_fini(&clear.past);
     msy_vector_fini(&vector);
     return status;
 }
@@ -623,7 +623,7 @@ static meshsync_status apply_effect(const struct apply_op *at, struct msy_ws_lea
 /* Applies a dropped op, which is not part of any path's history. */
 static meshsync_status apply_dropped(const struct apply_op *at)
 {
-    meshsync_status status = msy_apply_room(at->replica, at->index + 1);
+    meshsync_status status = msy_apply_reserve(at->replica, at->index + 1);
     if (status == MESHSYNC_OK) {
         at->replica->previous[at->index] = 0;
     }
@@ -633,7 +633,7 @@ static meshsync_status apply_dropped(const struct apply_op *at)
 static meshsync_status apply_op(const struct apply_op *at)
 {
     struct msy_ws_leaf *leaf = NULL;
-    if (at->op->form == MSY_OP_GONE) {
+    if (at->op->form == MSY_OP_DROPPED) {
         return apply_dropped(at);
     }
     meshsync_status status = msy_writeset_leaf(&at->replica->set, at->space->number, at->collection,
@@ -652,8 +652,8 @@ static meshsync_status apply_op(const struct apply_op *at)
     if (status != MESHSYNC_OK || !at->control) {
         return status;
     }
-    msy_judging_touch(at->space, at->op->path);
-    return msy_clash_look(at->replica, at->space->number, &leaf->leaf, at->op, at->lsn);
+    msy_track_control(at->space, at->op->path);
+    return msy_schema_conflict_check(at->replica, at->space->number, &leaf->leaf, at->op, at->lsn);
 }
 
 /* Looks up the collection of the current op. */
@@ -697,7 +697,7 @@ meshsync_status msy_apply_change(struct msy_replica *replica, struct msy_space_s
     }
     status = msy_apply_record(replica, space, change, hash, 0);
     if (status == MESHSYNC_OK) {
-        status = msy_reset_settle(replica, space, change, false);
+        status = msy_reset_recompute(replica, space, change, false);
     }
     if (status != MESHSYNC_OK) {
         return status;

@@ -21,13 +21,13 @@ meshsync_status msy_apply_change(struct msy_replica *replica, struct msy_space_s
                                  const uint8_t hash[MSY_CHANGE_HASH_BYTES]);
 /* Appends a stub received from a peer. `header` supplies the actor, sequence number and previous
  * hash. The preceding change must already be stored. */
-meshsync_status msy_apply_name(struct msy_replica *replica, struct msy_space_state *space,
+meshsync_status msy_apply_stub(struct msy_replica *replica, struct msy_space_state *space,
                                const struct msy_change_header *header, const struct msy_tip *tip);
 /* Marks the leaf as written by `lsn`, and saves the leaf's previous LSN in replica->previous. */
 meshsync_status msy_apply_touch(struct msy_replica *replica, struct msy_ws_leaf *leaf,
                                 uint32_t op_index, uint64_t lsn);
 /* Grows replica->previous to hold `ops_count` ops. */
-meshsync_status msy_apply_room(struct msy_replica *replica, uint32_t ops_count);
+meshsync_status msy_apply_reserve(struct msy_replica *replica, uint32_t ops_count);
 /* Writes the log record of a change, replacing any existing record at `lsn`. replica->previous must
  * be filled in for every op. */
 meshsync_status msy_apply_put_log(struct msy_replica *replica, uint32_t space, uint64_t lsn,
@@ -35,7 +35,7 @@ meshsync_status msy_apply_put_log(struct msy_replica *replica, uint32_t space, u
                                   uint32_t flags);
 /* Advances the local HLC to the timestamp of an accepted change, unless that timestamp is too far
  * in the future. */
-void msy_apply_stamp(struct msy_replica *replica, struct msy_space_state *space, uint64_t hlc);
+void msy_apply_timestamp(struct msy_replica *replica, struct msy_space_state *space, uint64_t hlc);
 /* Decodes the payload of an ADD op. */
 int64_t msy_apply_delta(meshsync_bytes payload);
 /* Applies the payload of a RESET op to a leaf. */

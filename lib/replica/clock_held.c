@@ -49,9 +49,9 @@ static meshsync_status held_report(struct msy_replica *replica, const struct msy
     const struct msy_replica_effects *effects = replica->effects;
     struct msy_replica_effect *effect =
         effects->count > 0 ? &effects->items[effects->count - 1] : NULL;
-    if (effect == NULL || effect->type != MSY_REPLICA_LATER || effect->space != held->space ||
+    if (effect == NULL || effect->type != MSY_REPLICA_HELD || effect->space != held->space ||
         !msy_actor_equal(&effect->tip.actor, &tip->actor)) {
-        effect = msy_replica_effect(replica, MSY_REPLICA_LATER);
+        effect = msy_replica_effect(replica, MSY_REPLICA_HELD);
     }
     if (effect == NULL) {
         return MESHSYNC_E_NO_MEMORY;
@@ -59,7 +59,7 @@ static meshsync_status held_report(struct msy_replica *replica, const struct msy
     if (is_new) {
         held_describe(replica, held, effect);
     }
-    uint64_t now_ms = msy_replica_judging_ms(replica);
+    uint64_t now_ms = msy_replica_accept_ms(replica);
     uint64_t at_ms = held->again_ms != 0 ? held->again_ms : held->until_ms;
     effect->space = held->space;
     effect->tip = effect->tip.seq > tip->seq ? effect->tip : *tip;
@@ -67,8 +67,8 @@ static meshsync_status held_report(struct msy_replica *replica, const struct msy
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_held_note(struct msy_replica *replica, uint32_t space,
-                              const struct msy_tip *tip, uint64_t until_ms, bool kept)
+meshsync_status msy_held_add(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip,
+                             uint64_t until_ms, bool kept)
 {
     struct msy_held *held = held_find(replica, space, &tip->actor);
     const bool is_new = held == NULL;
@@ -90,15 +90,15 @@ meshsync_status msy_held_note(struct msy_replica *replica, uint32_t space,
     return held_report(replica, held, tip, is_new);
 }
 
-void msy_held_forget(struct msy_replica *replica, uint32_t space)
+void msy_held_clear(struct msy_replica *replica, uint32_t space)
 {
     for (uint32_t i = 0; i < replica->held_count; i++) {
         replica->held[i].until_ms = replica->held[i].space == space ? 0 : replica->held[i].until_ms;
     }
-    msy_held_pass(replica, 0);
+    msy_held_expire(replica, 0);
 }
 
-void msy_held_pass(struct msy_replica *replica, uint64_t now_ms)
+void msy_held_expire(struct msy_replica *replica, uint64_t now_ms)
 {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < replica->held_count; i++) {

@@ -6,14 +6,14 @@
 #include "replica/machine.h"
 
 /* Clears all holds of a space. */
-void msy_held_forget(struct msy_replica *replica, uint32_t space);
+void msy_held_clear(struct msy_replica *replica, uint32_t space);
 /* Returns the time at which the missing change `tip` may be accepted, or 0 if it is not held. */
 uint64_t msy_held_until(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip);
 /* Records that a received change is held until `until_ms`, and emits a LATER effect. `kept` is true
  * if the change fits in the pending queue. */
-meshsync_status msy_held_note(struct msy_replica *replica, uint32_t space,
-                              const struct msy_tip *tip, uint64_t until_ms, bool kept);
+meshsync_status msy_held_add(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip,
+                             uint64_t until_ms, bool kept);
 /* Removes the holds that have expired by `now_ms`. */
-void msy_held_pass(struct msy_replica *replica, uint64_t now_ms);
+void msy_held_expire(struct msy_replica *replica, uint64_t now_ms);
 
 #endif

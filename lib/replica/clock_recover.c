@@ -20,9 +20,9 @@ enum {
     RECOVER_RETRY_MS = 10 * 60 * 1000
 };
 
-void msy_replica_put_right(struct msy_replica *replica)
+void msy_replica_recover_clock(struct msy_replica *replica)
 {
-    replica->puts_right = true;
+    replica->recovers_clock = true;
 }
 
 /* Looks for a local change that is future-dated although the peers' clocks agree with the local
@@ -31,7 +31,7 @@ void msy_replica_put_right(struct msy_replica *replica)
 static meshsync_status recover_suspect(struct msy_replica *replica)
 {
     struct msy_suspect *suspect = &replica->suspect;
-    const uint64_t limit = msy_ahead_limit(replica);
+    const uint64_t limit = msy_skew_limit(replica);
     meshsync_status status = MESHSYNC_OK;
     if (suspect->space != 0 && replica->now_ms - suspect->since_ms >= RECOVER_WAIT_MS) {
         struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_AHEAD);
@@ -48,7 +48,7 @@ static meshsync_status recover_suspect(struct msy_replica *replica)
         const struct msy_space_state *space = &replica->spaces[i];
         uint64_t stamp = 0;
         if (!space->erased && !space->row.left && space->has_own) {
-            status = msy_ahead_stamp(replica, space->number, &space->own.last, &stamp);
+            status = msy_skew_timestamp(replica, space->number, &space->own.last, &stamp);
         }
         if (stamp > limit) {
             *suspect = (struct msy_suspect){
@@ -64,13 +64,13 @@ static meshsync_status recover_clock(struct msy_replica *replica,
                                      const struct msy_space_state *space, const struct msy_tip *own,
                                      uint64_t *hlc)
 {
-    const uint64_t limit = msy_ahead_limit(replica);
+    const uint64_t limit = msy_skew_limit(replica);
     uint64_t stamp = 0;
     meshsync_status status =
-        own->seq > 0 ? msy_ahead_stamp(replica, space->number, own, &stamp) : MESHSYNC_OK;
+        own->seq > 0 ? msy_skew_timestamp(replica, space->number, own, &stamp) : MESHSYNC_OK;
     *hlc = stamp > *hlc ? stamp : *hlc;
     for (uint32_t i = 0; i < space->heads.count && status == MESHSYNC_OK; i++) {
-        status = msy_ahead_stamp(replica, space->number, &space->heads.tips[i], &stamp);
+        status = msy_skew_timestamp(replica, space->number, &space->heads.tips[i], &stamp);
         *hlc = stamp > *hlc && stamp <= limit ? stamp : *hlc;
     }
     return status;
@@ -85,7 +85,7 @@ static meshsync_status recover_commit(struct msy_replica *replica, struct msy_sp
     meshsync_status status = MESHSYNC_OK;
     msy_request_init(&request, replica->alloc);
     for (uint32_t i = 0; i < tips->count && status == MESHSYNC_OK; i++) {
-        status = msy_ahead_vouch(replica, &request, &tips->tips[i]);
+        status = msy_skew_vouch(replica, &request, &tips->tips[i]);
     }
     if (status == MESHSYNC_OK) {
         status = msy_commit_own(replica, space, &request, &made);
@@ -120,7 +120,7 @@ static meshsync_status recover_all(struct msy_replica *replica)
     msy_vector_init(&tips, replica->alloc);
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         if (!replica->spaces[i].erased) {
-            status = msy_ahead_look(replica, &replica->spaces[i], &tips, &own);
+            status = msy_skew_collect(replica, &replica->spaces[i], &tips, &own);
         }
         if (!replica->spaces[i].erased && status == MESHSYNC_OK) {
             status = recover_clock(replica, &replica->spaces[i], &own, &hlc);
@@ -133,7 +133,7 @@ static meshsync_status recover_all(struct msy_replica *replica)
         if (space->erased) {
             continue;
         }
-        status = msy_ahead_look(replica, space, &tips, &own);
+        status = msy_skew_collect(replica, space, &tips, &own);
         if (status != MESHSYNC_OK || tips.count == 0) {
             continue;
         }
@@ -153,13 +153,13 @@ static meshsync_status recover_all(struct msy_replica *replica)
     return status == MESHSYNC_OK ? recover_alarm(replica, last) : status;
 }
 
-meshsync_status msy_ahead_tick(struct msy_replica *replica)
+meshsync_status msy_clock_recover_tick(struct msy_replica *replica)
 {
-    const bool right = replica->puts_right;
-    replica->puts_right = false;
-    msy_ahead_pass(replica);
+    const bool right = replica->recovers_clock;
+    replica->recovers_clock = false;
+    msy_skew_expire(replica);
     if (!replica->peers_agree || replica->now_ms < replica->ahead_at_ms ||
-        replica->hlc.last <= msy_ahead_limit(replica)) {
+        replica->hlc.last <= msy_skew_limit(replica)) {
         return MESHSYNC_OK;
     }
     return right ? recover_all(replica) : recover_suspect(replica);

@@ -7,6 +7,6 @@
 
 /* Checks whether the clock has been corrected after running ahead, and recovers if so. Call on each
  * tick. */
-meshsync_status msy_ahead_tick(struct msy_replica *replica);
+meshsync_status msy_clock_recover_tick(struct msy_replica *replica);
 
 #endif

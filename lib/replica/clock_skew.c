@@ -19,9 +19,9 @@ enum {
 
 static const char skew_record_name[] = "ahead";
 
-uint64_t msy_ahead_limit(const struct msy_replica *replica)
+uint64_t msy_skew_limit(const struct msy_replica *replica)
 {
-    return msy_hlc_make(msy_replica_judging_ms(replica) + replica->clock_ahead_ms_max, UINT16_MAX);
+    return msy_hlc_make(msy_replica_accept_ms(replica) + replica->clock_ahead_ms_max, UINT16_MAX);
 }
 
 /* ---- Finding future-dated changes ---- */
@@ -33,9 +33,9 @@ static meshsync_status skew_next_full(struct msy_replica *replica, uint32_t spac
 {
     struct msy_record record;
     meshsync_status status = msy_history_find(replica->txn, space, actor, *seq, NULL, lsn);
-    while (status == MESHSYNC_OK && msy_store_forgot(replica->txn)) {
+    while (status == MESHSYNC_OK && msy_store_has_compacted(replica->txn)) {
         status = msy_history_record(replica->txn, *lsn, &record);
-        if (status != MESHSYNC_OK || !msy_record_forgotten(&record)) {
+        if (status != MESHSYNC_OK || !msy_record_is_stub(&record)) {
             return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         }
         *seq += 1;
@@ -44,15 +44,15 @@ static meshsync_status skew_next_full(struct msy_replica *replica, uint32_t spac
     return status;
 }
 
-meshsync_status msy_ahead_stamp(struct msy_replica *replica, uint32_t space,
-                                const struct msy_tip *tip, uint64_t *hlc)
+meshsync_status msy_skew_timestamp(struct msy_replica *replica, uint32_t space,
+                                   const struct msy_tip *tip, uint64_t *hlc)
 {
     uint64_t seq = tip->seq;
     uint64_t lsn = 0;
     *hlc = 0;
     meshsync_status status = skew_next_full(replica, space, &tip->actor, &seq, &lsn);
     if (status == MESHSYNC_OK) {
-        return msy_control_stamp(replica->txn, lsn, hlc);
+        return msy_control_timestamp(replica->txn, lsn, hlc);
     }
     if (status == MESHSYNC_E_NOT_FOUND && seq > tip->seq) {
         return MESHSYNC_OK; /* The compacted end of an epoch, which other changes followed long
@@ -72,7 +72,7 @@ static meshsync_status skew_last_good(struct msy_replica *replica, uint32_t spac
     while (far - *good > 1 && status == MESHSYNC_OK) {
         const struct msy_tip middle = {.actor = tip->actor, .seq = *good + (far - *good) / 2};
         uint64_t stamp = 0;
-        status = msy_ahead_stamp(replica, space, &middle, &stamp);
+        status = msy_skew_timestamp(replica, space, &middle, &stamp);
         if (stamp > limit) {
             far = middle.seq;
         } else {
@@ -112,7 +112,7 @@ static meshsync_status skew_chain(struct msy_replica *replica, uint32_t space, s
         uint64_t stamp = 0;
         uint64_t good = 0;
         struct msy_epoch epoch;
-        meshsync_status status = msy_ahead_stamp(replica, space, &tip, &stamp);
+        meshsync_status status = msy_skew_timestamp(replica, space, &tip, &stamp);
         if (status != MESHSYNC_OK || stamp <= limit) {
             *last = tip;
             return status;
@@ -138,7 +138,7 @@ static meshsync_status skew_chain(struct msy_replica *replica, uint32_t space, s
     }
 }
 
-meshsync_status msy_ahead_before(struct msy_replica *replica, uint32_t space, struct msy_tip *tip)
+meshsync_status msy_skew_before(struct msy_replica *replica, uint32_t space, struct msy_tip *tip)
 {
     struct msy_tip last;
     meshsync_status status = skew_chain(replica, space, *tip, replica->hlc.last, NULL, &last);
@@ -146,7 +146,7 @@ meshsync_status msy_ahead_before(struct msy_replica *replica, uint32_t space, st
     return status;
 }
 
-meshsync_status msy_ahead_known(struct msy_replica *replica, struct msy_space_state *space)
+meshsync_status msy_skew_refresh(struct msy_replica *replica, struct msy_space_state *space)
 {
     uint64_t most = 0;
     meshsync_status status = MESHSYNC_OK;
@@ -155,7 +155,7 @@ meshsync_status msy_ahead_known(struct msy_replica *replica, struct msy_space_st
     }
     for (uint32_t i = 0; i < space->heads.count && status == MESHSYNC_OK; i++) {
         uint64_t stamp = 0;
-        status = msy_ahead_stamp(replica, space->number, &space->heads.tips[i], &stamp);
+        status = msy_skew_timestamp(replica, space->number, &space->heads.tips[i], &stamp);
         most = stamp > most ? stamp : most;
     }
     if (status == MESHSYNC_OK) {
@@ -164,10 +164,10 @@ meshsync_status msy_ahead_known(struct msy_replica *replica, struct msy_space_st
     return status;
 }
 
-meshsync_status msy_ahead_look(struct msy_replica *replica, const struct msy_space_state *space,
-                               struct msy_vector *tips, struct msy_tip *own)
+meshsync_status msy_skew_collect(struct msy_replica *replica, const struct msy_space_state *space,
+                                 struct msy_vector *tips, struct msy_tip *own)
 {
-    const uint64_t limit = msy_ahead_limit(replica);
+    const uint64_t limit = msy_skew_limit(replica);
     struct msy_vector chains;
     struct msy_tip last;
     msy_vector_reset(tips);
@@ -214,8 +214,8 @@ static meshsync_status skew_write(struct msy_buf *out, const struct msy_tip *tip
 }
 
 /* The record's path is ("ahead", actor). */
-meshsync_status msy_ahead_vouch(struct msy_replica *replica, struct msy_request *request,
-                                const struct msy_tip *tip)
+meshsync_status msy_skew_vouch(struct msy_replica *replica, struct msy_request *request,
+                               const struct msy_tip *tip)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
@@ -255,7 +255,7 @@ static struct msy_vouched *skew_find(struct msy_replica *replica, uint32_t space
     return NULL;
 }
 
-bool msy_ahead_vouched(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip)
+bool msy_skew_vouched(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip)
 {
     const struct msy_vouched *vouched = skew_find(replica, space, &tip->actor);
     return vouched != NULL && tip->seq <= vouched->seq;
@@ -280,7 +280,7 @@ static struct msy_vouched *skew_note(struct msy_replica *replica, uint32_t space
     }
     *vouched = (struct msy_vouched){
         .space = space, .actor = tip->actor, .seq = tip->seq, .since_ms = replica->now_ms};
-    msy_held_forget(replica, space);
+    msy_held_clear(replica, space);
     msy_pending_time(&replica->pending, UINT64_MAX);
     return vouched;
 }
@@ -308,8 +308,8 @@ static bool skew_parse(const struct msy_change *change, const struct msy_op *op,
            msy_mp_bin_copy(&cursor, tip->hash, sizeof tip->hash);
 }
 
-meshsync_status msy_ahead_heard(struct msy_replica *replica, uint32_t space,
-                                struct msy_tip *missing)
+meshsync_status msy_skew_read_vouches(struct msy_replica *replica, uint32_t space,
+                                      struct msy_tip *missing)
 {
     const struct msy_change *change = &replica->change;
     meshsync_status status = MESHSYNC_OK;
@@ -329,7 +329,7 @@ meshsync_status msy_ahead_heard(struct msy_replica *replica, uint32_t space,
     return status;
 }
 
-void msy_ahead_pass(struct msy_replica *replica)
+void msy_skew_expire(struct msy_replica *replica)
 {
     for (uint32_t i = 0; i < replica->vouched_count; i++) {
         struct msy_vouched *vouched = &replica->vouched[i];

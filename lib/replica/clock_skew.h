@@ -7,30 +7,30 @@
 #include "replica/machine.h"
 
 /* Returns the greatest timestamp that is not considered future-dated. */
-uint64_t msy_ahead_limit(const struct msy_replica *replica);
+uint64_t msy_skew_limit(const struct msy_replica *replica);
 /* Gets the timestamp of a stored change. For a stub, gets an upper bound: the timestamp of the
  * actor's next full change, or 0 if there is none. */
-meshsync_status msy_ahead_stamp(struct msy_replica *replica, uint32_t space,
-                                const struct msy_tip *tip, uint64_t *hlc);
+meshsync_status msy_skew_timestamp(struct msy_replica *replica, uint32_t space,
+                                   const struct msy_tip *tip, uint64_t *hlc);
 /* Computes space->ahead_hlc if it is not yet known. */
-meshsync_status msy_ahead_known(struct msy_replica *replica, struct msy_space_state *space);
+meshsync_status msy_skew_refresh(struct msy_replica *replica, struct msy_space_state *space);
 /* Moves *tip back to the last change of its device that is not future-dated. Sets tip->seq to 0 if
  * there is none. */
-meshsync_status msy_ahead_before(struct msy_replica *replica, uint32_t space, struct msy_tip *tip);
+meshsync_status msy_skew_before(struct msy_replica *replica, uint32_t space, struct msy_tip *tip);
 /* Collects the tips of all future-dated changes in a space. Sets *own to the last local change that
  * is not future-dated. */
-meshsync_status msy_ahead_look(struct msy_replica *replica, const struct msy_space_state *space,
-                               struct msy_vector *tips, struct msy_tip *own);
+meshsync_status msy_skew_collect(struct msy_replica *replica, const struct msy_space_state *space,
+                                 struct msy_vector *tips, struct msy_tip *own);
 /* Adds to `request` the record by which this device vouches for the change `tip`. */
-meshsync_status msy_ahead_vouch(struct msy_replica *replica, struct msy_request *request,
-                                const struct msy_tip *tip);
+meshsync_status msy_skew_vouch(struct msy_replica *replica, struct msy_request *request,
+                               const struct msy_tip *tip);
 /* Returns true if a device has vouched for the timestamp of the change `tip`. */
-bool msy_ahead_vouched(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip);
+bool msy_skew_vouched(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip);
 /* Processes the vouching records in replica->change. Sets *missing to a vouched-for change that
  * must be applied first; missing->seq is 0 if there is none. */
-meshsync_status msy_ahead_heard(struct msy_replica *replica, uint32_t space,
-                                struct msy_tip *missing);
+meshsync_status msy_skew_read_vouches(struct msy_replica *replica, uint32_t space,
+                                      struct msy_tip *missing);
 /* Stops waiting for vouched-for changes that have not arrived in time. Call on each tick. */
-void msy_ahead_pass(struct msy_replica *replica);
+void msy_skew_expire(struct msy_replica *replica);
 
 #endif

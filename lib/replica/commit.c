@@ -10,10 +10,10 @@
 #include "replica/apply.h"
 #include "replica/clock_skew.h"
 #include "replica/common.h"
-#include "replica/exact.h"
+#include "replica/counter_reset.h"
 #include "replica/guard.h"
 #include "replica/intent.h"
-#include "replica/reset.h"
+#include "replica/intent_exact.h"
 #include "replica/supersede.h"
 #include "wire/msgpack_check.h"
 
@@ -66,8 +66,8 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
         return status;
     }
     const struct msy_leaf *leaf = &kept->leaf; /* Reduced below to the unexpired values. */
-    status =
-        msy_leaf_lasting(at->replica->txn, &leaf, at->replica->now_ms, &at->replica->scratch_leaf);
+    status = msy_leaf_unexpired(at->replica->txn, &leaf, at->replica->now_ms,
+                                &at->replica->scratch_leaf);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -101,7 +101,7 @@ static meshsync_status commit_check(struct msy_commit *at, const struct msy_requ
                             (int)intent.collection.len, (const char *)intent.collection.data);
         }
         if (status == MESHSYNC_OK) {
-            status = msy_rights_check(at, &intent, error);
+            status = msy_permit_check(at, &intent, error);
         }
         if (status == MESHSYNC_OK) {
             status = commit_check_condition(at, &intent, error);
@@ -128,9 +128,9 @@ static meshsync_status commit_apply_request(struct msy_commit *at,
         }
         if (intent.collection.len == 0 &&
             (at->space->row.version == 2 || msy_control_is(intent.path, "upgrade"))) {
-            bool second = msy_control_second(intent.path, intent.payload);
+            bool second = msy_control_needs_v2(intent.path, intent.payload);
             at->replica->header.version = second ? 2 : at->replica->header.version;
-            msy_judging_touch(at->space, intent.path);
+            msy_track_control(at->space, intent.path);
         }
         at->space->control_dirty = at->space->control_dirty || intent.collection.len == 0;
     }
@@ -179,8 +179,8 @@ static void commit_sign(void *user, meshsync_bytes message,
 {
     const struct msy_replica *replica = user;
     msy_identity_sign(replica->identity, message, signature);
-    msy_verified_note(replica->verified, signature, message,
-                      msy_identity_public(replica->identity));
+    msy_sig_cache_note(replica->verified, signature, message,
+                       msy_identity_public(replica->identity));
 }
 
 /* Lists the heads other than this device's own chain as dependencies, by actor id. The caller has
@@ -199,7 +199,7 @@ static meshsync_status commit_heads(struct msy_replica *replica, struct msy_spac
         uint32_t at = header->heads_count;
         uint64_t stamp = 0;
         if (looks && !own) {
-            status = msy_ahead_stamp(replica, space->number, &head, &stamp);
+            status = msy_skew_timestamp(replica, space->number, &head, &stamp);
         }
         ahead_hlc = stamp > header->hlc && stamp > ahead_hlc ? stamp : ahead_hlc;
         if (own || stamp > header->hlc || at >= MSY_CHANGE_HEADS_MAX || status != MESHSYNC_OK) {
@@ -290,7 +290,7 @@ static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
     status = msy_apply_record(replica, space, &replica->change, hash,
                               MSY_RECORD_LOCAL | (at->exact ? MSY_RECORD_EXACT : 0));
     if (status == MESHSYNC_OK) {
-        status = msy_reset_settle(replica, space, &replica->change, true);
+        status = msy_reset_recompute(replica, space, &replica->change, true);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -302,7 +302,7 @@ static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
     space->has_own = true;
     space->has_epoch = true;
     *tip = space->own.last;
-    status = msy_judging_note(replica, space, msy_identity_public(replica->identity), at->lsn);
+    status = msy_track_change(replica, space, msy_identity_public(replica->identity), at->lsn);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -383,7 +383,7 @@ static meshsync_status commit_one(struct msy_commit *at, const struct msy_replic
     msy_error_clear(&error);
     *taken = false;
     meshsync_status status =
-        event->lsn != 0 && event->lsn < at->space->signed_lsn
+        event->lsn != 0 && event->lsn < at->space->acked_lsn
             ? msy_fail(&error, MESHSYNC_E_CONFLICT, "a checkpoint intervened: try again")
             : commit_check(at, event->request, &error);
     if (status == MESHSYNC_OK) {
@@ -425,8 +425,8 @@ meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_s
         ops += events[i].request->intents_count;
         bytes += events[i].request->bytes.len;
     }
-    msy_dead_begin(&at, ops, bytes);
-    status = msy_rights_begin(&at);
+    msy_supersede_begin(&at, ops, bytes);
+    status = msy_permit_begin(&at);
     at.explicit_txn = count == 1 && events[0].request->explicit_txn;
     at.meta = count == 1 ? events[0].request->meta : msy_bytes(NULL, 0);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
@@ -473,7 +473,7 @@ meshsync_status msy_commit_own(struct msy_replica *replica, struct msy_space_sta
     }
     /* The leaves borrow payloads from the request, so write them before the request is freed. */
     status = msy_writeset_flush_leaves(&replica->set);
-    msy_writeset_drop_lent(&replica->set);
+    msy_writeset_drop_leaves(&replica->set);
     return status;
 }
 

@@ -223,9 +223,9 @@ static meshsync_status replica_record_id(struct msy_replica *replica,
                                          struct msy_tip *name)
 {
     struct msy_change_header *header = &replica->scratch_header;
-    if (msy_record_forgotten(record)) {
-        msy_record_name(record, name);
-        return msy_record_sound(record, lsn) ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
+    if (msy_record_is_stub(record)) {
+        msy_record_stub_tip(record, name);
+        return msy_record_checksum_ok(record, lsn) ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
     }
     meshsync_status status = msy_control_header(record, header);
     name->actor = header->actor;
@@ -306,7 +306,7 @@ meshsync_status msy_replica_is_member(struct msy_replica *replica,
     }
     slot->controls = 0;
     meshsync_status status =
-        msy_access_admits(replica->txn, space->number, device, replica->verified, member);
+        msy_access_accepts(replica->txn, space->number, device, replica->verified, member);
     if (status == MESHSYNC_OK) {
         *slot = (struct msy_access_slot){
             .space = space->number, .member = *member, .controls = space->controls};
@@ -317,7 +317,7 @@ meshsync_status msy_replica_is_member(struct msy_replica *replica,
 
 /* ---- Time ---- */
 
-uint64_t msy_replica_judging_ms(const struct msy_replica *replica)
+uint64_t msy_replica_accept_ms(const struct msy_replica *replica)
 {
     return replica->now_ms > replica->peers_at_least_ms ? replica->now_ms
                                                         : replica->peers_at_least_ms;

@@ -16,7 +16,7 @@ meshsync_status msy_replica_put_row(struct msy_replica *replica,
                                     const struct msy_space_state *space);
 /* Returns the current time for checking the timestamps of received changes. The peers' time is used
  * if it is later, so that a slow local clock does not hold their changes. */
-uint64_t msy_replica_judging_ms(const struct msy_replica *replica);
+uint64_t msy_replica_accept_ms(const struct msy_replica *replica);
 /* Appends a zeroed effect of the given type. Returns NULL if out of memory. */
 struct msy_replica_effect *msy_replica_effect(struct msy_replica *replica,
                                               enum msy_replica_effect_type type);

@@ -25,9 +25,9 @@ enum { COMPACT_OPS_MAX = 65536, COMPACT_RECORDS_MAX = 65536 };
 /* Free space budgeted per op. In a nearly full store, this keeps steps small enough to fit. */
 enum { COMPACT_OP_BYTES = 512 };
 
-struct msy_forget {
+struct msy_compaction {
     struct msy_alloc *alloc;
-    struct msy_victims *victims;
+    struct msy_liveness *liveness;
     struct msy_change change; /* The change that the watermark is passing. */
     struct msy_buf bytes;     /* Copy of that change; a write invalidates borrowed bytes. */
     struct msy_buf record;
@@ -39,23 +39,23 @@ struct msy_forget {
 struct compact_step {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    struct msy_forget *own;
+    struct msy_compaction *own;
     uint32_t collection; /* The collection whose watermark advances. */
     bool divided;        /* The space has several watermarks. */
-    struct msy_floor floor;
-    uint64_t end;       /* Target LSN of the watermark. */
-    uint32_t forgotten; /* Number of changes replaced by stubs. */
+    struct msy_watermark watermark;
+    uint64_t end;     /* Target LSN of the watermark. */
+    uint32_t stubbed; /* Number of changes replaced by stubs. */
     uint32_t trimmed;
     bool trims; /* More changes are waiting to be trimmed. */
     uint32_t ops;
 };
 
-static void compact_free(struct msy_forget *forget)
+static void compact_free(struct msy_compaction *forget)
 {
     if (forget == NULL) {
         return;
     }
-    msy_victims_free(forget->victims);
+    msy_liveness_free(forget->liveness);
     msy_change_fini(&forget->change);
     msy_buf_fini(&forget->bytes);
     msy_buf_fini(&forget->record);
@@ -64,20 +64,20 @@ static void compact_free(struct msy_forget *forget)
     msy_free(forget->alloc, forget, sizeof *forget);
 }
 
-void msy_forget_drop(struct msy_replica *replica)
+void msy_compaction_drop(struct msy_replica *replica)
 {
-    compact_free(replica->forget);
-    replica->forget = NULL;
+    compact_free(replica->compaction);
+    replica->compaction = NULL;
 }
 
 static meshsync_status compact_new(struct msy_replica *replica)
 {
     struct msy_alloc *alloc = replica->alloc;
-    struct msy_forget *made = NULL;
-    if (replica->forget != NULL) {
+    struct msy_compaction *made = NULL;
+    if (replica->compaction != NULL) {
         return MESHSYNC_OK;
     }
-    made = (struct msy_forget *)msy_new_array(alloc, 1, sizeof *made);
+    made = (struct msy_compaction *)msy_new_array(alloc, 1, sizeof *made);
     if (made == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -87,12 +87,12 @@ static meshsync_status compact_new(struct msy_replica *replica)
     msy_buf_init(&made->record, alloc, (size_t)MSY_CHANGE_BYTES_MAX * 2);
     msy_buf_init(&made->leaves, alloc, (size_t)MSY_CHANGE_OPS_MAX * (4 + MSY_KEY_BYTES_MAX));
     msy_leaf_init(&made->leaf, alloc);
-    made->victims = msy_victims_new(replica);
-    if (made->victims == NULL) {
+    made->liveness = msy_liveness_new(replica);
+    if (made->liveness == NULL) {
         compact_free(made);
         return MESHSYNC_E_NO_MEMORY;
     }
-    replica->forget = made;
+    replica->compaction = made;
     return MESHSYNC_OK;
 }
 
@@ -109,11 +109,11 @@ static meshsync_status compact_split(struct compact_step *at)
     while (status == MESHSYNC_OK) {
         status = msy_policy_next_history(txn, at->space->number, &policy, &collection);
         if (status == MESHSYNC_OK) {
-            status = msy_floors_divide(txn, at->space->number, collection);
+            status = msy_watermarks_split(txn, at->space->number, collection);
         }
     }
     return status == MESHSYNC_E_END
-               ? msy_floors_has(txn, at->space->number, at->collection, &at->divided)
+               ? msy_watermarks_has(txn, at->space->number, at->collection, &at->divided)
                : status;
 }
 
@@ -122,27 +122,27 @@ static meshsync_status compact_owns(const struct compact_step *at, uint32_t coll
 {
     bool has = false;
     meshsync_status status =
-        at->divided && at->collection == MSY_FLOORS_OTHERS
-            ? msy_floors_has(at->replica->txn, at->space->number, collection, &has)
+        at->divided && at->collection == MSY_WATERMARKS_SHARED
+            ? msy_watermarks_has(at->replica->txn, at->space->number, collection, &has)
             : MESHSYNC_OK;
-    *owns = at->collection == MSY_FLOORS_OTHERS ? !has : collection == at->collection;
+    *owns = at->collection == MSY_WATERMARKS_SHARED ? !has : collection == at->collection;
     return status;
 }
 
 /* Sets *passed if all other watermarks that are responsible for ops of the change have passed
  * it. */
 static meshsync_status compact_passed(const struct compact_step *at,
-                                      const struct msy_victim *target, bool *passed)
+                                      const struct msy_liveness_entry *target, bool *passed)
 {
     meshsync_status status = MESHSYNC_OK;
     *passed = true;
     for (uint32_t i = 0;
          at->divided && i < target->collections_count && *passed && status == MESHSYNC_OK; i++) {
-        const uint32_t collection = msy_victim_collection(target, i);
-        struct msy_floor floor = {.lsn = 0};
+        const uint32_t collection = msy_liveness_collection(target, i);
+        struct msy_watermark floor = {.lsn = 0};
         status = compact_owns(at, collection, passed);
         if (status == MESHSYNC_OK && !*passed) {
-            status = msy_floors_read(at->replica->txn, at->space->number, collection, &floor);
+            status = msy_watermarks_read(at->replica->txn, at->space->number, collection, &floor);
             *passed = target->lsn < floor.lsn;
         }
     }
@@ -204,7 +204,7 @@ static meshsync_status compact_proven(const struct compact_step *at, const struc
     if (status == MESHSYNC_OK) {
         status = msy_history_record(replica->txn, lsn, &record);
     }
-    if (status != MESHSYNC_OK || msy_record_forgotten(&record) ||
+    if (status != MESHSYNC_OK || msy_record_is_stub(&record) ||
         (record.flags & MSY_RECORD_LOCAL) != 0) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
@@ -217,15 +217,15 @@ static meshsync_status compact_proven(const struct compact_step *at, const struc
     if (status == MESHSYNC_OK) {
         status = msy_change_signed_bytes(header_bytes, &at->own->record);
     }
-    *proven = status == MESHSYNC_OK && msy_verify_once(replica->verified, signature,
-                                                       msy_buf_bytes(&at->own->record), device);
+    *proven = status == MESHSYNC_OK && msy_verify_cached(replica->verified, signature,
+                                                         msy_buf_bytes(&at->own->record), device);
     return status;
 }
 
 /* ---- Stubs ---- */
 
 /* Replaces a change that has no live ops with a stub, unless the change must be kept for now. */
-static meshsync_status compact_to_stub(struct compact_step *at, struct msy_victim *target)
+static meshsync_status compact_to_stub(struct compact_step *at, struct msy_liveness_entry *target)
 {
     struct msy_store_txn *txn = at->replica->txn;
     const uint32_t space = at->space->number;
@@ -244,7 +244,7 @@ static meshsync_status compact_to_stub(struct compact_step *at, struct msy_victi
     memcpy(tip.hash, record.hash, sizeof tip.hash);
     status = compact_is_tip(at, &tip, &stays);
     if (status == MESHSYNC_OK && stays) {
-        return msy_floor_spare(txn, space, &tip.actor, lsn);
+        return msy_watermark_spare(txn, space, &tip.actor, lsn);
     }
     if (status == MESHSYNC_OK) {
         status = compact_forked(at, &tip.actor, &stays);
@@ -257,29 +257,29 @@ static meshsync_status compact_to_stub(struct compact_step *at, struct msy_victi
     if (status != MESHSYNC_OK || stays) {
         return status;
     }
-    status = msy_floor_put_name(txn, space, lsn, &tip, flags);
+    status = msy_watermark_put_stub(txn, space, lsn, &tip, flags);
     if (status == MESHSYNC_OK) {
-        msy_victims_gone(at->own->victims, target);
-        at->forgotten += 1;
+        msy_liveness_evict(at->own->liveness, target);
+        at->stubbed += 1;
     }
     return status;
 }
 
 /* Replaces a change with a stub or queues it for trimming, if enough of its ops are superseded. The
  * watermark has passed the change or is passing it. */
-static meshsync_status compact_reclaim(struct compact_step *at, struct msy_victim *target)
+static meshsync_status compact_reclaim(struct compact_step *at, struct msy_liveness_entry *target)
 {
-    bool passed = msy_victim_spent(target) || (!target->listed && msy_victim_sparse(target));
+    bool passed = msy_liveness_obsolete(target) || (!target->listed && msy_liveness_sparse(target));
     meshsync_status status = passed ? compact_passed(at, target, &passed) : MESHSYNC_OK;
     if (status != MESHSYNC_OK || !passed) {
         return status;
     }
-    status = msy_victim_spent(target) ? compact_to_stub(at, target) : MESHSYNC_OK;
-    if (status != MESHSYNC_OK || target->listed || !msy_victim_sparse(target)) {
+    status = msy_liveness_obsolete(target) ? compact_to_stub(at, target) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || target->listed || !msy_liveness_sparse(target)) {
         return status;
     }
     target->listed = true;
-    return msy_floor_list_trim(at->replica->txn, at->space->number, target->lsn);
+    return msy_watermark_queue_trim(at->replica->txn, at->space->number, target->lsn);
 }
 
 /* Revisits the predecessor of the current change, if the predecessor was obsolete but was kept
@@ -288,15 +288,15 @@ static meshsync_status compact_predecessor(struct compact_step *at)
 {
     const struct msy_change_header *header = &at->own->change.header;
     const struct msy_actor *actor = header->seq > 1 ? &header->actor : &header->predecessor.actor;
-    struct msy_victim *target = NULL;
+    struct msy_liveness_entry *target = NULL;
     uint64_t lsn = 0;
     meshsync_status status = msy_history_spared(at->replica->txn, at->space->number, actor, &lsn);
     if (status != MESHSYNC_OK || lsn == 0) {
         return status;
     }
-    status = msy_floor_spare(at->replica->txn, at->space->number, actor, 0);
+    status = msy_watermark_spare(at->replica->txn, at->space->number, actor, 0);
     if (status == MESHSYNC_OK) {
-        status = msy_victims_get(at->own->victims, lsn, &target);
+        status = msy_liveness_get(at->own->liveness, lsn, &target);
     }
     return status == MESHSYNC_OK ? compact_reclaim(at, target) : status;
 }
@@ -321,8 +321,8 @@ static meshsync_status compact_written_above(const struct compact_step *at, uint
         status = msy_store_get(at->replica->txn, MSY_TABLE_STATE, key, &value);
         if (status == MESHSYNC_OK) {
             msy_leaf_reset(leaf);
-            status = msy_store_doubt_leaf(at->replica->txn, key, msy_leaf_read(leaf, key, value));
-            *written = status == MESHSYNC_OK && leaf->last_lsn >= at->floor.lsn;
+            status = msy_store_flag_leaf(at->replica->txn, key, msy_leaf_read(leaf, key, value));
+            *written = status == MESHSYNC_OK && leaf->last_lsn >= at->watermark.lsn;
         }
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
         const size_t part = msy_path_first_bytes(msy_bytes(path.data + len, path.len - len));
@@ -347,13 +347,13 @@ static meshsync_status compact_leaf(struct compact_step *at, uint32_t collection
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     msy_leaf_reset(leaf);
-    status = msy_store_doubt_leaf(at->replica->txn, key, msy_leaf_read(leaf, key, value));
+    status = msy_store_flag_leaf(at->replica->txn, key, msy_leaf_read(leaf, key, value));
     if (status != MESHSYNC_OK) {
         return status;
     }
     *kept = leaf->has_counter;
     bool needed = leaf->entries_count > 0 || leaf->has_counter || op->kind == MSY_OP_CLEAR ||
-                  leaf->last_lsn != at->floor.lsn;
+                  leaf->last_lsn != at->watermark.lsn;
     if (!needed) { /* No later change has written this path. */
         status = compact_written_above(at, collection, op->path, &needed);
     }
@@ -385,12 +385,12 @@ static meshsync_status compact_leaves(struct compact_step *at)
 /* Marks the target of a kill reference as superseded. Sets *missing if the target is not stored and
  * may still arrive. */
 static meshsync_status compact_kill(struct compact_step *at, const struct msy_kill *kill,
-                                    struct msy_victim_op *op, bool *missing)
+                                    struct msy_liveness_op *op, bool *missing)
 {
     const struct msy_change *change = &at->own->change;
-    struct msy_victim *target = NULL;
+    struct msy_liveness_entry *target = NULL;
     meshsync_status status = MESHSYNC_OK;
-    op->lsn = at->floor.lsn;
+    op->lsn = at->watermark.lsn;
     op->index = kill->index;
     if (kill->ref > 0) {
         const struct msy_ref *ref = &change->refs[kill->ref - 1];
@@ -403,8 +403,9 @@ static meshsync_status compact_kill(struct compact_step *at, const struct msy_ki
         *missing = *missing || status == MESHSYNC_E_NOT_FOUND;
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    status = msy_victims_kill(at->own->victims, op, &target);
-    return status == MESHSYNC_OK && op->lsn < at->floor.lsn ? compact_reclaim(at, target) : status;
+    status = msy_liveness_supersede(at->own->liveness, op, &target);
+    return status == MESHSYNC_OK && op->lsn < at->watermark.lsn ? compact_reclaim(at, target)
+                                                                : status;
 }
 
 /* Marks the ops that the current change superseded. Sets *keeps if the change's own ops will still
@@ -420,7 +421,7 @@ static meshsync_status compact_ops(struct compact_step *at, bool *keeps)
         const struct msy_op *op = &change->ops[i];
         const meshsync_bytes name = change->collections[op->collection];
         bool kept = name.len == 0;
-        if (kept || op->form == MSY_OP_GONE) {
+        if (kept || op->form == MSY_OP_DROPPED) {
             continue; /* Control records are never compacted. */
         }
         status = msy_replica_collection(at->replica, at->space, name, false, &collection);
@@ -432,7 +433,7 @@ static meshsync_status compact_ops(struct compact_step *at, bool *keeps)
             continue;
         }
         status = compact_leaf(at, collection->number, op, &kept);
-        struct msy_victim_op target = {.collection = collection->number, .path = op->path};
+        struct msy_liveness_op target = {.collection = collection->number, .path = op->path};
         for (uint32_t k = 0; k < op->kills_count && !kept && status == MESHSYNC_OK; k++) {
             status = compact_kill(at, &change->kills[op->kills_first + k], &target, keeps);
         }
@@ -445,13 +446,13 @@ static meshsync_status compact_ops(struct compact_step *at, bool *keeps)
  * watermark passed it. */
 static meshsync_status compact_pass(struct compact_step *at, bool was_excluded)
 {
-    struct msy_forget *own = at->own;
-    struct msy_victim *target = NULL;
+    struct msy_compaction *own = at->own;
+    struct msy_liveness_entry *target = NULL;
     bool counts = true;
     msy_buf_reset(&own->leaves);
     at->ops += own->change.ops_count;
     meshsync_status status =
-        msy_history_counts(at->replica->txn, at->space->number, at->floor.lsn, &counts);
+        msy_history_authorized(at->replica->txn, at->space->number, at->watermark.lsn, &counts);
     /* An excluded change supersedes nothing. It is kept because its device may be reinstated. */
     counts = counts && !was_excluded;
     bool keeps = !counts;
@@ -462,24 +463,24 @@ static meshsync_status compact_pass(struct compact_step *at, bool was_excluded)
         status = compact_predecessor(at);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_victims_get(own->victims, at->floor.lsn, &target);
+        status = msy_liveness_get(own->liveness, at->watermark.lsn, &target);
     }
     if (status == MESHSYNC_OK && keeps && (!target->stays || !counts)) {
         target->stays = true;
-        status = msy_apply_flag(at->replica, at->floor.lsn,
-                                MSY_RECORD_STAYS | (counts ? 0u : MSY_RECORD_HOLE));
+        status = msy_apply_flag(at->replica, at->watermark.lsn,
+                                MSY_RECORD_RETAINED | (counts ? 0u : MSY_RECORD_EXCLUDED));
     } else if (status == MESHSYNC_OK) {
         status = compact_reclaim(at, target);
     }
-    if (status == MESHSYNC_OK && own->change.header.hlc > at->floor.hlc) {
-        at->floor.hlc = own->change.header.hlc;
+    if (status == MESHSYNC_OK && own->change.header.hlc > at->watermark.hlc) {
+        at->watermark.hlc = own->change.header.hlc;
     }
     return status == MESHSYNC_OK ? compact_leaves(at) : status;
 }
 
 static meshsync_status compact_change(struct compact_step *at, const struct msy_record *record)
 {
-    struct msy_forget *own = at->own;
+    struct msy_compaction *own = at->own;
     const struct msy_change_header *header = &own->change.header;
     msy_buf_reset(&own->bytes);
     meshsync_status status = msy_buf_append(&own->bytes, record->change.data, record->change.len);
@@ -489,13 +490,14 @@ static meshsync_status compact_change(struct compact_step *at, const struct msy_
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    status = compact_pass(at, (record->flags & MSY_RECORD_HOLE) != 0);
+    status = compact_pass(at, (record->flags & MSY_RECORD_EXCLUDED) != 0);
     if (status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }
     /* The watermark stays before this change, but some changes that it superseded may already be
      * stubs. Record it as a stub dependency. */
-    status = msy_floor_ground(at->replica->txn, at->space->number, &header->actor, header->seq);
+    status = msy_watermark_add_stub_dep(at->replica->txn, at->space->number, &header->actor,
+                                        header->seq);
     return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
@@ -513,8 +515,8 @@ static meshsync_status compact_note_erasure(const struct compact_step *at)
     uint64_t lsn = 0;
     meshsync_status status =
         msy_erased_newest(replica->txn, replica->alloc, at->space->number, &lsn);
-    return status == MESHSYNC_OK && lsn >= at->floor.lsn
-               ? msy_floor_erased(replica->txn, at->space->number, lsn)
+    return status == MESHSYNC_OK && lsn >= at->watermark.lsn
+               ? msy_watermark_set_erased(replica->txn, at->space->number, lsn)
                : status;
 }
 
@@ -524,7 +526,7 @@ static meshsync_status compact_note_erasure(const struct compact_step *at)
  * are already marked. */
 static meshsync_status compact_choose(const struct msy_trim_op *op, enum msy_op_form *form)
 {
-    *form = op->dead || op->op->kind == MSY_OP_ERASE ? MSY_OP_GONE : MSY_OP_WHOLE;
+    *form = op->dead || op->op->kind == MSY_OP_ERASE ? MSY_OP_DROPPED : MSY_OP_INTACT;
     return MESHSYNC_OK;
 }
 
@@ -535,8 +537,8 @@ static meshsync_status compact_trim(struct compact_step *at, uint64_t lsn)
     struct msy_record record;
     struct msy_trim trim = {.lsn = lsn, .choose = compact_choose, .only_smaller = true};
     meshsync_status status = msy_history_record_raw(at->replica->txn, lsn, &record);
-    if (status == MESHSYNC_OK && !msy_record_forgotten(&record) &&
-        (record.flags & MSY_RECORD_STAYS) == 0) {
+    if (status == MESHSYNC_OK && !msy_record_is_stub(&record) &&
+        (record.flags & MSY_RECORD_RETAINED) == 0) {
         status = msy_trim(at->replica, at->space, &trim);
     }
     at->trimmed += trim.ops > 0 ? 1 : 0;
@@ -544,11 +546,12 @@ static meshsync_status compact_trim(struct compact_step *at, uint64_t lsn)
     if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_CORRUPT && status != MESHSYNC_E_BUSY) {
         return status;
     }
-    const meshsync_status done = msy_floor_unlist_trim(at->replica->txn, at->space->number, lsn);
+    const meshsync_status done =
+        msy_watermark_dequeue_trim(at->replica->txn, at->space->number, lsn);
     return done == MESHSYNC_OK && status == MESHSYNC_E_STORE_CORRUPT ? status : done;
 }
 
-static meshsync_status compact_trim_some(struct compact_step *at, struct msy_replica_brake *brake,
+static meshsync_status compact_trim_some(struct compact_step *at, struct msy_replica_limiter *brake,
                                          meshsync_error *error)
 {
     uint64_t lsn = 0;
@@ -556,7 +559,7 @@ static meshsync_status compact_trim_some(struct compact_step *at, struct msy_rep
     meshsync_status status = msy_history_next_trim(at->replica->txn, at->space->number, &lsn);
     status = status == MESHSYNC_OK && !enough ? compact_note_erasure(at) : status;
     while (status == MESHSYNC_OK && !enough) {
-        at->replica->forgot = true;
+        at->replica->compacted = true;
         status = compact_trim(at, lsn);
         if (status == MESHSYNC_OK) {
             status = msy_history_next_trim(at->replica->txn, at->space->number, &lsn);
@@ -575,14 +578,14 @@ static meshsync_status compact_trim_some(struct compact_step *at, struct msy_rep
 /* Advances the watermark toward `end`. If an error stops the loop early, the progress made so far
  * remains valid. */
 static meshsync_status compact_advance(struct compact_step *at, uint64_t end,
-                                       struct msy_replica_brake *brake)
+                                       struct msy_replica_limiter *brake)
 {
     struct msy_record record;
     const uint64_t ops_max = compact_ops_max(at);
     uint32_t records = 0;
     bool enough = false;
-    while (at->floor.lsn < end && !enough) {
-        uint64_t lsn = at->floor.lsn;
+    while (at->watermark.lsn < end && !enough) {
+        uint64_t lsn = at->watermark.lsn;
         /* Skip the records of other spaces without verifying their contents. */
         meshsync_status status = msy_history_record_raw(at->replica->txn, lsn, &record);
         if (status == MESHSYNC_E_NOT_FOUND ||
@@ -590,18 +593,18 @@ static meshsync_status compact_advance(struct compact_step *at, uint64_t end,
             status = msy_history_record_from(at->replica->txn, &lsn, &record);
         }
         if (status == MESHSYNC_E_END || lsn >= end) {
-            at->floor.lsn = end;
+            at->watermark.lsn = end;
             return MESHSYNC_OK;
         }
-        at->floor.lsn = lsn;
+        at->watermark.lsn = lsn;
         if (status == MESHSYNC_OK && record.space == at->space->number &&
-            !msy_record_forgotten(&record)) {
+            !msy_record_is_stub(&record)) {
             status = compact_change(at, &record);
         }
         if (status != MESHSYNC_OK) {
             return status;
         }
-        at->floor.lsn += 1;
+        at->watermark.lsn += 1;
         records += 1;
         enough = brake->enough(brake) || at->ops >= ops_max || records >= COMPACT_RECORDS_MAX;
     }
@@ -614,24 +617,24 @@ static meshsync_status compact_step(struct compact_step *at, const struct msy_re
     struct msy_replica *replica = at->replica;
     const uint64_t end = at->end;
     meshsync_status status =
-        msy_floors_read(replica->txn, at->space->number, at->collection, &at->floor);
+        msy_watermarks_read(replica->txn, at->space->number, at->collection, &at->watermark);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         (void)msy_fail(error, status,
                        "the compaction watermark cannot be read: move the store aside and join "
                        "again, or restore a backup");
         return MESHSYNC_OK;
     }
-    at->floor.lsn = at->floor.lsn == 0 ? 1 : at->floor.lsn;
-    if (status != MESHSYNC_OK || at->floor.lsn >= end) {
+    at->watermark.lsn = at->watermark.lsn == 0 ? 1 : at->watermark.lsn;
+    if (status != MESHSYNC_OK || at->watermark.lsn >= end) {
         return status;
     }
     status = msy_writeset_flush_leaves(&replica->set);
     if (status == MESHSYNC_OK) {
-        msy_writeset_drop_lent(&replica->set);
+        msy_writeset_drop_leaves(&replica->set);
         status = compact_split(at);
     }
-    if (status == MESHSYNC_OK && at->collection != MSY_FLOORS_OTHERS && !at->divided) {
-        at->end = at->floor.lsn; /* The collection's retention policy was removed. */
+    if (status == MESHSYNC_OK && at->collection != MSY_WATERMARKS_SHARED && !at->divided) {
+        at->end = at->watermark.lsn; /* The collection's retention policy was removed. */
         return MESHSYNC_OK;
     }
     status = status == MESHSYNC_OK ? compact_note_erasure(at) : status;
@@ -639,22 +642,24 @@ static meshsync_status compact_step(struct compact_step *at, const struct msy_re
     if (status != MESHSYNC_OK) {
         return status;
     }
-    at->own = replica->forget;
-    msy_victims_begin(at->own->victims, at->space);
-    status = compact_advance(at, end, event->brake);
+    at->own = replica->compaction;
+    msy_liveness_begin(at->own->liveness, at->space);
+    status = compact_advance(at, end, event->limiter);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         (void)msy_fail(error, status,
                        "change %llu of the log cannot be read: compaction stops there",
-                       (unsigned long long)at->floor.lsn);
+                       (unsigned long long)at->watermark.lsn);
         status = MESHSYNC_OK;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_victims_flush(at->own->victims);
+        status = msy_liveness_flush(at->own->liveness);
     }
     if (status == MESHSYNC_OK) {
-        at->floor.past = at->floor.past > at->floor.lsn ? at->floor.past : at->floor.lsn;
-        status = msy_floors_move(replica->txn, at->space->number, at->collection, &at->floor);
-        replica->forgot = true;
+        at->watermark.past =
+            at->watermark.past > at->watermark.lsn ? at->watermark.past : at->watermark.lsn;
+        status =
+            msy_watermarks_advance(replica->txn, at->space->number, at->collection, &at->watermark);
+        replica->compacted = true;
     }
     return status;
 }
@@ -674,10 +679,11 @@ static meshsync_status compact_plan(struct compact_step *at, const struct msy_re
             : MESHSYNC_OK;
     if (status == MESHSYNC_OK && !allowed) {
         (void)msy_fail(error, MESHSYNC_E_UNSUPPORTED, "the terms of the space keep all history");
-    } else if (status == MESHSYNC_OK && msy_store_doubted(replica->store) == at->space->number) {
+    } else if (status == MESHSYNC_OK &&
+               msy_store_flagged_space(replica->store) == at->space->number) {
         (void)msy_fail(error, MESHSYNC_E_BUSY, "the space is being repaired: try again later");
     } else if (status == MESHSYNC_OK) {
-        status = msy_confirm_limit(replica, at->space, event->ask_bytes, &at->end);
+        status = msy_checkpoint_limit(replica, at->space, event->ask_bytes, &at->end);
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         (void)msy_fail(
@@ -688,8 +694,8 @@ static meshsync_status compact_plan(struct compact_step *at, const struct msy_re
     return status;
 }
 
-meshsync_status msy_forget(struct msy_replica *replica, struct msy_space_state *space,
-                           const struct msy_replica_event *event)
+meshsync_status msy_compaction(struct msy_replica *replica, struct msy_space_state *space,
+                               const struct msy_replica_event *event)
 {
     struct compact_step at = {.replica = replica, .space = space, .collection = event->collection};
     meshsync_error error = {0};
@@ -698,12 +704,12 @@ meshsync_status msy_forget(struct msy_replica *replica, struct msy_space_state *
     if (status == MESHSYNC_OK && error.status == MESHSYNC_OK) {
         status = compact_step(&at, event, &error);
     }
-    const bool moved = !later && at.floor.lsn >= at.end;
+    const bool moved = !later && at.watermark.lsn >= at.end;
     if (moved || error.status != MESHSYNC_OK) { /* Free the liveness cache. */
-        msy_forget_drop(replica);
+        msy_compaction_drop(replica);
     }
     if (status == MESHSYNC_OK && moved && error.status == MESHSYNC_OK) {
-        status = compact_trim_some(&at, event->brake, &error);
+        status = compact_trim_some(&at, event->limiter, &error);
     }
     if (status != MESHSYNC_OK && !later) {
         return status;
@@ -713,8 +719,8 @@ meshsync_status msy_forget(struct msy_replica *replica, struct msy_space_state *
                                 NULL, &error);
     if (status == MESHSYNC_OK) {
         struct msy_replica_effect *effect = &replica->effects->items[replica->effects->count - 1];
-        effect->lsn_first = at.floor.lsn;
-        effect->accepted = at.forgotten;
+        effect->lsn_first = at.watermark.lsn;
+        effect->accepted = at.stubbed;
         effect->duplicate = at.trimmed;
         effect->pending = at.ops;
     }

@@ -7,9 +7,9 @@
 
 /* Frees the information about changes that is cached between steps. Call this whenever a log record
  * is rewritten. */
-void msy_forget_drop(struct msy_replica *replica);
+void msy_compaction_drop(struct msy_replica *replica);
 /* Handles a FORGET event: advances the space's compaction watermark in log order. */
-meshsync_status msy_forget(struct msy_replica *replica, struct msy_space_state *space,
-                           const struct msy_replica_event *event);
+meshsync_status msy_compaction(struct msy_replica *replica, struct msy_space_state *space,
+                               const struct msy_replica_event *event);
 
 #endif

@@ -35,7 +35,7 @@ static meshsync_status checkpoint_sign(struct msy_replica *replica, struct msy_s
     if (status == MESHSYNC_OK) {
         record.array = msy_buf_bytes(&array);
         status = msy_commit_record(replica, space, &record);
-        space->signed_lsn = replica->lsn_last;
+        space->acked_lsn = replica->lsn_last;
     }
     msy_buf_fini(&array);
     return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status; /* No change becomes stable. */
@@ -47,7 +47,7 @@ static meshsync_status checkpoint_own_access(struct msy_replica *replica,
                                              struct msy_space_state *space, struct msy_access *own)
 {
     meshsync_status status =
-        msy_standing_now(replica, space, msy_identity_public(replica->identity), own);
+        msy_authz_now(replica, space, msy_identity_public(replica->identity), own);
     return status == MESHSYNC_OK ? msy_writeset_flush_leaves(&replica->set) : status;
 }
 
@@ -60,10 +60,10 @@ static meshsync_status checkpoint_request(struct msy_replica *replica,
                                           uint64_t end)
 {
     const struct msy_checkpoints in = checkpoint_context(replica, space);
-    struct msy_floor floor = {.lsn = 0};
+    struct msy_watermark floor = {.lsn = 0};
     uint64_t last = 0;
     uint64_t asked = 0;
-    meshsync_status status = msy_floor_read(replica->txn, space->number, &floor);
+    meshsync_status status = msy_watermark_read(replica->txn, space->number, &floor);
     if (status == MESHSYNC_OK) {
         status = msy_checkpoint_last(&in, &last, &asked);
     }
@@ -84,11 +84,11 @@ static meshsync_status checkpoint_request(struct msy_replica *replica,
 }
 
 /* Returns true if no other node would read a checkpoint. The recovery key is not a node. */
-static bool checkpoint_alone(const struct msy_judge *judge, const uint8_t self[32])
+static bool checkpoint_alone(const struct msy_perms *judge, const uint8_t self[32])
 {
     const uint8_t *device = NULL;
-    for (uint32_t i = 0; (device = msy_judge_device(judge, i)) != NULL; i++) {
-        if (msy_judge_now(judge, device).level > 0 && memcmp(device, self, 32) != 0) {
+    for (uint32_t i = 0; (device = msy_perms_device(judge, i)) != NULL; i++) {
+        if (msy_perms_now(judge, device).level > 0 && memcmp(device, self, 32) != 0) {
             return false;
         }
     }
@@ -102,42 +102,43 @@ static meshsync_status checkpoint_stable_lsn(const struct msy_replica *replica,
                                              const uint8_t *except, uint64_t *lsn)
 {
     const struct msy_checkpoints in = checkpoint_context(replica, space);
-    struct msy_final final = {.until = 0};
-    meshsync_status status = msy_checkpoint_final(&in, space->judge, except, &final);
+    struct msy_stable final = {.until = 0};
+    meshsync_status status = msy_checkpoint_stable(&in, space->perms, except, &final);
     /* The authorization of this batch's changes is not known until the batch ends. */
-    const uint64_t noted = space->noted_count > 0 ? space->noted[0] : replica->lsn_last + 1;
+    const uint64_t noted =
+        space->unevaluated_count > 0 ? space->unevaluated[0] : replica->lsn_last + 1;
     if (status == MESHSYNC_OK && final.until > *lsn) {
         *lsn = final.until < noted ? final.until : noted;
     }
     return status;
 }
 
-meshsync_status msy_confirm_limit(struct msy_replica *replica, struct msy_space_state *space,
-                                  uint64_t bytes, uint64_t *end)
+meshsync_status msy_checkpoint_limit(struct msy_replica *replica, struct msy_space_state *space,
+                                     uint64_t bytes, uint64_t *end)
 {
     const uint8_t *self = msy_identity_public(replica->identity);
     struct msy_access own;
-    const bool same = !space->judge_stale && space->judge_next == NULL; /* No new decisions. */
-    if (space->row.version != 2 || (same && *end <= space->final_lsn)) {
+    const bool same = !space->perms_stale && space->perms_next == NULL; /* No new decisions. */
+    if (space->row.version != 2 || (same && *end <= space->stable_lsn)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = checkpoint_own_access(replica, space, &own);
-    if (status == MESHSYNC_OK && space->judge_next != NULL && !space->judge_unsure) {
+    if (status == MESHSYNC_OK && space->perms_next != NULL && !space->perms_unsure) {
         return MESHSYNC_E_BUSY; /* The batch's decisions take effect only at its end. */
     }
-    const bool evaluated = status == MESHSYNC_OK && !space->row.joining && !space->judge_unsure;
-    const bool alone = evaluated && checkpoint_alone(space->judge, self);
+    const bool evaluated = status == MESHSYNC_OK && !space->row.joining && !space->perms_unsure;
+    const bool alone = evaluated && checkpoint_alone(space->perms, self);
     if (evaluated && !alone && bytes > 0 && own.member) {
         status = checkpoint_request(replica, space, bytes, *end);
     }
     if (status == MESHSYNC_OK && evaluated) {
-        status = checkpoint_stable_lsn(replica, space, alone ? self : NULL, &space->final_lsn);
+        status = checkpoint_stable_lsn(replica, space, alone ? self : NULL, &space->stable_lsn);
     }
     /* An administrator's own decisions never exclude a change that it already has, so it can
      * compact without its own acknowledgement. An erasure does wait for that acknowledgement,
      * because the other nodes need it. */
-    uint64_t limit = space->final_lsn;
-    if (status == MESHSYNC_OK && evaluated && bytes > 0 && own.level < MSY_FOLD_LEVELS) {
+    uint64_t limit = space->stable_lsn;
+    if (status == MESHSYNC_OK && evaluated && bytes > 0 && own.level < MSY_RULES_LEVELS) {
         status = checkpoint_stable_lsn(replica, space, self, &limit);
     }
     *end = *end < limit ? *end : limit;
@@ -155,26 +156,26 @@ static meshsync_status checkpoint_acknowledge(struct msy_replica *replica,
     struct msy_access own;
     uint64_t until = 0;
     meshsync_status status = checkpoint_own_access(replica, space, &own);
-    if (status != MESHSYNC_OK || own.level >= MSY_FOLD_LEVELS) {
+    if (status != MESHSYNC_OK || own.level >= MSY_RULES_LEVELS) {
         return status;
     }
     status = msy_checkpoint_last(&in, &last, NULL);
     if (status == MESHSYNC_OK && last != 0) {
-        status = msy_checkpoint_signed(&in, self, &until);
+        status = msy_checkpoint_acked(&in, self, &until);
     }
     /* A record covers every change before it, so this device need not acknowledge its own
      * checkpoint. */
     return status == MESHSYNC_OK && until < last ? checkpoint_sign(replica, space, "seen") : status;
 }
 
-meshsync_status msy_confirm_pass(struct msy_replica *replica)
+meshsync_status msy_checkpoint_ack_pass(struct msy_replica *replica)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         struct msy_space_state *space = &replica->spaces[i];
         if (space->row.version == 2 && !space->erased && !space->row.left && !space->row.joining &&
-            space->confirm_controls != space->controls && !msy_replica_is_ahead(replica)) {
-            space->confirm_controls = space->controls;
+            space->checkpoint_controls != space->controls && !msy_replica_is_ahead(replica)) {
+            space->checkpoint_controls = space->controls;
             status = checkpoint_acknowledge(replica, space);
         }
     }

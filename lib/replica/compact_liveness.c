@@ -26,19 +26,19 @@ struct liveness_part {
     uint8_t bits[MSY_DEAD_PART_BYTES];
 };
 
-struct msy_victims {
+struct msy_liveness {
     struct msy_replica *replica;
     struct msy_space_state *space;
     struct msy_change change; /* The change being read. */
-    struct msy_victim small[LIVENESS_SMALL];
-    struct msy_victim large[LIVENESS_LARGE];
+    struct msy_liveness_entry small[LIVENESS_SMALL];
+    struct msy_liveness_entry large[LIVENESS_LARGE];
     struct liveness_part parts[LIVENESS_PARTS];
 };
 
-struct msy_victims *msy_victims_new(struct msy_replica *replica)
+struct msy_liveness *msy_liveness_new(struct msy_replica *replica)
 {
-    struct msy_victims *cache =
-        (struct msy_victims *)msy_new_array(replica->alloc, 1, sizeof *cache);
+    struct msy_liveness *cache =
+        (struct msy_liveness *)msy_new_array(replica->alloc, 1, sizeof *cache);
     if (cache != NULL) {
         cache->replica = replica;
         msy_change_init(&cache->change, replica->alloc);
@@ -46,14 +46,14 @@ struct msy_victims *msy_victims_new(struct msy_replica *replica)
     return cache;
 }
 
-static void liveness_drop(struct msy_victims *cache, struct msy_victim *entry)
+static void liveness_drop(struct msy_liveness *cache, struct msy_liveness_entry *entry)
 {
     msy_free(cache->replica->alloc, entry->places,
              ((size_t)entry->places_count + entry->collections_count) * sizeof *entry->places);
     memset(entry, 0, sizeof *entry);
 }
 
-void msy_victims_free(struct msy_victims *cache)
+void msy_liveness_free(struct msy_liveness *cache)
 {
     if (cache == NULL) {
         return;
@@ -68,7 +68,7 @@ void msy_victims_free(struct msy_victims *cache)
     msy_free(cache->replica->alloc, cache, sizeof *cache);
 }
 
-void msy_victims_begin(struct msy_victims *cache, struct msy_space_state *space)
+void msy_liveness_begin(struct msy_liveness *cache, struct msy_space_state *space)
 {
     cache->space = space;
     for (uint32_t i = 0; i < LIVENESS_SMALL; i++) {
@@ -84,43 +84,43 @@ void msy_victims_begin(struct msy_victims *cache, struct msy_space_state *space)
 
 /* ---- Bitmaps ---- */
 
-static meshsync_status liveness_write(struct msy_victims *cache, struct liveness_part *part)
+static meshsync_status liveness_write(struct msy_liveness *cache, struct liveness_part *part)
 {
     if (part->lsn == 0 || !part->dirty) {
         return MESHSYNC_OK;
     }
     part->dirty = false;
-    return msy_floor_note_part(cache->replica->txn, cache->space->number, part->lsn, part->part,
-                               part->bits);
+    return msy_watermark_mark_part(cache->replica->txn, cache->space->number, part->lsn, part->part,
+                                   part->bits);
 }
 
-static struct liveness_part *liveness_part(struct msy_victims *cache, uint64_t lsn, uint32_t part)
+static struct liveness_part *liveness_part(struct msy_liveness *cache, uint64_t lsn, uint32_t part)
 {
     return &cache->parts[(lsn * 67 + part) & (LIVENESS_PARTS - 1)];
 }
 
-static uint32_t liveness_parts(const struct msy_victim *entry)
+static uint32_t liveness_parts(const struct msy_liveness_entry *entry)
 {
     return (entry->ops + MSY_DEAD_PART_OPS - 1) / MSY_DEAD_PART_OPS;
 }
 
 /* Writes the pending marks of a change, or discards them if `drop` is set. */
-static meshsync_status liveness_flush_entry(struct msy_victims *cache, struct msy_victim *entry,
-                                            bool drop)
+static meshsync_status liveness_flush_entry(struct msy_liveness *cache,
+                                            struct msy_liveness_entry *entry, bool drop)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; entry->noted && i < liveness_parts(entry); i++) {
+    for (uint32_t i = 0; entry->dirty && i < liveness_parts(entry); i++) {
         struct liveness_part *part = liveness_part(cache, entry->lsn, i);
         if (part->lsn == entry->lsn && part->part == i && status == MESHSYNC_OK) {
             status = drop ? MESHSYNC_OK : liveness_write(cache, part);
             part->lsn = 0;
         }
     }
-    entry->noted = false;
+    entry->dirty = false;
     return status;
 }
 
-meshsync_status msy_victims_flush(struct msy_victims *cache)
+meshsync_status msy_liveness_flush(struct msy_liveness *cache)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < LIVENESS_PARTS && status == MESHSYNC_OK; i++) {
@@ -129,7 +129,7 @@ meshsync_status msy_victims_flush(struct msy_victims *cache)
     return status;
 }
 
-void msy_victims_gone(struct msy_victims *cache, struct msy_victim *entry)
+void msy_liveness_evict(struct msy_liveness *cache, struct msy_liveness_entry *entry)
 {
     /* A change with a single op gets a stored mark only if it must be kept for another reason. */
     (void)liveness_flush_entry(cache, entry, true); /* Writes nothing, so it cannot fail. */
@@ -139,7 +139,8 @@ void msy_victims_gone(struct msy_victims *cache, struct msy_victim *entry)
 /* ---- Changes ---- */
 
 /* Stores the local numbers of the change's collections after the op offsets. */
-static meshsync_status liveness_numbers(struct msy_victims *cache, struct msy_victim *entry)
+static meshsync_status liveness_numbers(struct msy_liveness *cache,
+                                        struct msy_liveness_entry *entry)
 {
     for (uint32_t i = 0; i < entry->collections_count; i++) {
         struct msy_collection_state *collection = NULL;
@@ -150,12 +151,12 @@ static meshsync_status liveness_numbers(struct msy_victims *cache, struct msy_vi
             return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         }
         entry->places[entry->places_count + i] = collection->number;
-        entry->record = entry->record || name.len == 0;
+        entry->has_control = entry->has_control || name.len == 0;
     }
     return MESHSYNC_OK;
 }
 
-static meshsync_status liveness_read(struct msy_victims *cache, struct msy_victim *entry)
+static meshsync_status liveness_read(struct msy_liveness *cache, struct msy_liveness_entry *entry)
 {
     const struct msy_change *change = &cache->change;
     entry->places_count = (change->ops_count + LIVENESS_STRIDE - 1) / LIVENESS_STRIDE;
@@ -173,9 +174,9 @@ static meshsync_status liveness_read(struct msy_victims *cache, struct msy_victi
         const uint32_t kind = change->ops[i].kind;
         const bool kept = kind == MSY_OP_ADD || kind == MSY_OP_RESET || kind == MSY_OP_CLEAR;
         entry->stays = entry->stays || kept;
-        const bool whole = change->ops[i].form == MSY_OP_WHOLE;
-        entry->lives += kept || (kind == MSY_OP_ERASE && whole) ? 0 : 1;
-        entry->gone += change->ops[i].form == MSY_OP_GONE ? 1 : 0;
+        const bool whole = change->ops[i].form == MSY_OP_INTACT;
+        entry->values += kept || (kind == MSY_OP_ERASE && whole) ? 0 : 1;
+        entry->dropped += change->ops[i].form == MSY_OP_DROPPED ? 1 : 0;
         if (i % LIVENESS_STRIDE == 0) {
             entry->places[i / LIVENESS_STRIDE] = change->ops[i].at;
         }
@@ -183,33 +184,34 @@ static meshsync_status liveness_read(struct msy_victims *cache, struct msy_victi
     meshsync_bytes note;
     meshsync_status status = liveness_numbers(cache, entry);
     /* The control record of an undo must not keep all the restored values from being trimmed. */
-    entry->stays = entry->stays || (entry->record && !msy_undo_note(change->header.meta, &note));
+    entry->stays =
+        entry->stays || (entry->has_control && !msy_undo_note(change->header.meta, &note));
     return status;
 }
 
-static meshsync_status liveness_load(struct msy_victims *cache, uint64_t lsn,
-                                     struct msy_victim **found)
+static meshsync_status liveness_load(struct msy_liveness *cache, uint64_t lsn,
+                                     struct msy_liveness_entry **found)
 {
     struct msy_record record;
     meshsync_status status = msy_history_record(cache->replica->txn, lsn, &record);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    const bool whole = !msy_record_forgotten(&record);
+    const bool whole = !msy_record_is_stub(&record);
     status = whole ? msy_change_parse(&cache->change, record.change, NULL) : MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    struct msy_victim *entry = whole && cache->change.ops_count > LIVENESS_OPS_SMALL
-                                   ? &cache->large[lsn & (LIVENESS_LARGE - 1)]
-                                   : &cache->small[lsn & (LIVENESS_SMALL - 1)];
+    struct msy_liveness_entry *entry = whole && cache->change.ops_count > LIVENESS_OPS_SMALL
+                                           ? &cache->large[lsn & (LIVENESS_LARGE - 1)]
+                                           : &cache->small[lsn & (LIVENESS_SMALL - 1)];
     status = liveness_flush_entry(cache, entry, false);
     if (status != MESHSYNC_OK) {
         return status;
     }
     liveness_drop(cache, entry);
     if (whole) {
-        entry->stays = (record.flags & MSY_RECORD_STAYS) != 0;
+        entry->stays = (record.flags & MSY_RECORD_RETAINED) != 0;
         status = liveness_read(cache, entry);
     }
     entry->lsn = status == MESHSYNC_OK ? lsn : 0;
@@ -217,7 +219,8 @@ static meshsync_status liveness_load(struct msy_victims *cache, uint64_t lsn,
     return status;
 }
 
-meshsync_status msy_victims_get(struct msy_victims *cache, uint64_t lsn, struct msy_victim **entry)
+meshsync_status msy_liveness_get(struct msy_liveness *cache, uint64_t lsn,
+                                 struct msy_liveness_entry **entry)
 {
     meshsync_status status = MESHSYNC_OK;
     *entry = &cache->large[lsn & (LIVENESS_LARGE - 1)];
@@ -238,8 +241,9 @@ meshsync_status msy_victims_get(struct msy_victims *cache, uint64_t lsn, struct 
 /* ---- Superseding ops ---- */
 
 /* Sets *match if the op is at the expected path and is of a kind that can be superseded. */
-static meshsync_status liveness_match(struct msy_victims *cache, const struct msy_victim *entry,
-                                      const struct msy_victim_op *op, bool *match)
+static meshsync_status liveness_match(struct msy_liveness *cache,
+                                      const struct msy_liveness_entry *entry,
+                                      const struct msy_liveness_op *op, bool *match)
 {
     struct msy_record record;
     struct msy_cursor cursor;
@@ -262,7 +266,7 @@ static meshsync_status liveness_match(struct msy_victims *cache, const struct ms
     for (uint32_t i = 0; i < op->index % LIVENESS_STRIDE; i++) {
         (void)msy_mp_raw(&cursor, &passed);
     }
-    if (msy_change_at_gone(&cursor)) {
+    if (msy_change_at_dropped(&cursor)) {
         return MESHSYNC_OK;
     }
     if (!msy_mp_array(&cursor, &parts) || !msy_mp_uint(&cursor, &collection) ||
@@ -272,14 +276,15 @@ static meshsync_status liveness_match(struct msy_victims *cache, const struct ms
     }
     *match = kind != MSY_OP_ERASE && kind != MSY_OP_ADD && kind != MSY_OP_RESET &&
              kind != MSY_OP_CLEAR &&
-             msy_victim_collection(entry, (uint32_t)collection) == op->collection &&
+             msy_liveness_collection(entry, (uint32_t)collection) == op->collection &&
              msy_bytes_equal(path, op->path);
     return MESHSYNC_OK;
 }
 
 /* Loads the bitmap for part `number` of a change. */
-static meshsync_status liveness_open(struct msy_victims *cache, const struct msy_victim *entry,
-                                     uint32_t number, struct liveness_part **found)
+static meshsync_status liveness_open(struct msy_liveness *cache,
+                                     const struct msy_liveness_entry *entry, uint32_t number,
+                                     struct liveness_part **found)
 {
     struct liveness_part *part = liveness_part(cache, entry->lsn, number);
     meshsync_status status = MESHSYNC_OK;
@@ -305,13 +310,13 @@ static meshsync_status liveness_open(struct msy_victims *cache, const struct msy
     return status;
 }
 
-meshsync_status msy_victims_kill(struct msy_victims *cache, const struct msy_victim_op *op,
-                                 struct msy_victim **entry)
+meshsync_status msy_liveness_supersede(struct msy_liveness *cache, const struct msy_liveness_op *op,
+                                       struct msy_liveness_entry **entry)
 {
     struct liveness_part *part = NULL;
     bool match = false;
     const uint32_t bit = op->index % MSY_DEAD_PART_OPS;
-    meshsync_status status = msy_victims_get(cache, op->lsn, entry);
+    meshsync_status status = msy_liveness_get(cache, op->lsn, entry);
     if (status == MESHSYNC_OK) {
         status = liveness_match(cache, *entry, op, &match);
     }
@@ -322,7 +327,7 @@ meshsync_status msy_victims_kill(struct msy_victims *cache, const struct msy_vic
     if (status == MESHSYNC_OK && (part->bits[bit / 8] & (1U << (bit % 8))) == 0) {
         part->bits[bit / 8] = (uint8_t)(part->bits[bit / 8] | (1U << (bit % 8)));
         part->dirty = true;
-        (*entry)->noted = true;
+        (*entry)->dirty = true;
         (*entry)->dead += 1;
     }
     return status;

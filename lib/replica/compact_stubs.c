@@ -26,7 +26,7 @@ static meshsync_status names_answer(struct msy_replica *replica,
     if (effect == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    replica->forgot = true;
+    replica->compacted = true;
     effect->id = event->id;
     effect->space = event->space;
     effect->status = status;
@@ -62,13 +62,14 @@ static meshsync_status names_tip(struct msy_replica *replica, struct msy_space_s
                                  const struct msy_tip *tip)
 {
     bool has = false;
-    meshsync_status status = msy_floor_ground(replica->txn, space->number, &tip->actor, tip->seq);
+    meshsync_status status =
+        msy_watermark_add_stub_dep(replica->txn, space->number, &tip->actor, tip->seq);
     if (status == MESHSYNC_OK) {
         status = msy_history_has(replica->txn, space->number, &tip->actor, tip->seq, &has);
     }
-    msy_apply_stamp(replica, space, msy_get_be64(tip->hash));
+    msy_apply_timestamp(replica, space, msy_get_be64(tip->hash));
     return status == MESHSYNC_OK && !has
-               ? msy_floor_owe(replica->txn, space->number, &tip->actor, tip->seq)
+               ? msy_watermark_set_pending(replica->txn, space->number, &tip->actor, tip->seq)
                : status;
 }
 
@@ -96,7 +97,7 @@ static meshsync_status names_run(struct msy_replica *replica, struct msy_space_s
             header->actor = tip.actor;
             header->seq = tip.seq;
             memcpy(header->prev, before->hash, sizeof header->prev);
-            status = msy_apply_name(replica, space, header, &tip);
+            status = msy_apply_stub(replica, space, header, &tip);
             last = tip.seq;
         }
         counts->accepted += known ? 0 : 1;
@@ -105,7 +106,7 @@ static meshsync_status names_run(struct msy_replica *replica, struct msy_space_s
     }
     counts->pending += here ? 0 : count;
     return status == MESHSYNC_OK && last != 0
-               ? msy_floor_owe(replica->txn, number, &before->actor, last)
+               ? msy_watermark_set_pending(replica->txn, number, &before->actor, last)
                : status;
 }
 
@@ -172,7 +173,8 @@ static meshsync_status names_kill(struct msy_replica *replica, uint32_t space, u
     leaf->dirty = true;
     const struct msy_dot dot = {.actor = ref.actor, .seq = ref.seq, .index = index};
     status = msy_apply_digest(replica, space, msy_get_be32(key.data + 4), &dot, op_hash, false);
-    return status == MESHSYNC_OK ? msy_floor_note_dead(replica->txn, space, lsn, index) : status;
+    return status == MESHSYNC_OK ? msy_watermark_mark_dead(replica->txn, space, lsn, index)
+                                 : status;
 }
 
 meshsync_status msy_names_dead(struct msy_replica *replica, struct msy_space_state *space,
@@ -202,7 +204,7 @@ meshsync_status msy_names_dead(struct msy_replica *replica, struct msy_space_sta
     const bool malformed = status == MESHSYNC_E_PROTOCOL;
     if ((status == MESHSYNC_OK || malformed) && counts.accepted > 0) {
         /* No record comes of this, so that feeds may have read all LSNs up to the last. */
-        status = msy_holes_shown(replica->txn, space->number, first, replica->lsn_last + 1);
+        status = msy_excluded_invalidate(replica->txn, space->number, first, replica->lsn_last + 1);
     }
     return names_answer(replica, event,
                         status == MESHSYNC_OK && malformed ? MESHSYNC_E_PROTOCOL : status, &counts);
@@ -217,8 +219,8 @@ meshsync_status msy_names_settled(struct msy_replica *replica, struct msy_space_
     for (size_t at = 0; at < event->bytes.len && status == MESHSYNC_OK; at += NAMES_SETTLED_BYTES) {
         struct msy_actor actor;
         memcpy(actor.id, event->bytes.data + at, sizeof actor.id);
-        status = msy_floor_settle(replica->txn, space->number, &actor,
-                                  msy_get_be64(event->bytes.data + at + sizeof actor.id));
+        status = msy_watermark_reconciled(replica->txn, space->number, &actor,
+                                          msy_get_be64(event->bytes.data + at + sizeof actor.id));
     }
     if (status == MESHSYNC_OK && event->bytes.len > 0) {
         status = msy_trim_raise(replica, space->number);

@@ -20,12 +20,12 @@ static meshsync_status trim_note(struct msy_replica *replica, uint32_t space, ui
          first += MSY_DEAD_PART_OPS) {
         uint8_t bits[MSY_DEAD_PART_BYTES] = {0};
         for (uint32_t i = 0; i < MSY_DEAD_PART_OPS && first + i < change->ops_count; i++) {
-            const uint32_t trimmed = change->ops[first + i].form != MSY_OP_WHOLE ? 1 : 0;
+            const uint32_t trimmed = change->ops[first + i].form != MSY_OP_INTACT ? 1 : 0;
             bits[i / 8] = (uint8_t)(bits[i / 8] | trimmed << (i % 8));
         }
-        status = msy_floor_note_part(replica->txn, space, lsn, first / MSY_DEAD_PART_OPS, bits);
+        status = msy_watermark_mark_part(replica->txn, space, lsn, first / MSY_DEAD_PART_OPS, bits);
     }
-    replica->forgot = true;
+    replica->compacted = true;
     return status;
 }
 
@@ -83,14 +83,14 @@ static meshsync_status trim_choose(struct trim_job *job, uint32_t *count)
     meshsync_status status = MESHSYNC_OK;
     for (; op.index < change->ops_count && status == MESHSYNC_OK; op.index++) {
         const uint32_t bit = op.index % MSY_DEAD_PART_OPS;
-        enum msy_op_form form = MSY_OP_WHOLE;
+        enum msy_op_form form = MSY_OP_INTACT;
         if (bit == 0) {
             status = msy_history_dead_part(job->replica->txn, job->space, op.lsn,
                                            op.index / MSY_DEAD_PART_OPS, bits);
         }
         op.op = &change->ops[op.index];
         op.dead = (bits[bit / 8] & (1U << (bit % 8))) != 0;
-        if (status == MESHSYNC_OK && op.op->form != MSY_OP_GONE &&
+        if (status == MESHSYNC_OK && op.op->form != MSY_OP_DROPPED &&
             change->collections[op.op->collection].len > 0) {
             status = job->trim->choose(&op, &form);
         }
@@ -105,17 +105,17 @@ static meshsync_status trim_prepare(struct trim_job *job)
 {
     struct msy_replica *replica = job->replica;
     struct msy_cursor cursor;
-    struct msy_floor floor;
+    struct msy_watermark floor;
     uint32_t dead = 0;
-    meshsync_status status = msy_apply_room(replica, replica->change.ops_count);
+    meshsync_status status = msy_apply_reserve(replica, replica->change.ops_count);
     msy_cursor_init(&cursor, job->record.trailer);
     for (uint32_t i = 0; i < replica->change.ops_count && status == MESHSYNC_OK; i++) {
         uint64_t before = 0;
         status = msy_cursor_varint(&cursor, &before) ? status : MESHSYNC_E_STORE_CORRUPT;
-        replica->previous[i] = job->forms[i] == MSY_OP_GONE ? 0 : before;
+        replica->previous[i] = job->forms[i] == MSY_OP_DROPPED ? 0 : before;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_floor_read(replica->txn, job->space, &floor);
+        status = msy_watermark_read(replica->txn, job->space, &floor);
     }
     if (status == MESHSYNC_OK) {
         status = msy_history_dead_count(replica->txn, job->space, job->trim->lsn, &dead);
@@ -208,17 +208,17 @@ meshsync_status msy_trim_allowed(struct msy_replica *replica, const struct msy_s
 
 meshsync_status msy_trim_raise(struct msy_replica *replica, uint32_t space)
 {
-    return msy_floors_raise(replica->txn, space, replica->lsn_last + 1, replica->hlc.last);
+    return msy_watermarks_raise(replica->txn, space, replica->lsn_last + 1, replica->hlc.last);
 }
 
-meshsync_status msy_trim_taken(struct msy_replica *replica, uint32_t space, uint64_t lsn,
-                               bool unreconciled)
+meshsync_status msy_trim_received(struct msy_replica *replica, uint32_t space, uint64_t lsn,
+                                  bool unreconciled)
 {
     const struct msy_change_header *header = &replica->change.header;
     meshsync_status status = trim_note(replica, space, lsn);
     if (status != MESHSYNC_OK || !unreconciled) {
         return status;
     }
-    status = msy_floor_owe(replica->txn, space, &header->actor, header->seq);
+    status = msy_watermark_set_pending(replica->txn, space, &header->actor, header->seq);
     return status == MESHSYNC_OK ? msy_trim_raise(replica, space) : status;
 }

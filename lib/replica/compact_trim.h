@@ -40,8 +40,8 @@ meshsync_status msy_trim_move(struct msy_replica *replica, uint32_t space, uint6
 /* Marks the trimmed ops of replica->change as superseded, after it was received from a peer and
  * stored at `lsn`. Set `unreconciled` if this node does not know which ops the dropped ops
  * superseded. */
-meshsync_status msy_trim_taken(struct msy_replica *replica, uint32_t space, uint64_t lsn,
-                               bool unreconciled);
+meshsync_status msy_trim_received(struct msy_replica *replica, uint32_t space, uint64_t lsn,
+                                  bool unreconciled);
 
 /* Returns E_PROTOCOL if the space must keep all changes in full. Sets *known to false on a new node
  * that does not yet have the record that decides this. */

@@ -103,7 +103,7 @@ static meshsync_status sweep_row(struct msy_replica *replica)
         if (table == MSY_TABLE_BY_ACTOR && lsn != 0) {
             status = msy_store_del(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn));
             if (status == MESHSYNC_E_NOT_FOUND) { /* The change is a stub. */
-                status = msy_called_del(replica->txn, lsn);
+                status = msy_stubs_del(replica->txn, lsn);
                 /* Keep damaged stubs: their row may also hold stubs of other spaces. */
                 status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
             }
@@ -128,7 +128,7 @@ static meshsync_status sweep_row(struct msy_replica *replica)
     return status == MESHSYNC_OK ? msy_sweep_next(replica) : status;
 }
 
-meshsync_status msy_sweep_turn(struct msy_replica *replica, struct msy_replica_brake *brake)
+meshsync_status msy_sweep_step(struct msy_replica *replica, struct msy_replica_limiter *brake)
 {
     meshsync_status status = MESHSYNC_OK;
     bool enough = replica->sweep.space == 0;
@@ -144,11 +144,11 @@ meshsync_status msy_sweep_turn(struct msy_replica *replica, struct msy_replica_b
 }
 
 struct sweep_limit {
-    struct msy_replica_brake brake; /* Must be the first member. */
+    struct msy_replica_limiter brake; /* Must be the first member. */
     uint32_t rows;
 };
 
-static bool sweep_enough(struct msy_replica_brake *brake)
+static bool sweep_enough(struct msy_replica_limiter *brake)
 {
     struct sweep_limit *limit = (struct sweep_limit *)brake;
     limit->rows -= 1;
@@ -158,7 +158,7 @@ static bool sweep_enough(struct msy_replica_brake *brake)
 meshsync_status msy_sweep_rows(struct msy_replica *replica, uint32_t rows)
 {
     struct sweep_limit limit = {{sweep_enough}, rows};
-    return msy_sweep_turn(replica, &limit.brake);
+    return msy_sweep_step(replica, &limit.brake);
 }
 
 meshsync_status msy_sweep_tick(struct msy_replica *replica)

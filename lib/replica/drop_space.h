@@ -10,7 +10,7 @@ meshsync_status msy_sweep_add(struct msy_replica *replica, uint32_t space);
 /* Selects the next erased space to sweep, if there is one. */
 meshsync_status msy_sweep_next(struct msy_replica *replica);
 /* Deletes rows of erased spaces until none remain or the work limiter ends the step. */
-meshsync_status msy_sweep_turn(struct msy_replica *replica, struct msy_replica_brake *brake);
+meshsync_status msy_sweep_step(struct msy_replica *replica, struct msy_replica_limiter *brake);
 /* Deletes up to `rows` rows. */
 meshsync_status msy_sweep_rows(struct msy_replica *replica, uint32_t rows);
 /* Deletes some rows on a tick. Damage is logged and does not fail the batch. */

@@ -48,7 +48,7 @@ struct msy_erasure {
     uint32_t keys_count, keys_cap;
     uint32_t traced; /* Number of keys whose history has been processed. */
     bool tracing;
-    struct msy_trace trace;
+    struct msy_keylog trace;
     uint64_t found;                 /* LSN of the next change to redact, or 0 if none. */
     uint64_t scanned;               /* Next LSN to scan before the watermark. */
     uint64_t until;                 /* The scan must reach at least this LSN. */
@@ -65,7 +65,7 @@ void msy_erasure_drop(struct msy_replica *replica)
         return;
     }
     if (job->tracing) {
-        msy_trace_fini(&job->trace);
+        msy_keylog_fini(&job->trace);
     }
     msy_vector_fini(&job->vector);
     msy_change_fini(&job->change);
@@ -84,9 +84,9 @@ void msy_erasure_drop(struct msy_replica *replica)
 static meshsync_status erasure_list(struct msy_erasure *job, struct msy_erased *erased)
 {
     meshsync_status status = msy_erased_next(erased);
-    for (; status == MESHSYNC_OK && (!erased->done || msy_store_holed(erased->back.txn));
+    for (; status == MESHSYNC_OK && (!erased->done || msy_store_has_excluded(erased->pathlog.txn));
          status = msy_erased_next(erased)) {
-        if (erased->done || !erased->change->counts) {
+        if (erased->done || !erased->change->authorized) {
             continue;
         }
         if (!msy_array_grow(job->replica->alloc, &job->lsns, &job->lsns_cap, job->lsns_count + 1,
@@ -108,20 +108,20 @@ static int erasure_order(const void *a, const void *b)
     return order != 0 ? order : (left->index > right->index) - (left->index < right->index);
 }
 
-static meshsync_status erasure_add_keys(struct msy_erasure *job, struct msy_back *back,
+static meshsync_status erasure_add_keys(struct msy_erasure *job, struct msy_pathlog *back,
                                         uint64_t lsn)
 {
-    struct msy_back_change *found = NULL;
-    struct msy_back_said said = {.kind = MSY_OP_ERASE};
-    meshsync_status status = msy_back_change(back, lsn, &found);
+    struct msy_pathlog_change *found = NULL;
+    struct msy_pathlog_decoded said = {.kind = MSY_OP_ERASE};
+    meshsync_status status = msy_pathlog_change(back, lsn, &found);
     for (uint32_t i = 0; status == MESHSYNC_OK && i < found->ops_count && said.kind != MSY_OP_CLEAR;
          i++) {
-        msy_back_read(found, &found->ops[i], &said);
+        msy_pathlog_read(found, &found->ops[i], &said);
     }
     const uint32_t kind = said.kind == MSY_OP_CLEAR ? MSY_OP_CLEAR : MSY_OP_ERASE;
     for (uint32_t i = 0; status == MESHSYNC_OK && i < found->ops_count; i++) {
         const meshsync_bytes name = found->collections[found->ops[i].collection];
-        msy_back_read(found, &found->ops[i], &said);
+        msy_pathlog_read(found, &found->ops[i], &said);
         if (said.kind != kind || name.len == 0) {
             continue;
         }
@@ -152,12 +152,12 @@ static meshsync_status erasure_plan(struct msy_erasure *job, struct msy_erased *
     job->space->erasure_lsn = job->lsns_count > 0 ? job->lsns[0] : 0;
     uint64_t end = job->space->erasure_lsn + 1;
     if (job->lsns_count > 0) {
-        status = msy_confirm_limit(job->replica, job->space, 0, &end);
+        status = msy_checkpoint_limit(job->replica, job->space, 0, &end);
     }
     while (status == MESHSYNC_OK && job->first > 0 && job->lsns[job->first - 1] < end &&
            job->keys_count < ERASURE_KEYS_ENOUGH) {
         job->first -= 1;
-        status = erasure_add_keys(job, &erased->back, job->lsns[job->first]);
+        status = erasure_add_keys(job, &erased->pathlog, job->lsns[job->first]);
     }
     if (job->keys_count > 1) {
         qsort(job->keys, job->keys_count, sizeof *job->keys, erasure_order);
@@ -235,11 +235,11 @@ static meshsync_status erasure_covers(struct msy_erasure *job, const struct eras
     struct msy_replica *replica = job->replica;
     struct msy_record record;
     struct msy_tip tip = {.actor = op->change->header.actor, .seq = op->change->header.seq};
-    struct msy_past past = {.txn = replica->txn,
-                            .space = job->number,
-                            .header = &job->change.header,
-                            .lsn = key->lsn,
-                            .scratch = &replica->scratch_header};
+    struct msy_clear past = {.txn = replica->txn,
+                             .space = job->number,
+                             .header = &job->change.header,
+                             .lsn = key->lsn,
+                             .scratch = &replica->scratch_header};
     meshsync_status status = MESHSYNC_OK;
     memcpy(tip.hash, op->hash, sizeof tip.hash);
     if (job->read != key && (job->read == NULL || job->read->lsn != key->lsn ||
@@ -250,7 +250,7 @@ static meshsync_status erasure_covers(struct msy_erasure *job, const struct eras
             status = msy_change_parse(&job->change, record.change, NULL);
         }
         if (status == MESHSYNC_OK && job->change.ops[key->index].kind == MSY_OP_CLEAR) {
-            status = msy_past_read_clear(job->change.ops[key->index].payload, &job->vector);
+            status = msy_clear_read_vector(job->change.ops[key->index].payload, &job->vector);
         }
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
@@ -261,9 +261,9 @@ static meshsync_status erasure_covers(struct msy_erasure *job, const struct eras
         *covers = erasure_references(&job->change, &job->change.ops[key->index], op);
         return MESHSYNC_OK;
     }
-    msy_past_init(&past, replica->alloc);
-    status = msy_past_clears(&past, &job->vector, &tip, op->lsn, covers);
-    msy_past_fini(&past);
+    msy_clear_init(&past, replica->alloc);
+    status = msy_clear_covers(&past, &job->vector, &tip, op->lsn, covers);
+    msy_clear_fini(&past);
     return status;
 }
 
@@ -291,7 +291,7 @@ static meshsync_status erasure_choose(const struct msy_trim_op *op, enum msy_op_
             status = erasure_covers(job, &job->keys[at], op, &covers);
         }
     }
-    *form = covers ? MSY_OP_BLANK : MSY_OP_WHOLE;
+    *form = covers ? MSY_OP_REDACTED : MSY_OP_INTACT;
     return status;
 }
 
@@ -300,7 +300,7 @@ static meshsync_status erasure_visit(struct msy_erasure *job, uint64_t lsn)
     struct msy_record record;
     struct msy_trim trim = {.lsn = lsn, .choose = erasure_choose, .user = job};
     meshsync_status status = msy_history_record_raw(job->replica->txn, lsn, &record);
-    if (status == MESHSYNC_OK && record.space == job->number && !msy_record_forgotten(&record)) {
+    if (status == MESHSYNC_OK && record.space == job->number && !msy_record_is_stub(&record)) {
         status = msy_trim(job->replica, job->space, &trim);
     }
     job->work += 1 + trim.work;
@@ -323,25 +323,25 @@ static bool erasure_has_value(const meshsync_history_change *change)
 static meshsync_status erasure_trace(struct msy_erasure *job, uint64_t past)
 {
     const struct erasure_key *key = &job->keys[job->traced];
-    const struct msy_trace_of of = {job->replica->txn, job->number, key->collection, key->path};
+    const struct msy_keylog_query of = {job->replica->txn, job->number, key->collection, key->path};
     meshsync_history_change change = {.lsn = 0};
     meshsync_status status = MESHSYNC_OK;
     if (!job->tracing) {
         job->tracing = true;
-        status = msy_trace_init(&job->trace, job->replica->alloc, &of, NULL);
+        status = msy_keylog_init(&job->trace, job->replica->alloc, &of, NULL);
     }
     if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_LIMIT) {
         job->until = key->lsn > job->until ? key->lsn : job->until; /* Scan the log instead. */
         status = MESHSYNC_E_END;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_trace_next(&job->trace, of.txn, &change, NULL);
-        job->work += 1 + (uint32_t)(job->trace.back.bytes_kept / ERASURE_TRACE_BYTES);
+        status = msy_keylog_next(&job->trace, of.txn, &change, NULL);
+        job->work += 1 + (uint32_t)(job->trace.pathlog.bytes_kept / ERASURE_TRACE_BYTES);
     }
     if (status == MESHSYNC_OK && change.lsn >= past) {
         job->found = erasure_has_value(&change) ? change.lsn : 0;
     } else if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
-        msy_trace_fini(&job->trace);
+        msy_keylog_fini(&job->trace);
         job->tracing = false;
         job->traced += 1;
     }
@@ -368,8 +368,8 @@ static meshsync_status erasure_scan(struct msy_erasure *job, uint64_t past)
 /* Does one slice of work. Returns E_END once all values are redacted. */
 static meshsync_status erasure_advance(struct msy_erasure *job)
 {
-    struct msy_floor floor;
-    meshsync_status status = msy_floor_read(job->replica->txn, job->number, &floor);
+    struct msy_watermark floor;
+    meshsync_status status = msy_watermark_read(job->replica->txn, job->number, &floor);
     while (status == MESHSYNC_OK && job->work < ERASURE_SLICE_WORK) {
         if (job->found != 0) {
             status = erasure_visit(job, job->found);
@@ -387,7 +387,7 @@ static meshsync_status erasure_advance(struct msy_erasure *job)
 static meshsync_status erasure_finish(struct msy_erasure *job)
 {
     meshsync_status status = MESHSYNC_OK;
-    job->replica->forgot = true;
+    job->replica->compacted = true;
     for (uint32_t i = job->lsns_count; i > job->first && status == MESHSYNC_OK; i--) {
         status = msy_apply_flag(job->replica, job->lsns[i - 1], MSY_RECORD_ERASED);
     }
@@ -415,10 +415,10 @@ static meshsync_status erasure_slice(struct msy_replica *replica, struct msy_spa
     if (status != MESHSYNC_OK || job == NULL) {
         return status;
     }
-    if (msy_store_doubted(replica->store) == space->number) {
+    if (msy_store_flagged_space(replica->store) == space->number) {
         return MESHSYNC_E_STORE_CORRUPT; /* A running repair relies on the offsets of ops. */
     }
-    msy_forget_drop(replica);
+    msy_compaction_drop(replica);
     msy_store_use_reserve(replica->txn);
     job->space = space;
     job->work = 0;
@@ -448,7 +448,7 @@ meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks)
         }
         /* A later tick resumes once space is available or the damage is repaired. */
         const bool repairs =
-            space->erasure_lsn != 0 || msy_store_doubted(replica->store) == space->number;
+            space->erasure_lsn != 0 || msy_store_flagged_space(replica->store) == space->number;
         if (status == MESHSYNC_E_BUSY || (status == MESHSYNC_E_STORE_CORRUPT && repairs)) {
             status = MESHSYNC_OK;
         }
@@ -474,14 +474,14 @@ static meshsync_status erasure_ask(struct msy_replica *replica, struct msy_space
         space->erasure_since_ms = replica->now_ms;
     }
     waits = waits && replica->now_ms - space->erasure_since_ms < delay_ms;
-    meshsync_status status = msy_standing_now(replica, space, self, &own);
-    if (status == MESHSYNC_OK && (own.level < MSY_FOLD_LEVELS || !waits)) {
-        status = msy_confirm_limit(replica, space, 1, &end);
+    meshsync_status status = msy_authz_now(replica, space, self, &own);
+    if (status == MESHSYNC_OK && (own.level < MSY_RULES_LEVELS || !waits)) {
+        status = msy_checkpoint_limit(replica, space, 1, &end);
     }
     return status == MESHSYNC_E_BUSY || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_erasure_ask(struct msy_replica *replica)
+meshsync_status msy_erasure_request_checkpoint(struct msy_replica *replica)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
@@ -496,7 +496,7 @@ meshsync_status msy_erasure_event(struct msy_replica *replica, struct msy_space_
     meshsync_error error = {0};
     const uint64_t last = replica->lsn_last;
     const bool settled =
-        space->noted_count == 0 && !space->judge_stale && space->judge_next == NULL;
+        space->unevaluated_count == 0 && !space->perms_stale && space->perms_next == NULL;
     meshsync_status status = MESHSYNC_OK;
     if (settled) {
         /* Finish another space's erasures first. */
@@ -535,12 +535,12 @@ meshsync_status msy_erasure_event(struct msy_replica *replica, struct msy_space_
 static meshsync_status erasure_choose_superseded(const struct msy_trim_op *op,
                                                  enum msy_op_form *form)
 {
-    *form = op->dead && op->op->kind == MSY_OP_VALUE ? MSY_OP_BLANK : MSY_OP_WHOLE;
+    *form = op->dead && op->op->kind == MSY_OP_VALUE ? MSY_OP_REDACTED : MSY_OP_INTACT;
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_erasure_again(struct msy_replica *replica, struct msy_space_state *space,
-                                  uint64_t lsn)
+meshsync_status msy_erasure_reapply(struct msy_replica *replica, struct msy_space_state *space,
+                                    uint64_t lsn)
 {
     struct msy_trim trim = {.lsn = lsn, .choose = erasure_choose_superseded};
     uint64_t erased = 0;

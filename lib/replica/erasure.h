@@ -16,7 +16,7 @@
 /* Frees the state of the erasures in progress. */
 void msy_erasure_drop(struct msy_replica *replica);
 /* Requests the checkpoints that make erasures stable. Call on each tick. */
-meshsync_status msy_erasure_ask(struct msy_replica *replica);
+meshsync_status msy_erasure_request_checkpoint(struct msy_replica *replica);
 /* Starts new erasures and, if `ticks` is set, continues unfinished erasures. Takes a few
  * milliseconds at most. Call at the end of a batch, after the exclusion marks are updated. */
 meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks);
@@ -25,7 +25,7 @@ meshsync_status msy_erasure_event(struct msy_replica *replica, struct msy_space_
                                   const struct msy_replica_event *event);
 /* Redacts the record at `lsn` again after it was repaired from a peer. The peer's copy may contain
  * values that were erased on this node. */
-meshsync_status msy_erasure_again(struct msy_replica *replica, struct msy_space_state *space,
-                                  uint64_t lsn);
+meshsync_status msy_erasure_reapply(struct msy_replica *replica, struct msy_space_state *space,
+                                    uint64_t lsn);
 
 #endif

@@ -18,12 +18,12 @@ enum {
 struct copies {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    uint32_t powers;              /* Powers of this device. */
-    struct msy_back own, chain;   /* Readers for the current undo and for earlier undos that it
-                                     copied. */
-    struct msy_back_change *undo; /* The current undo; owned by `own`. */
-    uint8_t *marks;               /* COPIES_* flags for each op of the undo. */
-    struct msy_vector vector;     /* Version vector of the current CLEAR. */
+    uint32_t powers;                 /* Powers of this device. */
+    struct msy_pathlog own, chain;   /* Readers for the current undo and for earlier undos that it
+                                        copied. */
+    struct msy_pathlog_change *undo; /* The current undo; owned by `own`. */
+    uint8_t *marks;                  /* COPIES_* flags for each op of the undo. */
+    struct msy_vector vector;        /* Version vector of the current CLEAR. */
     struct msy_request request;
     bool erased; /* The space has an erasure. */
 };
@@ -36,25 +36,26 @@ static meshsync_status copies_covered(const struct copies *at, const struct msy_
 
 /* Sets *erased if the op restores a value that the current CLEAR covers. The first kill reference
  * of a restored value is its original, so this follows those references through earlier undos. */
-static meshsync_status copies_trace(struct copies *at, const struct msy_back_op *op, bool *erased)
+static meshsync_status copies_trace(struct copies *at, const struct msy_pathlog_op *op,
+                                    bool *erased)
 {
     struct msy_store_txn *txn = at->replica->txn;
     const meshsync_bytes collection = at->undo->collections[op->collection];
-    struct msy_back_change *change = at->undo;
-    struct msy_back_said said;
+    struct msy_pathlog_change *change = at->undo;
+    struct msy_pathlog_decoded said;
     meshsync_status status = MESHSYNC_OK;
-    msy_back_read(change, op, &said);
+    msy_pathlog_read(change, op, &said);
     const meshsync_bytes path = said.path;
     while (status == MESHSYNC_OK && said.kills_count > 0) {
         const uint64_t later = change->lsn;
-        const struct msy_back_op *ops = NULL;
+        const struct msy_pathlog_op *ops = NULL;
         struct msy_ref ref;
         meshsync_bytes note = {NULL, 0};
         uint8_t hash[8];
         uint32_t index = 0;
         uint32_t count = 0;
         uint64_t lsn = 0;
-        msy_back_kill(change, &said, &ref, &index);
+        msy_pathlog_next_kill(change, &said, &ref, &index);
         msy_put_be64(hash, ref.hash_prefix);
         said.kills_count = 0;
         status = copies_covered(at, &ref, erased);
@@ -66,14 +67,14 @@ static meshsync_status copies_trace(struct copies *at, const struct msy_back_op 
                 msy_undo_note_at(txn, at->space->number, lsn, &at->replica->scratch_header, &note);
         }
         if (status == MESHSYNC_OK && note.data != NULL) {
-            status = msy_back_change(&at->chain, lsn, &change);
+            status = msy_pathlog_change(&at->chain, lsn, &change);
             if (status == MESHSYNC_OK) {
-                msy_back_ops(change, collection, path, &ops, &count);
+                msy_pathlog_ops(change, collection, path, &ops, &count);
             }
         }
         for (uint32_t i = 0; i < count; i++) {
             if (ops[i].index == index) {
-                msy_back_read(change, &ops[i], &said);
+                msy_pathlog_read(change, &ops[i], &said);
             }
         }
     }
@@ -81,34 +82,34 @@ static meshsync_status copies_trace(struct copies *at, const struct msy_back_op 
 }
 
 /* Marks the values of the undo that are affected by one op of an erasure. */
-static meshsync_status copies_mark(struct copies *at, const struct msy_back_change *erasure,
-                                   const struct msy_back_op *op)
+static meshsync_status copies_mark(struct copies *at, const struct msy_pathlog_change *erasure,
+                                   const struct msy_pathlog_op *op)
 {
-    const struct msy_ref self = msy_back_ref(at->undo);
-    const struct msy_back_op *ops = NULL;
-    struct msy_back_said said;
+    const struct msy_ref self = msy_pathlog_ref(at->undo);
+    const struct msy_pathlog_op *ops = NULL;
+    struct msy_pathlog_decoded said;
     uint32_t count = 0;
     bool covered = false;
-    msy_back_read(erasure, op, &said);
+    msy_pathlog_read(erasure, op, &said);
     for (uint32_t i = 0; said.kind == MSY_OP_ERASE && i < said.kills_count; i++) {
         struct msy_ref ref;
         uint32_t index = 0;
-        msy_back_kill(erasure, &said, &ref, &index);
+        msy_pathlog_next_kill(erasure, &said, &ref, &index);
         if (ref.hash_prefix == self.hash_prefix && index < at->undo->ops_count) {
             at->marks[index] |= COPIES_COVERED;
         }
     }
     if (said.kind == MSY_OP_CLEAR && erasure->collections[op->collection].len > 0) {
-        msy_back_below(at->undo, erasure->collections[op->collection], said.path, &ops, &count);
+        msy_pathlog_below(at->undo, erasure->collections[op->collection], said.path, &ops, &count);
     }
     meshsync_status status =
-        count > 0 ? msy_past_read_clear(said.payload, &at->vector) : MESHSYNC_OK;
+        count > 0 ? msy_clear_read_vector(said.payload, &at->vector) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && count > 0) {
         status = copies_covered(at, &self, &covered);
     }
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         bool erased = false;
-        msy_back_read(at->undo, &ops[i], &said);
+        msy_pathlog_read(at->undo, &ops[i], &said);
         if (said.kind == MSY_OP_VALUE && !covered) {
             status = copies_trace(at, &ops[i], &erased);
         }
@@ -123,8 +124,8 @@ static meshsync_status copies_mark_all(struct copies *at)
     meshsync_status status =
         msy_erased_init(&erased, at->replica->alloc, at->replica->txn, at->space->number);
     while (status == MESHSYNC_OK && (status = msy_erased_next(&erased)) == MESHSYNC_OK) {
-        const struct msy_back_change *erasure = erased.change;
-        for (uint32_t i = 0; erasure->counts && i < erasure->ops_count && status == MESHSYNC_OK;
+        const struct msy_pathlog_change *erasure = erased.change;
+        for (uint32_t i = 0; erasure->authorized && i < erasure->ops_count && status == MESHSYNC_OK;
              i++) {
             status = copies_mark(at, erasure, &erasure->ops[i]);
         }
@@ -134,15 +135,15 @@ static meshsync_status copies_mark_all(struct copies *at)
 }
 
 /* Adds a delete of one copy to the request. */
-static meshsync_status copies_delete(struct copies *at, const struct msy_back_op *op)
+static meshsync_status copies_delete(struct copies *at, const struct msy_pathlog_op *op)
 {
     struct msy_replica *replica = at->replica;
     const meshsync_bytes name = at->undo->collections[op->collection];
     struct msy_collection_state *collection = NULL;
     struct msy_ws_leaf *leaf = NULL;
-    struct msy_back_said said;
+    struct msy_pathlog_decoded said;
     uint8_t context[4 * MSY_VARINT_BYTES_MAX];
-    msy_back_read(at->undo, op, &said);
+    msy_pathlog_read(at->undo, op, &said);
     meshsync_status status = msy_replica_collection(replica, at->space, name, false, &collection);
     if (status == MESHSYNC_OK) {
         status = msy_writeset_leaf(&replica->set, at->space->number, collection->number, said.path,
@@ -171,9 +172,9 @@ static meshsync_status copies_find(struct copies *at, uint64_t lsn, bool *more)
 {
     enum { OPS_MAX = 4096 }; /* The paths of this many ops fit in one change. */
     struct msy_alloc *alloc = at->replica->alloc;
-    msy_back_reset(&at->own);
-    msy_back_reset(&at->chain);
-    meshsync_status status = msy_back_change(&at->own, lsn, &at->undo);
+    msy_pathlog_reset(&at->own);
+    msy_pathlog_reset(&at->chain);
+    meshsync_status status = msy_pathlog_change(&at->own, lsn, &at->undo);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -223,17 +224,17 @@ static meshsync_status copies_reach(struct copies *at, uint64_t *from)
     at->erased = erased.next != 0;
     *from = at->erased ? at->space->copies_lsn : UINT64_MAX;
     while (status == MESHSYNC_OK && erased.next >= at->space->copies_lsn) {
-        struct msy_back_said said = {.kind = MSY_OP_ERASE};
+        struct msy_pathlog_decoded said = {.kind = MSY_OP_ERASE};
         uint64_t unseen = UINT64_MAX;
         status = msy_erased_next(&erased);
         for (uint32_t i = 0; status == MESHSYNC_OK && !erased.change->local &&
                              i < erased.change->ops_count && said.kind != MSY_OP_CLEAR;
              i++) {
-            msy_back_read(erased.change, &erased.change->ops[i], &said);
+            msy_pathlog_read(erased.change, &erased.change->ops[i], &said);
         }
         if (said.kind == MSY_OP_CLEAR) {
             unseen = 1; /* A version vector does not show which fork line it covers. */
-            status = msy_past_read_clear(said.payload, &at->vector);
+            status = msy_clear_read_vector(said.payload, &at->vector);
             if (status == MESHSYNC_OK && !msy_store_forked(txn)) {
                 status = msy_cut_first_lacking(txn, at->space->number, &at->vector, &unseen);
             }
@@ -253,10 +254,10 @@ static meshsync_status copies_run(struct copies *at)
     meshsync_status status = copies_reach(at, &lsn);
     if (status == MESHSYNC_OK && lsn <= last && space->row.version == 2) {
         struct msy_access own = {.member = false};
-        status = msy_standing_now(replica, space, msy_identity_public(replica->identity), &own);
-        const struct msy_fold_answer answer = {
+        status = msy_authz_now(replica, space, msy_identity_public(replica->identity), &own);
+        const struct msy_rules_answer answer = {
             .member = own.member, .actions = own.actions, .level = own.level};
-        at->powers = msy_judging_powers(msy_judging_latest(space), answer);
+        at->powers = msy_powers_granted(msy_track_latest_perms(space), answer);
     }
     for (; lsn <= last && status == MESHSYNC_OK && (at->powers & MSY_ACTION_DELETE) != 0; lsn++) {
         meshsync_bytes note;
@@ -278,12 +279,12 @@ static meshsync_status copies_run(struct copies *at)
 static meshsync_status copies_settle(const struct copies *at)
 {
     uint64_t end = at->replica->lsn_last + 1;
-    meshsync_status status = msy_standing_end(at->replica);
+    meshsync_status status = msy_authz_end(at->replica);
     if (status == MESHSYNC_OK && (at->powers & MSY_POWER_POLICY) != 0) {
-        status = msy_confirm_limit(at->replica, at->space, 1, &end);
+        status = msy_checkpoint_limit(at->replica, at->space, 1, &end);
         status = status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
     }
-    return status == MESHSYNC_OK ? msy_standing_end(at->replica) : status;
+    return status == MESHSYNC_OK ? msy_authz_end(at->replica) : status;
 }
 
 meshsync_status msy_erasure_copies(struct msy_replica *replica, struct msy_space_state *space)
@@ -291,21 +292,21 @@ meshsync_status msy_erasure_copies(struct msy_replica *replica, struct msy_space
     struct copies at = {.replica = replica, .space = space, .powers = MSY_POWERS_ALL};
     const uint64_t last = replica->lsn_last;
     if (space->copies_lsn == 0 || space->erased || space->row.left || space->row.joining ||
-        msy_replica_is_ahead(replica) || msy_store_doubted(replica->store) == space->number) {
+        msy_replica_is_ahead(replica) || msy_store_flagged_space(replica->store) == space->number) {
         return MESHSYNC_OK;
     }
-    msy_back_init(&at.own, replica->alloc, replica->txn, space->number);
-    msy_back_init(&at.chain, replica->alloc, replica->txn, space->number);
+    msy_pathlog_init(&at.own, replica->alloc, replica->txn, space->number);
+    msy_pathlog_init(&at.chain, replica->alloc, replica->txn, space->number);
     msy_vector_init(&at.vector, replica->alloc);
     msy_request_init(&at.request, replica->alloc);
     meshsync_status status = copies_run(&at);
     msy_request_fini(&at.request);
     msy_vector_fini(&at.vector);
-    msy_back_fini(&at.chain);
-    msy_back_fini(&at.own);
+    msy_pathlog_fini(&at.chain);
+    msy_pathlog_fini(&at.own);
     space->copies_lsn = status == MESHSYNC_OK ? 0 : space->copies_lsn;
     /* A later batch retries after the damage is repaired. */
-    const bool repairs = at.erased || msy_store_doubted(replica->store) == space->number;
+    const bool repairs = at.erased || msy_store_flagged_space(replica->store) == space->number;
     status = status == MESHSYNC_E_STORE_CORRUPT && repairs ? MESHSYNC_OK : status;
     return status == MESHSYNC_OK && replica->lsn_last != last ? copies_settle(&at) : status;
 }

@@ -99,9 +99,9 @@ static meshsync_status forks_begin(struct msy_replica *replica, uint32_t space,
     memcpy(twin.hash, record.hash, sizeof twin.hash);
     memcpy(fork_line.hash, record.hash, sizeof fork_line.hash);
     msy_change_fork_line_id(&replica->hasher, &twin, &id);
-    msy_judging_forked(msy_replica_space(replica, space));
+    msy_track_fork(msy_replica_space(replica, space));
     if (msy_actor_equal(path, &tip->actor)) { /* Any other index path is already a fork line. */
-        status = msy_forked_note(replica, space, path, tip->seq);
+        status = msy_forks_note_affected(replica, space, path, tip->seq);
     }
     if (status == MESHSYNC_OK) {
         status = forks_mark(replica);

@@ -31,8 +31,8 @@ static meshsync_status affected_first_fork(struct msy_store_txn *txn, uint32_t s
     return row.status;
 }
 
-meshsync_status msy_forked_note(struct msy_replica *replica, uint32_t space,
-                                const struct msy_actor *actor, uint64_t seq)
+meshsync_status msy_forks_note_affected(struct msy_replica *replica, uint32_t space,
+                                        const struct msy_actor *actor, uint64_t seq)
 {
     uint64_t until = UINT64_MAX;
     bool before = false;
@@ -41,8 +41,8 @@ meshsync_status msy_forked_note(struct msy_replica *replica, uint32_t space,
         return status;
     }
     /* Rebuilding a path needs its whole history, which may have been compacted. */
-    if (replica->forked_count == MSY_FORKED_MAX || msy_store_forgot(replica->txn)) {
-        msy_store_doubt(replica->store, space);
+    if (replica->forked_count == MSY_FORKED_MAX || msy_store_has_compacted(replica->txn)) {
+        msy_store_flag_space(replica->store, space);
         return MESHSYNC_OK;
     }
     replica->forked[replica->forked_count] =

@@ -16,7 +16,7 @@
 /* Records that a second change has been found with the sequence number `seq` of `actor`. The first
  * change is on the index path that has the actor's id. Call before the fork is written to the
  * store. */
-meshsync_status msy_forked_note(struct msy_replica *replica, uint32_t space,
-                                const struct msy_actor *actor, uint64_t seq);
+meshsync_status msy_forks_note_affected(struct msy_replica *replica, uint32_t space,
+                                        const struct msy_actor *actor, uint64_t seq);
 
 #endif

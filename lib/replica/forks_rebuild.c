@@ -52,13 +52,13 @@ static meshsync_status rebuild_one(struct msy_replica *replica, const struct msy
     }
     meshsync_status status = rebuild_list(replica, forked, marks, &count, &all);
     if (status == MESHSYNC_OK && !all) {
-        msy_store_doubt(replica->store, forked->space);
+        msy_store_flag_space(replica->store, forked->space);
         return MESHSYNC_OK;
     }
-    return status == MESHSYNC_OK ? msy_exclude_anew(replica, space, marks, count) : status;
+    return status == MESHSYNC_OK ? msy_exclude_rebuild(replica, space, marks, count) : status;
 }
 
-meshsync_status msy_forked_settle(struct msy_replica *replica)
+meshsync_status msy_forks_rebuild(struct msy_replica *replica)
 {
     const size_t bytes = MSY_FORKED_CHANGES_MAX * sizeof(struct msy_exclusion);
     meshsync_status status = MESHSYNC_OK;

@@ -6,6 +6,6 @@
 #include "replica/machine.h"
 
 /* Call after a batch, before authorization is evaluated. */
-meshsync_status msy_forked_settle(struct msy_replica *replica);
+meshsync_status msy_forks_rebuild(struct msy_replica *replica);
 
 #endif

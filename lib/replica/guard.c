@@ -359,8 +359,8 @@ static meshsync_status guard_count_erased(struct guard_group *group, const struc
     }
     /* Deleting an expired value loses nothing. Allow for a peer's clock being slightly ahead. */
     const struct msy_leaf *leaf = &kept->leaf;
-    status = msy_leaf_lasting(replica->txn, &leaf, replica->now_ms + replica->clock_ahead_ms_max,
-                              &replica->scratch_leaf);
+    status = msy_leaf_unexpired(replica->txn, &leaf, replica->now_ms + replica->clock_ahead_ms_max,
+                                &replica->scratch_leaf);
     bool deleted = !msy_leaf_empty(leaf) && leaf->entries_count <= item->kills;
     for (uint32_t i = 0; i < leaf->entries_count && deleted && item->context.data != NULL; i++) {
         deleted = msy_context_has(item->context, leaf->entries[i].lsn, leaf->entries[i].index);
@@ -622,17 +622,17 @@ static meshsync_status guard_note(struct msy_replica *replica, struct msy_guard 
     if (ms > from_ms + GUARD_WINDOW_MS || ms + GUARD_WINDOW_MS < from_ms) {
         guard->others_from_ms = ms;
         guard->others_removed = 0;
-        guard->others_told = false;
+        guard->others_reported = false;
         status = guard_last(replica, seen->space, &guard->others_before);
     }
-    if (status == MESHSYNC_OK && !guard->others_told) {
+    if (status == MESHSYNC_OK && !guard->others_reported) {
         status = guard_evaluate(replica, guard, removed, guard->others_removed, &of);
     }
     guard->others_removed += removed;
     if (status != MESHSYNC_E_REFUSED) {
         return status;
     }
-    guard->others_told = true; /* Report only once per ten-minute window. */
+    guard->others_reported = true; /* Report only once per ten-minute window. */
     return guard_report(replica, guard, guard->others_removed, of, seen);
 }
 
@@ -656,11 +656,11 @@ static bool guard_item_of_op(struct msy_replica *replica, struct msy_space_state
         item->what = GUARD_ERASES;
         item->kills = op->kills_count;
     }
-    return item->guard != NULL && op->form == MSY_OP_WHOLE;
+    return item->guard != NULL && op->form == MSY_OP_INTACT;
 }
 
-meshsync_status msy_guard_look(struct msy_replica *replica, struct msy_space_state *space,
-                               const struct msy_change *change)
+meshsync_status msy_guard_observe(struct msy_replica *replica, struct msy_space_state *space,
+                                  const struct msy_change *change)
 {
     struct guard_seen seen = {.space = space, .change = change};
     uint32_t count = 0;

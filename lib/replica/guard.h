@@ -14,8 +14,8 @@
 meshsync_status msy_guard_check(struct msy_replica *replica, struct msy_space_state *space,
                                 const struct msy_request *request, meshsync_error *error);
 /* Emits a GUARD effect if a peer's change exceeds a guard. Call before the change is applied. */
-meshsync_status msy_guard_look(struct msy_replica *replica, struct msy_space_state *space,
-                               const struct msy_change *change);
+meshsync_status msy_guard_observe(struct msy_replica *replica, struct msy_space_state *space,
+                                  const struct msy_change *change);
 /* Stores the recent deletion counts, so that the guard also covers programs that exit after each
  * commit. */
 meshsync_status msy_guard_write(struct msy_replica *replica);

@@ -9,9 +9,9 @@
 #include "replica/apply.h"
 #include "replica/clock_skew.h"
 #include "replica/common.h"
-#include "replica/exact.h"
+#include "replica/counter_reset.h"
+#include "replica/intent_exact.h"
 #include "replica/range.h"
-#include "replica/reset.h"
 #include "replica/supersede.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
@@ -73,7 +73,7 @@ static bool intent_select_uncovered(const struct msy_leaf_entry *entry, const vo
     if (entry->lsn == at->lsn || at->space->ahead_hlc <= at->replica->hlc.last) {
         return entry->lsn == at->lsn;
     }
-    (void)msy_control_stamp(at->replica->txn, entry->lsn, &stamp);
+    (void)msy_control_timestamp(at->replica->txn, entry->lsn, &stamp);
     return stamp > at->replica->hlc.last;
 }
 
@@ -84,7 +84,7 @@ static bool intent_select_kind(const struct msy_leaf_entry *entry, const void *o
 
 /* Selects the entries of a leaf that an op supersedes. */
 struct intent_selection {
-    intent_select_fn dies;
+    intent_select_fn selects;
     const void *of;
     const struct msy_intent *intent; /* NULL if the op references only the selected entries. */
 };
@@ -94,7 +94,7 @@ static bool intent_selects_any(const struct msy_leaf *leaf,
 {
     bool any = false;
     for (uint32_t i = 0; i < leaf->entries_count && !any; i++) {
-        any = selection->dies(&leaf->entries[i], selection->of);
+        any = selection->selects(&leaf->entries[i], selection->of);
     }
     return any;
 }
@@ -108,10 +108,10 @@ static meshsync_status intent_supersede(struct msy_commit *at, struct msy_ws_lea
     meshsync_status status = MESHSYNC_OK;
     if (intent != NULL && !intent->exact) {
         const bool seen = intent->condition == MESHSYNC_WITH_CONTEXT;
-        status = msy_dead_name(at, leaf, path, seen ? intent->context : msy_bytes(NULL, 0));
+        status = msy_supersede_history(at, leaf, path, seen ? intent->context : msy_bytes(NULL, 0));
     }
     for (uint32_t i = 0; status == MESHSYNC_OK && i < leaf->leaf.entries_count;) {
-        if (selection->dies(&leaf->leaf.entries[i], selection->of)) {
+        if (selection->selects(&leaf->leaf.entries[i], selection->of)) {
             status = msy_commit_kill(at, leaf, i);
         } else {
             i++;
@@ -219,7 +219,7 @@ static meshsync_status intent_erase_selected(struct msy_commit *at, struct msy_w
 
 static meshsync_status intent_erase_own(struct msy_commit *at, meshsync_bytes path)
 {
-    const struct intent_selection selection = {.dies = intent_select_uncovered, .of = at};
+    const struct intent_selection selection = {.selects = intent_select_uncovered, .of = at};
     struct msy_ws_leaf *leaf = NULL;
     meshsync_status status = msy_commit_leaf(at, path, &leaf);
     return status == MESHSYNC_OK ? intent_erase_selected(at, leaf, path, &selection) : status;
@@ -280,7 +280,7 @@ static meshsync_status intent_vector(struct msy_commit *at, struct msy_vector *v
         struct msy_tip tip = chains.tips[i];
         status = msy_history_actor(at->replica->txn, at->space->number, &tip.actor, &tip.actor);
         if (status == MESHSYNC_OK && at->space->ahead_hlc > at->replica->hlc.last) {
-            status = msy_ahead_before(at->replica, at->space->number, &tip);
+            status = msy_skew_before(at->replica, at->space->number, &tip);
         }
         if (status == MESHSYNC_OK && tip.seq > 0) {
             status = msy_vector_raise(vector, &tip);
@@ -363,7 +363,7 @@ static meshsync_status intent_clear_covered(struct msy_commit *at, meshsync_byte
 static meshsync_status intent_clear_below(struct intent_below *below, meshsync_bytes path)
 {
     struct msy_commit *at = below->at;
-    meshsync_status status = msy_ahead_known(at->replica, at->space);
+    meshsync_status status = msy_skew_refresh(at->replica, at->space);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -406,7 +406,7 @@ static meshsync_status intent_clear(struct msy_commit *at, const struct msy_inte
 static meshsync_status intent_erase(struct msy_commit *at, const struct msy_intent *intent)
 {
     const struct intent_selection selection = {
-        .dies = intent_select_seen, .of = intent, .intent = intent};
+        .selects = intent_select_seen, .of = intent, .intent = intent};
     struct msy_ws_leaf *leaf = NULL;
     meshsync_status status = msy_commit_leaf(at, intent->path, &leaf);
     if (status != MESHSYNC_OK) {
@@ -442,7 +442,7 @@ static meshsync_status intent_visit_ancestors(struct msy_commit *at,
 {
     static const uint32_t scalar = MSY_OP_VALUE;
     const struct intent_selection selection = {
-        .dies = intent_select_kind, .of = &scalar, .intent = intent};
+        .selects = intent_select_kind, .of = &scalar, .intent = intent};
     const meshsync_bytes path = intent->path;
     size_t len = 0;
     meshsync_status status = MESHSYNC_OK;
@@ -536,7 +536,7 @@ static meshsync_status intent_replace(struct msy_commit *at,
 static meshsync_status intent_put(struct msy_commit *at, const struct msy_intent *intent)
 {
     const struct intent_selection selection = {
-        .dies = intent_select_seen, .of = intent, .intent = intent};
+        .selects = intent_select_seen, .of = intent, .intent = intent};
     if (at->collection->type == MESHSYNC_MAP) {
         meshsync_status status = intent->condition == MESHSYNC_WITH_CONTEXT
                                      ? intent_visit_ancestors(at, intent, false)
@@ -580,7 +580,7 @@ static meshsync_status intent_presence(struct msy_commit *at, const struct msy_i
                                        uint32_t kind)
 {
     const struct intent_selection selection = {
-        .dies = intent_select_kind, .of = &kind, .intent = intent};
+        .selects = intent_select_kind, .of = &kind, .intent = intent};
     if (at->collection->type == MESHSYNC_MAP) {
         meshsync_status status = intent_visit_ancestors(at, intent, true);
         if (status != MESHSYNC_OK) {

@@ -22,7 +22,7 @@ enum {
     /* Limits for state repair. A pass keeps this many leaves in memory, at about 150 bytes or more
      * each. A tick processes this many ops, dots and leaves, which takes about 20 ms. */
     MSY_REPAIR_PASS_MAX = 50000,
-    MSY_REPAIR_TURN_MAX = 10000,
+    MSY_REPAIR_SLICE_MAX = 10000,
     /* Number of rows of an erased space that are deleted by the erasing event itself, and by each
      * tick. A tick stays short enough that it barely delays other writes. */
     MSY_SWEEP_ROWS = 128,
@@ -60,9 +60,9 @@ struct msy_access_slot {
     uint8_t device[32];
     uint32_t space;
     bool member;
-    uint64_t controls; /* The space's `controls` when cached, or 0 if the slot is empty. */
-    uint64_t judged;   /* Snapshot generation for which the next member holds, or 0. */
-    bool free;         /* The permission snapshot authorizes all data changes of the device. */
+    uint64_t controls;         /* The space's `controls` when cached, or 0 if the slot is empty. */
+    uint64_t perms_generation; /* Snapshot generation for which the next member holds, or 0. */
+    bool unrestricted; /* The permission snapshot authorizes all data changes of the device. */
 };
 
 struct msy_space_state {
@@ -89,27 +89,27 @@ struct msy_space_state {
                              a control record may have changed. */
     uint64_t guards_controls;  /* Value of `controls` when the guards were read, or 0. */
     bool guarded;              /* At least one collection has a guard. */
-    uint64_t door_controls;    /* Value of `controls` at the last search for waiting guests. */
+    uint64_t admit_controls;   /* Value of `controls` at the last search for waiting guests. */
     uint64_t erasure_controls; /* Value of `controls` at the last search for erasures. */
     uint64_t erasure_lsn;      /* LSN of the newest unfinished erasure, or 0 if none. */
     uint64_t erasure_since_ms; /* When a tick first found an unfinished erasure, or 0. */
     uint64_t erasure_hold_ms;  /* Erasures wait until this time (replica/erasure_copies.h). */
     uint64_t copies_lsn;       /* First LSN not yet checked for copies of erased values, or 0. */
     /* Checkpoint state of a version 2 space; not persistent (replica/compact_checkpoint.h): */
-    uint64_t confirm_controls; /* Value of `controls` at the last search for checkpoints. */
-    uint64_t signed_lsn;       /* LSN of this device's last checkpoint or acknowledgement. */
-    uint64_t final_lsn;        /* Changes before this LSN are stable under the current
-                                  permissions. */
+    uint64_t checkpoint_controls; /* Value of `controls` at the last search for checkpoints. */
+    uint64_t acked_lsn;           /* LSN of this device's last checkpoint or acknowledgement. */
+    uint64_t stable_lsn;          /* Changes before this LSN are stable under the current
+                                     permissions. */
     /* Permission state of a version 2 space (replica/access_update.h): */
-    struct msy_judge *judge;      /* The snapshot that matches the exclusion marks, or NULL.
+    struct msy_perms *perms;      /* The snapshot that matches the exclusion marks, or NULL.
                                      Owned. */
-    struct msy_judge *judge_next; /* A newer snapshot built in this batch, or NULL. Owned. */
-    bool judge_stale;             /* Control records are newer than both snapshots. */
-    bool judge_unsure;            /* The exclusion marks may not match the snapshot. */
-    bool judge_forked;            /* A fork has changed the chain ids. */
-    uint64_t judged;              /* Generation of the snapshot; increases when it is replaced. */
-    uint64_t *noted;              /* LSNs of new changes that must be evaluated. Owned. */
-    uint32_t noted_count, noted_cap;
+    struct msy_perms *perms_next; /* A newer snapshot built in this batch, or NULL. Owned. */
+    bool perms_stale;             /* Control records are newer than both snapshots. */
+    bool perms_unsure;            /* The exclusion marks may not match the snapshot. */
+    bool perms_forked;            /* A fork has changed the chain ids. */
+    uint64_t perms_generation;    /* Generation of the snapshot; increases when it is replaced. */
+    uint64_t *unevaluated;        /* LSNs of new changes that must be evaluated. Owned. */
+    uint32_t unevaluated_count, unevaluated_cap;
 };
 
 /* An op of the change being built; the op's hash is not known yet. */
@@ -128,7 +128,7 @@ struct msy_held {
     struct msy_actor actor;
     uint64_t seq;      /* Sequence number of the first held change. */
     uint64_t until_ms; /* Release time of the last held change, in Unix ms as returned by
-                          msy_replica_judging_ms(). */
+                          msy_replica_accept_ms(). */
     uint64_t again_ms; /* Release time of the first change that did not fit in memory, or 0 if all
                           fit. */
 };
@@ -170,7 +170,7 @@ struct msy_guard {
     uint64_t others_from_ms;
     uint64_t others_removed;
     struct msy_tip others_before; /* The last change before the window's first deletion. */
-    bool others_told;
+    bool others_reported;
 };
 
 /* A device that awaits admission (replica/access_admit.h). */
@@ -181,8 +181,8 @@ struct msy_guest {
 };
 
 /* A buffered row of the peers table. */
-enum { MSY_REMEMBERED_MAX = 64, MSY_REMEMBER_MS = 60000 };
-struct msy_remembered {
+enum { MSY_PEER_ROWS_BUFFERED_MAX = 64, MSY_PEER_FLUSH_MS = 60000 };
+struct msy_peer_row {
     uint32_t space;
     uint8_t device[32];
     uint8_t value[2 * MSY_PEER_BASE_BYTES];
@@ -212,7 +212,7 @@ struct msy_replica {
     struct msy_entropy entropy;
     const struct msy_log *log;
     uint64_t clock_ahead_ms_max;
-    struct msy_verified *verified; /* Borrowed; may be NULL. */
+    struct msy_sig_cache *verified; /* Borrowed; may be NULL. */
     uint8_t store_id[16];
     struct msy_hasher hasher;
     struct msy_store_txn *txn; /* Transaction of the current step. */
@@ -241,7 +241,8 @@ struct msy_replica {
     uint64_t *previous; /* For each op of the current change, the LSN that last wrote its path. */
     uint32_t previous_cap;
     struct msy_ref_slot *refs;
-    struct msy_dead *dead; /* Cache for replica/supersede.h, or NULL until needed. Owned. */
+    struct msy_supersede_cache
+        *supersede; /* Cache for replica/supersede.h, or NULL until needed. Owned. */
     struct msy_device_slot *devices;
     struct msy_access_slot *access; /* Has as many slots as `devices`. */
     struct msy_collection_state *collections;
@@ -254,17 +255,17 @@ struct msy_replica {
     uint32_t vouched_count;
     struct msy_suspect suspect;
     bool peers_agree;     /* The peers' clocks agree with the local clock. */
-    bool puts_right;      /* Peers are holding local changes; the next tick starts a new epoch. */
+    bool recovers_clock;  /* Peers are holding local changes; the next tick starts a new epoch. */
     uint64_t ahead_at_ms; /* Earliest time for the next clock recovery attempt. */
-    struct msy_ticking *ticking; /* Comes from the options, or points to own_ticking. */
-    struct msy_ticking own_ticking;
+    struct msy_clock_trust *ticking; /* Comes from the options, or points to own_ticking. */
+    struct msy_clock_trust own_ticking;
     struct msy_replica_stats stats;
     struct msy_vector scratch_vector;
     struct msy_leaf scratch_leaf;
     struct msy_change_header scratch_header;
-    struct msy_remembered remembered[MSY_REMEMBERED_MAX];
-    uint32_t remembered_count;
-    uint64_t remembered_ms;   /* When the oldest buffered row was added. */
+    struct msy_peer_row peer_rows[MSY_PEER_ROWS_BUFFERED_MAX];
+    uint32_t peer_rows_count;
+    uint64_t peer_rows_ms;    /* When the oldest buffered row was added. */
     struct msy_guard *guards; /* Guards loaded so far, sorted by space and collection. */
     uint32_t guards_count, guards_cap;
     struct msy_guest guests[MSY_GUESTS_MAX];
@@ -275,23 +276,23 @@ struct msy_replica {
     bool spaces_changed;
     uint32_t space_changed; /* Number of the space that changed, or 0 if several did. */
     struct msy_sweep sweep;
-    bool noted;                  /* A refusal note was written in this batch. */
-    bool swept;                  /* This batch swept rows of an erased space or expired values. */
-    bool forgot;                 /* This batch compacted changes or recorded a peer's compaction. */
-    bool mended;                 /* This batch rewrote a record of the log or of the state. */
-    struct msy_forget *forget;   /* State of the running compaction, or NULL. Owned. */
-    struct msy_erasure *erasure; /* State of the erasures in progress, or NULL. Owned. */
-    uint32_t erased;             /* Number of values redacted since the store was opened. */
-    struct msy_repair *repair;   /* State of the running state repair, or NULL. Owned. */
-    uint32_t repair_pass_max;    /* Defaults to MSY_REPAIR_PASS_MAX; tests lower both limits. */
-    uint32_t repair_turn_max;
+    bool refusal_written; /* A refusal note was written in this batch. */
+    bool swept;           /* This batch swept rows of an erased space or expired values. */
+    bool compacted;       /* This batch compacted changes or recorded a peer's compaction. */
+    bool repaired;        /* This batch rewrote a record of the log or of the state. */
+    struct msy_compaction *compaction; /* State of the running compaction, or NULL. Owned. */
+    struct msy_erasure *erasure;       /* State of the erasures in progress, or NULL. Owned. */
+    uint32_t erased;                   /* Number of values redacted since the store was opened. */
+    struct msy_repair *repair;         /* State of the running state repair, or NULL. Owned. */
+    uint32_t repair_pass_max; /* Defaults to MSY_REPAIR_PASS_MAX; tests lower both limits. */
+    uint32_t repair_slice_max;
     struct msy_forked forked[MSY_FORKED_MAX]; /* Forks detected in this batch. */
     uint32_t forked_count;
 };
 
 /* The part of a change's limits that is still available for references to values that are already
  * superseded (replica/supersede.h). */
-struct msy_names_left {
+struct msy_kill_budget {
     uint32_t kills, bytes;
     uint32_t ops; /* Lower bound on the final number of ops in the change. */
 };
@@ -307,8 +308,8 @@ struct msy_commit {
     struct msy_access rights; /* Permissions of this device. */
     bool unadmitted;          /* This device may write, but peers may not accept its changes. */
     bool flushed;             /* The state table reflects all earlier changes. */
-    bool exact;               /* The change contains an exact intent (replica/exact.h). */
-    struct msy_names_left names_left;
+    bool exact;               /* The change contains an exact intent (replica/intent_exact.h). */
+    struct msy_kill_budget kill_budget;
     meshsync_bytes meta;
 };
 

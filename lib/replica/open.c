@@ -7,12 +7,12 @@
 #include "replica/access_update.h"
 #include "replica/common.h"
 #include "replica/compact.h"
+#include "replica/digest_totals.h"
 #include "replica/drop_space.h"
 #include "replica/erasure.h"
 #include "replica/guard.h"
 #include "replica/repair_state.h"
 #include "replica/supersede.h"
-#include "replica/totals.h"
 #include "state/state.h"
 #include "verify/verify.h"
 
@@ -80,7 +80,7 @@ static meshsync_status open_check(struct msy_replica *replica, bool *fresh, mesh
         return open_check_empty(replica, error);
     }
     status = status == MESHSYNC_OK
-                 ? msy_log_known(replica->txn, error)
+                 ? msy_log_check_format(replica->txn, error)
                  : msy_fail(error, status, "the store's format record cannot be read");
     if (status != MESHSYNC_OK) {
         return status;
@@ -258,7 +258,7 @@ static meshsync_status open_tables(struct msy_replica *replica, meshsync_error *
         status = open_new_store(replica);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_store_learn(replica->txn);
+        status = msy_store_load_flags(replica->txn);
         status = status == MESHSYNC_OK ? open_load(replica) : status;
         if (status != MESHSYNC_OK) {
             (void)msy_fail(error, status, "the store's space records cannot be read");
@@ -328,7 +328,7 @@ meshsync_status msy_replica_open(const struct msy_replica_options *options, uint
     replica->hasher = msy_hasher_default;
     replica->hasher.helper = options->helper;
     replica->repair_pass_max = MSY_REPAIR_PASS_MAX;
-    replica->repair_turn_max = MSY_REPAIR_TURN_MAX;
+    replica->repair_slice_max = MSY_REPAIR_SLICE_MAX;
     replica->now_ms = now_ms;
     replica->assertions = msy_assert_failures();
     meshsync_status status = open_memory(replica);
@@ -359,7 +359,7 @@ void msy_replica_close(struct msy_replica *replica)
         struct msy_space_state *space = &replica->spaces[i];
         msy_vector_fini(&space->heads);
         msy_vector_fini(&space->heads_stored);
-        msy_standing_fini(replica, space);
+        msy_authz_fini(replica, space);
         msy_wipe(&space->row, sizeof space->row);
     }
     msy_free(alloc, replica->spaces, replica->spaces_cap * sizeof *replica->spaces);
@@ -375,8 +375,8 @@ void msy_replica_close(struct msy_replica *replica)
     msy_replica_effects_fini(&replica->early);
     msy_free(alloc, replica->added, replica->added_cap * sizeof *replica->added);
     msy_free(alloc, replica->previous, replica->previous_cap * sizeof *replica->previous);
-    msy_dead_free(replica->dead);
-    msy_forget_drop(replica);
+    msy_supersede_free(replica->supersede);
+    msy_compaction_drop(replica);
     msy_erasure_drop(replica);
     msy_free(alloc, replica->refs, MSY_REF_CACHE_SLOTS * sizeof *replica->refs);
     msy_free(alloc, replica->devices, MSY_DEVICE_CACHE_SLOTS * sizeof *replica->devices);

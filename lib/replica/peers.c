@@ -10,9 +10,9 @@
 /* Maximum number of rows in the table; a further row evicts an existing row. */
 enum { PEERS_ROWS_MAX = 16384 };
 
-void msy_replica_remember(struct msy_replica *replica, const struct msy_replica_event *event)
+void msy_replica_save_peer(struct msy_replica *replica, const struct msy_replica_event *event)
 {
-    struct msy_remembered note = {.space = event->space};
+    struct msy_peer_row note = {.space = event->space};
     uint32_t at = 0;
     if (event->bytes.len <= sizeof note.device ||
         event->bytes.len > sizeof note.device + sizeof note.value) {
@@ -21,26 +21,26 @@ void msy_replica_remember(struct msy_replica *replica, const struct msy_replica_
     memcpy(note.device, event->bytes.data, sizeof note.device);
     note.value_len = (uint32_t)(event->bytes.len - sizeof note.device);
     memcpy(note.value, event->bytes.data + sizeof note.device, note.value_len);
-    while (at < replica->remembered_count &&
-           (replica->remembered[at].space != note.space ||
-            memcmp(replica->remembered[at].device, note.device, sizeof note.device) != 0)) {
+    while (at < replica->peer_rows_count &&
+           (replica->peer_rows[at].space != note.space ||
+            memcmp(replica->peer_rows[at].device, note.device, sizeof note.device) != 0)) {
         at += 1;
     }
-    if (at == MSY_REMEMBERED_MAX) {
+    if (at == MSY_PEER_ROWS_BUFFERED_MAX) {
         return;
     }
-    if (replica->remembered_count == 0) {
-        replica->remembered_ms = replica->now_ms;
+    if (replica->peer_rows_count == 0) {
+        replica->peer_rows_ms = replica->now_ms;
     }
-    replica->remembered_count += at == replica->remembered_count ? 1 : 0;
-    replica->remembered[at] = note;
+    replica->peer_rows_count += at == replica->peer_rows_count ? 1 : 0;
+    replica->peer_rows[at] = note;
 }
 
 bool msy_peers_due(const struct msy_replica *replica)
 {
-    return replica->remembered_count > 0 &&
-           (replica->remembered_count == MSY_REMEMBERED_MAX ||
-            replica->now_ms - replica->remembered_ms >= MSY_REMEMBER_MS);
+    return replica->peer_rows_count > 0 &&
+           (replica->peer_rows_count == MSY_PEER_ROWS_BUFFERED_MAX ||
+            replica->now_ms - replica->peer_rows_ms >= MSY_PEER_FLUSH_MS);
 }
 
 /* Evicts the row that follows `key`, or the first row if none follows. */
@@ -85,8 +85,8 @@ static meshsync_status peers_reserve(struct msy_replica *replica, meshsync_bytes
 meshsync_status msy_peers_write(struct msy_replica *replica)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < replica->remembered_count && status == MESHSYNC_OK; i++) {
-        const struct msy_remembered *note = &replica->remembered[i];
+    for (uint32_t i = 0; i < replica->peer_rows_count && status == MESHSYNC_OK; i++) {
+        const struct msy_peer_row *note = &replica->peer_rows[i];
         const struct msy_space_state *space = msy_replica_space(replica, note->space);
         uint8_t bytes[MSY_PEER_KEY_BYTES];
         const meshsync_bytes key = msy_key_peer(bytes, note->space, note->device);
@@ -99,13 +99,13 @@ meshsync_status msy_peers_write(struct msy_replica *replica)
                                    msy_bytes(note->value, note->value_len), MSY_PUT_ANY);
         }
     }
-    replica->remembered_count = 0;
+    replica->peer_rows_count = 0;
     return status;
 }
 
-void msy_replica_rest(struct msy_replica *replica)
+void msy_replica_flush_peers(struct msy_replica *replica)
 {
-    if (replica->remembered_count == 0 || msy_assert_failures() != replica->assertions ||
+    if (replica->peer_rows_count == 0 || msy_assert_failures() != replica->assertions ||
         msy_store_begin(replica->store, MSY_TXN_WRITE, &replica->txn) != MESHSYNC_OK) {
         return;
     }

@@ -93,7 +93,7 @@ meshsync_status msy_pending_add(struct msy_pending *pending, const struct msy_pe
     item->len = change.len;
     memcpy(item->bytes, change.data, change.len);
     struct msy_pending_item **list = &pending->waiting;
-    if (item->reason == MSY_PENDING_CAUSE) {
+    if (item->reason == MSY_PENDING_DEPENDENCY) {
         list =
             &pending->buckets[pending_bucket(pending, item->space, &item->wants, item->wants_seq)];
     } else if (item->reason == MSY_PENDING_PROOF) {
@@ -156,8 +156,8 @@ void msy_pending_accepted(struct msy_pending *pending, uint32_t space,
     struct msy_pending_item **link = &pending->buckets[pending_bucket(pending, space, actor, seq)];
     while (*link != NULL) {
         struct msy_pending_item *item = *link;
-        if (item->reason == MSY_PENDING_CAUSE && item->space == space && item->wants_seq == seq &&
-            msy_actor_equal(&item->wants, actor)) {
+        if (item->reason == MSY_PENDING_DEPENDENCY && item->space == space &&
+            item->wants_seq == seq && msy_actor_equal(&item->wants, actor)) {
             pending_ready(pending, link);
         } else {
             link = &item->next;
@@ -189,7 +189,7 @@ const struct msy_pending_item *msy_pending_successor(const struct msy_pending *p
     const struct msy_pending_item *item =
         pending->buckets[pending_bucket(pending, space, &tip->actor, tip->seq)];
     while (item != NULL &&
-           (item->reason != MSY_PENDING_CAUSE || item->space != space ||
+           (item->reason != MSY_PENDING_DEPENDENCY || item->space != space ||
             item->tip.seq != tip->seq + 1 || !msy_actor_equal(&item->tip.actor, &tip->actor) ||
             memcmp(item->prev, tip->hash, sizeof item->prev) != 0)) {
         item = item->next;
@@ -237,7 +237,7 @@ static void pending_drop_list(struct msy_pending *pending, struct msy_pending_it
     }
 }
 
-void msy_pending_forget(struct msy_pending *pending, uint32_t space)
+void msy_pending_drop_space(struct msy_pending *pending, uint32_t space)
 {
     for (uint32_t i = 0; i < MSY_PENDING_BUCKETS; i++) {
         pending_drop_list(pending, &pending->buckets[i], space);

@@ -13,10 +13,10 @@
 #include "clock/dot.h"
 
 enum msy_pending_reason {
-    MSY_PENDING_CAUSE = 0,  /* A dependency is missing; see `wants` and `wants_seq`. */
-    MSY_PENDING_PROOF = 1,  /* The signature is invalid, but a successor's may cover it. */
-    MSY_PENDING_MEMBER = 2, /* The author is not a member yet. */
-    MSY_PENDING_TIME = 3    /* The change is future-dated; see `until_ms`. */
+    MSY_PENDING_DEPENDENCY = 0, /* A dependency is missing; see `wants` and `wants_seq`. */
+    MSY_PENDING_PROOF = 1,      /* The signature is invalid, but a successor's may cover it. */
+    MSY_PENDING_MEMBER = 2,     /* The author is not a member yet. */
+    MSY_PENDING_TIME = 3        /* The change is future-dated; see `until_ms`. */
 };
 
 struct msy_pending_item {
@@ -76,7 +76,7 @@ void msy_pending_members(struct msy_pending *pending, uint32_t space);
 /* Makes ready the future-dated changes whose release time has been reached. */
 void msy_pending_time(struct msy_pending *pending, uint64_t now_ms);
 /* Discards the waiting changes of a space. */
-void msy_pending_forget(struct msy_pending *pending, uint32_t space);
+void msy_pending_drop_space(struct msy_pending *pending, uint32_t space);
 /* Removes and returns the next ready item, or NULL if there is none. The caller frees the item. */
 struct msy_pending_item *msy_pending_take(struct msy_pending *pending);
 void msy_pending_free(struct msy_pending *pending, struct msy_pending_item *item);

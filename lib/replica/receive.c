@@ -10,11 +10,11 @@
 #include "base/path.h"
 #include "replica/access_track.h"
 #include "replica/apply.h"
-#include "replica/causes.h"
 #include "replica/clock_held.h"
 #include "replica/clock_skew.h"
 #include "replica/common.h"
 #include "replica/compact_trim.h"
+#include "replica/dependencies.h"
 #include "replica/guard.h"
 #include "replica/refusal.h"
 #include "replica/repair_log.h"
@@ -43,8 +43,8 @@ static meshsync_status receive_verify(struct msy_replica *replica, meshsync_byte
 {
     msy_buf_reset(&replica->record);
     meshsync_status status = msy_change_signed_bytes(header_bytes, &replica->record);
-    *good = status == MESHSYNC_OK &&
-            msy_verify_once(replica->verified, signature, msy_buf_bytes(&replica->record), device);
+    *good = status == MESHSYNC_OK && msy_verify_cached(replica->verified, signature,
+                                                       msy_buf_bytes(&replica->record), device);
     return status;
 }
 
@@ -81,7 +81,7 @@ static meshsync_status receive_inspect(struct msy_replica *replica, struct msy_s
                                               header->seq, item->tip.hash, &lsn);
     item->duplicate = status == MESHSYNC_OK;
     if (item->duplicate && msy_store_is_damaged(replica->store, lsn)) {
-        status = msy_mend_record(replica, space, lsn, &item->tip, bytes);
+        status = msy_repair_record(replica, space, lsn, &item->tip, bytes);
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
@@ -190,10 +190,10 @@ static meshsync_status receive_hold(struct msy_replica *replica,
 {
     uint64_t dropped = replica->pending.dropped;
     meshsync_status status =
-        receive_wait(replica, space, item, wants != NULL ? MSY_PENDING_CAUSE : MSY_PENDING_TIME,
-                     wants, until_ms);
-    return status == MESHSYNC_OK ? msy_held_note(replica, space->number, &item->tip, until_ms,
-                                                 replica->pending.dropped == dropped)
+        receive_wait(replica, space, item,
+                     wants != NULL ? MSY_PENDING_DEPENDENCY : MSY_PENDING_TIME, wants, until_ms);
+    return status == MESHSYNC_OK ? msy_held_add(replica, space->number, &item->tip, until_ms,
+                                                replica->pending.dropped == dropped)
                                  : status;
 }
 
@@ -327,19 +327,19 @@ static meshsync_status receive_apply(struct msy_replica *replica, struct msy_spa
     if (!*good) {
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
     }
-    status = msy_guard_look(replica, space, change);
+    status = msy_guard_observe(replica, space, change);
     if (status == MESHSYNC_OK) {
         status = msy_apply_change(replica, space, change, replica->hashes.data, item->tip.hash);
     }
     if (status == MESHSYNC_OK && change->form != MSY_FORM_FULL) {
-        status = msy_trim_taken(replica, space->number, replica->lsn_last,
-                                change->form == MSY_FORM_PARTIAL);
+        status = msy_trim_received(replica, space->number, replica->lsn_last,
+                                   change->form == MSY_FORM_PARTIAL);
     }
     if (status == MESHSYNC_OK && space->row.version == 2) {
         uint8_t device[32];
         status = receive_device(replica, space->number, &change->header, device);
         if (status == MESHSYNC_OK) {
-            status = msy_judging_note(replica, space, device, replica->lsn_last);
+            status = msy_track_change(replica, space, device, replica->lsn_last);
         }
     }
     return status;
@@ -389,11 +389,11 @@ static meshsync_status receive_alarm_revoked(struct msy_replica *replica,
         out = out || (op->kind == MSY_OP_VALUE && change->collections[op->collection].len == 0 &&
                       msy_bytes_equal(op->path, msy_bytes(path, len)) &&
                       msy_control_array(op->payload, &array) &&
-                      msy_decision_read(array, &decision) && decision.out);
+                      msy_decision_read(array, &decision) && decision.revokes);
     }
     meshsync_status status = out ? receive_hash_ops(replica, &out) : MESHSYNC_OK;
     if (out) {
-        status = msy_refusal_shown(replica, space, item->bytes);
+        status = msy_refusal_signed(replica, space, item->bytes);
     }
     if (status != MESHSYNC_OK || !out || !item->proven) {
         return status;
@@ -429,7 +429,7 @@ static meshsync_status receive_gate_cause(struct msy_replica *replica,
     if (until_ms != 0) {
         return receive_hold(replica, space, item, missing, until_ms);
     }
-    status = receive_wait(replica, space, item, MSY_PENDING_CAUSE, missing, 0);
+    status = receive_wait(replica, space, item, MSY_PENDING_DEPENDENCY, missing, 0);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -447,7 +447,7 @@ static meshsync_status receive_gate(struct msy_replica *replica, struct msy_spac
     struct msy_change_header *header = &replica->change.header;
     struct msy_tip missing;
     bool member = false;
-    meshsync_status status = msy_causes_missing(replica, space, header, &missing);
+    meshsync_status status = msy_dependency_missing(replica, space, header, &missing);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -466,12 +466,12 @@ static meshsync_status receive_gate(struct msy_replica *replica, struct msy_spac
     if (!item->proven) {
         return receive_wait(replica, space, item, MSY_PENDING_PROOF, NULL, 0);
     }
-    status = msy_ahead_heard(replica, space->number, &missing);
+    status = msy_skew_read_vouches(replica, space->number, &missing);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (missing.seq != 0) {
-        status = receive_wait(replica, space, item, MSY_PENDING_CAUSE, &missing, 0);
+        status = receive_wait(replica, space, item, MSY_PENDING_DEPENDENCY, &missing, 0);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -484,9 +484,9 @@ static meshsync_status receive_gate(struct msy_replica *replica, struct msy_spac
     if (!member) {
         return receive_wait(replica, space, item, MSY_PENDING_MEMBER, NULL, 0);
     }
-    if (msy_hlc_too_far(&replica->hlc, header->hlc, msy_replica_judging_ms(replica),
+    if (msy_hlc_too_far(&replica->hlc, header->hlc, msy_replica_accept_ms(replica),
                         replica->clock_ahead_ms_max) &&
-        !msy_ahead_vouched(replica, space->number, &item->tip)) {
+        !msy_skew_vouched(replica, space->number, &item->tip)) {
         uint64_t until_ms = msy_hlc_ms(header->hlc) - replica->clock_ahead_ms_max;
         return receive_hold(replica, space, item, NULL, until_ms);
     }
@@ -611,7 +611,7 @@ static meshsync_status receive_early(struct msy_replica *replica,
                                      const struct msy_replica_event *event,
                                      const struct receive_counts *counts)
 {
-    const bool decided = space->judge_stale || space->judge_next != NULL;
+    const bool decided = space->perms_stale || space->perms_next != NULL;
     if (decided || event->early == 0 || counts->accepted == 0 ||
         counts->pending + counts->rejected > 0) {
         return MESHSYNC_OK;

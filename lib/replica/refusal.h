@@ -15,7 +15,7 @@ meshsync_status msy_refusal_reported(struct msy_replica *replica, struct msy_spa
 /* Records a revocation of this device if an administrator that outranks the device signed it. Call
  * when replica->change revokes this device and its ops match its header, but its dependencies are
  * missing. */
-meshsync_status msy_refusal_shown(struct msy_replica *replica, struct msy_space_state *space,
-                                  meshsync_bytes change);
+meshsync_status msy_refusal_signed(struct msy_replica *replica, struct msy_space_state *space,
+                                   meshsync_bytes change);
 
 #endif

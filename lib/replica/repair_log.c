@@ -110,7 +110,7 @@ static meshsync_status repair_previous(struct msy_replica *replica, uint32_t spa
         if (status != MESHSYNC_OK || at >= lsn) {
             break;
         }
-        if (record.space == space && !msy_record_forgotten(&record)) {
+        if (record.space == space && !msy_record_is_stub(&record)) {
             status = msy_change_parse(before, record.change, NULL);
             if (status == MESHSYNC_OK) {
                 repair_visit(replica, paths, before, at);
@@ -157,7 +157,7 @@ static meshsync_status repair_expected_hash(struct msy_replica *replica, uint32_
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (msy_record_forgotten(&record)) {
+    if (msy_record_is_stub(&record)) {
         return MESHSYNC_E_NOT_FOUND; /* A stub has no hash of its predecessor. */
     }
     status = msy_control_header(&record, &replica->scratch_header);
@@ -183,8 +183,8 @@ static meshsync_status repair_signed(struct msy_replica *replica, uint32_t space
     if (status == MESHSYNC_OK) {
         status = msy_change_signed_bytes(change->header_bytes, &replica->record);
     }
-    *good = status == MESHSYNC_OK && msy_verify_once(replica->verified, change->signature,
-                                                     msy_buf_bytes(&replica->record), device);
+    *good = status == MESHSYNC_OK && msy_verify_cached(replica->verified, change->signature,
+                                                       msy_buf_bytes(&replica->record), device);
     return status;
 }
 
@@ -221,7 +221,7 @@ static meshsync_status repair_flags(struct msy_replica *replica, uint32_t space,
     uint8_t key[8];
     uint8_t device[32];
     meshsync_bytes value;
-    struct msy_floor floor = {.lsn = 0};
+    struct msy_watermark floor = {.lsn = 0};
     uint32_t dead = 0;
     meshsync_status status =
         msy_store_get(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn), &value);
@@ -230,11 +230,11 @@ static meshsync_status repair_flags(struct msy_replica *replica, uint32_t space,
                              : 0;
     *flags = own;
     if (status == MESHSYNC_OK) {
-        status = msy_floor_read(replica->txn, space, &floor);
+        status = msy_watermark_read(replica->txn, space, &floor);
     }
     if (status == MESHSYNC_OK) {
         status = msy_history_dead_count(replica->txn, space, lsn, &dead);
-        *flags |= lsn < floor.lsn || dead > 0 ? MSY_RECORD_STAYS : 0;
+        *flags |= lsn < floor.lsn || dead > 0 ? MSY_RECORD_RETAINED : 0;
     }
     if (status != MESHSYNC_OK || own == 0) {
         return status;
@@ -257,7 +257,7 @@ static meshsync_status repair_all_dead(struct msy_replica *replica, uint32_t spa
     meshsync_status status = MESHSYNC_OK;
     *dead = true;
     for (uint32_t i = 0; i < replica->change.ops_count && *dead && status == MESHSYNC_OK; i++) {
-        if (replica->change.ops[i].form != MSY_OP_WHOLE) {
+        if (replica->change.ops[i].form != MSY_OP_INTACT) {
             status = msy_history_dead(replica->txn, space, lsn, i, dead);
         }
     }
@@ -271,27 +271,28 @@ static meshsync_status repair_adjust(struct msy_replica *replica, struct msy_spa
                                      uint64_t lsn)
 {
     const enum msy_change_form form = replica->change.form;
-    struct msy_floor floor = {.lsn = 0};
+    struct msy_watermark floor = {.lsn = 0};
     bool dead = true;
-    if (form == MSY_FORM_FULL && !msy_store_forgot(replica->txn)) {
+    if (form == MSY_FORM_FULL && !msy_store_has_compacted(replica->txn)) {
         return MESHSYNC_OK;
     }
-    msy_forget_drop(replica);
-    meshsync_status status = msy_floors_read(replica->txn, space->number, MSY_FLOORS_ANY, &floor);
+    msy_compaction_drop(replica);
+    meshsync_status status =
+        msy_watermarks_read(replica->txn, space->number, MSY_WATERMARKS_LOWEST, &floor);
     if (status == MESHSYNC_OK) {
         status = repair_all_dead(replica, space->number, lsn, &dead);
     }
     const bool unreconciled = form == MSY_FORM_PARTIAL && (!dead || lsn >= floor.lsn);
     if (status == MESHSYNC_OK && form != MSY_FORM_FULL) {
-        status = msy_trim_taken(replica, space->number, lsn, unreconciled);
+        status = msy_trim_received(replica, space->number, lsn, unreconciled);
     }
     if (status == MESHSYNC_OK) {
         status = msy_trim_move(replica, space->number, lsn);
     }
     if (unreconciled || !dead || status == MESHSYNC_E_STORE_CORRUPT) {
-        msy_store_doubt(replica->store, space->number);
+        msy_store_flag_space(replica->store, space->number);
     }
-    return status == MESHSYNC_OK ? msy_erasure_again(replica, space, lsn) : status;
+    return status == MESHSYNC_OK ? msy_erasure_reapply(replica, space, lsn) : status;
 }
 
 static meshsync_status repair_write(struct msy_replica *replica, uint32_t space, uint64_t lsn,
@@ -301,7 +302,7 @@ static meshsync_status repair_write(struct msy_replica *replica, uint32_t space,
     uint32_t flags = 0;
     meshsync_status status = repair_flags(replica, space, lsn, &flags);
     if (status == MESHSYNC_OK) {
-        status = msy_apply_room(replica, replica->change.ops_count);
+        status = msy_apply_reserve(replica, replica->change.ops_count);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -324,7 +325,7 @@ static meshsync_status repair_is_intact(struct msy_replica *replica, uint64_t ls
     meshsync_status status = msy_history_record(replica->txn, lsn, &record);
     *whole = false;
     if (status == MESHSYNC_OK && memcmp(record.hash, tip->hash, sizeof tip->hash) == 0) {
-        if (msy_record_forgotten(&record)) {
+        if (msy_record_is_stub(&record)) {
             *whole = true;
             return MESHSYNC_OK;
         }
@@ -352,9 +353,9 @@ static meshsync_status repair_was_stub(struct msy_replica *replica, uint64_t lsn
 
 static void repair_done(struct msy_replica *replica, uint64_t lsn)
 {
-    replica->mended = true;
-    replica->stats.records_mended += 1;
-    msy_store_mended(replica->store, lsn);
+    replica->repaired = true;
+    replica->stats.records_repaired += 1;
+    msy_store_repaired(replica->store, lsn);
     msy_log_write(replica->log, MSY_LOG_WARN, "replica",
                   "damaged record %llu of the log was repaired", (unsigned long long)lsn);
 }
@@ -368,8 +369,8 @@ static meshsync_status repair_end(meshsync_status status)
     return ours ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_mend_record(struct msy_replica *replica, struct msy_space_state *space,
-                                uint64_t lsn, const struct msy_tip *tip, meshsync_bytes bytes)
+meshsync_status msy_repair_record(struct msy_replica *replica, struct msy_space_state *space,
+                                  uint64_t lsn, const struct msy_tip *tip, meshsync_bytes bytes)
 {
     bool stub = false;
     bool whole = false;
@@ -397,7 +398,7 @@ meshsync_status msy_mend_record(struct msy_replica *replica, struct msy_space_st
     if (status == MESHSYNC_OK && good) {
         /* A stub stays a stub. The changes that superseded its ops may be compacted, so restoring
          * the ops would resurrect them. */
-        status = stub ? msy_floor_take_name(replica->txn, space->number, lsn, tip)
+        status = stub ? msy_watermark_accept_stub(replica->txn, space->number, lsn, tip)
                       : repair_write(replica, space->number, lsn, tip->hash);
         if (status == MESHSYNC_OK) {
             repair_done(replica, lsn);

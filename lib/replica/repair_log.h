@@ -7,7 +7,7 @@
 
 /* Rewrites the damaged record at `lsn` from `bytes`, a duplicate of the change that a peer sent.
  * Changes nothing unless the duplicate is proven to be the same change. */
-meshsync_status msy_mend_record(struct msy_replica *replica, struct msy_space_state *space,
-                                uint64_t lsn, const struct msy_tip *tip, meshsync_bytes bytes);
+meshsync_status msy_repair_record(struct msy_replica *replica, struct msy_space_state *space,
+                                  uint64_t lsn, const struct msy_tip *tip, meshsync_bytes bytes);
 
 #endif

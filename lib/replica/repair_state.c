@@ -33,17 +33,17 @@ struct msy_repair {
     enum repair_phase phase;
     uint32_t pass, passes;
     struct msy_replay *replay;
-    uint64_t until;   /* Last LSN when the repair started. */
-    uint64_t changes; /* Number of changes in the space when the repair started. */
-    uint64_t seen;    /* Number of changes replayed in this pass. */
-    uint64_t lsn;     /* Next record to replay. */
-    uint64_t forgets; /* Value of msy_store_forgets() when the repair started. */
+    uint64_t until;       /* Last LSN when the repair started. */
+    uint64_t changes;     /* Number of changes in the space when the repair started. */
+    uint64_t seen;        /* Number of changes replayed in this pass. */
+    uint64_t lsn;         /* Next record to replay. */
+    uint64_t compactions; /* Value of msy_store_compactions() when the repair started. */
     uint8_t cursor[MSY_KEY_BYTES_MAX + 1];
     size_t cursor_len;
     struct repair_sum *sums; /* The stored digests when the repair started. Owned. */
     uint32_t sums_count, sums_cap;
     struct repair_sum is, was; /* Scratch space; too large for the stack. */
-    uint64_t mended;
+    uint64_t repaired;
 };
 
 void msy_repair_drop(struct msy_replica *replica)
@@ -133,7 +133,7 @@ static meshsync_status repair_begin(struct msy_replica *replica,
     repair->space = space->number;
     repair->until = replica->lsn_last;
     repair->changes = space->changes;
-    repair->forgets = msy_store_forgets(replica->store);
+    repair->compactions = msy_store_compactions(replica->store);
     meshsync_status status = msy_store_get_stats(replica->store, &stats);
     if (status == MESHSYNC_OK) {
         repair->passes = (uint32_t)(stats.entries[MSY_TABLE_STATE] / replica->repair_pass_max) + 1;
@@ -272,12 +272,12 @@ static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repai
     int order = has.len == 0 ? 1 : should.len == 0 ? -1 : msy_bytes_compare(has, should);
     repair_skip(repair, order <= 0 ? has : should);
     const meshsync_bytes key = msy_bytes(repair->cursor, repair->cursor_len - 1);
-    status = msy_spent_same(replica->txn, key, order <= 0 ? has_value : none,
-                            order >= 0 ? should_value : none, &same);
+    status = msy_compacted_same(replica->txn, key, order <= 0 ? has_value : none,
+                                order >= 0 ? should_value : none, &same);
     if (status != MESHSYNC_OK || same) {
         return status;
     }
-    repair->mended += 1;
+    repair->repaired += 1;
     return order < 0 ? msy_store_del(replica->txn, MSY_TABLE_STATE, key)
                      : msy_store_put(replica->txn, MSY_TABLE_STATE, key, should_value, MSY_PUT_ANY);
 }
@@ -339,7 +339,7 @@ static meshsync_status repair_digest(struct msy_replica *replica, struct msy_rep
         sum.sums[i] = (uint8_t)word;
         sum.sums[i + 1] = (uint8_t)(word >> 8);
     }
-    repair->mended += 1;
+    repair->repaired += 1;
     return msy_sums_write(replica->txn, repair->space, is->collection,
                           entries + is->entries - was->entries, &sum);
 }
@@ -387,23 +387,23 @@ static void repair_end(struct msy_replica *replica, const struct msy_repair *rep
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
                       "the state of space %u could not be compared with its log: %s", repair->space,
                       meshsync_strerror(status));
-    } else if (repair->mended == 0) {
+    } else if (repair->repaired == 0) {
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
                       "the state of space %u matches its log: a peer with another digest is wrong",
                       repair->space);
     } else {
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
                       "%llu wrong state records of space %u were rebuilt from the log",
-                      (unsigned long long)repair->mended, repair->space);
+                      (unsigned long long)repair->repaired, repair->space);
     }
-    replica->stats.state_mended += repair->mended;
-    msy_store_doubt_ends(replica->store, repair->space);
+    replica->stats.state_repaired += repair->repaired;
+    msy_store_unflag_space(replica->store, repair->space);
     msy_repair_drop(replica);
 }
 
 static meshsync_status repair_slice(struct msy_replica *replica, struct msy_repair *repair)
 {
-    uint32_t left = replica->repair_turn_max;
+    uint32_t left = replica->repair_slice_max;
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && left > 0 && repair->phase != REPAIR_DONE) {
         switch (repair->phase) {
@@ -419,17 +419,18 @@ static meshsync_status repair_slice(struct msy_replica *replica, struct msy_repa
 
 meshsync_status msy_repair_tick(struct msy_replica *replica)
 {
-    uint32_t suspect = msy_store_doubted(replica->store);
+    uint32_t suspect = msy_store_flagged_space(replica->store);
     struct msy_space_state *space = suspect != 0 ? msy_replica_space(replica, suspect) : NULL;
     meshsync_status status = MESHSYNC_OK;
     if (space == NULL || space->erased) {
         msy_repair_drop(replica);
-        msy_store_doubt_ends(replica->store, suspect);
+        msy_store_unflag_space(replica->store, suspect);
         return MESHSYNC_OK;
     }
     /* Restart after a compaction: the model may contain values that a now compacted change
      * superseded. */
-    if (replica->repair != NULL && replica->repair->forgets != msy_store_forgets(replica->store)) {
+    if (replica->repair != NULL &&
+        replica->repair->compactions != msy_store_compactions(replica->store)) {
         msy_repair_drop(replica);
     }
     if (replica->repair == NULL) {
@@ -439,12 +440,12 @@ meshsync_status msy_repair_tick(struct msy_replica *replica)
     if (repair == NULL) {
         return MESHSYNC_OK; /* Out of memory; retry on a later tick. */
     }
-    uint64_t mended = repair->mended;
+    uint64_t mended = repair->repaired;
     if (status == MESHSYNC_OK) {
         status = repair_slice(replica, repair);
     }
-    if (repair->mended != mended) {
-        replica->mended = true;
+    if (repair->repaired != mended) {
+        replica->repaired = true;
         repair_invalidate(replica, space);
     }
     /* A damaged log record ends the repair. The record is requested from peers, and a later

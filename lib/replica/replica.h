@@ -23,9 +23,9 @@
 struct msy_replica; /* Opaque. */
 
 /* Tracks whether the clock can be trusted for TTL expiry (replica/ttl.c). Initialize with zeros. */
-struct msy_ticking {
-    uint64_t last_ms;      /* Time of the last TICK. */
-    uint32_t unsure_ticks; /* Number of further ticks during which the clock is not trusted. */
+struct msy_clock_trust {
+    uint64_t last_ms;         /* Time of the last TICK. */
+    uint32_t untrusted_ticks; /* Number of further ticks during which the clock is not trusted. */
 };
 
 struct msy_replica_options {
@@ -37,31 +37,34 @@ struct msy_replica_options {
     uint64_t clock_ahead_ms_max;
     uint64_t check_entries_max;      /* Verify the store at open if it has at most this many
                                         entries; 0 disables the check. */
-    struct msy_verified *verified;   /* Borrowed; may be NULL. Shared by simulated nodes. */
+    struct msy_sig_cache *verified;  /* Borrowed; may be NULL. Shared by simulated nodes. */
     const struct msy_helper *helper; /* Borrowed; may be NULL. */
-    struct msy_ticking *ticking;     /* Borrowed so that it survives a failed step; may be NULL. */
+    struct msy_clock_trust *ticking; /* Borrowed so that it survives a failed step; may be NULL. */
 };
 
 struct msy_terms;
 
 enum msy_replica_event_type {
-    MSY_REPLICA_COMMIT = 1,   /* Commit `request` to `space`. Answered by DONE. */
-    MSY_REPLICA_CHANGES = 2,  /* Apply the peer's changes in `bytes`. Answered by RECEIVED. */
-    MSY_REPLICA_CREATE = 3,   /* Create a space with the name in `bytes`. Answered by DONE. */
-    MSY_REPLICA_JOIN = 4,     /* Join with `ticket`. `bytes` is the local name, or empty for the
-                                 ticket's name. Answered by DONE. */
-    MSY_REPLICA_LEAVE = 5,    /* Leave `space`, erasing it if `erase` is set. Answered by DONE. */
-    MSY_REPLICA_TICK = 6,     /* Run timed work. Send about once per second. */
-    MSY_REPLICA_REMEMBER = 7, /* Store `bytes`, a device key and its sync state in `space`, with the
-                                 next commit or after a minute. Losing this data is harmless. */
-    MSY_REPLICA_SWEEP = 8,    /* Continue deleting the rows of erased spaces, as TICK also does.
-                                 Answered by DONE. */
-    MSY_REPLICA_FORGET = 9,   /* Compact the changes of `space` before `lsn`, until the work limiter
-                                 ends the step. Answered by DONE. */
-    MSY_REPLICA_NAMES = 10,   /* Apply the peer's stubs in `bytes`. Answered by RECEIVED. */
-    MSY_REPLICA_DEAD = 11,    /* Remove the values in `bytes`, which a peer reported as superseded.
-                                 Answered by RECEIVED. */
-    MSY_REPLICA_SETTLED = 12, /* Mark the stubs in `bytes` as reconciled. Answered by RECEIVED. */
+    MSY_REPLICA_COMMIT = 1,  /* Commit `request` to `space`. Answered by DONE. */
+    MSY_REPLICA_CHANGES = 2, /* Apply the peer's changes in `bytes`. Answered by RECEIVED. */
+    MSY_REPLICA_CREATE = 3,  /* Create a space with the name in `bytes`. Answered by DONE. */
+    MSY_REPLICA_JOIN = 4,    /* Join with `ticket`. `bytes` is the local name, or empty for the
+                                ticket's name. Answered by DONE. */
+    MSY_REPLICA_LEAVE = 5,   /* Leave `space`, erasing it if `erase` is set. Answered by DONE. */
+    MSY_REPLICA_TICK = 6,    /* Run timed work. Send about once per second. */
+    MSY_REPLICA_SAVE_PEER =
+        7,                   /* Store `bytes`, a device key and its sync state in `space`, with the
+                                next commit or after a minute. Losing this data is harmless. */
+    MSY_REPLICA_SWEEP = 8,   /* Continue deleting the rows of erased spaces, as TICK also does.
+                                Answered by DONE. */
+    MSY_REPLICA_COMPACT = 9, /* Compact the changes of `space` before `lsn`, until the work limiter
+                                ends the step. Answered by DONE. */
+    MSY_REPLICA_STUBS = 10,  /* Apply the peer's stubs in `bytes`. Answered by RECEIVED. */
+    MSY_REPLICA_SUPERSEDED =
+        11, /* Remove the values in `bytes`, which a peer reported as superseded. Answered by
+               RECEIVED. */
+    MSY_REPLICA_RECONCILED =
+        12,                   /* Mark the stubs in `bytes` as reconciled. Answered by RECEIVED. */
     MSY_REPLICA_ERASURE = 13, /* Continue the erasures of `space`, as TICK also does. Answered by
                                  DONE. */
     MSY_REPLICA_REFUSAL = 14  /* A peer refuses this device in `space`. `bytes` is a u8 reason and
@@ -70,8 +73,8 @@ enum msy_replica_event_type {
 };
 
 /* A work limiter: `enough` returns true when a step should end. */
-struct msy_replica_brake {
-    bool (*enough)(struct msy_replica_brake *brake);
+struct msy_replica_limiter {
+    bool (*enough)(struct msy_replica_limiter *brake);
 };
 
 struct msy_replica_event {
@@ -81,9 +84,9 @@ struct msy_replica_event {
     /* If 1, emit an effect before the store commits: QUEUED for a COMMIT, or VERIFIED for CHANGES
      * that all pass their checks. */
     int32_t early;
-    int32_t erase;                   /* LEAVE: nonzero to erase the space's data. */
-    struct msy_replica_brake *brake; /* SWEEP, FORGET: consulted after each row or change.
-                                        Borrowed. */
+    int32_t erase;                       /* LEAVE: nonzero to erase the space's data. */
+    struct msy_replica_limiter *limiter; /* SWEEP, FORGET: consulted after each row or change.
+                                            Borrowed. */
     /* FORGET: the target of the watermark. COMMIT of access decisions: the last LSN that the
      * decisions are based on; the commit fails with E_CONFLICT if this device has since
      * acknowledged later changes in a checkpoint. */
@@ -118,10 +121,10 @@ enum msy_replica_effect_type {
                                  checks. */
     /* The received change `tip` is held for lsn_last milliseconds, because it or a dependency is
      * future-dated. The first such effect for a chain has a message in `error`. */
-    MSY_REPLICA_LATER = 9,
+    MSY_REPLICA_HELD = 9,
     MSY_REPLICA_AHEAD = 10, /* The local change `tip` in `space` is future-dated, and the peers
                                confirm the local clock. If they lack the change, call
-                               msy_replica_put_right(). */
+                               msy_replica_recover_clock(). */
     MSY_REPLICA_GUARD = 11  /* `device` deleted lsn_first entries of a guarded collection. `tip`
                                is the last change before the deletions, and `error` has a
                                message. */
@@ -164,8 +167,8 @@ struct msy_replica_effects {
 
 struct msy_replica_stats {
     MESHSYNC_STATS_MAP(MSY_STATS_MEMBER)
-    uint64_t records_mended; /* Log records repaired with changes from peers. */
-    uint64_t state_mended;   /* State records repaired from the log. */
+    uint64_t records_repaired; /* Log records repaired with changes from peers. */
+    uint64_t state_repaired;   /* State records repaired from the log. */
 };
 
 /* Called with the effects that may be performed before the commit (QUEUED, VERIFIED). */
@@ -176,9 +179,9 @@ typedef void (*msy_replica_early_fn)(void *user, const struct msy_replica_effect
 meshsync_status msy_replica_open(const struct msy_replica_options *options, uint64_t now_ms,
                                  struct msy_replica **replica, meshsync_error *error);
 /* Buffers a REMEMBER event. May also be called outside a step, during shutdown. */
-void msy_replica_remember(struct msy_replica *replica, const struct msy_replica_event *event);
+void msy_replica_save_peer(struct msy_replica *replica, const struct msy_replica_event *event);
 /* Writes any buffered REMEMBER events. Call before a clean shutdown. */
-void msy_replica_rest(struct msy_replica *replica);
+void msy_replica_flush_peers(struct msy_replica *replica);
 void msy_replica_close(struct msy_replica *replica);
 
 void msy_replica_effects_init(struct msy_replica_effects *effects, struct msy_alloc *alloc);
@@ -202,7 +205,7 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
 /* Returns true if the batch may use the reserve of a full store or disk. This applies to a batch
  * that only deletes data or carries records that compaction may wait for: access decisions, and
  * control records from peers. */
-bool msy_replica_makes_room(const struct msy_replica_event *events, uint32_t count);
+bool msy_replica_frees_space(const struct msy_replica_event *events, uint32_t count);
 /*
  * Sets the bounds on the peers' time, in Unix ms, until the next call. A bound of 0 is unknown.
  *
@@ -214,7 +217,7 @@ void msy_replica_set_time(struct msy_replica *replica, uint64_t at_least_ms, uin
                           bool agree);
 /* Call if peers lack the change that an AHEAD effect reported. The next TICK then starts a new
  * epoch with the correct time. */
-void msy_replica_put_right(struct msy_replica *replica);
+void msy_replica_recover_clock(struct msy_replica *replica);
 void msy_replica_get_stats(const struct msy_replica *replica, struct msy_replica_stats *stats);
 
 #endif

@@ -250,16 +250,16 @@ static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_sp
                                       const struct msy_ticket *ticket, int32_t *reason)
 {
     meshsync_refusal refusal = {.size = sizeof refusal};
-    struct msy_ruling ruling;
+    struct msy_query ruling;
     uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
     msy_sign_public(invite, ticket->invite_seed);
-    msy_ruling_init(&ruling, replica->alloc);
-    meshsync_status status = msy_ruling_read(&ruling, replica->txn, space->number,
-                                             msy_identity_public(replica->identity));
+    msy_query_init(&ruling, replica->alloc);
+    meshsync_status status = msy_query_read(&ruling, replica->txn, space->number,
+                                            msy_identity_public(replica->identity));
     if (status == MESHSYNC_OK && memcmp(ruling.invite, invite, sizeof invite) != 0) {
         status = msy_refusal_now(replica, space, &refusal);
     }
-    msy_ruling_fini(&ruling);
+    msy_query_fini(&ruling);
     *reason = refusal.reason;
     return status;
 }
@@ -373,7 +373,7 @@ static meshsync_status spaces_learn_version(struct msy_replica *replica,
     space->row.version = version;
     space->controls += 1;
     msy_replica_space_changed(replica, space);
-    status = version == 1 ? msy_standing_drop(replica, space) : MESHSYNC_OK;
+    status = version == 1 ? msy_authz_drop(replica, space) : MESHSYNC_OK;
     return status == MESHSYNC_OK ? msy_replica_put_row(replica, space) : status;
 }
 
@@ -390,7 +390,7 @@ meshsync_status msy_spaces_settle(struct msy_replica *replica, struct msy_space_
     const uint8_t *device = msy_identity_public(replica->identity);
     if (space->row.version == 2) { /* Peers accept a guest's changes before admitting it. */
         struct msy_access access;
-        status = msy_standing_now(replica, space, device, &access);
+        status = msy_authz_now(replica, space, device, &access);
         member = status == MESHSYNC_OK && access.member;
         status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
     } else {
@@ -413,7 +413,7 @@ static meshsync_status spaces_erase(struct msy_replica *replica, struct msy_spac
 {
     meshsync_status status = msy_writeset_flush(&replica->set);
     msy_writeset_begin(&replica->set, replica->txn);
-    msy_pending_forget(&replica->pending, space->number);
+    msy_pending_drop_space(&replica->pending, space->number);
     space->erased = true;
     space->dirty = false;
     if (status == MESHSYNC_OK) {

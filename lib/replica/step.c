@@ -13,6 +13,7 @@
 #include "replica/compact.h"
 #include "replica/compact_checkpoint.h"
 #include "replica/compact_stubs.h"
+#include "replica/digest_totals.h"
 #include "replica/drop_space.h"
 #include "replica/erasure.h"
 #include "replica/forks_rebuild.h"
@@ -22,7 +23,6 @@
 #include "replica/refusal.h"
 #include "replica/repair_state.h"
 #include "replica/spaces.h"
-#include "replica/totals.h"
 #include "replica/ttl.h"
 #include "wire/message.h"
 
@@ -215,8 +215,8 @@ static meshsync_status replica_refuse_clock(struct msy_replica *replica,
 
 static bool replica_receives(const struct msy_replica_event *event)
 {
-    return event->type == MSY_REPLICA_CHANGES || event->type == MSY_REPLICA_NAMES ||
-           event->type == MSY_REPLICA_DEAD || event->type == MSY_REPLICA_SETTLED;
+    return event->type == MSY_REPLICA_CHANGES || event->type == MSY_REPLICA_STUBS ||
+           event->type == MSY_REPLICA_SUPERSEDED || event->type == MSY_REPLICA_RECONCILED;
 }
 
 static meshsync_status replica_no_space(struct msy_replica *replica,
@@ -240,18 +240,18 @@ static meshsync_status replica_no_space(struct msy_replica *replica,
 
 static meshsync_status replica_tick(struct msy_replica *replica)
 {
-    const uint64_t now_ms = msy_replica_judging_ms(replica);
+    const uint64_t now_ms = msy_replica_accept_ms(replica);
     msy_pending_time(&replica->pending, now_ms);
-    msy_held_pass(replica, now_ms);
+    msy_held_expire(replica, now_ms);
     meshsync_status status = msy_sweep_tick(replica);
     if (status == MESHSYNC_OK) {
-        status = msy_ahead_tick(replica);
+        status = msy_clock_recover_tick(replica);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_expire_tick(replica);
+        status = msy_ttl_tick(replica);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_erasure_ask(replica);
+        status = msy_erasure_request_checkpoint(replica);
     }
     return status == MESHSYNC_OK ? msy_receive_retry(replica) : status;
 }
@@ -259,7 +259,7 @@ static meshsync_status replica_tick(struct msy_replica *replica)
 static meshsync_status replica_sweep(struct msy_replica *replica,
                                      const struct msy_replica_event *event)
 {
-    meshsync_status status = msy_sweep_turn(replica, event->brake);
+    meshsync_status status = msy_sweep_step(replica, event->limiter);
     return status == MESHSYNC_OK ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id,
                                                       replica->sweep.space, NULL, NULL)
                                  : status;
@@ -269,14 +269,14 @@ static meshsync_status replica_sweep(struct msy_replica *replica,
 static meshsync_status replica_compact(struct msy_replica *replica, struct msy_space_state *space,
                                        const struct msy_replica_event *event)
 {
-    if (event->type == MSY_REPLICA_FORGET) {
-        return msy_forget(replica, space, event);
+    if (event->type == MSY_REPLICA_COMPACT) {
+        return msy_compaction(replica, space, event);
     }
-    if (event->type == MSY_REPLICA_NAMES) {
+    if (event->type == MSY_REPLICA_STUBS) {
         return msy_names_receive(replica, space, event);
     }
-    return event->type == MSY_REPLICA_DEAD ? msy_names_dead(replica, space, event)
-                                           : msy_names_settled(replica, space, event);
+    return event->type == MSY_REPLICA_SUPERSEDED ? msy_names_dead(replica, space, event)
+                                                 : msy_names_settled(replica, space, event);
 }
 
 static meshsync_status replica_event(struct msy_replica *replica,
@@ -301,17 +301,17 @@ static meshsync_status replica_event(struct msy_replica *replica,
     case MSY_REPLICA_JOIN: return msy_spaces_join(replica, &events[0]);
     case MSY_REPLICA_LEAVE: return msy_spaces_leave(replica, &events[0]);
     case MSY_REPLICA_TICK: return replica_tick(replica);
-    case MSY_REPLICA_REMEMBER: msy_replica_remember(replica, &events[0]); return MESHSYNC_OK;
+    case MSY_REPLICA_SAVE_PEER: msy_replica_save_peer(replica, &events[0]); return MESHSYNC_OK;
     case MSY_REPLICA_REFUSAL:
         return open ? msy_refusal_reported(replica, space, events[0].bytes) : MESHSYNC_OK;
     case MSY_REPLICA_SWEEP: return replica_sweep(replica, &events[0]);
     case MSY_REPLICA_ERASURE:
         return open ? msy_erasure_event(replica, space, &events[0])
                     : replica_no_space(replica, events, 1);
-    case MSY_REPLICA_FORGET:
-    case MSY_REPLICA_NAMES:
-    case MSY_REPLICA_DEAD:
-    case MSY_REPLICA_SETTLED:
+    case MSY_REPLICA_COMPACT:
+    case MSY_REPLICA_STUBS:
+    case MSY_REPLICA_SUPERSEDED:
+    case MSY_REPLICA_RECONCILED:
         return open && !space->row.left ? replica_compact(replica, space, &events[0])
                                         : replica_no_space(replica, events, 1);
     }
@@ -344,12 +344,12 @@ static bool replica_only_control(meshsync_bytes list)
     return only;
 }
 
-bool msy_replica_makes_room(const struct msy_replica_event *events, uint32_t count)
+bool msy_replica_frees_space(const struct msy_replica_event *events, uint32_t count)
 {
     bool removes = count > 0;
     for (uint32_t i = 0; i < count && removes; i++) {
         removes =
-            events[i].type == MSY_REPLICA_SWEEP || events[i].type == MSY_REPLICA_FORGET ||
+            events[i].type == MSY_REPLICA_SWEEP || events[i].type == MSY_REPLICA_COMPACT ||
             events[i].type == MSY_REPLICA_ERASURE ||
             (events[i].type == MSY_REPLICA_LEAVE && events[i].erase != 0) ||
             (events[i].type == MSY_REPLICA_CHANGES && replica_only_control(events[i].bytes)) ||
@@ -370,7 +370,8 @@ static bool replica_ticks(const struct msy_replica_event *events, uint32_t count
 /* On a tick, continues the repair of a suspect state. Runs after all writes of the batch. */
 static meshsync_status replica_repair(struct msy_replica *replica, bool ticks)
 {
-    return ticks && msy_store_doubted(replica->store) != 0 ? msy_repair_tick(replica) : MESHSYNC_OK;
+    return ticks && msy_store_flagged_space(replica->store) != 0 ? msy_repair_tick(replica)
+                                                                 : MESHSYNC_OK;
 }
 
 static meshsync_status replica_batch(struct msy_replica *replica,
@@ -383,7 +384,7 @@ static meshsync_status replica_batch(struct msy_replica *replica,
         i += taken;
         if (status == MESHSYNC_OK && replica->set.count > MSY_WRITESET_LEAVES_MAX) {
             status = msy_writeset_flush_leaves(&replica->set);
-            msy_writeset_drop_lent(&replica->set);
+            msy_writeset_drop_leaves(&replica->set);
         }
     }
     for (uint32_t i = 0; i < replica->spaces_count; i++) {
@@ -479,21 +480,21 @@ static meshsync_status replica_run(struct msy_replica *replica,
     const uint64_t lsn_before = replica->lsn_last;
     const bool ticks = replica_ticks(events, count);
     msy_writeset_begin(&replica->set, replica->txn);
-    meshsync_status status = msy_standing_begin(replica);
+    meshsync_status status = msy_authz_begin(replica);
     if (status == MESHSYNC_OK) {
         status = replica_batch(replica, events, count);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_door_pass(replica);
+        status = msy_admit_pass(replica);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_forked_settle(replica);
+        status = msy_forks_rebuild(replica);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_confirm_pass(replica);
+        status = msy_checkpoint_ack_pass(replica);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_standing_end(replica);
+        status = msy_authz_end(replica);
     }
     if (status == MESHSYNC_OK) {
         status = msy_erasure_pass(replica, ticks);
@@ -503,8 +504,8 @@ static meshsync_status replica_run(struct msy_replica *replica,
     }
     /* A refused commit may still have assigned a collection number, which must be stored. */
     *wrote = replica->lsn_last != lsn_before || replica->spaces_changed || replica->numbers_dirty ||
-             replica->mended || replica->swept || replica->forgot || replica->noted ||
-             msy_peers_due(replica);
+             replica->repaired || replica->swept || replica->compacted ||
+             replica->refusal_written || msy_peers_due(replica);
     if (*wrote) {
         status = replica_flush(replica);
         if (status != MESHSYNC_OK) {
@@ -515,7 +516,7 @@ static meshsync_status replica_run(struct msy_replica *replica,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    *wrote = *wrote || replica->mended;
+    *wrote = *wrote || replica->repaired;
     return replica_emit_committed(replica, lsn_before);
 }
 
@@ -529,18 +530,18 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
     replica->now_ms = now_ms;
     replica->spaces_changed = false;
     replica->upgraded = false;
-    replica->mended = false;
+    replica->repaired = false;
     replica->decided_lsn = 0;
-    replica->noted = false;
+    replica->refusal_written = false;
     replica->swept = false;
-    replica->forgot = false;
+    replica->compacted = false;
     effects->count = 0;
     replica->early.count = 0;
     meshsync_status status = msy_store_begin(replica->store, MSY_TXN_WRITE, &replica->txn);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (msy_replica_makes_room(events, count)) {
+    if (msy_replica_frees_space(events, count)) {
         msy_store_use_reserve(replica->txn);
     }
     status = replica_run(replica, events, count, &wrote);

@@ -33,20 +33,20 @@ struct supersede_op {
     uint64_t path;   /* Keyed hash of the collection's name and the path. */
     uint64_t before; /* LSN of the path's previous writer; 0 if none or this same change. */
     uint32_t index;
-    bool puts;   /* The op writes a value that no later op of its change supersedes. */
-    bool takes;  /* The op superseded all values that it saw, unlike markers and increments. */
-    bool clears; /* The op also superseded all descendant paths. */
+    bool puts;       /* The op writes a value that no later op of its change supersedes. */
+    bool supersedes; /* The op superseded all values that it saw, unlike markers and increments. */
+    bool clears;     /* The op also superseded all descendant paths. */
 };
 
 struct supersede_change {
     uint64_t lsn; /* 0 if the slot is empty. */
     struct msy_ref ref;
-    bool named; /* A local change that referenced all superseded values at its paths. */
+    bool complete; /* A local change that referenced all superseded values at its paths. */
     struct supersede_op *ops; /* Sorted by path and index. Owned. */
     uint32_t count;
 };
 
-struct msy_dead {
+struct msy_supersede_cache {
     struct msy_alloc *alloc;
     struct supersede_op *ops; /* Scratch space: the ops of the change read last. */
     uint32_t ops_cap;
@@ -56,7 +56,7 @@ struct msy_dead {
 
 /* ---- Reading changes ---- */
 
-static void supersede_clear(struct msy_dead *cache)
+static void supersede_clear(struct msy_supersede_cache *cache)
 {
     for (uint32_t i = 0; i < SUPERSEDE_SLOTS && cache->kept_count > 0; i++) {
         struct supersede_change *slot = &cache->kept[i];
@@ -67,7 +67,7 @@ static void supersede_clear(struct msy_dead *cache)
     cache->kept_ops = 0;
 }
 
-void msy_dead_free(struct msy_dead *cache)
+void msy_supersede_free(struct msy_supersede_cache *cache)
 {
     if (cache == NULL) {
         return;
@@ -81,13 +81,14 @@ void msy_dead_free(struct msy_dead *cache)
  * out of memory. */
 static bool supersede_ensure_cache(struct msy_replica *replica)
 {
-    if (replica->dead == NULL) {
-        replica->dead = (struct msy_dead *)msy_new(replica->alloc, sizeof *replica->dead);
-        if (replica->dead != NULL) {
-            replica->dead->alloc = replica->alloc;
+    if (replica->supersede == NULL) {
+        replica->supersede =
+            (struct msy_supersede_cache *)msy_new(replica->alloc, sizeof *replica->supersede);
+        if (replica->supersede != NULL) {
+            replica->supersede->alloc = replica->alloc;
         }
     }
-    return replica->dead != NULL;
+    return replica->supersede != NULL;
 }
 
 /* Hashes a path within the collection whose name has the hash `name`. */
@@ -136,7 +137,7 @@ static bool supersede_read_tables(const struct msy_replica *replica, struct msy_
 {
     meshsync_bytes part = {cursor->at, msy_cursor_left(cursor)};
     uint32_t count = 0;
-    bool good = msy_change_names(part, cursor, &count);
+    bool good = msy_change_collections(part, cursor, &count);
     for (uint32_t i = 0; i < count && good; i++) {
         good = msy_mp_str(cursor, &part);
         names[i] = good ? msy_hash_short(replica->set.hash_key, part) : 0;
@@ -172,8 +173,8 @@ static bool supersede_read_op(const struct msy_replica *replica, struct msy_curs
     uint64_t collection = 0;
     uint64_t kind = 0;
     uint32_t parts = 0;
-    if (msy_change_at_gone(cursor)) {
-        replica->dead->ops[index] = (struct supersede_op){.index = index};
+    if (msy_change_at_dropped(cursor)) {
+        replica->supersede->ops[index] = (struct supersede_op){.index = index};
         return msy_mp_uint(cursor, &collection);
     }
     if (!msy_mp_array(cursor, &parts) || !msy_mp_uint(cursor, &collection) ||
@@ -182,13 +183,13 @@ static bool supersede_read_op(const struct msy_replica *replica, struct msy_curs
         return false;
     }
     const bool adds = kind == MSY_OP_ADD || kind == MSY_OP_RESET;
-    replica->dead->ops[index] =
+    replica->supersede->ops[index] =
         (struct supersede_op){.path = supersede_path(replica, names[collection], path),
                               .index = index,
                               .puts = kind != MSY_OP_ERASE && kind != MSY_OP_CLEAR && !adds,
-                              .takes = kind != MSY_OP_MARKER && !adds,
+                              .supersedes = kind != MSY_OP_MARKER && !adds,
                               .clears = kind == MSY_OP_CLEAR};
-    return supersede_read_kills(cursor, replica->dead->ops, index) &&
+    return supersede_read_kills(cursor, replica->supersede->ops, index) &&
            (parts == MSY_OP_ELEMENTS || msy_mp_raw(cursor, &payload)); /* Skip the salts. */
 }
 
@@ -198,7 +199,7 @@ static meshsync_status supersede_list(const struct msy_replica *replica,
                                       const struct msy_record *record,
                                       struct supersede_change *found)
 {
-    struct msy_dead *cache = replica->dead;
+    struct msy_supersede_cache *cache = replica->supersede;
     uint64_t names[MSY_CHANGE_COLLECTIONS_MAX] = {0};
     struct msy_cursor cursor;
     msy_cursor_init(&cursor, record->change);
@@ -233,7 +234,7 @@ static meshsync_status supersede_list(const struct msy_replica *replica,
 
 /* Returns the slot that holds a change, or the free slot for it. At least one slot is always
  * free. */
-static struct supersede_change *supersede_slot(struct msy_dead *cache, uint64_t lsn)
+static struct supersede_change *supersede_slot(struct msy_supersede_cache *cache, uint64_t lsn)
 {
     uint64_t at = lsn & (SUPERSEDE_SLOTS - 1);
     while (cache->kept[at].lsn != 0 && cache->kept[at].lsn != lsn) {
@@ -244,7 +245,8 @@ static struct supersede_change *supersede_slot(struct msy_dead *cache, uint64_t 
 
 /* Caches a large change, so that it is read only once although many of its paths are looked up. If
  * the cache is full, the change is treated as empty, which ends the walk at its paths. */
-static meshsync_status supersede_keep(struct msy_dead *cache, struct supersede_change *found)
+static meshsync_status supersede_keep(struct msy_supersede_cache *cache,
+                                      struct supersede_change *found)
 {
     if (cache->kept_count + 1 >= SUPERSEDE_SLOTS ||
         cache->kept_ops + found->count > SUPERSEDE_KEPT_OPS_MAX) {
@@ -276,7 +278,7 @@ static bool supersede_is_complete(uint32_t flags)
 static meshsync_status supersede_read(struct msy_replica *replica, uint64_t lsn,
                                       struct supersede_change *found)
 {
-    struct msy_dead *cache = replica->dead;
+    struct msy_supersede_cache *cache = replica->supersede;
     const struct supersede_change *slot = supersede_slot(cache, lsn);
     struct msy_record record;
     if (slot->lsn == lsn) {
@@ -285,18 +287,18 @@ static meshsync_status supersede_read(struct msy_replica *replica, uint64_t lsn,
     }
     *found = (struct supersede_change){.lsn = lsn};
     meshsync_status status = msy_history_record_raw(replica->txn, lsn, &record);
-    if (status != MESHSYNC_OK || msy_record_forgotten(&record)) {
+    if (status != MESHSYNC_OK || msy_record_is_stub(&record)) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     const bool sound =
-        record.all.len > SUPERSEDE_CHECKED_BYTES_MAX || msy_record_sound(&record, lsn);
+        record.all.len > SUPERSEDE_CHECKED_BYTES_MAX || msy_record_checksum_ok(&record, lsn);
     status = sound ? supersede_list(replica, &record, found) : MESHSYNC_E_STORE_CORRUPT;
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         (void)msy_store_suspect(replica->txn, lsn, status);
         *found = (struct supersede_change){.lsn = lsn};
         return MESHSYNC_OK;
     }
-    found->named = supersede_is_complete(record.flags);
+    found->complete = supersede_is_complete(record.flags);
     const bool has_space =
         cache->kept_count < SUPERSEDE_SLOTS / 2 && cache->kept_ops < SUPERSEDE_LEFT_OPS_MAX;
     const bool keeps = found->count >= (has_space ? SUPERSEDE_KEPT_OPS_MIN : SUPERSEDE_LARGE_OPS);
@@ -305,17 +307,17 @@ static meshsync_status supersede_read(struct msy_replica *replica, uint64_t lsn,
 
 /* ---- Walking a path's history ---- */
 
-void msy_dead_begin(struct msy_commit *at, uint64_t ops, uint64_t bytes)
+void msy_supersede_begin(struct msy_commit *at, uint64_t ops, uint64_t bytes)
 {
-    struct msy_dead *cache = at->replica->dead;
+    struct msy_supersede_cache *cache = at->replica->supersede;
     const uint64_t bytes_max = MESHSYNC_TXN_BYTES_MAX;
     if (cache != NULL &&
         (cache->kept_ops > SUPERSEDE_LEFT_OPS_MAX || cache->kept_count >= SUPERSEDE_SLOTS / 2)) {
         supersede_clear(cache);
     }
-    at->names_left.kills = MSY_CHANGE_KILLS_MAX / 2;
-    at->names_left.ops = (uint32_t)ops; /* Fits, because the requests were within their limits. */
-    at->names_left.bytes = bytes < bytes_max ? (uint32_t)(bytes_max - bytes) : 0;
+    at->kill_budget.kills = MSY_CHANGE_KILLS_MAX / 2;
+    at->kill_budget.ops = (uint32_t)ops; /* Fits, because the requests were within their limits. */
+    at->kill_budget.bytes = bytes < bytes_max ? (uint32_t)(bytes_max - bytes) : 0;
 }
 
 /* Parameters of the walk at one path. */
@@ -353,7 +355,7 @@ static uint64_t supersede_newest(meshsync_bytes context)
 static bool supersede_fits(const struct msy_commit *at)
 {
     const struct msy_change_builder *builder = &at->replica->builder;
-    const struct msy_names_left *left = &at->names_left;
+    const struct msy_kill_budget *left = &at->kill_budget;
     const uint32_t coming = left->ops > builder->ops_count ? left->ops - builder->ops_count : 0;
     return left->kills > 0 && left->bytes >= SUPERSEDE_KILL_BYTES + SUPERSEDE_REF_BYTES &&
            builder->refs_count + 2 * coming < MSY_CHANGE_REFS_MAX;
@@ -365,9 +367,9 @@ static void supersede_kill(struct msy_commit *at, const struct msy_ref *ref, uin
     const uint32_t refs = builder->refs_count;
     if (supersede_fits(at)) {
         msy_builder_kill(builder, ref, index);
-        at->names_left.kills -= 1;
-        at->names_left.bytes -= SUPERSEDE_KILL_BYTES;
-        at->names_left.bytes -= builder->refs_count > refs ? SUPERSEDE_REF_BYTES : 0;
+        at->kill_budget.kills -= 1;
+        at->kill_budget.bytes -= SUPERSEDE_KILL_BYTES;
+        at->kill_budget.bytes -= builder->refs_count > refs ? SUPERSEDE_REF_BYTES : 0;
     }
 }
 
@@ -386,7 +388,7 @@ static meshsync_status supersede_visit(const struct supersede_walk *walk,
     bool done = false;
     uint32_t i = 0;
     meshsync_status status =
-        msy_history_counts(at->replica->txn, at->space->number, change->lsn, &counts);
+        msy_history_authorized(at->replica->txn, at->space->number, change->lsn, &counts);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -396,7 +398,7 @@ static meshsync_status supersede_visit(const struct supersede_walk *walk,
     for (; i < change->count && change->ops[i].path == walk->path; i++) {
         const struct supersede_op *op = &change->ops[i];
         before = op->before > before ? op->before : before;
-        done = done || (counts && change->named && op->takes);
+        done = done || (counts && change->complete && op->supersedes);
         if (counts && op->puts && change->lsn <= walk->newest &&
             msy_leaf_find(walk->leaf, change->lsn, op->index) < 0) {
             supersede_kill(at, &change->ref, op->index);
@@ -467,7 +469,7 @@ static meshsync_status supersede_removed(struct msy_commit *at, meshsync_bytes p
         }
         (void)msy_array_find(change.ops, change.count, sizeof *change.ops, &first, supersede_order,
                              &i);
-        *removed = last > lsn && !(change.named && i < change.count &&
+        *removed = last > lsn && !(change.complete && i < change.count &&
                                    change.ops[i].path == first.path && change.ops[i].clears);
         len += msy_path_first_bytes(msy_bytes(path.data + len, path.len - len));
     }
@@ -488,7 +490,8 @@ static meshsync_status supersede_none(struct msy_commit *at, const struct msy_le
         return MESHSYNC_OK;
     }
     bool counts = true;
-    meshsync_status status = msy_history_counts(at->replica->txn, at->space->number, lsn, &counts);
+    meshsync_status status =
+        msy_history_authorized(at->replica->txn, at->space->number, lsn, &counts);
     if (status != MESHSYNC_OK || !counts) {
         return status;
     }
@@ -511,8 +514,8 @@ static bool supersede_is_decision(meshsync_bytes path)
            memcmp(path.data, access, len) == 0;
 }
 
-meshsync_status msy_dead_name(struct msy_commit *at, const struct msy_ws_leaf *leaf,
-                              meshsync_bytes path, meshsync_bytes context)
+meshsync_status msy_supersede_history(struct msy_commit *at, const struct msy_ws_leaf *leaf,
+                                      meshsync_bytes path, meshsync_bytes context)
 {
     struct msy_replica *replica = at->replica;
     const bool control = at->name.len == 0;
@@ -534,8 +537,8 @@ meshsync_status msy_dead_name(struct msy_commit *at, const struct msy_ws_leaf *l
                                         .path = supersede_hash(replica, at->name, path),
                                         .newest = supersede_newest(context),
                                         .whole = control};
-    for (uint32_t i = 0; lsn != 0 && (control || i < MSY_DEAD_OPS_MAX) && status == MESHSYNC_OK;
-         i++) {
+    for (uint32_t i = 0;
+         lsn != 0 && (control || i < MSY_SUPERSEDE_OPS_MAX) && status == MESHSYNC_OK; i++) {
         struct supersede_change change;
         status = supersede_read(replica, lsn, &change);
         status = status == MESHSYNC_OK ? supersede_visit(&walk, &change, &lsn) : status;

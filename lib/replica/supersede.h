@@ -16,16 +16,16 @@
 
 #include "replica/machine.h"
 
-struct msy_dead; /* Opaque cache of changes read from the log. */
+struct msy_supersede_cache; /* Opaque cache of changes read from the log. */
 
-void msy_dead_free(struct msy_dead *dead);
+void msy_supersede_free(struct msy_supersede_cache *dead);
 /* Sets the budget for extra references. `ops` and `bytes` are the expected size of the change being
  * built; the references may use only the remainder of the change's limits. */
-void msy_dead_begin(struct msy_commit *at, uint64_t ops, uint64_t bytes);
+void msy_supersede_begin(struct msy_commit *at, uint64_t ops, uint64_t bytes);
 /* Adds the superseded values at `path` to the kill references of the op being built. Call before
  * superseding any entry of the leaf. If `context` is not empty, adds only the values that were
  * already superseded when the context was read. */
-meshsync_status msy_dead_name(struct msy_commit *at, const struct msy_ws_leaf *leaf,
-                              meshsync_bytes path, meshsync_bytes context);
+meshsync_status msy_supersede_history(struct msy_commit *at, const struct msy_ws_leaf *leaf,
+                                      meshsync_bytes path, meshsync_bytes context);
 
 #endif

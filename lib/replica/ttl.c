@@ -42,15 +42,15 @@ struct ttl_run {
 /* Returns the time up to which values may be deleted now, or 0 if the clock is not trusted. */
 static uint64_t ttl_horizon(struct msy_replica *replica)
 {
-    struct msy_ticking *ticking = replica->ticking;
+    struct msy_clock_trust *ticking = replica->ticking;
     const uint64_t before_ms =
         ticking->last_ms != 0 ? ticking->last_ms : msy_hlc_ms(replica->hlc.last);
     if (replica->now_ms > before_ms + TTL_JUMP_MS) {
-        ticking->unsure_ticks = TTL_JUMP_TICKS;
+        ticking->untrusted_ticks = TTL_JUMP_TICKS;
     }
     ticking->last_ms = replica->now_ms;
-    ticking->unsure_ticks -= ticking->unsure_ticks > 0 ? 1 : 0;
-    const bool trusted = ticking->unsure_ticks == 0 || replica->peers_agree;
+    ticking->untrusted_ticks -= ticking->untrusted_ticks > 0 ? 1 : 0;
+    const bool trusted = ticking->untrusted_ticks == 0 || replica->peers_agree;
     return trusted && !msy_replica_is_ahead(replica) ? replica->now_ms : 0;
 }
 
@@ -130,7 +130,7 @@ static meshsync_status ttl_ops(struct ttl_run *at, uint64_t lsn, uint32_t record
     }
     at->ops += at->change.ops_count;
     return status == MESHSYNC_OK && next_ms != UINT64_MAX
-               ? msy_due_plan(at->replica, lsn, next_ms, record_flags)
+               ? msy_ttl_schedule(at->replica, lsn, next_ms, record_flags)
                : status;
 }
 
@@ -144,8 +144,8 @@ static meshsync_status ttl_select_space(struct ttl_run *at, struct msy_space_sta
     meshsync_status status = space != at->space ? ttl_commit(at) : MESHSYNC_OK;
     at->space = space;
     if (status == MESHSYNC_OK && space->row.version == 2) {
-        status = msy_standing_now(at->replica, space, msy_identity_public(at->replica->identity),
-                                  &access);
+        status =
+            msy_authz_now(at->replica, space, msy_identity_public(at->replica->identity), &access);
     }
     const bool may = !space->row.left && !space->row.joining && access.member &&
                      (access.actions & MSY_ACTION_DELETE) != 0;
@@ -161,7 +161,7 @@ static meshsync_status ttl_load(struct ttl_run *at, uint64_t lsn, struct msy_rec
         return status;
     }
     const struct msy_space_state *space = msy_replica_space(at->replica, record->space);
-    if (msy_record_forgotten(record) || space == NULL || space->erased) {
+    if (msy_record_is_stub(record) || space == NULL || space->erased) {
         return MESHSYNC_E_NOT_FOUND;
     }
     msy_buf_reset(&at->bytes);
@@ -198,12 +198,12 @@ static meshsync_status ttl_has_live(struct ttl_run *at, uint64_t lsn, bool *live
     return status;
 }
 
-static meshsync_status ttl_row(struct ttl_run *at, struct msy_due due)
+static meshsync_status ttl_row(struct ttl_run *at, struct msy_ttl_entry due)
 {
     struct msy_record record;
     bool again = true; /* Retry a damaged record, which a peer will repair. */
     at->ops += 1;
-    meshsync_status status = msy_due_drop(at->replica->txn, due);
+    meshsync_status status = msy_ttl_queue_drop(at->replica->txn, due);
     if (status == MESHSYNC_OK) {
         status = ttl_load(at, due.lsn, &record);
     }
@@ -222,31 +222,31 @@ static meshsync_status ttl_row(struct ttl_run *at, struct msy_due due)
     }
     due.at_ms = at->now_ms + TTL_RETRY_MS;
     return status == MESHSYNC_OK || status == MESHSYNC_E_STORE_CORRUPT
-               ? msy_due_add(at->replica->txn, due)
+               ? msy_ttl_queue_add(at->replica->txn, due)
                : status;
 }
 
-static meshsync_status ttl_all(struct ttl_run *at, struct msy_due due)
+static meshsync_status ttl_all(struct ttl_run *at, struct msy_ttl_entry due)
 {
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && due.at_ms <= at->now_ms && at->ops < TTL_TICK_OPS &&
            ttl_has_space(at)) {
         status = ttl_row(at, due);
         if (status == MESHSYNC_OK) {
-            status = msy_due_first(at->replica->txn, &due);
+            status = msy_ttl_queue_first(at->replica->txn, &due);
         }
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_END ? ttl_commit(at) : status;
 }
 
-meshsync_status msy_expire_tick(struct msy_replica *replica)
+meshsync_status msy_ttl_tick(struct msy_replica *replica)
 {
     const uint64_t now_ms = ttl_horizon(replica);
-    struct msy_due due;
-    if (!msy_store_timed(replica->txn) || msy_store_doubted(replica->store) != 0) {
+    struct msy_ttl_entry due;
+    if (!msy_store_timed(replica->txn) || msy_store_flagged_space(replica->store) != 0) {
         return MESHSYNC_OK; /* A damaged leaf would fail the very ticks that repair it. */
     }
-    meshsync_status status = msy_due_first(replica->txn, &due);
+    meshsync_status status = msy_ttl_queue_first(replica->txn, &due);
     if (status != MESHSYNC_OK || due.at_ms > now_ms) {
         return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }

@@ -8,6 +8,6 @@
 #include "replica/machine.h"
 
 /* Deletes expired values. Call on each tick. */
-meshsync_status msy_expire_tick(struct msy_replica *replica);
+meshsync_status msy_ttl_tick(struct msy_replica *replica);
 
 #endif

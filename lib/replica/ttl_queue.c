@@ -9,10 +9,10 @@ enum {
     TTL_SLOTS = 16
 };
 
-meshsync_status msy_due_plan(struct msy_replica *replica, uint64_t lsn, uint64_t due_ms,
-                             uint32_t record_flags)
+meshsync_status msy_ttl_schedule(struct msy_replica *replica, uint64_t lsn, uint64_t due_ms,
+                                 uint32_t record_flags)
 {
-    struct msy_due due = {.at_ms = due_ms, .lsn = lsn};
+    struct msy_ttl_entry due = {.at_ms = due_ms, .lsn = lsn};
     if ((record_flags & MSY_RECORD_LOCAL) == 0) {
         /* A node that is catching up receives long-expired values shortly before their deletes, so
          * the delay starts no earlier than now. */
@@ -20,11 +20,12 @@ meshsync_status msy_due_plan(struct msy_replica *replica, uint64_t lsn, uint64_t
         due.at_ms = due_ms > replica->now_ms ? due_ms : replica->now_ms;
         due.at_ms += TTL_HEAD_START_MS + slot * TTL_SLOT_MS;
     }
-    return msy_due_add(replica->txn, due);
+    return msy_ttl_queue_add(replica->txn, due);
 }
 
-meshsync_status msy_due_note(struct msy_replica *replica, const struct msy_change *change,
-                             uint64_t lsn, uint32_t record_flags)
+meshsync_status msy_ttl_schedule_change(struct msy_replica *replica,
+                                        const struct msy_change *change, uint64_t lsn,
+                                        uint32_t record_flags)
 {
     uint64_t first_ms = UINT64_MAX;
     for (uint32_t i = 0; i < change->ops_count; i++) {
@@ -33,5 +34,5 @@ meshsync_status msy_due_note(struct msy_replica *replica, const struct msy_chang
         first_ms = due_ms != 0 && due_ms < first_ms ? due_ms : first_ms;
     }
     return first_ms == UINT64_MAX ? MESHSYNC_OK
-                                  : msy_due_plan(replica, lsn, first_ms, record_flags);
+                                  : msy_ttl_schedule(replica, lsn, first_ms, record_flags);
 }

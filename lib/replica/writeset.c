@@ -45,7 +45,7 @@ static struct msy_ws_leaf *writeset_at(const struct msy_writeset *set, uint32_t 
     return &set->pool[i / MSY_WS_POOL_LEAVES][i % MSY_WS_POOL_LEAVES];
 }
 
-void msy_writeset_drop_lent(struct msy_writeset *set)
+void msy_writeset_drop_leaves(struct msy_writeset *set)
 {
     /* Clear only the used slots: the table is sized for the largest batch, and most batches are
      * small. */
@@ -58,7 +58,7 @@ void msy_writeset_drop_lent(struct msy_writeset *set)
 void msy_writeset_begin(struct msy_writeset *set, struct msy_store_txn *txn)
 {
     set->txn = txn;
-    msy_writeset_drop_lent(set);
+    msy_writeset_drop_leaves(set);
     set->digests_count = 0;
     set->dots_count = 0;
     msy_arena_reset(&set->arena);
@@ -185,7 +185,7 @@ meshsync_status msy_writeset_leaf_key(struct msy_writeset *set, meshsync_bytes k
         leaf->existed = true;
         status =
             value.data == NULL ? MESHSYNC_E_NO_MEMORY : msy_leaf_read(&leaf->leaf, kept, value);
-        status = msy_store_doubt_leaf(set->txn, kept, status);
+        status = msy_store_flag_leaf(set->txn, kept, status);
     } else if (status == MESHSYNC_E_NOT_FOUND) {
         status = MESHSYNC_OK;
     }
@@ -226,7 +226,7 @@ meshsync_status msy_writeset_digest(struct msy_writeset *set, uint32_t space, ui
     digest->space = space;
     digest->collection = collection;
     meshsync_status status =
-        msy_sums_count(set->txn, space, collection, &digest->entries, &digest->notes_count);
+        msy_sums_count(set->txn, space, collection, &digest->entries, &digest->deltas_count);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -296,7 +296,7 @@ static void writeset_sum_finish(struct msy_writeset *set)
             set->digests[set->dots[i].digest].summed = true;
         }
         if (!set->mixed[chunk]) {
-            msy_lthash_join(&set->digests[set->dots[at].digest].sum, &set->parts[chunk]);
+            msy_lthash_merge(&set->digests[set->dots[at].digest].sum, &set->parts[chunk]);
             continue;
         }
         for (uint32_t end = writeset_chunk_end(set, chunk); at < end; at++) {
@@ -435,8 +435,8 @@ meshsync_status msy_writeset_flush_leaves(struct msy_writeset *set)
  * of updating the sums. */
 static bool writeset_notes(const struct msy_writeset *set)
 {
-    uint32_t counts[MSY_SUMS_NOTES_MAX] = {0};
-    if (set->dots_count > MSY_SUMS_NOTES_MAX || set->digests_count > MSY_SUMS_NOTES_MAX) {
+    uint32_t counts[MSY_SUMS_DELTAS_MAX] = {0};
+    if (set->dots_count > MSY_SUMS_DELTAS_MAX || set->digests_count > MSY_SUMS_DELTAS_MAX) {
         return false;
     }
     for (uint32_t i = 0; i < set->dots_count; i++) {
@@ -444,7 +444,7 @@ static bool writeset_notes(const struct msy_writeset *set)
     }
     for (uint32_t i = 0; i < set->digests_count; i++) {
         if (set->digests[i].summed ||
-            set->digests[i].notes_count + counts[i] > MSY_SUMS_NOTES_MAX) {
+            set->digests[i].deltas_count + counts[i] > MSY_SUMS_DELTAS_MAX) {
             return false;
         }
     }
@@ -454,19 +454,19 @@ static bool writeset_notes(const struct msy_writeset *set)
 static meshsync_status writeset_note(struct msy_writeset *set, uint32_t i)
 {
     const struct msy_ws_digest *digest = &set->digests[i];
-    uint8_t notes[MSY_SUMS_NOTES_MAX * MSY_SUMS_NOTE_BYTES];
+    uint8_t notes[MSY_SUMS_DELTAS_MAX * MSY_SUMS_DELTA_BYTES];
     size_t len = 0;
     for (uint32_t k = 0; k < set->dots_count; k++) {
         const struct msy_ws_dot *dot = &set->dots[k];
         if (dot->digest == i) {
             memcpy(notes + len, dot->key, sizeof dot->key);
             memcpy(notes + len + sizeof dot->key, dot->nonce, sizeof dot->nonce);
-            notes[len + MSY_SUMS_NOTE_BYTES - 1] = dot->add ? 1 : 0;
-            len += MSY_SUMS_NOTE_BYTES;
+            notes[len + MSY_SUMS_DELTA_BYTES - 1] = dot->add ? 1 : 0;
+            len += MSY_SUMS_DELTA_BYTES;
         }
     }
-    return msy_sums_note(set->txn, digest->space, digest->collection, digest->entries,
-                         msy_bytes(notes, len));
+    return msy_sums_add_deltas(set->txn, digest->space, digest->collection, digest->entries,
+                               msy_bytes(notes, len));
 }
 
 static meshsync_status writeset_put_sum(struct msy_writeset *set,
@@ -479,7 +479,7 @@ static meshsync_status writeset_put_sum(struct msy_writeset *set,
     if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
-    msy_lthash_join(&sum, &digest->sum);
+    msy_lthash_merge(&sum, &digest->sum);
     return msy_sums_write(set->txn, digest->space, digest->collection, digest->entries, &sum);
 }
 

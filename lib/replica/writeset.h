@@ -32,8 +32,8 @@ struct msy_ws_leaf {
 struct msy_ws_digest {
     uint32_t space;
     uint32_t collection;
-    uint64_t entries;     /* Number of live dots, including the batch's. */
-    uint32_t notes_count; /* Number of dots stored as notes next to the sums. */
+    uint64_t entries;      /* Number of live dots, including the batch's. */
+    uint32_t deltas_count; /* Number of dots stored as notes next to the sums. */
     bool dirty;
     bool summed;           /* At least one dot has been added into `sum`. */
     struct msy_lthash sum; /* The amount to add to the stored sum. */
@@ -85,7 +85,7 @@ void msy_writeset_init(struct msy_writeset *set, struct msy_alloc *alloc,
 void msy_writeset_fini(struct msy_writeset *set);
 void msy_writeset_begin(struct msy_writeset *set, struct msy_store_txn *txn);
 /* Gets the leaf at `path`, reading it from the store on first use. The leaf is valid until the next
- * msy_writeset_begin() or msy_writeset_drop_lent(). Returns E_STORE_CORRUPT if it is damaged. */
+ * msy_writeset_begin() or msy_writeset_drop_leaves(). Returns E_STORE_CORRUPT if it is damaged. */
 meshsync_status msy_writeset_leaf(struct msy_writeset *set, uint32_t space, uint32_t collection,
                                   meshsync_bytes path, struct msy_ws_leaf **leaf);
 /* Like msy_writeset_leaf(), but takes a key of the state table. */
@@ -103,7 +103,7 @@ meshsync_status msy_writeset_put(struct msy_writeset *set, meshsync_bytes key,
                                  const struct msy_leaf *leaf);
 /* Discards all leaves, which must have been flushed, but keeps the digests. Call before freeing
  * payloads that the leaves borrow, or to bound memory. */
-void msy_writeset_drop_lent(struct msy_writeset *set);
+void msy_writeset_drop_leaves(struct msy_writeset *set);
 /* Copies `bytes` into the batch's arena. The result's data is NULL if out of memory. */
 meshsync_bytes msy_writeset_keep(struct msy_writeset *set, meshsync_bytes bytes);
 /* Writes every modified leaf in key order; the leaves remain usable. Call before a range scan of

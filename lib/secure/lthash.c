@@ -50,7 +50,7 @@ void msy_lthash_remove(struct msy_lthash *sum, const uint8_t key[32], const uint
     }
 }
 
-void msy_lthash_join(struct msy_lthash *sum, const struct msy_lthash *other)
+void msy_lthash_merge(struct msy_lthash *sum, const struct msy_lthash *other)
 {
     uint8_t *restrict sums = sum->sums;
     const uint8_t *restrict others = other->sums;

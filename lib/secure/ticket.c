@@ -315,14 +315,14 @@ void msy_ticket_prove(const struct msy_ticket *ticket, const uint8_t device[MSY_
     msy_sign(proof, ticket_join_bytes(message, ticket->space, device), ticket->invite_seed);
 }
 
-bool msy_ticket_check_once(struct msy_verified *verified,
-                           const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
-                           const uint8_t invite[MSY_SIGN_PUBLIC_BYTES],
-                           const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
-                           const uint8_t proof[MSY_SIGN_BYTES])
+bool msy_ticket_check_cached(struct msy_sig_cache *verified,
+                             const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
+                             const uint8_t invite[MSY_SIGN_PUBLIC_BYTES],
+                             const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
+                             const uint8_t proof[MSY_SIGN_BYTES])
 {
     uint8_t message[sizeof join_label - 1 + JOIN_BYTES];
-    return msy_verify_once(verified, proof, ticket_join_bytes(message, space, device), invite);
+    return msy_verify_cached(verified, proof, ticket_join_bytes(message, space, device), invite);
 }
 
 bool msy_ticket_check(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
@@ -330,7 +330,7 @@ bool msy_ticket_check(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
                       const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
                       const uint8_t proof[MSY_SIGN_BYTES])
 {
-    return msy_ticket_check_once(NULL, space, invite, device, proof);
+    return msy_ticket_check_cached(NULL, space, invite, device, proof);
 }
 
 void msy_ticket_bind(uint8_t seed[MSY_SIGN_SEED_BYTES], const uint8_t issuer[MSY_SIGN_PUBLIC_BYTES])
@@ -345,8 +345,8 @@ void msy_ticket_bind(uint8_t seed[MSY_SIGN_SEED_BYTES], const uint8_t issuer[MSY
     msy_wipe(hash, sizeof hash);
 }
 
-bool msy_ticket_made_by(const uint8_t seed[MSY_SIGN_SEED_BYTES],
-                        const uint8_t device[MSY_SIGN_PUBLIC_BYTES])
+bool msy_ticket_issued_by(const uint8_t seed[MSY_SIGN_SEED_BYTES],
+                          const uint8_t device[MSY_SIGN_PUBLIC_BYTES])
 {
     uint8_t bound[MSY_SIGN_SEED_BYTES];
     memcpy(bound, seed, sizeof bound);

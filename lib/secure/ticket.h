@@ -7,7 +7,7 @@
 
 #include "base/buf.h"
 #include "secure/crypto.h"
-#include "secure/verified.h"
+#include "secure/signature_cache.h"
 
 enum {
     MSY_TICKET_ADDRESSES_MAX = 8,
@@ -60,19 +60,19 @@ bool msy_ticket_check(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
                       const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
                       const uint8_t proof[MSY_SIGN_BYTES]);
 /* Like msy_ticket_check(), but first consults the cache `verified`, which may be NULL. */
-bool msy_ticket_check_once(struct msy_verified *verified,
-                           const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
-                           const uint8_t invite[MSY_SIGN_PUBLIC_BYTES],
-                           const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
-                           const uint8_t proof[MSY_SIGN_BYTES]);
+bool msy_ticket_check_cached(struct msy_sig_cache *verified,
+                             const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
+                             const uint8_t invite[MSY_SIGN_PUBLIC_BYTES],
+                             const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
+                             const uint8_t proof[MSY_SIGN_BYTES]);
 /* Replaces the end of a random invitation seed with a hash that binds the seed to the ticket's
  * issuer. */
 void msy_ticket_bind(uint8_t seed[MSY_SIGN_SEED_BYTES],
                      const uint8_t issuer[MSY_SIGN_PUBLIC_BYTES]);
 /* True if device issued the ticket with this seed. Always false for older tickets whose seed was
  * not bound by msy_ticket_bind(). */
-bool msy_ticket_made_by(const uint8_t seed[MSY_SIGN_SEED_BYTES],
-                        const uint8_t device[MSY_SIGN_PUBLIC_BYTES]);
+bool msy_ticket_issued_by(const uint8_t seed[MSY_SIGN_SEED_BYTES],
+                          const uint8_t device[MSY_SIGN_PUBLIC_BYTES]);
 void msy_ticket_wipe(struct msy_ticket *ticket);
 
 #endif

@@ -35,14 +35,14 @@ void msy_sim_app_machine(struct msy_sim_node *node)
 {
     msy_sim_app_finish(node);
     if (node->app != NULL) {
-        msy_network_show(node->app->network, node->mesh);
+        msy_network_attach_mesh(node->app->network, node->mesh);
     }
 }
 
 void msy_sim_app_show(struct msy_sim_node *node)
 {
     if (node->app != NULL) {
-        (void)msy_node_show(node->app, &node->replica_effects);
+        (void)msy_node_publish(node->app, &node->replica_effects);
     }
 }
 
@@ -56,7 +56,7 @@ void msy_sim_app_alarm(struct msy_sim_node *node, const struct msy_replica_effec
 void msy_sim_app_guard(struct msy_sim_node *node, const struct msy_replica_effect *effect)
 {
     if (node->app != NULL) {
-        msy_node_guard(node->app, effect);
+        msy_node_report_guard(node->app, effect);
     }
 }
 
@@ -64,6 +64,6 @@ void msy_sim_app_notice(struct msy_sim_node *node, const struct msy_mesh_effect 
 {
     struct msy_couple_notice notice;
     if (node->app != NULL && msy_couple_notice(effect, &notice)) {
-        msy_node_notice(node->app, notice.type, notice.space, notice.device, notice.words);
+        msy_node_notice(node->app, notice.type, notice.space, notice.device, notice.message);
     }
 }

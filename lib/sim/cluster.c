@@ -92,7 +92,7 @@ meshsync_status meshsync_sim_new(const meshsync_sim_options *options, meshsync_s
     msy_prng_init(&sim->draws, ~read.seed);
     msy_sim_queue_init(&sim->queue, &sim->alloc);
     msy_buf_init(&sim->trace_bytes, &sim->alloc, 2 * MSY_SIM_TRACE_BYTES);
-    sim->verified = msy_verified_new(&sim->alloc, SIM_VERIFIED_SLOTS); /* NULL: slower. */
+    sim->verified = msy_sig_cache_new(&sim->alloc, SIM_VERIFIED_SLOTS); /* NULL: slower. */
     status = msy_sim_net_init(sim);
     for (uint64_t i = 0; i < read.nodes_count && status == MESHSYNC_OK; i++) {
         status = sim_add_node(sim, error);
@@ -116,7 +116,7 @@ void meshsync_sim_free(meshsync_sim *sim)
     }
     msy_sim_net_fini(sim);
     msy_sim_queue_fini(&sim->queue);
-    msy_verified_free(sim->verified);
+    msy_sig_cache_free(sim->verified);
     msy_buf_fini(&sim->trace_bytes);
     for (uint32_t i = 0; i < MESHSYNC_SIM_SPACES_MAX; i++) {
         msy_ticket_wipe(&sim->tickets[i]);

@@ -66,8 +66,8 @@ struct msy_sim_node {
     uint8_t backup_seed[MSY_SIGN_SEED_BYTES];
     struct msy_replica *replica;
     struct msy_mesh *mesh;
-    struct msy_judges judges; /* For it. */
-    struct msy_prng prng;     /* Source of the node's entropy. */
+    struct msy_perms_cache judges; /* For it. */
+    struct msy_prng prng;          /* Source of the node's entropy. */
     struct msy_log log;
     struct msy_alloc memory; /* Memory of the two state machines. The store, which stands for a
                                 disk, uses the simulation's. */
@@ -176,7 +176,7 @@ struct meshsync_sim {
     uint32_t *active; /* Slots in use, in an order that only depends on the seed and the calls. */
     uint32_t active_count;
     uint64_t connection_next;
-    struct msy_verified *verified; /* Owned: each signature is verified once for all nodes. */
+    struct msy_sig_cache *verified; /* Owned: each signature is verified once for all nodes. */
     struct msy_ticket tickets[MESHSYNC_SIM_SPACES_MAX];
     bool has_space[MESHSYNC_SIM_SPACES_MAX];
     uint32_t chosen; /* Space. */

@@ -8,7 +8,7 @@
 #include "log/log.h"
 #include "sim/cluster.h"
 
-/* Waits after a state machine had no memory (lib/net/bounds.h, MSY_ANEW_MS_MIN and _MAX). */
+/* Waits after a state machine had no memory (lib/net/bounds.h, MSY_RESTART_MS_MIN and _MAX). */
 enum { SIM_LINK_FIRST = 2, SIM_ANEW_US_MIN = 200000, SIM_ANEW_US_MAX = 30000000 };
 
 static void node_log(void *user, int32_t level, const char *component, const char *message)
@@ -82,7 +82,7 @@ void msy_sim_node_free(struct msy_sim_node *node)
         msy_sim_work_free(node, node->landing[i]);
     }
     msy_mesh_close(node->mesh);
-    msy_judges_fini(&node->judges);
+    msy_perms_cache_fini(&node->judges);
     msy_replica_close(node->replica);
     msy_store_close(node->store);
     msy_store_close(node->backup);
@@ -165,8 +165,8 @@ static meshsync_status node_open(struct msy_sim_node *node, meshsync_error *erro
                                               .unknown = node->protocol.unknown != 0},
                                     .clock_ahead_ms_max = sim->options.clock_ahead_ms_max,
                                     .retry_ms_max = MSY_DIAL_BACKOFF_MS_MAX};
-    msy_judges_fini(&node->judges);
-    msy_judges_init(&node->judges, &sim->alloc, sim->verified);
+    msy_perms_cache_fini(&node->judges);
+    msy_perms_cache_init(&node->judges, &sim->alloc, sim->verified);
     if (sim->options.log != NULL) {
         node->log.fn = node_log;
         node->log.user = node;
@@ -372,9 +372,9 @@ static void node_perform(struct msy_sim_node *node, const struct msy_mesh_effect
     case MSY_MESH_ALARM: node_alarm(node, effect->text != NULL ? effect->text : ""); return;
     case MSY_MESH_PEER:
     case MSY_MESH_SYNCED:
-    case MSY_MESH_TOLD: /* A restarted node dials its configured peers. */
+    case MSY_MESH_SAVE_ADDRESS: /* A restarted node dials its configured peers. */
     case MSY_MESH_MEMBER:
-    case MSY_MESH_HELD: return; /* See msy_sim_app_notice(). */
+    case MSY_MESH_ACKED: return; /* See msy_sim_app_notice(). */
     }
 }
 

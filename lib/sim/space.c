@@ -171,7 +171,7 @@ meshsync_status meshsync_sim_space_leave(meshsync_sim *sim, uint32_t node, meshs
     return status;
 }
 
-static bool space_goes_on(struct msy_replica_brake *brake)
+static bool space_goes_on(struct msy_replica_limiter *brake)
 {
     (void)brake;
     return false; /* A step has bounds of its own. */
@@ -181,18 +181,18 @@ meshsync_status msy_sim_forget(struct meshsync_sim *sim, uint32_t node, uint64_t
                                meshsync_error *error)
 {
     struct msy_sim_node *found = NULL;
-    struct msy_replica_brake brake = {.enough = space_goes_on};
+    struct msy_replica_limiter brake = {.enough = space_goes_on};
     meshsync_status status = space_node(sim, node, &found, error);
     if (status == MESHSYNC_OK && found->space == 0) {
         status = msy_fail(error, MESHSYNC_E_STATE, "node %u is not in the space", node);
     }
     uint32_t left = status == MESHSYNC_OK ? found->space : 0;
     for (uint32_t i = 0; status == MESHSYNC_OK && left != 0; i++) {
-        struct msy_replica_event event = {.type = MSY_REPLICA_FORGET,
+        struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
                                           .space = found->space,
                                           .lsn = lsn,
                                           .ask_bytes = 1,
-                                          .brake = &brake};
+                                          .limiter = &brake};
         status = i < SPACE_FORGET_STEPS_MAX
                      ? msy_sim_writer_now(found, &event, &left, error)
                      : msy_fail(error, MESHSYNC_E_LIMIT, "node %u forgets without an end", node);

@@ -54,8 +54,8 @@ void msy_sim_work_arrange(struct msy_sim_node *node)
     /* Batches that may be forwarded early wait for the disk later, and the other events here write
      * nothing by themselves. */
     const struct msy_replica_event *first = &node->work_first->event;
-    bool soon =
-        first->early != 0 || first->type == MSY_REPLICA_TICK || first->type == MSY_REPLICA_REMEMBER;
+    bool soon = first->early != 0 || first->type == MSY_REPLICA_TICK ||
+                first->type == MSY_REPLICA_SAVE_PEER;
     work_after(node, soon && us_max > WORK_US_MAX ? WORK_US_MAX : us_max);
 }
 

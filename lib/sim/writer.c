@@ -83,10 +83,10 @@ static void writer_perform(struct msy_sim_node *node, const struct msy_replica_e
         break;
     case MSY_REPLICA_MISSING: sim->stats.missing += 1; break;
     case MSY_REPLICA_SPACES:
-    case MSY_REPLICA_LATER: break;
+    case MSY_REPLICA_HELD: break;
     case MSY_REPLICA_AHEAD:
         if (msy_couple_lacking(node->mesh, effect->space, &effect->tip)) {
-            msy_replica_put_right(node->replica);
+            msy_replica_recover_clock(node->replica);
         }
         return;
     case MSY_REPLICA_GUARD: msy_sim_app_guard(node, effect); return;

@@ -45,7 +45,7 @@ bool msy_checkpoint_read(meshsync_bytes array, struct msy_decision_list *tips)
     msy_cursor_init(&cursor, array);
     return msy_mp_array(&cursor, &count) && count >= CHECKPOINT_ELEMENTS &&
            msy_mp_uint(&cursor, &version) && version == CHECKPOINT_VERSION &&
-           msy_cut_take(&cursor, tips);
+           msy_cut_parse_tips(&cursor, tips);
 }
 
 /* Reads the leaf at the control path (word, device). The leaf is empty if the path was never
@@ -103,8 +103,8 @@ static meshsync_status checkpoint_record(const struct msy_checkpoints *in, const
     return status;
 }
 
-meshsync_status msy_checkpoint_signed(const struct msy_checkpoints *in, const uint8_t device[32],
-                                      uint64_t *until)
+meshsync_status msy_checkpoint_acked(const struct msy_checkpoints *in, const uint8_t device[32],
+                                     uint64_t *until)
 {
     uint64_t seen = 0;
     meshsync_status status = checkpoint_record(in, "checkpoint", device, until);
@@ -131,13 +131,13 @@ static meshsync_status checkpoint_limit_by_decisions(const struct msy_checkpoint
     meshsync_status status = MESHSYNC_OK;
     msy_leaf_init(&leaf, in->alloc);
     while (status == MESHSYNC_OK && *until != 0) {
-        status = msy_ruling_next(in->txn, in->space, "access", device);
+        status = msy_query_next(in->txn, in->space, "access", device);
         if (status == MESHSYNC_OK) {
             status = checkpoint_leaf(in, "access", device, &leaf);
         }
         if (status == MESHSYNC_OK && leaf.last_lsn >= *until) {
             uint64_t joined = 0;
-            status = msy_ruling_first_seen(in->txn, in->space, device, &joined);
+            status = msy_query_first_seen(in->txn, in->space, device, &joined);
             *until = joined >= *until ? *until : 0;
         }
     }
@@ -153,7 +153,7 @@ meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in, uint64_t *
     uint8_t last[32] = {0};
     *lsn = 0;
     msy_leaf_init(&leaf, in->alloc);
-    meshsync_status status = msy_ruling_next(in->txn, in->space, "checkpoint", device);
+    meshsync_status status = msy_query_next(in->txn, in->space, "checkpoint", device);
     while (status == MESHSYNC_OK) {
         status = checkpoint_leaf(in, "checkpoint", device, &leaf);
         if (leaf.entries_count > 0 && leaf.entries[leaf.entries_count - 1].lsn > *lsn) {
@@ -161,7 +161,7 @@ meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in, uint64_t *
             memcpy(last, device, sizeof last);
         }
         if (status == MESHSYNC_OK) {
-            status = msy_ruling_next(in->txn, in->space, "checkpoint", device);
+            status = msy_query_next(in->txn, in->space, "checkpoint", device);
         }
     }
     msy_leaf_fini(&leaf);
@@ -173,20 +173,20 @@ meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in, uint64_t *
 }
 
 /* The recovery key (level 0) is not a node and acknowledges nothing, so it is skipped. */
-meshsync_status msy_checkpoint_final(const struct msy_checkpoints *in,
-                                     const struct msy_judge *perms, const uint8_t *except,
-                                     struct msy_final *stable)
+meshsync_status msy_checkpoint_stable(const struct msy_checkpoints *in,
+                                      const struct msy_perms *perms, const uint8_t *except,
+                                      struct msy_stable *stable)
 {
     const uint8_t *device = NULL;
     meshsync_status status = MESHSYNC_OK;
-    *stable = (struct msy_final){.until = UINT64_MAX};
-    for (uint32_t i = 0; status == MESHSYNC_OK && (device = msy_judge_device(perms, i)) != NULL;
+    *stable = (struct msy_stable){.until = UINT64_MAX};
+    for (uint32_t i = 0; status == MESHSYNC_OK && (device = msy_perms_device(perms, i)) != NULL;
          i++) {
-        const uint32_t level = msy_judge_now(perms, device).level;
+        const uint32_t level = msy_perms_now(perms, device).level;
         uint64_t until = UINT64_MAX;
-        if (level > 0 && level < MSY_FOLD_LEVELS &&
+        if (level > 0 && level < MSY_RULES_LEVELS &&
             (except == NULL || memcmp(device, except, sizeof stable->device) != 0)) {
-            status = msy_checkpoint_signed(in, device, &until);
+            status = msy_checkpoint_acked(in, device, &until);
         }
         if (until < stable->until) {
             stable->until = until;
@@ -211,7 +211,7 @@ meshsync_status msy_checkpoint_weigh(const struct msy_checkpoints *in, uint64_t 
             *lsn = 0;
             return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
         }
-        if (record.space == in->space && !msy_record_forgotten(&record) &&
+        if (record.space == in->space && !msy_record_is_stub(&record) &&
             msy_change_has_data(record.change)) {
             sum += record.change.len;
             if (sum >= bytes) {

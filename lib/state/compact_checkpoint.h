@@ -39,8 +39,8 @@ meshsync_status msy_checkpoint_write(const struct msy_checkpoints *in, uint64_t 
 bool msy_checkpoint_read(meshsync_bytes array, struct msy_decision_list *tips);
 
 /* Gets the first LSN that a device has not acknowledged, or 0 if it has acknowledged nothing. */
-meshsync_status msy_checkpoint_signed(const struct msy_checkpoints *in, const uint8_t device[32],
-                                      uint64_t *until);
+meshsync_status msy_checkpoint_acked(const struct msy_checkpoints *in, const uint8_t device[32],
+                                     uint64_t *until);
 
 /* Sets *lsn to the most recent checkpoint record of any member, or to 0 if there is none. If until
  * is not NULL, it receives the first LSN that the checkpoint does not cover, or 0 if the checkpoint
@@ -48,16 +48,16 @@ meshsync_status msy_checkpoint_signed(const struct msy_checkpoints *in, const ui
 meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in, uint64_t *lsn,
                                     uint64_t *until);
 
-struct msy_final {
+struct msy_stable {
     uint64_t until;     /* Changes before this LSN are stable; UINT64_MAX if no acknowledgement is
                            awaited. */
     uint8_t device[32]; /* The administrator who has acknowledged the least. */
 };
 /* Computes how much of the log is stable. If except is not NULL, that device is assumed to have
  * acknowledged everything. */
-meshsync_status msy_checkpoint_final(const struct msy_checkpoints *in,
-                                     const struct msy_judge *perms, const uint8_t *except,
-                                     struct msy_final *stable);
+meshsync_status msy_checkpoint_stable(const struct msy_checkpoints *in,
+                                      const struct msy_perms *perms, const uint8_t *except,
+                                      struct msy_stable *stable);
 
 /* Adds up the sizes of the data changes in [*lsn, until) and sets *lsn to the change at which the
  * total reaches `bytes`. Sets *lsn to 0 if the total stays below that. */

@@ -8,11 +8,11 @@
 
 enum { HORIZON_HLC_COUNTER_BITS = 16 };
 
-meshsync_status msy_since_check(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                                uint64_t lsn, meshsync_error *error)
+meshsync_status msy_horizon_check(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
+                                  uint64_t lsn, meshsync_error *error)
 {
-    struct msy_floor watermark;
-    meshsync_status status = msy_floors_read(txn, space, collection, &watermark);
+    struct msy_watermark watermark;
+    meshsync_status status = msy_watermarks_read(txn, space, collection, &watermark);
     if (status == MESHSYNC_OK && lsn >= watermark.past) {
         return MESHSYNC_OK;
     }
@@ -26,12 +26,13 @@ meshsync_status msy_since_check(struct msy_store_txn *txn, uint32_t space, uint3
                     msy_date_format((watermark.hlc >> HORIZON_HLC_COUNTER_BITS) + 1, from));
 }
 
-meshsync_status msy_since_check_cut(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                                    const struct msy_cut *cut, meshsync_error *error)
+meshsync_status msy_horizon_check_cut(struct msy_store_txn *txn, uint32_t space,
+                                      uint32_t collection, const struct msy_cut *cut,
+                                      meshsync_error *error)
 {
-    meshsync_status status = msy_cut_kept(cut, txn, space, collection);
+    meshsync_status status = msy_cut_retained(cut, txn, space, collection);
     if (status == MESHSYNC_E_FORGOTTEN) {
-        return msy_since_check(txn, space, collection, 0, error); /* Sets the error message. */
+        return msy_horizon_check(txn, space, collection, 0, error); /* Sets the error message. */
     }
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
 }

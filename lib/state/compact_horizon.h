@@ -11,10 +11,11 @@
 /* Checks that a collection's changes from an LSN on, and its state just before that LSN, are still
  * available (log/compact_collections.h). Returns E_FORGOTTEN if not. Every failure sets an error
  * message. */
-meshsync_status msy_since_check(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                                uint64_t lsn, meshsync_error *error);
-/* Like msy_since_check(), for a read at a cut. */
-meshsync_status msy_since_check_cut(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                                    const struct msy_cut *cut, meshsync_error *error);
+meshsync_status msy_horizon_check(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
+                                  uint64_t lsn, meshsync_error *error);
+/* Like msy_horizon_check(), for a read at a cut. */
+meshsync_status msy_horizon_check_cut(struct msy_store_txn *txn, uint32_t space,
+                                      uint32_t collection, const struct msy_cut *cut,
+                                      meshsync_error *error);
 
 #endif

@@ -39,7 +39,7 @@ static meshsync_status limit_timestamp(struct msy_store_txn *txn, uint64_t lsn,
     meshsync_bytes body;
     const uint8_t *signature = NULL;
     *ms = 0;
-    if (msy_record_forgotten(record)) {
+    if (msy_record_is_stub(record)) {
         return MESHSYNC_OK;
     }
     if (msy_change_parse_header(record->change, &header, &header_bytes, &signature, &body) !=
@@ -92,8 +92,8 @@ static meshsync_status limit_find_in(struct msy_store_txn *txn, uint32_t space, 
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_keep_count(struct msy_store_txn *txn, uint32_t space, uint64_t from,
-                               uint64_t until, uint64_t *count)
+meshsync_status msy_limit_count_changes(struct msy_store_txn *txn, uint32_t space, uint64_t from,
+                                        uint64_t until, uint64_t *count)
 {
     uint8_t key[8];
     struct msy_store_each row = {
@@ -106,7 +106,7 @@ meshsync_status msy_keep_count(struct msy_store_txn *txn, uint32_t space, uint64
         if (row.status == MESHSYNC_OK && lsn >= until) {
             row.status = MESHSYNC_E_END;
         } else if (row.status == MESHSYNC_OK && record.space == space) {
-            *count += msy_record_forgotten(&record) ? 0 : 1;
+            *count += msy_record_is_stub(&record) ? 0 : 1;
         }
     }
     return row.status == MESHSYNC_E_END ? MESHSYNC_OK : row.status;
@@ -118,13 +118,13 @@ struct limit_scan {
     struct msy_store_txn *txn;
     struct msy_alloc *alloc;
     uint32_t space;
-    const struct msy_keep_wish *params;
-    struct msy_floor watermark;
+    const struct msy_limit_params *params;
+    struct msy_watermark watermark;
     uint64_t last; /* LSN of the last change. */
-    struct msy_keep *keep;
+    struct msy_limit *keep;
 };
 
-static void limit_block(struct msy_keep *keep, int32_t held_by, uint64_t lsn, uint64_t ms)
+static void limit_block(struct msy_limit *keep, int32_t held_by, uint64_t lsn, uint64_t ms)
 {
     memset(keep, 0, sizeof *keep);
     keep->held_by = held_by;
@@ -153,7 +153,7 @@ static meshsync_status limit_tag(struct limit_scan *scan, const struct msy_tag *
     if (status != MESHSYNC_OK || from < scan->watermark.lsn || from >= scan->keep->lsn) {
         return status;
     }
-    status = msy_control_stamp(scan->txn, tag->lsn, &hlc);
+    status = msy_control_timestamp(scan->txn, tag->lsn, &hlc);
     limit_block(scan->keep, MESHSYNC_HELD_BY_TAG, from, hlc >> LIMIT_HLC_COUNTER_BITS);
     memcpy(scan->keep->name, tag->name, sizeof scan->keep->name);
     return status;
@@ -182,12 +182,12 @@ static meshsync_status limit_tags(struct limit_scan *scan)
  */
 static meshsync_status limit_peer(struct limit_scan *scan, meshsync_bytes key, meshsync_bytes value)
 {
-    const struct msy_keep_wish *params = scan->params;
+    const struct msy_limit_params *params = scan->params;
     if (key.len != MSY_PEER_KEY_BYTES || value.len < MSY_PEER_BASE_BYTES) {
         return MESHSYNC_OK; /* Ignore a damaged row. */
     }
     const uint8_t *device = key.data + 4;
-    if (params->judge != NULL && !msy_judge_now(params->judge, device).member) {
+    if (params->perms != NULL && !msy_perms_now(params->perms, device).member) {
         return MESHSYNC_OK; /* A revoked device receives no more changes. */
     }
     const uint64_t until = scan->keep->lsn;
@@ -200,12 +200,12 @@ static meshsync_status limit_peer(struct limit_scan *scan, meshsync_bytes key, m
     }
     meshsync_status status = limit_find_in(scan->txn, scan->space, from, until, &lacks);
     if (status != MESHSYNC_OK || lacks.lsn == 0 || lacks.lsn < scan->watermark.lsn ||
-        lacks.ms + MSY_KEEP_PEER_MS < params->now_ms) {
+        lacks.ms + MSY_LIMIT_PEER_OFFLINE_MS < params->now_ms) {
         return status;
     }
     /* An administrator blocks compaction beyond the 14 days, so report it as such. */
     const bool is_admin =
-        params->judge != NULL && msy_judge_now(params->judge, device).level < MSY_FOLD_LEVELS;
+        params->perms != NULL && msy_perms_now(params->perms, device).level < MSY_RULES_LEVELS;
     limit_block(scan->keep, is_admin ? MESHSYNC_HELD_BY_ADMINISTRATOR : MESHSYNC_HELD_BY_PEER,
                 lacks.lsn, lacks.ms);
     memcpy(scan->keep->device, device, sizeof scan->keep->device);
@@ -228,16 +228,16 @@ static meshsync_status limit_peers(struct limit_scan *scan)
  * changes of other spaces are considered too. */
 static meshsync_status limit_retention(struct limit_scan *scan)
 {
-    const struct msy_keep_wish *params = scan->params;
+    const struct msy_limit_params *params = scan->params;
     struct limit_found found = {.lsn = 0};
-    struct msy_floor watermark;
+    struct msy_watermark watermark;
     if (params->keep_ms == 0) {
         return MESHSYNC_OK;
     }
     const uint64_t since_ms =
         params->now_ms > params->keep_ms ? params->now_ms - params->keep_ms : 1;
     meshsync_status status =
-        msy_floors_read(scan->txn, scan->space, params->collection, &watermark);
+        msy_watermarks_read(scan->txn, scan->space, params->collection, &watermark);
     if (status == MESHSYNC_OK) {
         status = limit_find_later(scan->txn, watermark.lsn, scan->keep->lsn, since_ms, &found);
     }
@@ -247,15 +247,15 @@ static meshsync_status limit_retention(struct limit_scan *scan)
     return status;
 }
 
-meshsync_status msy_keep_limit(struct msy_store_txn *txn, struct msy_alloc *alloc, uint32_t space,
-                               const struct msy_keep_wish *params, struct msy_keep *keep,
-                               meshsync_error *error)
+meshsync_status msy_limit_compute(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                  uint32_t space, const struct msy_limit_params *params,
+                                  struct msy_limit *keep, meshsync_error *error)
 {
     struct limit_scan scan = {
         .txn = txn, .alloc = alloc, .space = space, .params = params, .keep = keep};
     const char *what = "the log";
     memset(keep, 0, sizeof *keep);
-    meshsync_status status = msy_floor_read(txn, space, &scan.watermark);
+    meshsync_status status = msy_watermark_read(txn, space, &scan.watermark);
     if (status == MESHSYNC_OK) {
         status = msy_history_last_lsn(txn, &scan.last);
     }
@@ -277,15 +277,16 @@ meshsync_status msy_keep_limit(struct msy_store_txn *txn, struct msy_alloc *allo
                : msy_fail(error, status, "%s cannot be read: %s", what, meshsync_strerror(status));
 }
 
-meshsync_status msy_keep_final(const struct msy_checkpoints *in, const struct msy_judge *perms,
-                               const uint8_t self[MESHSYNC_NODE_ID_BYTES], struct msy_keep *keep)
+meshsync_status msy_limit_to_stable(const struct msy_checkpoints *in, const struct msy_perms *perms,
+                                    const uint8_t self[MESHSYNC_NODE_ID_BYTES],
+                                    struct msy_limit *keep)
 {
-    struct msy_final stable = {.until = UINT64_MAX};
-    struct msy_floor watermark;
+    struct msy_stable stable = {.until = UINT64_MAX};
+    struct msy_watermark watermark;
     uint64_t hlc = 0;
-    meshsync_status status = msy_floor_read(in->txn, in->space, &watermark);
+    meshsync_status status = msy_watermark_read(in->txn, in->space, &watermark);
     if (status == MESHSYNC_OK) {
-        status = msy_checkpoint_final(in, perms, self, &stable);
+        status = msy_checkpoint_stable(in, perms, self, &stable);
     }
     if (status != MESHSYNC_OK || stable.until >= keep->lsn) {
         return status;
@@ -296,17 +297,17 @@ meshsync_status msy_keep_final(const struct msy_checkpoints *in, const struct ms
         keep->lsn = stable.until; /* Only control records are unstable; they are never compacted. */
         return status;
     }
-    status = msy_control_stamp(in->txn, first, &hlc);
+    status = msy_control_timestamp(in->txn, first, &hlc);
     limit_block(keep, MESHSYNC_HELD_BY_ADMINISTRATOR, stable.until, hlc >> LIMIT_HLC_COUNTER_BITS);
     memcpy(keep->device, stable.device, sizeof keep->device);
     return status == MESHSYNC_OK ? msy_device_name(in->txn, in->space, stable.device, keep->name)
                                  : status;
 }
 
-meshsync_status msy_keep_since(struct msy_store_txn *txn, uint32_t space, uint64_t *ms)
+meshsync_status msy_limit_horizon_ms(struct msy_store_txn *txn, uint32_t space, uint64_t *ms)
 {
-    struct msy_floor watermark;
-    meshsync_status status = msy_floor_read(txn, space, &watermark);
+    struct msy_watermark watermark;
+    meshsync_status status = msy_watermark_read(txn, space, &watermark);
     *ms = watermark.past == 0 ? 0 : watermark.hlc >> LIMIT_HLC_COUNTER_BITS;
     return status;
 }

@@ -98,7 +98,7 @@ static meshsync_status living_dot(struct living_walk *walk, const struct msy_lea
     if (name->lsn != entry->lsn) {
         struct msy_record record;
         meshsync_status status =
-            msy_control_named(walk->txn, walk->space, entry->lsn, &record, &walk->header);
+            msy_control_record_at(walk->txn, walk->space, entry->lsn, &record, &walk->header);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -139,8 +139,8 @@ static meshsync_status living_collection(struct living_walk *walk, meshsync_byte
             row.status = row.status == MESHSYNC_OK ? MESHSYNC_E_END : row.status;
         } else {
             walk->leaves_left -= 1;
-            row.status = msy_store_doubt_leaf(walk->txn, row.key,
-                                              msy_leaf_read(&walk->leaf, row.key, row.value));
+            row.status = msy_store_flag_leaf(walk->txn, row.key,
+                                             msy_leaf_read(&walk->leaf, row.key, row.value));
             row.status = row.status == MESHSYNC_OK ? walk->visit(walk, row.key) : row.status;
         }
     }
@@ -199,14 +199,14 @@ meshsync_status msy_living_owed(struct msy_store_txn *txn, uint32_t space, struc
 {
     struct msy_actor actor = {{0}};
     uint64_t seq = 0;
-    meshsync_status status = msy_history_next_owed(txn, space, &actor, &seq);
+    meshsync_status status = msy_history_next_pending(txn, space, &actor, &seq);
     while (status == MESHSYNC_OK) {
         const size_t start = msy_buf_begin(owed);
         (void)msy_buf_append(owed, actor.id, sizeof actor.id);
         (void)msy_buf_append_be64(owed, seq);
         status = msy_buf_end(owed, start);
         if (status == MESHSYNC_OK) {
-            status = msy_history_next_owed(txn, space, &actor, &seq);
+            status = msy_history_next_pending(txn, space, &actor, &seq);
         }
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
@@ -217,7 +217,7 @@ meshsync_status msy_living_owed(struct msy_store_txn *txn, uint32_t space, struc
 static meshsync_status living_complete(struct msy_store_txn *txn, uint32_t space)
 {
     bool complete = false;
-    meshsync_status status = msy_store_doubts(txn, space)
+    meshsync_status status = msy_store_is_flagged(txn, space)
                                  ? MESHSYNC_E_BUSY
                                  : msy_history_complete(txn, space, &complete);
     return status == MESHSYNC_OK && !complete ? MESHSYNC_E_BUSY : status;
@@ -379,7 +379,7 @@ static meshsync_status living_read_vector(struct msy_store_txn *txn, uint32_t sp
     if (status == MESHSYNC_E_NOT_FOUND) {
         return MESHSYNC_E_BUSY;
     }
-    return status == MESHSYNC_OK ? msy_history_name_vector(txn, space, theirs) : status;
+    return status == MESHSYNC_OK ? msy_history_resolve_vector(txn, space, theirs) : status;
 }
 
 static meshsync_status living_read(struct msy_store_txn *txn, uint32_t space, meshsync_bytes bytes,
@@ -418,14 +418,15 @@ static int living_order(const void *a, const void *b)
 static meshsync_status living_covered(struct living_walk *walk, uint64_t lsn, bool *covers)
 {
     struct msy_record record;
-    meshsync_status status = msy_control_named(walk->txn, walk->space, lsn, &record, &walk->header);
+    meshsync_status status =
+        msy_control_record_at(walk->txn, walk->space, lsn, &record, &walk->header);
     if (status == MESHSYNC_OK) {
         status = msy_control_header(&record, &walk->header);
     }
     struct msy_tip tip = {.actor = walk->header.actor, .seq = walk->header.seq};
     if (status == MESHSYNC_OK) {
         memcpy(tip.hash, record.hash, sizeof tip.hash);
-        status = msy_history_name(walk->txn, walk->space, &tip);
+        status = msy_history_resolve_tip(walk->txn, walk->space, &tip);
     }
     return status == MESHSYNC_OK ? msy_history_covers(walk->txn, walk->space, walk->theirs,
                                                       &tip.actor, tip.seq, covers)

@@ -19,7 +19,7 @@
 enum { MSY_LIVING_ASK_BYTES_MAX = 1 + MESHSYNC_NAME_BYTES_MAX + MESHSYNC_PATH_BYTES_MAX };
 
 /* Appends what is owed for names in the space (log/compact_watermark.h), in the form of
- * MSY_REPLICA_SETTLED. A pass begins with this, and with an empty question. */
+ * MSY_REPLICA_RECONCILED. A pass begins with this, and with an empty question. */
 meshsync_status msy_living_owed(struct msy_store_txn *txn, uint32_t space, struct msy_buf *owed);
 
 /* Appends the answer to a question: what lives here from there on, in about bytes_max bytes, beside
@@ -31,7 +31,7 @@ meshsync_status msy_living_write(struct msy_store_txn *txn, uint32_t space, mesh
 struct msy_living_pass {
     bool anyway;          /* In: nobody could vouch for long, so whoever has the names may. */
     struct msy_buf *owed; /* In, out: what the peer cannot vouch for is taken out. */
-    struct msy_buf *dead; /* Out: is appended to, in the form of MSY_REPLICA_DEAD. */
+    struct msy_buf *dead; /* Out: is appended to, in the form of MSY_REPLICA_SUPERSEDED. */
     struct msy_buf *ask;  /* In: the question. Out: the next one; empty: the pass is over. */
 };
 /*

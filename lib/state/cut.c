@@ -64,14 +64,14 @@ static bool cut_includes(const void *user, uint64_t lsn, bool holds)
     return holds && msy_cut_has((const struct msy_cut *)user, lsn);
 }
 
-meshsync_status msy_cut_kept(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
-                             uint32_t collection)
+meshsync_status msy_cut_retained(const struct msy_cut *cut, struct msy_store_txn *txn,
+                                 uint32_t space, uint32_t collection)
 {
-    struct msy_floor watermark;
-    struct msy_marked marked = {.at = 0};
-    meshsync_status status = msy_floors_read(txn, space, collection, &watermark);
+    struct msy_watermark watermark;
+    struct msy_invalidation marked = {.at = 0};
+    meshsync_status status = msy_watermarks_read(txn, space, collection, &watermark);
     if (status == MESHSYNC_OK && cut->proven != 0) {
-        status = msy_history_marked(txn, space, &marked);
+        status = msy_history_invalidation(txn, space, &marked);
     }
     const bool kept = cut->from >= watermark.lsn &&
                       (cut->last + 1 >= watermark.past || cut->proven == marked.at + 1);
@@ -80,13 +80,13 @@ meshsync_status msy_cut_kept(const struct msy_cut *cut, struct msy_store_txn *tx
 
 meshsync_status msy_cut_trust(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space)
 {
-    struct msy_marked marked = {.at = 0};
-    meshsync_status status = msy_history_marked(txn, space, &marked);
+    struct msy_invalidation marked = {.at = 0};
+    meshsync_status status = msy_history_invalidation(txn, space, &marked);
     cut->proven = status == MESHSYNC_OK ? marked.at + 1 : 0;
     return status;
 }
 
-void msy_cut_apply(const struct msy_cut *cut, struct msy_without *rewind)
+void msy_cut_apply(const struct msy_cut *cut, struct msy_rewind *rewind)
 {
     rewind->from = cut->from;
     rewind->until = cut->last + 1;
@@ -105,7 +105,7 @@ static uint8_t *cut_bit(const struct msy_cut *cut, meshsync_bytes key, uint8_t *
     return &cut->touched.data[(hash >> 3) % CUT_TOUCHED_BYTES];
 }
 
-void msy_cut_enter(const struct msy_cut *cut, meshsync_bytes key, struct msy_without *rewind)
+void msy_cut_enter(const struct msy_cut *cut, meshsync_bytes key, struct msy_rewind *rewind)
 {
     bool touched = cut->touched.len == 0;
     /* Check the ancestor paths too, because a CLEAR there also affects this path. */
@@ -173,7 +173,7 @@ static meshsync_status cut_touch(struct msy_cut *cut, struct msy_store_txn *txn,
 
 /* ---- From tips to LSNs ---- */
 
-bool msy_cut_take(struct msy_cursor *cursor, struct msy_decision_list *tips)
+bool msy_cut_parse_tips(struct msy_cursor *cursor, struct msy_decision_list *tips)
 {
     struct msy_tip tip;
     meshsync_bytes raw;
@@ -197,7 +197,7 @@ bool msy_cut_take(struct msy_cursor *cursor, struct msy_decision_list *tips)
 static meshsync_status cut_mark(struct msy_cut *cut, struct msy_store_txn *txn, uint64_t lsn)
 {
     struct msy_record record;
-    if (msy_store_forgot(txn)) {
+    if (msy_store_has_compacted(txn)) {
         meshsync_status status = msy_history_record_raw(txn, lsn, &record);
         if (status != MESHSYNC_OK || msy_record_lacks_ops(&record)) {
             /* The change is outside the cut, but the values it superseded cannot be restored. */
@@ -256,7 +256,7 @@ static meshsync_status cut_find_tips(struct msy_store_txn *txn, uint32_t space,
             continue;
         }
         if (status == MESHSYNC_OK) {
-            status = msy_history_name(txn, space, &tip);
+            status = msy_history_resolve_tip(txn, space, &tip);
         }
         if (status == MESHSYNC_OK) {
             status = msy_vector_raise(tips, &tip);
@@ -274,7 +274,7 @@ meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uin
 {
     struct msy_vector named;
     struct msy_vector now;
-    struct msy_floor watermark;
+    struct msy_watermark watermark;
     uint64_t last = 0;
     *missing = 0;
     msy_vector_init(&named, cut->gaps.alloc);
@@ -285,7 +285,7 @@ meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uin
         status = cut_find_gaps(cut, txn, space, &named, &now);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_floor_read(txn, space, &watermark);
+        status = msy_watermark_read(txn, space, &watermark);
     }
     if (status == MESHSYNC_OK && *missing == 0 && cut->from < watermark.lsn) {
         status = MESHSYNC_E_FORGOTTEN;

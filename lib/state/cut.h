@@ -32,23 +32,23 @@ meshsync_status msy_cut_copy(struct msy_cut *to, const struct msy_cut *from);
 bool msy_cut_has(const struct msy_cut *cut, uint64_t lsn);
 /* Returns E_FORGOTTEN if compaction has removed data of a collection that the cut contains
  * (log/compact_collections.h). The check must be repeated in each transaction. */
-meshsync_status msy_cut_kept(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
-                             uint32_t collection);
-/* Makes msy_cut_kept() accept the cut until live-set reconciliation or an access decision removes a
- * value. A node that received stubs after the cut may still have all of the cut's data; the caller
- * confirms this with the tag's digest. */
+meshsync_status msy_cut_retained(const struct msy_cut *cut, struct msy_store_txn *txn,
+                                 uint32_t space, uint32_t collection);
+/* Makes msy_cut_retained() accept the cut until live-set reconciliation or an access decision
+ * removes a value. A node that received stubs after the cut may still have all of the cut's data;
+ * the caller confirms this with the tag's digest. */
 meshsync_status msy_cut_trust(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space);
 /* Configures a rewind to include only the changes in the cut. The rewind borrows the cut. */
-void msy_cut_apply(const struct msy_cut *cut, struct msy_without *rewind);
+void msy_cut_apply(const struct msy_cut *cut, struct msy_rewind *rewind);
 /* Narrows the rewind before one state key is read. If no omitted change wrote the path, only the
  * changes after the cut need to be rewound, and most leaves can be used as stored. */
-void msy_cut_enter(const struct msy_cut *cut, meshsync_bytes key, struct msy_without *rewind);
+void msy_cut_enter(const struct msy_cut *cut, meshsync_bytes key, struct msy_rewind *rewind);
 
 /* Parses the array of tips in a control record. Returns false if it is malformed. */
-bool msy_cut_take(struct msy_cursor *cursor, struct msy_decision_list *tips);
+bool msy_cut_parse_tips(struct msy_cursor *cursor, struct msy_decision_list *tips);
 /* Builds the cut that the tips imply. *missing receives the number of tips that this node lacks;
  * the cut is valid only if that is 0. Returns E_FORGOTTEN if the cut reaches into compacted
- * history. After success the caller must still check msy_cut_kept(). */
+ * history. After success the caller must still check msy_cut_retained(). */
 meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
                              const struct msy_decision_list *tips, uint64_t *missing);
 /* Gets the first LSN of the space that the tips do not imply, or UINT64_MAX if they imply all

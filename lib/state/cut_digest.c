@@ -22,13 +22,13 @@ struct sum {
     bool totals;               /* Sum the totals of counters instead of their increments. */
     struct msy_store_txn *txn; /* Borrowed. */
     uint32_t space;
-    struct msy_without without;
+    struct msy_rewind rewind;
     struct msy_leaf leaf;
     struct msy_change change;        /* Scratch. */
     struct msy_change_header header; /* Scratch. */
     struct msy_lthash dots;          /* Sum of the current collection. */
     uint64_t entries;
-    struct sum_author names[SUM_AUTHORS]; /* Cache by LSN: many leaves share one large change. */
+    struct sum_author authors[SUM_AUTHORS]; /* Cache by LSN: many leaves share one large change. */
 };
 
 static void sum_add(struct sum *sum, const struct msy_dot *dot, const uint8_t *op_hash)
@@ -44,8 +44,8 @@ static void sum_add(struct sum *sum, const struct msy_dot *dot, const uint8_t *o
 }
 
 /* Adds an op whose hash is not stored in a leaf and must be recomputed. */
-static meshsync_status sum_op(struct sum *sum, const struct msy_back_change *found,
-                              const struct msy_back_op *op)
+static meshsync_status sum_op(struct sum *sum, const struct msy_pathlog_change *found,
+                              const struct msy_pathlog_op *op)
 {
     const struct msy_op_place place = {.index = op->index, .at = op->at};
     const struct msy_dot dot = {.actor = found->actor, .seq = found->seq, .index = op->index};
@@ -65,20 +65,20 @@ static meshsync_status sum_op(struct sum *sum, const struct msy_back_change *fou
 static meshsync_status sum_counter(struct sum *sum, meshsync_bytes path, uint64_t lsn)
 {
     while (lsn != 0) {
-        struct msy_back_change *found = NULL;
-        const struct msy_back_op *ops = NULL;
+        struct msy_pathlog_change *found = NULL;
+        const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
         uint64_t before = 0;
-        meshsync_status status = msy_back_change(&sum->without.back, lsn, &found);
+        meshsync_status status = msy_pathlog_change(&sum->rewind.pathlog, lsn, &found);
         if (status != MESHSYNC_OK) {
             return status;
         }
-        msy_back_ops(found, msy_key_name(sum->without.collection), path, &ops, &count);
+        msy_pathlog_ops(found, msy_key_name(sum->rewind.collection), path, &ops, &count);
         for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-            struct msy_back_said decoded;
-            msy_back_read(found, &ops[i], &decoded);
+            struct msy_pathlog_decoded decoded;
+            msy_pathlog_read(found, &ops[i], &decoded);
             before = ops[i].before > before ? ops[i].before : before;
-            if ((decoded.kind == MSY_OP_ADD || decoded.kind == MSY_OP_RESET) && found->counts &&
+            if ((decoded.kind == MSY_OP_ADD || decoded.kind == MSY_OP_RESET) && found->authorized &&
                 msy_cut_has(sum->cut, lsn)) {
                 status = sum_op(sum, found, &ops[i]);
             }
@@ -95,14 +95,14 @@ static meshsync_status sum_counter(struct sum *sum, meshsync_bytes path, uint64_
 static meshsync_status sum_restored(struct sum *sum, meshsync_bytes path,
                                     const struct msy_leaf_entry *entry)
 {
-    struct msy_back_change *found = NULL;
-    const struct msy_back_op *ops = NULL;
+    struct msy_pathlog_change *found = NULL;
+    const struct msy_pathlog_op *ops = NULL;
     uint32_t count = 0;
-    meshsync_status status = msy_back_change(&sum->without.back, entry->lsn, &found);
+    meshsync_status status = msy_pathlog_change(&sum->rewind.pathlog, entry->lsn, &found);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    msy_back_ops(found, msy_key_name(sum->without.collection), path, &ops, &count);
+    msy_pathlog_ops(found, msy_key_name(sum->rewind.collection), path, &ops, &count);
     for (uint32_t i = 0; i < count; i++) {
         if (ops[i].index == entry->index) {
             return sum_op(sum, found, &ops[i]);
@@ -113,11 +113,11 @@ static meshsync_status sum_restored(struct sum *sum, meshsync_bytes path,
 
 static meshsync_status sum_entry(struct sum *sum, const struct msy_leaf_entry *entry)
 {
-    struct sum_author *name = &sum->names[entry->lsn & (SUM_AUTHORS - 1)];
+    struct sum_author *name = &sum->authors[entry->lsn & (SUM_AUTHORS - 1)];
     if (name->lsn != entry->lsn) {
         struct msy_record record;
         meshsync_status status =
-            msy_control_named(sum->txn, sum->space, entry->lsn, &record, &sum->header);
+            msy_control_record_at(sum->txn, sum->space, entry->lsn, &record, &sum->header);
         if (status == MESHSYNC_OK) {
             status = msy_control_header(&record, &sum->header);
         }
@@ -138,11 +138,11 @@ static meshsync_status sum_leaf(struct sum *sum, meshsync_bytes key, meshsync_by
     const meshsync_bytes path =
         msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES);
     meshsync_status status =
-        msy_store_doubt_leaf(sum->txn, key, msy_leaf_read(&sum->leaf, key, value));
+        msy_store_flag_leaf(sum->txn, key, msy_leaf_read(&sum->leaf, key, value));
     const uint64_t last = sum->leaf.last_lsn;
     const bool counter = sum->leaf.has_counter;
     if (status == MESHSYNC_OK && sum->cut != NULL) {
-        status = msy_without(&sum->without, key, &sum->leaf);
+        status = msy_rewind(&sum->rewind, key, &sum->leaf);
     }
     for (uint32_t i = 0; i < sum->leaf.entries_count && status == MESHSYNC_OK; i++) {
         const struct msy_leaf_entry *entry = &sum->leaf.entries[i];
@@ -205,13 +205,13 @@ static meshsync_status sum_open(struct msy_alloc *alloc, struct msy_store_txn *t
     sum->space = space;
     msy_leaf_init(&sum->leaf, alloc);
     msy_change_init(&sum->change, alloc);
-    return msy_without_init(&sum->without, alloc, txn, space);
+    return msy_rewind_init(&sum->rewind, alloc, txn, space);
 }
 
 static void sum_close(struct msy_alloc *alloc, struct sum *sum)
 {
     if (sum != NULL) {
-        msy_without_fini(&sum->without);
+        msy_rewind_fini(&sum->rewind);
         msy_change_fini(&sum->change);
         msy_leaf_fini(&sum->leaf);
         msy_free(alloc, sum, sizeof *sum);
@@ -231,14 +231,14 @@ meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *
     *entries = 0;
     meshsync_status status = sum_open(cut->gaps.alloc, txn, space, &sum);
     if (status == MESHSYNC_OK) {
-        status = msy_cut_kept(cut, txn, space, MSY_FLOORS_ALL);
+        status = msy_cut_retained(cut, txn, space, MSY_WATERMARKS_HIGHEST);
     }
     if (status == MESHSYNC_OK) { /* A cut from before an upgrade keeps its old digest. */
         status = msy_access_totals(txn, space, sum_cut_has, cut, &sum->totals);
     }
     if (status == MESHSYNC_OK) {
         sum->cut = cut;
-        msy_cut_apply(cut, &sum->without);
+        msy_cut_apply(cut, &sum->rewind);
         status = sum_all(sum, digest, entries);
     }
     sum_close(cut->gaps.alloc, sum);

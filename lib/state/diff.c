@@ -8,7 +8,7 @@
 #include "base/path.h"
 #include "state/view.h"
 
-void msy_diff_init(struct msy_diff *diff, struct msy_alloc *alloc, const struct msy_diff_of *of)
+void msy_diff_init(struct msy_diff *diff, struct msy_alloc *alloc, const struct msy_diff_params *of)
 {
     const struct msy_cut *before = of->before;
     const struct msy_cut *after = of->after;
@@ -29,20 +29,21 @@ void msy_diff_init(struct msy_diff *diff, struct msy_alloc *alloc, const struct 
 
 static meshsync_status diff_init_rewind(struct msy_diff *diff, size_t place, uint64_t last_lsn)
 {
-    struct msy_without *rewind = &diff->without[place];
-    meshsync_status status = msy_without_init(rewind, diff->alloc, diff->txn, diff->space);
-    uint32_t collection = MSY_FLOORS_ALL;
-    if (status == MESHSYNC_OK && diff->collection.len > 0 && msy_store_forgot(diff->txn)) {
+    struct msy_rewind *rewind = &diff->rewinds[place];
+    meshsync_status status = msy_rewind_init(rewind, diff->alloc, diff->txn, diff->space);
+    uint32_t collection = MSY_WATERMARKS_HIGHEST;
+    if (status == MESHSYNC_OK && diff->collection.len > 0 && msy_store_has_compacted(diff->txn)) {
         status = msy_control_number(diff->txn, diff->space, diff->collection, &collection);
-        collection = status == MESHSYNC_OK ? collection : MSY_FLOORS_ANY; /* It has no data. */
+        collection =
+            status == MESHSYNC_OK ? collection : MSY_WATERMARKS_LOWEST; /* It has no data. */
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_cut_kept(diff->cuts[place], diff->txn, diff->space, collection);
+        status = msy_cut_retained(diff->cuts[place], diff->txn, diff->space, collection);
     }
     msy_cut_apply(diff->cuts[place], rewind);
     /* A cut that contains the whole log needs no rewind. */
-    diff->views[place].without = rewind->from > last_lsn ? NULL : rewind;
+    diff->views[place].rewind = rewind->from > last_lsn ? NULL : rewind;
     return status;
 }
 
@@ -73,8 +74,8 @@ static void diff_free_filter(struct msy_diff *diff)
 void msy_diff_end(struct msy_diff *diff)
 {
     for (size_t i = 0; i < 2; i++) {
-        if (diff->without[i].back.alloc != NULL) {
-            msy_without_fini(&diff->without[i]);
+        if (diff->rewinds[i].pathlog.alloc != NULL) {
+            msy_rewind_fini(&diff->rewinds[i]);
         }
         if (diff->views[i].alloc != NULL) {
             msy_view_fini(&diff->views[i]);
@@ -84,7 +85,7 @@ void msy_diff_end(struct msy_diff *diff)
     diff_free_filter(diff);
     msy_free(diff->alloc, diff->paths, diff->paths_cap * sizeof *diff->paths);
     memset(diff->views, 0, sizeof diff->views);
-    memset(diff->without, 0, sizeof diff->without);
+    memset(diff->rewinds, 0, sizeof diff->rewinds);
     diff->iter = NULL;
     diff->txn = NULL;
     diff->paths = NULL;
@@ -177,12 +178,12 @@ static bool diff_wants(const struct msy_diff *diff, meshsync_bytes collection, m
 /* Collects the paths that one change wrote. */
 static meshsync_status diff_change(struct msy_diff *diff, uint64_t lsn)
 {
-    struct msy_back_change *found = NULL;
-    meshsync_status status = msy_back_change(&diff->without[0].back, lsn, &found);
+    struct msy_pathlog_change *found = NULL;
+    meshsync_status status = msy_pathlog_change(&diff->rewinds[0].pathlog, lsn, &found);
     for (uint32_t i = 0; status == MESHSYNC_OK && i < found->ops_count; i++) {
         const meshsync_bytes collection = found->collections[found->ops[i].collection];
-        struct msy_back_said decoded;
-        msy_back_read(found, &found->ops[i], &decoded);
+        struct msy_pathlog_decoded decoded;
+        msy_pathlog_read(found, &found->ops[i], &decoded);
         if (diff_wants(diff, collection, decoded.path)) {
             const struct msy_diff_path path = {.collection = collection.data,
                                                .collection_len = (uint8_t)collection.len,
@@ -258,8 +259,8 @@ static meshsync_status diff_want(struct msy_diff *diff)
         diff_want_path(diff, msy_bytes(path->path, path->path_len));
     }
     for (size_t i = 0; i < 2; i++) {
-        if (diff->views[i].without != NULL) {
-            msy_back_want(&diff->without[i].back, diff_is_wanted, diff);
+        if (diff->views[i].rewind != NULL) {
+            msy_pathlog_filter(&diff->rewinds[i].pathlog, diff_is_wanted, diff);
         }
     }
     return MESHSYNC_OK;
@@ -268,8 +269,8 @@ static meshsync_status diff_want(struct msy_diff *diff)
 static void diff_want_all(struct msy_diff *diff)
 {
     for (size_t i = 0; i < 2 && diff->wanted != NULL; i++) {
-        if (diff->views[i].without != NULL) {
-            msy_back_want(&diff->without[i].back, NULL, NULL);
+        if (diff->views[i].rewind != NULL) {
+            msy_pathlog_filter(&diff->rewinds[i].pathlog, NULL, NULL);
         }
     }
     diff_free_filter(diff);
@@ -424,15 +425,15 @@ meshsync_status msy_diff_next(struct msy_diff *diff, meshsync_difference *differ
 {
     meshsync_status status = MESHSYNC_E_NOT_FOUND;
     while (status == MESHSYNC_E_NOT_FOUND) {
-        if (!diff->untold) {
+        if (!diff->pending) {
             status = diff_step(diff, error);
             if (status != MESHSYNC_OK) {
                 return status;
             }
-            diff->untold = true;
+            diff->pending = true;
         }
         status = diff_compare(diff, difference, error);
-        diff->untold = status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND;
+        diff->pending = status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND;
     }
     return status;
 }

@@ -29,8 +29,9 @@ meshsync_status msy_collection_digest(struct msy_store_txn *txn, uint32_t space,
     return digest_row(txn, space, collection, entries, digest);
 }
 
-meshsync_status msy_collection_tell(struct msy_store_txn *txn, uint32_t space,
-                                    const struct msy_schema *schema, meshsync_collection_info *info)
+meshsync_status msy_collection_describe(struct msy_store_txn *txn, uint32_t space,
+                                        const struct msy_schema *schema,
+                                        meshsync_collection_info *info)
 {
     memset(info, 0, sizeof *info);
     info->type = schema->type;

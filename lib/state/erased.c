@@ -33,28 +33,28 @@ meshsync_status msy_erased_newest(struct msy_store_txn *txn, struct msy_alloc *a
 meshsync_status msy_erased_init(struct msy_erased *erased, struct msy_alloc *alloc,
                                 struct msy_store_txn *txn, uint32_t space)
 {
-    msy_back_init(&erased->back, alloc, txn, space);
+    msy_pathlog_init(&erased->pathlog, alloc, txn, space);
     return msy_erased_newest(txn, alloc, space, &erased->next);
 }
 
 void msy_erased_fini(struct msy_erased *erased)
 {
-    msy_back_fini(&erased->back);
+    msy_pathlog_fini(&erased->pathlog);
 }
 
 meshsync_status msy_erased_next(struct msy_erased *erased)
 {
-    const struct msy_back_op *ops = NULL;
+    const struct msy_pathlog_op *ops = NULL;
     struct msy_record record;
     uint32_t count = 0;
-    meshsync_status status = erased->next == 0
-                                 ? MESHSYNC_E_END
-                                 : msy_back_change(&erased->back, erased->next, &erased->change);
+    meshsync_status status =
+        erased->next == 0 ? MESHSYNC_E_END
+                          : msy_pathlog_change(&erased->pathlog, erased->next, &erased->change);
     if (status == MESHSYNC_OK) {
-        status = msy_history_record_raw(erased->back.txn, erased->next, &record);
+        status = msy_history_record_raw(erased->pathlog.txn, erased->next, &record);
     }
     if (status == MESHSYNC_OK) {
-        msy_back_ops(erased->change, msy_key_name(""), erased_path(), &ops, &count);
+        msy_pathlog_ops(erased->change, msy_key_name(""), erased_path(), &ops, &count);
         erased->done = (record.flags & MSY_RECORD_ERASED) != 0;
         erased->next = count > 0 ? ops[0].before : 0;
     }
@@ -71,8 +71,8 @@ meshsync_status msy_erased_last(struct msy_store_txn *txn, struct msy_alloc *all
     }
     tip->seq = 0;
     if (status == MESHSYNC_OK) {
-        *tip = msy_without_tip(erased.change);
-        status = msy_history_name(txn, space, tip);
+        *tip = msy_rewind_tip(erased.change);
+        status = msy_history_resolve_tip(txn, space, tip);
     }
     msy_erased_fini(&erased);
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;

@@ -17,9 +17,9 @@ meshsync_status msy_erased_newest(struct msy_store_txn *txn, struct msy_alloc *a
 
 /* Iterator over the erasures, newest first. */
 struct msy_erased {
-    struct msy_back back;
-    uint64_t next;                  /* LSN of the next erasure, or 0 at the end. */
-    struct msy_back_change *change; /* The current erasure; valid until the next lookup. */
+    struct msy_pathlog pathlog;
+    uint64_t next;                     /* LSN of the next erasure, or 0 at the end. */
+    struct msy_pathlog_change *change; /* The current erasure; valid until the next lookup. */
     bool done;
 };
 /* The caller must call msy_erased_fini(), even after a failure. */

@@ -22,9 +22,9 @@ static void feed_cursor(const uint8_t *store_id, uint32_t space, uint64_t lsn, u
     msy_put_be32(cursor->bytes + 20, op);
 }
 
-/* Appends the position of the last invalidation mark seen (struct msy_marked) to a cursor. The LSN
- * alone is not always enough, because a mark can be added without a new log record. The value 0
- * means that an OVERFLOW event is still pending. */
+/* Appends the position of the last invalidation mark seen (struct msy_invalidation) to a cursor.
+ * The LSN alone is not always enough, because a mark can be added without a new log record. The
+ * value 0 means that an OVERFLOW event is still pending. */
 static void feed_cursor_marked(meshsync_cursor *cursor, uint64_t marked_at)
 {
     cursor->len = MSY_CURSOR_MARKED_BYTES;
@@ -34,8 +34,8 @@ static void feed_cursor_marked(meshsync_cursor *cursor, uint64_t marked_at)
 /* Sets feed->outdated if a new invalidation mark affects events that were already delivered. */
 static meshsync_status feed_check_marks(struct msy_feed_reader *feed, struct msy_store_txn *txn)
 {
-    struct msy_marked marked;
-    meshsync_status status = msy_history_marked(txn, feed->space, &marked);
+    struct msy_invalidation marked;
+    meshsync_status status = msy_history_invalidation(txn, feed->space, &marked);
     if (status == MESHSYNC_OK && marked.at > feed->marked_at) {
         feed->marked_at = marked.at;
         feed->outdated = feed->outdated || marked.from < feed->next_lsn ||
@@ -48,15 +48,15 @@ static meshsync_status feed_check_marks(struct msy_feed_reader *feed, struct msy
 static meshsync_status feed_fresh(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                                   meshsync_error *error)
 {
-    struct msy_floor watermark;
+    struct msy_watermark watermark;
     meshsync_status status = feed_check_marks(feed, txn);
     feed->outdated = false;
     if (status == MESHSYNC_OK) {
-        status = msy_floors_read(txn, feed->space, MSY_FLOORS_ANY, &watermark);
-        feed->floor = watermark.lsn;
+        status = msy_watermarks_read(txn, feed->space, MSY_WATERMARKS_LOWEST, &watermark);
+        feed->watermark = watermark.lsn;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_floors_moves(txn, feed->space, &feed->moves);
+        status = msy_watermarks_progress(txn, feed->space, &feed->moves);
     }
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
 }
@@ -117,11 +117,11 @@ meshsync_status msy_feed_after(struct msy_store_txn *txn, uint32_t space, uint64
 
 meshsync_status msy_feed_end(struct msy_store_txn *txn, uint32_t space, meshsync_cursor *cursor)
 {
-    struct msy_marked marked;
+    struct msy_invalidation marked;
     uint64_t last = 0;
     meshsync_status status = msy_history_last_lsn(txn, &last);
     if (status == MESHSYNC_OK) {
-        status = msy_history_marked(txn, space, &marked);
+        status = msy_history_invalidation(txn, space, &marked);
     }
     if (status == MESHSYNC_OK) {
         status = msy_feed_after(txn, space, last, cursor);
@@ -195,19 +195,20 @@ void msy_feed_fini(struct msy_feed_reader *feed)
 static meshsync_status feed_has_events(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                                        uint64_t lsn, const struct msy_record *record, bool *counts)
 {
-    struct msy_floor watermark;
+    struct msy_watermark watermark;
     *counts = record->space == feed->space;
     meshsync_status status = MESHSYNC_OK;
     if (*counts && msy_record_lacks_ops(record)) {
         uint64_t moves = feed->moves;
-        status = msy_floor_read(txn, feed->space, &watermark);
-        if (status == MESHSYNC_OK && !feed->outdated && lsn >= feed->floor && lsn < watermark.lsn) {
-            status = msy_floors_moves(txn, feed->space, &moves);
+        status = msy_watermark_read(txn, feed->space, &watermark);
+        if (status == MESHSYNC_OK && !feed->outdated && lsn >= feed->watermark &&
+            lsn < watermark.lsn) {
+            status = msy_watermarks_progress(txn, feed->space, &moves);
         }
         feed->outdated = feed->outdated || moves != feed->moves;
-        *counts = !msy_record_forgotten(record);
+        *counts = !msy_record_is_stub(record);
     }
-    return status == MESHSYNC_OK && *counts ? msy_history_counts(txn, feed->space, lsn, counts)
+    return status == MESHSYNC_OK && *counts ? msy_history_authorized(txn, feed->space, lsn, counts)
                                             : status;
 }
 
@@ -244,7 +245,7 @@ static meshsync_status feed_load(struct msy_feed_reader *feed, struct msy_store_
         return status;
     }
     status = msy_change_parse(feed->change, msy_buf_bytes(&feed->copy), NULL);
-    if (status == MESHSYNC_OK && !msy_record_sealed(&record)) {
+    if (status == MESHSYNC_OK && !msy_record_has_checksum(&record)) {
         status = msy_change_check(&msy_hasher_default, feed->change, record.hash, &feed->hashes);
     }
     if (status != MESHSYNC_OK) {
@@ -259,7 +260,7 @@ static meshsync_status feed_load(struct msy_feed_reader *feed, struct msy_store_
     }
     struct msy_tip tip = {.actor = feed->change->header.actor, .seq = feed->change->header.seq};
     memcpy(tip.hash, record.hash, sizeof tip.hash);
-    status = msy_history_name(txn, feed->space, &tip);
+    status = msy_history_resolve_tip(txn, feed->space, &tip);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -314,7 +315,7 @@ static meshsync_status feed_fill(struct msy_feed_reader *feed, uint32_t index,
     event->collection = feed->name;
     event->key = op->path;
     event->type = msy_feed_type(op->kind, name.len == 0);
-    (void)msy_value_show(op->payload, &event->value);
+    (void)msy_value_decode_timed(op->payload, &event->value);
     event->hlc = change->header.hlc;
     event->lsn = feed->parsed_lsn;
     event->op_index = index;

@@ -15,13 +15,13 @@
 
 /* ---- Max-heap of LSNs ---- */
 
-static meshsync_status keylog_push(struct msy_trace *keylog, uint64_t lsn)
+static meshsync_status keylog_push(struct msy_keylog *keylog, uint64_t lsn)
 {
     uint32_t at = keylog->lsns_count;
     if (lsn == 0) {
         return MESHSYNC_OK;
     }
-    if (at >= MSY_TRACE_PATHS_MAX) {
+    if (at >= MSY_KEYLOG_PATHS_MAX) {
         return MESHSYNC_E_LIMIT;
     }
     if (!msy_array_grow(keylog->alloc, &keylog->lsns, &keylog->lsns_cap, at + 1,
@@ -37,7 +37,7 @@ static meshsync_status keylog_push(struct msy_trace *keylog, uint64_t lsn)
     return MESHSYNC_OK;
 }
 
-static void keylog_pop(struct msy_trace *keylog)
+static void keylog_pop(struct msy_keylog *keylog)
 {
     uint64_t *lsns = keylog->lsns;
     uint32_t count = keylog->lsns_count - 1;
@@ -59,16 +59,16 @@ static void keylog_pop(struct msy_trace *keylog)
 /* ---- Opening ---- */
 
 /* Pushes the last change that wrote a leaf onto the heap. */
-static meshsync_status keylog_leaf(struct msy_trace *keylog, struct msy_store_txn *txn,
+static meshsync_status keylog_leaf(struct msy_keylog *keylog, struct msy_store_txn *txn,
                                    struct msy_leaf *leaf, meshsync_bytes key, meshsync_bytes value)
 {
-    meshsync_status status = msy_store_doubt_leaf(txn, key, msy_leaf_read(leaf, key, value));
+    meshsync_status status = msy_store_flag_leaf(txn, key, msy_leaf_read(leaf, key, value));
     if (status == MESHSYNC_OK) {
         status = keylog_push(keylog, leaf->last_lsn);
     }
     /* A stub has no link to the previous write, which may still be live. After compaction, push the
      * change of every live entry too. */
-    const uint32_t count = msy_store_forgot(txn) ? leaf->entries_count : 0;
+    const uint32_t count = msy_store_has_compacted(txn) ? leaf->entries_count : 0;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         const uint64_t lsn = leaf->entries[i].lsn;
         status = lsn != leaf->last_lsn ? keylog_push(keylog, lsn) : status;
@@ -76,7 +76,7 @@ static meshsync_status keylog_leaf(struct msy_trace *keylog, struct msy_store_tx
     return status;
 }
 
-static meshsync_status keylog_leaves(struct msy_trace *keylog, struct msy_store_txn *txn,
+static meshsync_status keylog_leaves(struct msy_keylog *keylog, struct msy_store_txn *txn,
                                      struct msy_leaf *leaf, uint32_t collection)
 {
     uint8_t bytes[MSY_KEY_BYTES_MAX];
@@ -103,8 +103,8 @@ static meshsync_status keylog_leaves(struct msy_trace *keylog, struct msy_store_
     return status;
 }
 
-meshsync_status msy_trace_init(struct msy_trace *keylog, struct msy_alloc *alloc,
-                               const struct msy_trace_of *of, meshsync_error *error)
+meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *alloc,
+                                const struct msy_keylog_query *of, meshsync_error *error)
 {
     struct msy_schema schema;
     struct msy_leaf leaf;
@@ -114,9 +114,9 @@ meshsync_status msy_trace_init(struct msy_trace *keylog, struct msy_alloc *alloc
     memcpy(keylog->path, of->path.data, of->path.len);
     keylog->path_len = of->path.len;
     msy_buf_init(&keylog->copy, alloc, MSY_CHANGE_BYTES_MAX);
-    msy_back_init(&keylog->back, alloc, of->txn, of->space);
-    keylog->back.copy = &keylog->copy;
-    msy_lineage_init(&keylog->room, alloc);
+    msy_pathlog_init(&keylog->pathlog, alloc, of->txn, of->space);
+    keylog->pathlog.copy = &keylog->copy;
+    msy_lineage_init(&keylog->lineage_buf, alloc);
     keylog->lineage.size = sizeof keylog->lineage;
     meshsync_status status = msy_schema_find(of->txn, of->space, of->collection, &schema);
     if (status != MESHSYNC_OK) {
@@ -135,40 +135,40 @@ meshsync_status msy_trace_init(struct msy_trace *keylog, struct msy_alloc *alloc
     if (status == MESHSYNC_E_LIMIT) {
         return msy_fail(error, status,
                         "the path has more than %d descendants; request the history of one of them",
-                        MSY_TRACE_PATHS_MAX);
+                        MSY_KEYLOG_PATHS_MAX);
     }
     return status == MESHSYNC_OK
                ? status
                : msy_fail(error, status, "the history of the path cannot be read");
 }
 
-void msy_trace_fini(struct msy_trace *keylog)
+void msy_keylog_fini(struct msy_keylog *keylog)
 {
-    msy_back_fini(&keylog->back);
+    msy_pathlog_fini(&keylog->pathlog);
     msy_buf_fini(&keylog->copy);
-    msy_lineage_fini(&keylog->room);
+    msy_lineage_fini(&keylog->lineage_buf);
     msy_free(keylog->alloc, keylog->lsns, keylog->lsns_cap * sizeof *keylog->lsns);
     msy_free(keylog->alloc, keylog->ops, keylog->ops_cap * sizeof *keylog->ops);
 }
 
 /* ---- Reading ---- */
 
-static meshsync_status keylog_report_op(struct msy_trace *keylog,
-                                        const struct msy_back_change *found,
-                                        const struct msy_back_op *at)
+static meshsync_status keylog_report_op(struct msy_keylog *keylog,
+                                        const struct msy_pathlog_change *found,
+                                        const struct msy_pathlog_op *at)
 {
-    struct msy_back_said decoded;
+    struct msy_pathlog_decoded decoded;
     if (!msy_array_grow(keylog->alloc, &keylog->ops, &keylog->ops_cap, keylog->ops_count + 1,
                         sizeof *keylog->ops)) {
         return MESHSYNC_E_NO_MEMORY;
     }
     meshsync_history_op *reported = &keylog->ops[keylog->ops_count];
     memset(reported, 0, sizeof *reported);
-    msy_back_read(found, at, &decoded);
+    msy_pathlog_read(found, at, &decoded);
     reported->key = decoded.path;
-    reported->type = at->blank ? MESHSYNC_EVENT_ERASED : msy_feed_type(decoded.kind, false);
+    reported->type = at->redacted ? MESHSYNC_EVENT_ERASED : msy_feed_type(decoded.kind, false);
     if (decoded.kind == MSY_OP_VALUE || decoded.kind == MSY_OP_ADD) {
-        (void)msy_value_show(decoded.payload, &reported->value);
+        (void)msy_value_decode_timed(decoded.payload, &reported->value);
     }
     keylog->ops_count += 1;
     return MESHSYNC_OK;
@@ -176,38 +176,40 @@ static meshsync_status keylog_report_op(struct msy_trace *keylog,
 
 /* Pushes the previous write to the op's path. It replaces the heap entry of the change just
  * returned, so the heap has capacity for it. */
-static meshsync_status keylog_follow(struct msy_trace *keylog, const struct msy_back_change *found,
-                                     const struct msy_back_op *at)
+static meshsync_status keylog_follow(struct msy_keylog *keylog,
+                                     const struct msy_pathlog_change *found,
+                                     const struct msy_pathlog_op *at)
 {
     (void)found;
     return keylog_push(keylog, at->before);
 }
 
-typedef meshsync_status (*keylog_fn)(struct msy_trace *keylog, const struct msy_back_change *found,
-                                     const struct msy_back_op *at);
+typedef meshsync_status (*keylog_fn)(struct msy_keylog *keylog,
+                                     const struct msy_pathlog_change *found,
+                                     const struct msy_pathlog_op *at);
 
 /* Visits a change's ops at the path, its descendants and its ancestors. At an ancestor only CLEAR
  * ops are reported, but the history links of all ops are followed. */
-static meshsync_status keylog_visit(struct msy_trace *keylog, const struct msy_back_change *found,
-                                    keylog_fn visit)
+static meshsync_status keylog_visit(struct msy_keylog *keylog,
+                                    const struct msy_pathlog_change *found, keylog_fn visit)
 {
     meshsync_bytes collection = msy_key_name(keylog->collection);
     meshsync_bytes path = msy_bytes(keylog->path, keylog->path_len);
-    const struct msy_back_op *ops = NULL;
+    const struct msy_pathlog_op *ops = NULL;
     uint32_t count = 0;
     meshsync_status status = MESHSYNC_OK;
     for (size_t len = msy_path_first_bytes(path); len < path.len && status == MESHSYNC_OK;
          len += msy_path_first_bytes(msy_bytes(path.data + len, path.len - len))) {
-        msy_back_ops(found, collection, msy_bytes(path.data, len), &ops, &count);
+        msy_pathlog_ops(found, collection, msy_bytes(path.data, len), &ops, &count);
         for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-            struct msy_back_said decoded;
-            msy_back_read(found, &ops[i], &decoded);
+            struct msy_pathlog_decoded decoded;
+            msy_pathlog_read(found, &ops[i], &decoded);
             status = decoded.kind == MSY_OP_CLEAR || visit == keylog_follow
                          ? visit(keylog, found, &ops[i])
                          : status;
         }
     }
-    msy_back_below(found, collection, path, &ops, &count);
+    msy_pathlog_below(found, collection, path, &ops, &count);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         status = visit(keylog, found, &ops[i]);
     }
@@ -215,11 +217,11 @@ static meshsync_status keylog_visit(struct msy_trace *keylog, const struct msy_b
 }
 
 /* Reads a change's header and looks up its author, chain and lineage. */
-static meshsync_status keylog_read(struct msy_trace *keylog, struct msy_store_txn *txn,
-                                   const struct msy_back_change *found, struct msy_tip *tip,
+static meshsync_status keylog_read(struct msy_keylog *keylog, struct msy_store_txn *txn,
+                                   const struct msy_pathlog_change *found, struct msy_tip *tip,
                                    struct msy_epoch *epoch)
 {
-    struct msy_change_header *header = &keylog->back.parsed->header;
+    struct msy_change_header *header = &keylog->pathlog.parsed->header;
     meshsync_bytes header_bytes;
     meshsync_bytes body;
     const uint8_t *signature = NULL;
@@ -232,20 +234,21 @@ static meshsync_status keylog_read(struct msy_trace *keylog, struct msy_store_tx
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_history_name(txn, keylog->space, tip);
+    status = msy_history_resolve_tip(txn, keylog->space, tip);
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_device_name(txn, keylog->space, epoch->device, keylog->device_name);
-    return status == MESHSYNC_OK ? msy_lineage_read(&keylog->room, header->meta, &keylog->lineage)
-                                 : status;
+    return status == MESHSYNC_OK
+               ? msy_lineage_read(&keylog->lineage_buf, header->meta, &keylog->lineage)
+               : status;
 }
 
-static meshsync_status keylog_fill(struct msy_trace *keylog, struct msy_store_txn *txn,
-                                   const struct msy_back_change *found,
+static meshsync_status keylog_fill(struct msy_keylog *keylog, struct msy_store_txn *txn,
+                                   const struct msy_pathlog_change *found,
                                    meshsync_history_change *change)
 {
-    const struct msy_change_header *header = &keylog->back.parsed->header;
+    const struct msy_change_header *header = &keylog->pathlog.parsed->header;
     struct msy_epoch epoch;
     struct msy_tip tip = {.actor = found->actor, .seq = found->seq};
     memcpy(tip.hash, found->hash, sizeof tip.hash);
@@ -264,25 +267,25 @@ static meshsync_status keylog_fill(struct msy_trace *keylog, struct msy_store_tx
     memcpy(change->actor, found->actor.id, sizeof change->actor);
     memcpy(change->device, epoch.device, sizeof change->device);
     change->local = found->local ? 1 : 0;
-    change->excluded = found->counts ? 0 : 1;
+    change->excluded = found->authorized ? 0 : 1;
     return msy_token_make(&tip, 1, &change->version);
 }
 
-meshsync_status msy_trace_next(struct msy_trace *keylog, struct msy_store_txn *txn,
-                               meshsync_history_change *change, meshsync_error *error)
+meshsync_status msy_keylog_next(struct msy_keylog *keylog, struct msy_store_txn *txn,
+                                meshsync_history_change *change, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
-    keylog->back.txn = txn;
+    keylog->pathlog.txn = txn;
     keylog->ops_count = 0;
     while (status == MESHSYNC_OK && keylog->ops_count == 0) {
-        struct msy_back_change *found = NULL;
+        struct msy_pathlog_change *found = NULL;
         if (keylog->lsns_count == 0) {
             return MESHSYNC_E_END;
         }
         /* Leave the change on the heap until it is fully read, so that a failed call can be
          * retried. */
         const uint64_t lsn = keylog->lsns[0];
-        status = msy_back_change(&keylog->back, lsn, &found);
+        status = msy_pathlog_change(&keylog->pathlog, lsn, &found);
         if (status == MESHSYNC_OK) {
             status = keylog_visit(keylog, found, keylog_report_op);
         }

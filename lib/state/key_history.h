@@ -10,9 +10,9 @@
 #include "wire/lineage.h"
 
 /* Maximum number of paths at and below the requested path. Each needs 8 bytes. */
-enum { MSY_TRACE_PATHS_MAX = 1 << 20 };
+enum { MSY_KEYLOG_PATHS_MAX = 1 << 20 };
 
-struct msy_trace {
+struct msy_keylog {
     struct msy_alloc *alloc;
     uint32_t space;
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
@@ -21,29 +21,29 @@ struct msy_trace {
     uint64_t *lsns; /* Max-heap of the changes that are still to be returned. */
     uint32_t lsns_count, lsns_cap;
     struct msy_buf copy;
-    struct msy_back back;
+    struct msy_pathlog pathlog;
     meshsync_history_op *ops;
     uint32_t ops_count, ops_cap;
-    struct msy_lineage_room room;
+    struct msy_lineage_storage lineage_buf;
     meshsync_lineage lineage;
     char device_name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
 
 /* The path whose history is requested. All members are borrowed. */
-struct msy_trace_of {
+struct msy_keylog_query {
     struct msy_store_txn *txn;
     uint32_t space;
     meshsync_bytes collection; /* Collection name. */
     meshsync_bytes path;       /* Encoded path. */
 };
 /* Returns E_NOT_FOUND if the collection does not exist, or E_LIMIT if there are too many paths.
- * Every failure sets an error message. After a failure, only msy_trace_fini() may be called. */
-meshsync_status msy_trace_init(struct msy_trace *keylog, struct msy_alloc *alloc,
-                               const struct msy_trace_of *of, meshsync_error *error);
-void msy_trace_fini(struct msy_trace *keylog);
+ * Every failure sets an error message. After a failure, only msy_keylog_fini() may be called. */
+meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *alloc,
+                                const struct msy_keylog_query *of, meshsync_error *error);
+void msy_keylog_fini(struct msy_keylog *keylog);
 /* Gets the next change, whose pointers are valid until the next call. Returns E_END after the
  * last. */
-meshsync_status msy_trace_next(struct msy_trace *keylog, struct msy_store_txn *txn,
-                               meshsync_history_change *change, meshsync_error *error);
+meshsync_status msy_keylog_next(struct msy_keylog *keylog, struct msy_store_txn *txn,
+                                meshsync_history_change *change, meshsync_error *error);
 
 #endif

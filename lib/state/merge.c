@@ -111,14 +111,14 @@ static meshsync_status merge_value(const struct msy_view *view, uint32_t entry,
     meshsync_bytes payload;
     meshsync_status status = msy_control_payload(view->txn, &view->leaf.entries[entry], &payload);
     if (status == MESHSYNC_OK) {
-        *due_ms = msy_value_show(payload, value);
+        *due_ms = msy_value_decode_timed(payload, value);
     }
     return status;
 }
 
 static meshsync_status merge_extreme(struct msy_view *view, bool greatest, meshsync_value *value)
 {
-    meshsync_status status = merge_value(view, view->order[0].entry, value, &view->due_ms);
+    meshsync_status status = merge_value(view, view->order[0].entry, value, &view->expiry_ms);
     for (uint32_t i = 1; i < view->siblings_count && status == MESHSYNC_OK; i++) {
         meshsync_value other;
         uint64_t due_ms = 0;
@@ -127,7 +127,7 @@ static meshsync_status merge_extreme(struct msy_view *view, bool greatest, meshs
             int order = msy_value_compare(&other, value);
             if (greatest ? order >= 0 : order <= 0) {
                 *value = other; /* The later of two equal values wins. */
-                view->due_ms = due_ms;
+                view->expiry_ms = due_ms;
             }
         }
     }
@@ -186,7 +186,7 @@ static meshsync_status merge_custom(struct msy_view *view, meshsync_value *value
                                  view->schema.merge_version, &user);
     }
     meshsync_status status =
-        merge_value(view, view->order[view->siblings_count - 1].entry, value, &view->due_ms);
+        merge_value(view, view->order[view->siblings_count - 1].entry, value, &view->expiry_ms);
     if (status != MESHSYNC_OK || merge == NULL) {
         value->reserved = MESHSYNC_MERGE_MISSING;
         return status;
@@ -230,7 +230,7 @@ meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_
     view->siblings_count = count;
     if (count == 1) {
         /* A single value needs no ordering, so the log is not read. */
-        return merge_value(view, only, value, &view->due_ms);
+        return merge_value(view, only, value, &view->expiry_ms);
     }
     meshsync_status status = msy_merge_sort(view, kind);
     if (status != MESHSYNC_OK) {
@@ -242,6 +242,7 @@ meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_
         return merge_extreme(view, view->schema.view == MESHSYNC_VIEW_MAX, value);
     case MESHSYNC_VIEW_CUSTOM: return merge_custom(view, value);
     default: /* LWW, MV, and views from later releases. */
-        return merge_value(view, view->order[view->siblings_count - 1].entry, value, &view->due_ms);
+        return merge_value(view, view->order[view->siblings_count - 1].entry, value,
+                           &view->expiry_ms);
     }
 }

@@ -20,7 +20,7 @@ static uint64_t policy_history(meshsync_bytes elements)
         return MESHSYNC_HISTORY_ALL;
     }
     switch (kind) {
-    case MSY_HISTORY_UNSAID: return 0;
+    case MSY_HISTORY_UNSET: return 0;
     case MSY_HISTORY_LIVE: return MESHSYNC_HISTORY_LIVE;
     case MSY_HISTORY_SPAN: return amount > 0 ? amount : MESHSYNC_HISTORY_LIVE;
     default: return MESHSYNC_HISTORY_ALL;

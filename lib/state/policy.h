@@ -29,7 +29,7 @@ struct msy_policy {
 
 /* Values of the record's "history" element. Any other value retains all history. */
 enum msy_policy_history {
-    MSY_HISTORY_UNSAID = 0,
+    MSY_HISTORY_UNSET = 0,
     MSY_HISTORY_LIVE = 1,
     MSY_HISTORY_SPAN = 2,
     MSY_HISTORY_ALL = 4

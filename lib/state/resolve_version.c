@@ -20,7 +20,7 @@ enum { RESOLVE_TIPS_MAX = 10, HLC_COUNTER_BITS = 16 };
  * Unix seconds. */
 #define RESOLVE_SECONDS_MAX UINT64_C(100000000000)
 
-bool msy_moment_time(const char *text, uint64_t *ms)
+bool msy_resolve_parse_time(const char *text, uint64_t *ms)
 {
     return msy_date_parse(text, ms);
 }
@@ -39,7 +39,7 @@ static meshsync_status resolve_genesis(struct msy_store_txn *txn, uint32_t space
     uint64_t hlc = 0;
     meshsync_status status = msy_access_genesis(txn, space, &genesis->lsn);
     if (status == MESHSYNC_OK && genesis->lsn != 0) {
-        status = msy_control_stamp(txn, genesis->lsn, &hlc);
+        status = msy_control_timestamp(txn, genesis->lsn, &hlc);
     }
     genesis->ms = hlc >> HLC_COUNTER_BITS;
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
@@ -57,8 +57,8 @@ static meshsync_status resolve_too_early(uint64_t ms, uint64_t created_ms, meshs
             : "check the year and the zone (UTC if none is given), or choose a later time");
 }
 
-meshsync_status msy_moment_check_bound(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
-                                       bool strict, meshsync_error *error)
+meshsync_status msy_resolve_check_bound(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
+                                        bool strict, meshsync_error *error)
 {
     struct resolve_genesis genesis;
     meshsync_status status = resolve_genesis(txn, space, &genesis, error);
@@ -77,14 +77,14 @@ meshsync_status msy_moment_check_bound(struct msy_store_txn *txn, uint32_t space
 static meshsync_status resolve_clamp_to_watermarks(struct msy_store_txn *txn, uint32_t space,
                                                    uint64_t ms, uint64_t reached, uint64_t *lsn)
 {
-    struct msy_floor watermark = {.lsn = 0};
-    meshsync_status status = msy_floor_read(txn, space, &watermark);
+    struct msy_watermark watermark = {.lsn = 0};
+    meshsync_status status = msy_watermark_read(txn, space, &watermark);
     for (uint32_t collection = 0; status == MESHSYNC_OK; collection++) {
         if (reached < watermark.past && watermark.past > 1 &&
             watermark.hlc >> HLC_COUNTER_BITS > ms && watermark.past - 2 < *lsn) {
             *lsn = watermark.past - 2;
         }
-        status = msy_floors_next(txn, space, &collection, &watermark);
+        status = msy_watermarks_next(txn, space, &collection, &watermark);
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
@@ -100,12 +100,12 @@ static meshsync_status resolve_time(struct msy_store_txn *txn, uint32_t space, u
                                     uint64_t *lsn)
 {
     struct msy_change_header header;
-    struct msy_floor watermark;
+    struct msy_watermark watermark;
     uint64_t last = 0;
     meshsync_status status = msy_history_last_lsn(txn, &last);
     *lsn = last;
     if (status == MESHSYNC_OK) {
-        status = msy_floors_read(txn, space, MSY_FLOORS_ANY, &watermark);
+        status = msy_watermarks_read(txn, space, MSY_WATERMARKS_LOWEST, &watermark);
     }
     for (; last > 0 && status == MESHSYNC_OK; last--) {
         struct msy_record record;
@@ -120,7 +120,7 @@ static meshsync_status resolve_time(struct msy_store_txn *txn, uint32_t space, u
         if (status == MESHSYNC_OK && last < watermark.past) {
             break;
         }
-        if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
+        if (status == MESHSYNC_OK && msy_record_is_stub(&record)) {
             continue; /* A stub has no timestamp. */
         }
         if (status == MESHSYNC_OK && msy_change_parse_header(record.change, &header, &header_bytes,
@@ -151,7 +151,7 @@ static meshsync_status resolve_check(struct msy_store_txn *txn, uint32_t space, 
     if (ms < genesis.ms) {
         /* For a compacted space, report the history horizon instead. Also, if the founder's clock
          * was ahead, later changes can have earlier timestamps than the first change. */
-        status = msy_since_check(txn, space, MSY_FLOORS_ANY, lsn, error);
+        status = msy_horizon_check(txn, space, MSY_WATERMARKS_LOWEST, lsn, error);
         return status != MESHSYNC_OK || lsn >= genesis.lsn
                    ? status
                    : resolve_too_early(ms, genesis.ms, error);
@@ -214,18 +214,18 @@ static bool resolve_looks_like_time(const char *text)
     return *text == '\0' || *text == 'T' || *text == ' ';
 }
 
-bool msy_moment_taken(const char *text)
+bool msy_resolve_is_reserved(const char *text)
 {
     struct msy_tip tips[RESOLVE_TIPS_MAX];
     uint32_t count = 0;
     return resolve_looks_like_time(text) || resolve_read_token(text, tips, &count);
 }
 
-bool msy_moment_is_tag(struct msy_store_txn *txn, uint32_t space, const char *version)
+bool msy_resolve_is_tag(struct msy_store_txn *txn, uint32_t space, const char *version)
 {
     struct msy_tag tag;
     uint64_t ms = 0;
-    return version[0] != '\0' && !msy_moment_taken(version) &&
+    return version[0] != '\0' && !msy_resolve_is_reserved(version) &&
            (!msy_date_parse(version, &ms) ||
             msy_tag_find(txn, space, msy_key_name(version), &tag) != MESHSYNC_E_NOT_FOUND);
 }
@@ -256,15 +256,16 @@ static meshsync_status resolve_lsn(struct msy_store_txn *txn, uint32_t space, co
                                  : msy_fail(error, status, "cannot read the log for that time");
 }
 
-meshsync_status msy_moment_find(struct msy_store_txn *txn, uint32_t space, const char *version,
-                                struct msy_cut *cut, meshsync_error *error)
+meshsync_status msy_resolve_version(struct msy_store_txn *txn, uint32_t space, const char *version,
+                                    struct msy_cut *cut, meshsync_error *error)
 {
     uint64_t lsn = 0;
-    if (!msy_moment_is_tag(txn, space, version)) {
+    if (!msy_resolve_is_tag(txn, space, version)) {
         meshsync_status status = resolve_lsn(txn, space, version, &lsn, error);
         msy_cut_until(cut, lsn);
-        return status == MESHSYNC_OK ? msy_since_check(txn, space, MSY_FLOORS_ANY, cut->from, error)
-                                     : status;
+        return status == MESHSYNC_OK
+                   ? msy_horizon_check(txn, space, MSY_WATERMARKS_LOWEST, cut->from, error)
+                   : status;
     }
     return msy_tag_find_cut(txn, space, version, cut, error);
 }

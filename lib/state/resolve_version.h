@@ -13,21 +13,21 @@
  * - E_NOT_FOUND: this node lacks the tag or change, or joined the space after that time.
  * - E_FORGOTTEN: the version was compacted.
  */
-meshsync_status msy_moment_find(struct msy_store_txn *txn, uint32_t space, const char *version,
-                                struct msy_cut *cut, meshsync_error *error);
+meshsync_status msy_resolve_version(struct msy_store_txn *txn, uint32_t space, const char *version,
+                                    struct msy_cut *cut, meshsync_error *error);
 /* Returns true if text is reserved and cannot be a tag name: a version token, "now", or text that
  * starts like 2026-07-01 or "time:". Stored tags depend on this set, so it must not grow when new
  * time formats are added. */
-bool msy_moment_taken(const char *text);
+bool msy_resolve_is_reserved(const char *text);
 /* Returns true if a version should be interpreted as a tag name. An existing tag takes precedence
  * over a time. */
-bool msy_moment_is_tag(struct msy_store_txn *txn, uint32_t space, const char *version);
+bool msy_resolve_is_tag(struct msy_store_txn *txn, uint32_t space, const char *version);
 /* Validates one bound of a time range. Returns E_INVALID if it appears to be in Unix seconds or, if
  * strict is set, is more than a day before the space was created. The day of tolerance allows
  * "since an hour ago" in a newer space. */
-meshsync_status msy_moment_check_bound(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
-                                       bool strict, meshsync_error *error);
+meshsync_status msy_resolve_check_bound(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
+                                        bool strict, meshsync_error *error);
 /* Parses a time with msy_date_parse(). */
-bool msy_moment_time(const char *text, uint64_t *ms);
+bool msy_resolve_parse_time(const char *text, uint64_t *ms);
 
 #endif

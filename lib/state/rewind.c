@@ -14,14 +14,14 @@
 #include "state/rewind_counter.h"
 #include "wire/msgpack_check.h"
 
-meshsync_status msy_without_init(struct msy_without *rewind, struct msy_alloc *alloc,
-                                 struct msy_store_txn *txn, uint32_t space)
+meshsync_status msy_rewind_init(struct msy_rewind *rewind, struct msy_alloc *alloc,
+                                struct msy_store_txn *txn, uint32_t space)
 {
     struct msy_space_row_descriptor row = {.version = 0};
-    struct msy_floor watermark;
+    struct msy_watermark watermark;
     memset(rewind, 0, sizeof *rewind);
-    msy_back_init(&rewind->back, alloc, txn, space);
-    msy_remains_init(&rewind->remains, alloc);
+    msy_pathlog_init(&rewind->pathlog, alloc, txn, space);
+    msy_writers_init(&rewind->writers, alloc);
     msy_leaf_init(&rewind->resets, alloc);
     msy_vector_init(&rewind->vector, alloc);
     rewind->above_down_to = UINT64_MAX;
@@ -31,57 +31,57 @@ meshsync_status msy_without_init(struct msy_without *rewind, struct msy_alloc *a
     if (rewind->header == NULL || rewind->scratch == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    meshsync_status status = msy_floor_read(txn, space, &watermark);
-    rewind->past = watermark.past;
-    rewind->floor = watermark.lsn;
+    meshsync_status status = msy_watermark_read(txn, space, &watermark);
+    rewind->horizon = watermark.past;
+    rewind->watermark = watermark.lsn;
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_access_row(txn, space, &row);
-    rewind->by_name = status == MESHSYNC_OK && row.version > 1;
+    rewind->undo_by_ref = status == MESHSYNC_OK && row.version > 1;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-void msy_without_fini(struct msy_without *rewind)
+void msy_rewind_fini(struct msy_rewind *rewind)
 {
-    struct msy_alloc *alloc = rewind->back.alloc;
+    struct msy_alloc *alloc = rewind->pathlog.alloc;
     msy_free(alloc, rewind->header, sizeof *rewind->header);
     msy_free(alloc, rewind->scratch, sizeof *rewind->scratch);
     msy_free(alloc, rewind->names, rewind->names_cap * sizeof *rewind->names);
     msy_free(alloc, rewind->adds, rewind->adds_cap * sizeof *rewind->adds);
-    msy_free(alloc, rewind->taken, rewind->taken_cap * sizeof *rewind->taken);
+    msy_free(alloc, rewind->reset_ranges, rewind->reset_ranges_cap * sizeof *rewind->reset_ranges);
     msy_free(alloc, rewind->runs, rewind->runs_cap * sizeof *rewind->runs);
     msy_free(alloc, rewind->own.items, rewind->own.cap * sizeof *rewind->own.items);
     msy_free(alloc, rewind->removals.items, rewind->removals.cap * sizeof *rewind->removals.items);
     msy_vector_fini(&rewind->vector);
     msy_leaf_fini(&rewind->resets);
-    msy_remains_fini(&rewind->remains);
-    msy_back_fini(&rewind->back);
+    msy_writers_fini(&rewind->writers);
+    msy_pathlog_fini(&rewind->pathlog);
 }
 
-static bool rewind_selects(const struct msy_without *rewind, msy_counts_fn counts,
-                           const struct msy_back_change *found)
+static bool rewind_selects(const struct msy_rewind *rewind, msy_includes_fn counts,
+                           const struct msy_pathlog_change *found)
 {
-    const bool holds = found->counts || rewind->always;
+    const bool holds = found->authorized || rewind->always;
     return counts == NULL || found->lsn < rewind->from ? holds
                                                        : counts(rewind->user, found->lsn, holds);
 }
 
-void msy_without_forget(struct msy_without *rewind)
+void msy_rewind_invalidate(struct msy_rewind *rewind)
 {
-    msy_back_reset(&rewind->back);
-    msy_remains_fini(&rewind->remains);
+    msy_pathlog_reset(&rewind->pathlog);
+    msy_writers_fini(&rewind->writers);
     rewind->above_down_to = UINT64_MAX;
     rewind->vector_of = NULL;
-    rewind->early = MSY_WITHOUT_UNKNOWN;
+    rewind->early = MSY_REWIND_UNKNOWN;
 }
 
-bool msy_without_counts(const struct msy_without *rewind, const struct msy_back_change *found)
+bool msy_rewind_in_target(const struct msy_rewind *rewind, const struct msy_pathlog_change *found)
 {
     return found->lsn < rewind->until && rewind_selects(rewind, rewind->counts, found);
 }
 
-bool msy_without_counted(const struct msy_without *rewind, const struct msy_back_change *found)
+bool msy_rewind_in_source(const struct msy_rewind *rewind, const struct msy_pathlog_change *found)
 {
     return rewind_selects(rewind, rewind->counted, found);
 }
@@ -90,8 +90,8 @@ bool msy_without_counted(const struct msy_without *rewind, const struct msy_back
 
 static int rewind_dot_order(const void *a, const void *b)
 {
-    const struct msy_without_name *left = (const struct msy_without_name *)a;
-    const struct msy_without_name *right = (const struct msy_without_name *)b;
+    const struct msy_rewind_dot *left = (const struct msy_rewind_dot *)a;
+    const struct msy_rewind_dot *right = (const struct msy_rewind_dot *)b;
     if (left->ref.seq != right->ref.seq) {
         return left->ref.seq < right->ref.seq ? -1 : 1;
     }
@@ -102,11 +102,11 @@ static int rewind_dot_order(const void *a, const void *b)
     return order != 0 ? order : (left->index > right->index) - (left->index < right->index);
 }
 
-static struct msy_without_name *rewind_find(const struct msy_without *rewind,
-                                            const struct msy_ref *ref, uint32_t index)
+static struct msy_rewind_dot *rewind_find(const struct msy_rewind *rewind,
+                                          const struct msy_ref *ref, uint32_t index)
 {
-    const struct msy_without_name sought = {.ref = *ref, .index = index};
-    if (rewind->early == MSY_WITHOUT_SOME) {
+    const struct msy_rewind_dot sought = {.ref = *ref, .index = index};
+    if (rewind->early == MSY_REWIND_SOME) {
         uint32_t at = 0;
         return msy_array_find(rewind->names, rewind->names_count, sizeof *rewind->names, &sought,
                               rewind_dot_order, &at)
@@ -123,12 +123,12 @@ static struct msy_without_name *rewind_find(const struct msy_without *rewind,
 
 /* Removes a dot from the list when the walk reaches its op, because no older op can supersede it.
  * Returns true if the dot was on the list. */
-static bool rewind_take(struct msy_without *rewind, const struct msy_ref *ref, uint32_t index,
+static bool rewind_take(struct msy_rewind *rewind, const struct msy_ref *ref, uint32_t index,
                         bool *dead)
 {
-    struct msy_without_name *name = rewind_find(rewind, ref, index);
+    struct msy_rewind_dot *name = rewind_find(rewind, ref, index);
     *dead = name != NULL && name->dead;
-    if (name == NULL || rewind->early == MSY_WITHOUT_SOME) {
+    if (name == NULL || rewind->early == MSY_REWIND_SOME) {
         return name != NULL;
     }
     rewind->names_open -= name->dead ? 0 : 1;
@@ -137,23 +137,23 @@ static bool rewind_take(struct msy_without *rewind, const struct msy_ref *ref, u
     return true;
 }
 
-static meshsync_status rewind_list(struct msy_without *rewind, const struct msy_ref *ref,
+static meshsync_status rewind_list(struct msy_rewind *rewind, const struct msy_ref *ref,
                                    uint32_t index, bool dead)
 {
-    if (!msy_array_grow(rewind->back.alloc, &rewind->names, &rewind->names_cap,
+    if (!msy_array_grow(rewind->pathlog.alloc, &rewind->names, &rewind->names_cap,
                         rewind->names_count + 1, sizeof *rewind->names)) {
         return MESHSYNC_E_NO_MEMORY;
     }
     rewind->names[rewind->names_count] =
-        (struct msy_without_name){.ref = *ref, .index = index, .dead = dead};
+        (struct msy_rewind_dot){.ref = *ref, .index = index, .dead = dead};
     rewind->names_count += 1;
     return MESHSYNC_OK;
 }
 
-static meshsync_status rewind_kill(struct msy_without *rewind, const struct msy_ref *ref,
+static meshsync_status rewind_kill(struct msy_rewind *rewind, const struct msy_ref *ref,
                                    uint32_t index, bool counts)
 {
-    struct msy_without_name *name = rewind_find(rewind, ref, index);
+    struct msy_rewind_dot *name = rewind_find(rewind, ref, index);
     if (name != NULL) {
         rewind->names_open -= counts && !name->dead ? 1 : 0;
         name->dead = name->dead || counts;
@@ -165,21 +165,22 @@ static meshsync_status rewind_kill(struct msy_without *rewind, const struct msy_
 
 /* Records the dots that an op supersedes. For changes before `from`, only dots already on the list
  * matter, unless `all` is set. */
-static meshsync_status rewind_kills(struct msy_without *rewind, const struct msy_back_change *found,
-                                    struct msy_back_said *decoded)
+static meshsync_status rewind_kills(struct msy_rewind *rewind,
+                                    const struct msy_pathlog_change *found,
+                                    struct msy_pathlog_decoded *decoded)
 {
     const bool few = found->lsn < rewind->from && !rewind->all;
-    const bool counts = msy_without_counts(rewind, found);
-    const bool counted = msy_without_counted(rewind, found);
+    const bool counts = msy_rewind_in_target(rewind, found);
+    const bool counted = msy_rewind_in_source(rewind, found);
     meshsync_status status = MESHSYNC_OK;
-    if ((!counts && !counted) || rewind->early == MSY_WITHOUT_SOME) {
+    if ((!counts && !counted) || rewind->early == MSY_REWIND_SOME) {
         return MESHSYNC_OK;
     }
     rewind->killed = rewind->killed || (!counted && decoded->kills_count > 0);
     for (uint32_t i = 0; i < decoded->kills_count && status == MESHSYNC_OK; i++) {
         struct msy_ref ref;
         uint32_t index = 0;
-        msy_back_kill(found, decoded, &ref, &index);
+        msy_pathlog_next_kill(found, decoded, &ref, &index);
         if (!few || rewind_find(rewind, &ref, index) != NULL) {
             status = rewind_kill(rewind, &ref, index, counts);
         }
@@ -191,22 +192,23 @@ static meshsync_status rewind_kills(struct msy_without *rewind, const struct msy
 
 /* Finds the previous write to a path when the change at lsn has no link to it, because the change
  * is a stub or the path's empty leaf had been removed. */
-static meshsync_status rewind_cross_break(struct msy_without *rewind, meshsync_bytes path,
+static meshsync_status rewind_cross_break(struct msy_rewind *rewind, meshsync_bytes path,
                                           uint64_t lsn, uint64_t *before)
 {
-    const struct msy_remains_of of = {.txn = rewind->back.txn,
-                                      .space = rewind->back.space,
-                                      .collection = msy_key_name(rewind->collection),
-                                      .path = path,
-                                      .dead_too = rewind->from < rewind->floor};
+    const struct msy_writers_query of = {.txn = rewind->pathlog.txn,
+                                         .space = rewind->pathlog.space,
+                                         .collection = msy_key_name(rewind->collection),
+                                         .path = path,
+                                         .dead_too = rewind->from < rewind->watermark};
     *before = 0;
-    return rewind->past > 0 ? msy_remains_before(&rewind->remains, &of, lsn, before) : MESHSYNC_OK;
+    return rewind->horizon > 0 ? msy_writers_before(&rewind->writers, &of, lsn, before)
+                               : MESHSYNC_OK;
 }
 
 /* Sets *remains if the dot's change is still stored in full and compaction has not marked the dot
  * dead. */
-static meshsync_status rewind_dot_available(struct msy_without *rewind,
-                                            const struct msy_without_name *name, bool *remains)
+static meshsync_status rewind_dot_available(struct msy_rewind *rewind,
+                                            const struct msy_rewind_dot *name, bool *remains)
 {
     struct msy_record record;
     uint8_t prefix[8];
@@ -214,26 +216,26 @@ static meshsync_status rewind_dot_available(struct msy_without *rewind,
     bool dead = false;
     *remains = false;
     msy_put_be64(prefix, name->ref.hash_prefix);
-    meshsync_status status = msy_history_find(rewind->back.txn, rewind->back.space,
+    meshsync_status status = msy_history_find(rewind->pathlog.txn, rewind->pathlog.space,
                                               &name->ref.actor, name->ref.seq, prefix, &lsn);
     if (status == MESHSYNC_OK) {
-        status = msy_history_record_raw(rewind->back.txn, lsn, &record);
+        status = msy_history_record_raw(rewind->pathlog.txn, lsn, &record);
     }
-    if (status != MESHSYNC_OK || msy_record_forgotten(&record)) {
+    if (status != MESHSYNC_OK || msy_record_is_stub(&record)) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    status = msy_history_dead(rewind->back.txn, rewind->back.space, lsn, name->index, &dead);
+    status = msy_history_dead(rewind->pathlog.txn, rewind->pathlog.space, lsn, name->index, &dead);
     *remains = !dead;
     return status;
 }
 
 /* Marks unresolved dots as dead if they were compacted. At a break this is true of most dots, which
  * avoids searching the log for them. */
-static meshsync_status rewind_drop_compacted(struct msy_without *rewind)
+static meshsync_status rewind_drop_compacted(struct msy_rewind *rewind)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < rewind->names_count && status == MESHSYNC_OK; i++) {
-        struct msy_without_name *name = &rewind->names[i];
+        struct msy_rewind_dot *name = &rewind->names[i];
         bool remains = true;
         if (!name->dead) {
             status = rewind_dot_available(rewind, name, &remains);
@@ -248,27 +250,27 @@ static meshsync_status rewind_drop_compacted(struct msy_without *rewind)
 
 /* ---- CLEAR ops ---- */
 
-static meshsync_status rewind_add_clear(struct msy_without *rewind,
-                                        struct msy_without_clears *clears,
-                                        const struct msy_back_change *found, meshsync_bytes vector)
+static meshsync_status rewind_add_clear(struct msy_rewind *rewind, struct msy_rewind_clears *clears,
+                                        const struct msy_pathlog_change *found,
+                                        meshsync_bytes vector)
 {
-    const bool counted = msy_without_counted(rewind, found);
-    if (!msy_without_counts(rewind, found)) {
+    const bool counted = msy_rewind_in_source(rewind, found);
+    if (!msy_rewind_in_target(rewind, found)) {
         clears->undone = clears->undone || counted;
         return MESHSYNC_OK;
     }
     clears->done = clears->done || !counted;
-    if (!msy_array_grow(rewind->back.alloc, &clears->items, &clears->cap, clears->count + 1,
+    if (!msy_array_grow(rewind->pathlog.alloc, &clears->items, &clears->cap, clears->count + 1,
                         sizeof *clears->items)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    clears->items[clears->count] = (struct msy_without_clear){.lsn = found->lsn, .vector = vector};
+    clears->items[clears->count] = (struct msy_rewind_clear){.lsn = found->lsn, .vector = vector};
     clears->count += 1;
     return MESHSYNC_OK;
 }
 
 /* Collects the CLEAR ops in the history of one path, back to LSN down_to. */
-static meshsync_status rewind_removals_at(struct msy_without *rewind, meshsync_bytes key,
+static meshsync_status rewind_removals_at(struct msy_rewind *rewind, meshsync_bytes key,
                                           uint64_t down_to)
 {
     meshsync_bytes value;
@@ -276,34 +278,34 @@ static meshsync_status rewind_removals_at(struct msy_without *rewind, meshsync_b
     const meshsync_bytes path = {key.data + MSY_STATE_PREFIX_BYTES,
                                  key.len - MSY_STATE_PREFIX_BYTES};
     uint64_t lsn = 0;
-    meshsync_status status = msy_store_get(rewind->back.txn, MSY_TABLE_STATE, key, &value);
+    meshsync_status status = msy_store_get(rewind->pathlog.txn, MSY_TABLE_STATE, key, &value);
     if (status == MESHSYNC_OK) {
-        msy_leaf_init(&leaf, rewind->back.alloc);
-        status = msy_store_doubt_leaf(rewind->back.txn, key, msy_leaf_read(&leaf, key, value));
+        msy_leaf_init(&leaf, rewind->pathlog.alloc);
+        status = msy_store_flag_leaf(rewind->pathlog.txn, key, msy_leaf_read(&leaf, key, value));
         lsn = leaf.last_lsn;
         msy_leaf_fini(&leaf);
     } else if (status == MESHSYNC_E_NOT_FOUND) {
-        status = down_to < rewind->past ? rewind_cross_break(rewind, path, rewind->past, &lsn)
-                                        : MESHSYNC_OK;
+        status = down_to < rewind->horizon ? rewind_cross_break(rewind, path, rewind->horizon, &lsn)
+                                           : MESHSYNC_OK;
     }
     while (status == MESHSYNC_OK && lsn != 0 && lsn >= down_to) {
-        struct msy_back_change *found = NULL;
-        const struct msy_back_op *ops = NULL;
+        struct msy_pathlog_change *found = NULL;
+        const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
         uint64_t before = 0;
-        status = msy_back_change(&rewind->back, lsn, &found);
+        status = msy_pathlog_change(&rewind->pathlog, lsn, &found);
         if (status == MESHSYNC_OK) {
-            msy_back_ops(found, msy_key_name(rewind->collection), path, &ops, &count);
+            msy_pathlog_ops(found, msy_key_name(rewind->collection), path, &ops, &count);
         }
         for (uint32_t i = count; i > 0 && status == MESHSYNC_OK; i--) {
-            struct msy_back_said decoded;
-            msy_back_read(found, &ops[i - 1], &decoded);
+            struct msy_pathlog_decoded decoded;
+            msy_pathlog_read(found, &ops[i - 1], &decoded);
             before = ops[i - 1].before > before ? ops[i - 1].before : before;
             if (decoded.kind == MSY_OP_CLEAR) {
                 status = rewind_add_clear(rewind, &rewind->removals, found, decoded.payload);
             }
         }
-        if (before == 0 && status == MESHSYNC_OK && down_to < rewind->past) {
+        if (before == 0 && status == MESHSYNC_OK && down_to < rewind->horizon) {
             status = rewind_cross_break(rewind, path, lsn, &before);
         }
         lsn = before;
@@ -313,7 +315,7 @@ static meshsync_status rewind_removals_at(struct msy_without *rewind, meshsync_b
 
 /* Collects the CLEAR ops at the ancestors of the current path, back to LSN down_to. The result is
  * cached for paths with the same parent. */
-static meshsync_status rewind_load_ancestors(struct msy_without *rewind, meshsync_bytes key,
+static meshsync_status rewind_load_ancestors(struct msy_rewind *rewind, meshsync_bytes key,
                                              uint64_t down_to)
 {
     size_t len = MSY_STATE_PREFIX_BYTES;
@@ -342,13 +344,13 @@ static meshsync_status rewind_load_ancestors(struct msy_without *rewind, meshsyn
     return status;
 }
 
-static meshsync_status rewind_read_vector(struct msy_without *rewind, meshsync_bytes payload)
+static meshsync_status rewind_read_vector(struct msy_rewind *rewind, meshsync_bytes payload)
 {
     if (rewind->vector_of == payload.data) {
         return MESHSYNC_OK; /* Adjacent paths often need the same vector. */
     }
     rewind->vector_of = NULL;
-    meshsync_status status = msy_past_read_clear(payload, &rewind->vector);
+    meshsync_status status = msy_clear_read_vector(payload, &rewind->vector);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
     }
@@ -356,33 +358,33 @@ static meshsync_status rewind_read_vector(struct msy_without *rewind, meshsync_b
     return MESHSYNC_OK;
 }
 
-static meshsync_status rewind_clears(struct msy_without *rewind,
-                                     const struct msy_without_clear *clear, uint64_t lsn,
+static meshsync_status rewind_clears(struct msy_rewind *rewind,
+                                     const struct msy_rewind_clear *clear, uint64_t lsn,
                                      const struct msy_tip *tip, bool *clears)
 {
     struct msy_record record;
-    struct msy_past past = {.txn = rewind->back.txn,
-                            .space = rewind->back.space,
-                            .header = rewind->header,
-                            .lsn = clear->lsn,
-                            .scratch = rewind->scratch};
+    struct msy_clear past = {.txn = rewind->pathlog.txn,
+                             .space = rewind->pathlog.space,
+                             .header = rewind->header,
+                             .lsn = clear->lsn,
+                             .scratch = rewind->scratch};
     meshsync_status status = rewind_read_vector(rewind, clear->vector);
-    if (status == MESHSYNC_OK && msy_store_forked(rewind->back.txn)) {
-        status = msy_history_record(rewind->back.txn, clear->lsn, &record);
+    if (status == MESHSYNC_OK && msy_store_forked(rewind->pathlog.txn)) {
+        status = msy_history_record(rewind->pathlog.txn, clear->lsn, &record);
         status = status == MESHSYNC_OK ? msy_control_header(&record, rewind->header) : status;
     }
     if (status == MESHSYNC_OK) {
-        msy_past_init(&past, rewind->back.alloc);
-        status = msy_past_clears(&past, &rewind->vector, tip, lsn, clears);
-        msy_past_fini(&past);
+        msy_clear_init(&past, rewind->pathlog.alloc);
+        status = msy_clear_covers(&past, &rewind->vector, tip, lsn, clears);
+        msy_clear_fini(&past);
     }
     return status;
 }
 
 /* Sets *cleared if one of these CLEAR ops supersedes the dots of the change at lsn. The oldest
  * CLEAR after that change is the most likely match, so it is tried first. */
-static meshsync_status rewind_cleared(struct msy_without *rewind,
-                                      const struct msy_without_clears *clears, uint64_t lsn,
+static meshsync_status rewind_cleared(struct msy_rewind *rewind,
+                                      const struct msy_rewind_clears *clears, uint64_t lsn,
                                       const struct msy_tip *tip, bool *cleared)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -398,7 +400,7 @@ static meshsync_status rewind_cleared(struct msy_without *rewind,
 
 /* Sets *removed if a CLEAR at the path or at an ancestor supersedes the dots of the change at
  * lsn. */
-static meshsync_status rewind_removed(struct msy_without *rewind, uint64_t lsn,
+static meshsync_status rewind_removed(struct msy_rewind *rewind, uint64_t lsn,
                                       const struct msy_tip *tip, bool *removed)
 {
     uint8_t key[MSY_KEY_BYTES_MAX];
@@ -409,13 +411,13 @@ static meshsync_status rewind_removed(struct msy_without *rewind, uint64_t lsn,
     }
     /* A CLEAR before the watermark can only affect changes that are also before it. */
     status = rewind_load_ancestors(
-        rewind, msy_key_state(key, rewind->back.space, rewind->collection_number, rewind->path),
-        lsn < rewind->past ? 0 : rewind->past);
+        rewind, msy_key_state(key, rewind->pathlog.space, rewind->collection_number, rewind->path),
+        lsn < rewind->horizon ? 0 : rewind->horizon);
     return status == MESHSYNC_OK ? rewind_cleared(rewind, &rewind->removals, lsn, tip, removed)
                                  : status;
 }
 
-struct msy_tip msy_without_tip(const struct msy_back_change *found)
+struct msy_tip msy_rewind_tip(const struct msy_pathlog_change *found)
 {
     struct msy_tip tip = {.actor = found->actor, .seq = found->seq};
     memcpy(tip.hash, found->hash, sizeof tip.hash);
@@ -425,47 +427,47 @@ struct msy_tip msy_without_tip(const struct msy_back_change *found)
 /* Restores a dot that is included in the target but missing from the source leaf, either because
  * its own change was omitted or because an op that is now omitted superseded it. The dot stays dead
  * if compaction or an included CLEAR has removed it. */
-static meshsync_status rewind_restore(struct msy_without *rewind, struct msy_leaf *leaf,
-                                      const struct msy_back_change *found, uint32_t index,
-                                      const struct msy_back_said *decoded)
+static meshsync_status rewind_restore(struct msy_rewind *rewind, struct msy_leaf *leaf,
+                                      const struct msy_pathlog_change *found, uint32_t index,
+                                      const struct msy_pathlog_decoded *decoded)
 {
     const struct msy_leaf_entry entry = {.lsn = found->lsn,
                                          .index = index,
                                          .kind = decoded->kind,
                                          .payload = decoded->payload,
                                          .payload_len = (uint32_t)decoded->payload.len};
-    const struct msy_tip tip = msy_without_tip(found); /* Later reads may evict `found`. */
+    const struct msy_tip tip = msy_rewind_tip(found); /* Later reads may evict `found`. */
     bool removed = false;
     meshsync_status status =
-        msy_history_dead(rewind->back.txn, rewind->back.space, entry.lsn, index, &removed);
+        msy_history_dead(rewind->pathlog.txn, rewind->pathlog.space, entry.lsn, index, &removed);
     if (status == MESHSYNC_OK && !removed) {
         status = rewind_removed(rewind, entry.lsn, &tip, &removed);
     }
     return status == MESHSYNC_OK && !removed ? msy_leaf_add(leaf, &entry) : status;
 }
 
-static meshsync_status rewind_dot(struct msy_without *rewind, struct msy_leaf *leaf,
-                                  const struct msy_back_change *found, uint32_t index,
-                                  const struct msy_back_said *decoded)
+static meshsync_status rewind_dot(struct msy_rewind *rewind, struct msy_leaf *leaf,
+                                  const struct msy_pathlog_change *found, uint32_t index,
+                                  const struct msy_pathlog_decoded *decoded)
 {
-    const struct msy_ref ref = msy_back_ref(found);
+    const struct msy_ref ref = msy_pathlog_ref(found);
     bool dead = false;
     bool named = rewind_take(rewind, &ref, index, &dead);
     int64_t at = msy_leaf_find(leaf, found->lsn, index);
-    if (dead || !msy_without_counts(rewind, found)) {
+    if (dead || !msy_rewind_in_target(rewind, found)) {
         if (at >= 0) {
             msy_leaf_remove(leaf, (uint32_t)at);
         }
         return MESHSYNC_OK;
     }
-    return at < 0 && (named || rewind->all || !msy_without_counted(rewind, found))
+    return at < 0 && (named || rewind->all || !msy_rewind_in_source(rewind, found))
                ? rewind_restore(rewind, leaf, found, index, decoded)
                : MESHSYNC_OK;
 }
 
 /* Newly included ops may supersede dots that are older than the end of the walk. Removes those dots
  * from the leaf. */
-static meshsync_status rewind_kill_rest(struct msy_without *rewind, struct msy_leaf *leaf)
+static meshsync_status rewind_kill_rest(struct msy_rewind *rewind, struct msy_leaf *leaf)
 {
     const bool cleared = rewind->own.done || rewind->removals.done;
     meshsync_status status = MESHSYNC_OK;
@@ -474,13 +476,13 @@ static meshsync_status rewind_kill_rest(struct msy_without *rewind, struct msy_l
     }
     for (uint32_t i = leaf->entries_count; i > 0 && status == MESHSYNC_OK; i--) {
         const struct msy_leaf_entry entry = leaf->entries[i - 1];
-        struct msy_back_change *found = NULL;
+        struct msy_pathlog_change *found = NULL;
         bool dead = false;
-        status = msy_back_change(&rewind->back, entry.lsn, &found);
+        status = msy_pathlog_change(&rewind->pathlog, entry.lsn, &found);
         if (status == MESHSYNC_OK) {
-            const struct msy_ref ref = msy_back_ref(found);
-            const struct msy_tip tip = msy_without_tip(found);
-            const struct msy_without_name *name = rewind_find(rewind, &ref, entry.index);
+            const struct msy_ref ref = msy_pathlog_ref(found);
+            const struct msy_tip tip = msy_rewind_tip(found);
+            const struct msy_rewind_dot *name = rewind_find(rewind, &ref, entry.index);
             dead = name != NULL && name->dead;
             status = !dead && cleared ? rewind_removed(rewind, entry.lsn, &tip, &dead) : status;
         }
@@ -491,26 +493,28 @@ static meshsync_status rewind_kill_rest(struct msy_without *rewind, struct msy_l
     return status;
 }
 
-static meshsync_status rewind_op(struct msy_without *rewind, struct msy_leaf *leaf,
-                                 const struct msy_back_change *found, const struct msy_back_op *op)
+static meshsync_status rewind_op(struct msy_rewind *rewind, struct msy_leaf *leaf,
+                                 const struct msy_pathlog_change *found,
+                                 const struct msy_pathlog_op *op)
 {
-    struct msy_back_said decoded;
-    msy_back_read(found, op, &decoded);
-    struct msy_back_said names = decoded; /* A copy, because reading the dots consumes them. */
+    struct msy_pathlog_decoded decoded;
+    msy_pathlog_read(found, op, &decoded);
+    struct msy_pathlog_decoded names =
+        decoded; /* A copy, because reading the dots consumes them. */
     meshsync_status status = rewind_kills(rewind, found, &names);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (decoded.kind == MSY_OP_ADD || decoded.kind == MSY_OP_RESET) {
         /* An undo may have referenced this op. */
-        const struct msy_ref ref = msy_back_ref(found);
+        const struct msy_ref ref = msy_pathlog_ref(found);
         bool dead = false;
         (void)rewind_take(rewind, &ref, op->index, &dead);
     }
     switch (decoded.kind) {
     case MSY_OP_ERASE: return MESHSYNC_OK;
     case MSY_OP_ADD:
-    case MSY_OP_RESET: return msy_without_sum_op(rewind, found, op->index, &decoded);
+    case MSY_OP_RESET: return msy_rewind_sum_op(rewind, found, op->index, &decoded);
     case MSY_OP_CLEAR:
         status = rewind_add_clear(rewind, &rewind->own, found, decoded.payload);
         rewind->all = rewind->all || rewind->own.undone;
@@ -519,30 +523,30 @@ static meshsync_status rewind_op(struct msy_without *rewind, struct msy_leaf *le
     }
 }
 
-static meshsync_status rewind_change(struct msy_without *rewind, struct msy_leaf *leaf,
-                                     uint64_t lsn, uint64_t *before, bool *counts)
+static meshsync_status rewind_change(struct msy_rewind *rewind, struct msy_leaf *leaf, uint64_t lsn,
+                                     uint64_t *before, bool *counts)
 {
-    struct msy_back_change *found = NULL;
-    const struct msy_back_op *ops = NULL;
+    struct msy_pathlog_change *found = NULL;
+    const struct msy_pathlog_op *ops = NULL;
     uint32_t count = 0;
     uint32_t generation = 0;
     *before = 0;
     for (uint32_t i = 0;; i++) {
-        if (found == NULL || rewind->back.generation != generation) {
+        if (found == NULL || rewind->pathlog.generation != generation) {
             /* Reload the change if reading CLEAR ops evicted it from the cache. */
-            meshsync_status status = msy_back_change(&rewind->back, lsn, &found);
+            meshsync_status status = msy_pathlog_change(&rewind->pathlog, lsn, &found);
             if (status != MESHSYNC_OK) {
                 return status;
             }
-            generation = rewind->back.generation;
-            msy_back_ops(found, msy_key_name(rewind->collection), rewind->path, &ops, &count);
-            *counts = msy_without_counts(rewind, found);
+            generation = rewind->pathlog.generation;
+            msy_pathlog_ops(found, msy_key_name(rewind->collection), rewind->path, &ops, &count);
+            *counts = msy_rewind_in_target(rewind, found);
             rewind->newest = rewind->newest == 0 && count > 0 ? lsn : rewind->newest;
         }
         if (i >= count) {
             return MESHSYNC_OK;
         }
-        const struct msy_back_op *op = &ops[count - 1 - i];
+        const struct msy_pathlog_op *op = &ops[count - 1 - i];
         *before = op->before > *before ? op->before : *before;
         meshsync_status status = rewind_op(rewind, leaf, found, op);
         if (status != MESHSYNC_OK) {
@@ -551,7 +555,7 @@ static meshsync_status rewind_change(struct msy_without *rewind, struct msy_leaf
     }
 }
 
-meshsync_status msy_without_enter(struct msy_without *rewind, meshsync_bytes key)
+meshsync_status msy_rewind_enter(struct msy_rewind *rewind, meshsync_bytes key)
 {
     uint32_t number = msy_get_be32(key.data + 4);
     meshsync_bytes name;
@@ -562,7 +566,7 @@ meshsync_status msy_without_enter(struct msy_without *rewind, meshsync_bytes key
     rewind->own.undone = false;
     rewind->own.done = false;
     rewind->adds_count = 0;
-    rewind->taken_count = 0;
+    rewind->reset_ranges_count = 0;
     rewind->runs_count = 0;
     rewind->killed = false;
     rewind->resets_done = false;
@@ -572,64 +576,65 @@ meshsync_status msy_without_enter(struct msy_without *rewind, meshsync_bytes key
     rewind->counter_found = false;
     msy_leaf_reset(&rewind->resets);
     if (number == rewind->collection_number) {
-        rewind->always = msy_control_always(msy_key_name(rewind->collection), rewind->path);
+        rewind->always = msy_control_is_exempt(msy_key_name(rewind->collection), rewind->path);
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_control_name(rewind->back.txn, rewind->back.space, number, &name);
+    meshsync_status status =
+        msy_control_name(rewind->pathlog.txn, rewind->pathlog.space, number, &name);
     if (status != MESHSYNC_OK || name.len > MESHSYNC_NAME_BYTES_MAX) {
         return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
     }
     memset(rewind->collection, 0, sizeof rewind->collection);
     memcpy(rewind->collection, name.data, name.len);
     rewind->collection_number = number;
-    rewind->always = msy_control_always(name, rewind->path);
+    rewind->always = msy_control_is_exempt(name, rewind->path);
     return MESHSYNC_OK;
 }
 
 /* ---- Dots that were superseded before they arrived ---- */
 
 /* Checks whether the space has any such dots, and caches the answer in `early`. */
-static meshsync_status rewind_check_early(struct msy_without *rewind)
+static meshsync_status rewind_check_early(struct msy_rewind *rewind)
 {
     uint8_t prefix[4];
     struct msy_store_each row = {
-        .txn = rewind->back.txn, .table = MSY_TABLE_KILLS, .prefix = msy_bytes(prefix, 4)};
-    if (rewind->early != MSY_WITHOUT_UNKNOWN) {
+        .txn = rewind->pathlog.txn, .table = MSY_TABLE_KILLS, .prefix = msy_bytes(prefix, 4)};
+    if (rewind->early != MSY_REWIND_UNKNOWN) {
         return MESHSYNC_OK;
     }
-    msy_put_be32(prefix, rewind->back.space);
-    rewind->early = rewind->early_dropped ? MSY_WITHOUT_SOME : MSY_WITHOUT_NONE;
+    msy_put_be32(prefix, rewind->pathlog.space);
+    rewind->early = rewind->early_dropped ? MSY_REWIND_SOME : MSY_REWIND_NONE;
     while (msy_store_each(&row)) {
-        rewind->early = MSY_WITHOUT_SOME;
+        rewind->early = MSY_REWIND_SOME;
         row.status = MESHSYNC_E_END;
     }
     return row.status;
 }
 
 /* Lists every dot that an included op has superseded at the path. */
-static meshsync_status rewind_list_all(struct msy_without *rewind, uint64_t lsn)
+static meshsync_status rewind_list_all(struct msy_rewind *rewind, uint64_t lsn)
 {
     meshsync_status status = MESHSYNC_OK;
     while (lsn != 0 && status == MESHSYNC_OK) {
-        struct msy_back_change *found = NULL;
-        const struct msy_back_op *ops = NULL;
+        struct msy_pathlog_change *found = NULL;
+        const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
         const uint64_t at = lsn;
-        status = msy_back_change(&rewind->back, lsn, &found);
+        status = msy_pathlog_change(&rewind->pathlog, lsn, &found);
         lsn = 0;
         if (status == MESHSYNC_OK) {
-            msy_back_ops(found, msy_key_name(rewind->collection), rewind->path, &ops, &count);
+            msy_pathlog_ops(found, msy_key_name(rewind->collection), rewind->path, &ops, &count);
         }
         for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-            struct msy_back_said decoded;
+            struct msy_pathlog_decoded decoded;
             lsn = ops[i].before > lsn ? ops[i].before : lsn;
-            msy_back_read(found, &ops[i], &decoded);
+            msy_pathlog_read(found, &ops[i], &decoded);
             for (uint32_t k = 0; k < decoded.kills_count && status == MESHSYNC_OK &&
-                                 msy_without_counts(rewind, found);
+                                 msy_rewind_in_target(rewind, found);
                  k++) {
                 struct msy_ref ref;
                 uint32_t index = 0;
-                msy_back_kill(found, &decoded, &ref, &index);
+                msy_pathlog_next_kill(found, &decoded, &ref, &index);
                 status = rewind_list(rewind, &ref, index, true);
             }
         }
@@ -643,11 +648,11 @@ static meshsync_status rewind_list_all(struct msy_without *rewind, uint64_t lsn)
     return status;
 }
 
-meshsync_status msy_without_killed(struct msy_without *rewind, meshsync_bytes key, uint64_t lsn,
-                                   const struct msy_ref *ref, uint32_t index, bool *killed)
+meshsync_status msy_rewind_superseded(struct msy_rewind *rewind, meshsync_bytes key, uint64_t lsn,
+                                      const struct msy_ref *ref, uint32_t index, bool *killed)
 {
-    meshsync_status status = msy_without_enter(rewind, key);
-    rewind->early = MSY_WITHOUT_SOME;
+    meshsync_status status = msy_rewind_enter(rewind, key);
+    rewind->early = MSY_REWIND_SOME;
     if (status == MESHSYNC_OK) {
         status = rewind_list_all(rewind, lsn);
     }
@@ -659,7 +664,7 @@ meshsync_status msy_without_killed(struct msy_without *rewind, meshsync_bytes ke
 
 /* Returns true if the target leaf may have no counter at all. Zero sums do not prove this, because
  * an increment can be zero. */
-static bool rewind_no_counter(const struct msy_without *rewind)
+static bool rewind_no_counter(const struct msy_rewind *rewind)
 {
     return rewind->counter_undone && !rewind->counter_found;
 }
@@ -667,15 +672,15 @@ static bool rewind_no_counter(const struct msy_without *rewind)
 /* Returns true if the walk has gone far enough to determine the resets. If the store has excluded
  * changes, a different reset may now cover an excluded increment, so any difference in the resets
  * requires the whole history. */
-static bool rewind_done_resets(const struct msy_without *rewind)
+static bool rewind_done_resets(const struct msy_rewind *rewind)
 {
-    return rewind->by_name || msy_store_holed(rewind->back.txn)
+    return rewind->undo_by_ref || msy_store_has_excluded(rewind->pathlog.txn)
                ? !rewind->resets_undone && !rewind->resets_done
                : !rewind->resets_undone || rewind->resets_found;
 }
 
 /* Returns true if the walk can stop before visiting the change at lsn. */
-static bool rewind_done(const struct msy_without *rewind, uint64_t lsn)
+static bool rewind_done(const struct msy_rewind *rewind, uint64_t lsn)
 {
     return lsn == 0 || (lsn < rewind->from && !rewind->all && rewind->names_open == 0 &&
                         !rewind_no_counter(rewind) && rewind_done_resets(rewind));
@@ -686,10 +691,10 @@ static bool rewind_done(const struct msy_without *rewind, uint64_t lsn)
  * are still unresolved, or if a newly included change before the watermark may lie beyond it.
  * Counters need no handling: their history is never broken while any of their ops is in effect.
  */
-static meshsync_status rewind_continue(struct msy_without *rewind, uint64_t lsn, uint64_t *before)
+static meshsync_status rewind_continue(struct msy_rewind *rewind, uint64_t lsn, uint64_t *before)
 {
-    const bool seeks = rewind->all || (rewind->from < rewind->floor && rewind->from < lsn);
-    if (rewind->past == 0 || (!seeks && rewind->names_open == 0)) {
+    const bool seeks = rewind->all || (rewind->from < rewind->watermark && rewind->from < lsn);
+    if (rewind->horizon == 0 || (!seeks && rewind->names_open == 0)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = rewind_drop_compacted(rewind);
@@ -698,14 +703,15 @@ static meshsync_status rewind_continue(struct msy_without *rewind, uint64_t lsn,
                : rewind_cross_break(rewind, rewind->path, lsn, before);
 }
 
-meshsync_status msy_without(struct msy_without *rewind, meshsync_bytes key, struct msy_leaf *leaf)
+meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct msy_leaf *leaf)
 {
     uint64_t lsn = leaf->last_lsn;
     uint64_t last = 0;
-    meshsync_status status = msy_without_enter(rewind, key);
+    meshsync_status status = msy_rewind_enter(rewind, key);
     rewind->newest = 0;
-    if (status == MESHSYNC_OK && lsn == 0 && rewind->from < rewind->floor) {
-        status = rewind_cross_break(rewind, rewind->path, rewind->floor, &lsn); /* Leaf removed. */
+    if (status == MESHSYNC_OK && lsn == 0 && rewind->from < rewind->watermark) {
+        status =
+            rewind_cross_break(rewind, rewind->path, rewind->watermark, &lsn); /* Leaf removed. */
     }
     if (status == MESHSYNC_OK) {
         status = rewind_load_ancestors(rewind, key, rewind->from);
@@ -713,10 +719,10 @@ meshsync_status msy_without(struct msy_without *rewind, meshsync_bytes key, stru
     if (status == MESHSYNC_OK) {
         status = rewind_check_early(rewind);
     }
-    if (status == MESHSYNC_OK && rewind->early == MSY_WITHOUT_SOME) {
+    if (status == MESHSYNC_OK && rewind->early == MSY_REWIND_SOME) {
         status = rewind_list_all(rewind, lsn);
     }
-    rewind->all = rewind->removals.undone || rewind->early == MSY_WITHOUT_SOME;
+    rewind->all = rewind->removals.undone || rewind->early == MSY_REWIND_SOME;
     while (status == MESHSYNC_OK && !rewind_done(rewind, lsn)) {
         uint64_t before = 0;
         bool counts = false;
@@ -732,7 +738,7 @@ meshsync_status msy_without(struct msy_without *rewind, meshsync_bytes key, stru
         status = rewind_kill_rest(rewind, leaf);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_without_sum(rewind, leaf);
+        status = msy_rewind_sum(rewind, leaf);
     }
     leaf->has_counter = leaf->has_counter && !rewind_no_counter(rewind);
     return status;

@@ -31,40 +31,40 @@
 #include "leaf/path_writers.h"
 
 /* Returns true if the change at an LSN is included. holds is true if the change is authorized
- * (msy_history_counts()). */
-typedef bool (*msy_counts_fn)(const void *user, uint64_t lsn, bool holds);
+ * (msy_history_authorized()). */
+typedef bool (*msy_includes_fn)(const void *user, uint64_t lsn, bool holds);
 
 /* A dot that an op visited by the walk supersedes. */
-struct msy_without_name {
+struct msy_rewind_dot {
     struct msy_ref ref;
     uint32_t index;
     bool dead; /* An op that is included in the target supersedes the dot. */
 };
 
 /* A CLEAR op, which removes a path and its descendants. */
-struct msy_without_clear {
+struct msy_rewind_clear {
     uint64_t lsn;
     meshsync_bytes vector; /* Payload of the op, borrowed from the transaction. */
 };
 
-struct msy_without_clears {
-    struct msy_without_clear *items; /* CLEAR ops in the target, descending by LSN for each path. */
+struct msy_rewind_clears {
+    struct msy_rewind_clear *items; /* CLEAR ops in the target, descending by LSN for each path. */
     uint32_t count, cap;
     bool undone; /* Some CLEAR is included in the source but not in the target. */
     bool done;   /* Some CLEAR is included in the target but not in the source. */
 };
 
 /* An increment that is omitted from the source, the target or both. */
-struct msy_without_add {
+struct msy_rewind_add {
     struct msy_tip tip; /* Identifies the increment's change. */
     uint64_t lsn;
     int64_t delta;
-    bool there, counts, counted;
+    bool exists, counts, counted;
 };
 
 /* The range of one actor's increments that a reset covers. Collected only if the store has
  * forks. */
-struct msy_without_reset {
+struct msy_rewind_reset {
     struct msy_actor actor;
     uint64_t seq;
     uint64_t lsn;
@@ -73,45 +73,46 @@ struct msy_without_reset {
 
 /* A run of one actor's counter ops, from `low` to `high`, that an undo reverted in a version 2
  * space. */
-struct msy_without_run {
+struct msy_rewind_run {
     struct msy_ref low, high;
     uint32_t low_index, high_index;
     bool counts, counted;
 };
 
-struct msy_without {
-    struct msy_back back;
-    msy_counts_fn counts;  /* Selects the changes of the target leaf. NULL selects all authorized
-                              changes. */
-    msy_counts_fn counted; /* Selects the changes of the source leaf. NULL selects all authorized
-                              changes. */
+struct msy_rewind {
+    struct msy_pathlog pathlog;
+    msy_includes_fn counts;  /* Selects the changes of the target leaf. NULL selects all authorized
+                                changes. */
+    msy_includes_fn counted; /* Selects the changes of the source leaf. NULL selects all authorized
+                                changes. */
     const void *user;
-    uint64_t from;  /* First LSN at which source and target may differ. */
-    uint64_t until; /* The target contains only changes before this LSN. */
-    bool absent;    /* Changes that the target omits are treated as never received, not just
-                       excluded. */
-    uint64_t past;  /* Changes before this LSN may be stubs; 0 if none are. */
-    uint64_t floor; /* Watermark: this node may have compacted earlier changes and their leaves. */
-    struct msy_remains remains; /* Index of the writes before the horizon. */
+    uint64_t from;    /* First LSN at which source and target may differ. */
+    uint64_t until;   /* The target contains only changes before this LSN. */
+    bool absent;      /* Changes that the target omits are treated as never received, not just
+                         excluded. */
+    uint64_t horizon; /* Changes before this LSN may be stubs; 0 if none are. */
+    uint64_t
+        watermark; /* Watermark: this node may have compacted earlier changes and their leaves. */
+    struct msy_writers writers; /* Index of the writes before the horizon. */
 
     /* State for the current path. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
     uint32_t collection_number; /* 0 until the first path is entered. */
     meshsync_bytes path;
     uint64_t newest; /* Last change that wrote the path, included or not; 0 if none. */
-    struct msy_without_name *names;
+    struct msy_rewind_dot *names;
     uint32_t names_count, names_cap, names_open; /* names_open counts the dots not known to be
                                                     dead. */
-    struct msy_without_clears own;
+    struct msy_rewind_clears own;
     struct msy_leaf resets; /* The resets that are included in the target. */
-    struct msy_without_add *adds;
+    struct msy_rewind_add *adds;
     uint32_t adds_count, adds_cap;
-    struct msy_without_reset *taken;
-    uint32_t taken_count, taken_cap;
-    bool by_name; /* Version 2 space: a counter undo references the ops that it reverts. */
-    struct msy_without_run *runs;
+    struct msy_rewind_reset *reset_ranges;
+    uint32_t reset_ranges_count, reset_ranges_cap;
+    bool undo_by_ref; /* Version 2 space: a counter undo references the ops that it reverts. */
+    struct msy_rewind_run *runs;
     uint32_t runs_count, runs_cap;
-    enum { MSY_WITHOUT_UNKNOWN = 0, MSY_WITHOUT_NONE, MSY_WITHOUT_SOME } early;
+    enum { MSY_REWIND_UNKNOWN = 0, MSY_REWIND_NONE, MSY_REWIND_SOME } early;
     /* Set by the caller if dots may have been superseded before they arrived, even though the KILLS
      * table records none. */
     bool early_dropped;
@@ -128,32 +129,32 @@ struct msy_without {
     uint8_t above[MSY_KEY_BYTES_MAX]; /* State key of the parent path. */
     size_t above_len;
     uint64_t above_down_to; /* `removals` is complete from this LSN on; UINT64_MAX if invalid. */
-    struct msy_without_clears removals;
+    struct msy_rewind_clears removals;
 
     struct msy_vector vector; /* Parsed vector of the CLEAR payload at vector_of. */
     const uint8_t *vector_of;
     struct msy_change_header *header, *scratch; /* Owned; too large for a stack frame. */
 };
 
-/* txn is borrowed until msy_without_fini(). */
-meshsync_status msy_without_init(struct msy_without *rewind, struct msy_alloc *alloc,
-                                 struct msy_store_txn *txn, uint32_t space);
-void msy_without_fini(struct msy_without *rewind);
+/* txn is borrowed until msy_rewind_fini(). */
+meshsync_status msy_rewind_init(struct msy_rewind *rewind, struct msy_alloc *alloc,
+                                struct msy_store_txn *txn, uint32_t space);
+void msy_rewind_fini(struct msy_rewind *rewind);
 /* Drops all cached pointers into the store. Call this after any put or delete in the transaction,
  * which invalidates them. */
-void msy_without_forget(struct msy_without *rewind);
+void msy_rewind_invalidate(struct msy_rewind *rewind);
 /* Turns the source leaf at a state key into the target leaf, in place. Restored entries have a zero
  * op hash, and their payloads point into the log regardless of size. */
-meshsync_status msy_without(struct msy_without *rewind, meshsync_bytes key, struct msy_leaf *leaf);
+meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct msy_leaf *leaf);
 /* Makes the path of a state key the current path. Also used by rewind_counter.c. */
-meshsync_status msy_without_enter(struct msy_without *rewind, meshsync_bytes key);
+meshsync_status msy_rewind_enter(struct msy_rewind *rewind, meshsync_bytes key);
 /* Return true if the change is included in the target leaf and in the source leaf, respectively. */
-bool msy_without_counts(const struct msy_without *rewind, const struct msy_back_change *found);
-bool msy_without_counted(const struct msy_without *rewind, const struct msy_back_change *found);
-struct msy_tip msy_without_tip(const struct msy_back_change *found);
+bool msy_rewind_in_target(const struct msy_rewind *rewind, const struct msy_pathlog_change *found);
+bool msy_rewind_in_source(const struct msy_rewind *rewind, const struct msy_pathlog_change *found);
+struct msy_tip msy_rewind_tip(const struct msy_pathlog_change *found);
 /* Sets *killed if an included op has already superseded a newly arrived dot. lsn is the last change
  * that wrote the state key before the dot arrived. */
-meshsync_status msy_without_killed(struct msy_without *rewind, meshsync_bytes key, uint64_t lsn,
-                                   const struct msy_ref *ref, uint32_t index, bool *killed);
+meshsync_status msy_rewind_superseded(struct msy_rewind *rewind, meshsync_bytes key, uint64_t lsn,
+                                      const struct msy_ref *ref, uint32_t index, bool *killed);
 
 #endif

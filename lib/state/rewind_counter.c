@@ -9,7 +9,7 @@
 
 /* Returns true if the change exists in the target, whether or not it is included. A reset can cover
  * a change that exists but is omitted. */
-static bool rewind_exists(const struct msy_without *rewind, uint64_t lsn)
+static bool rewind_exists(const struct msy_rewind *rewind, uint64_t lsn)
 {
     return lsn < rewind->until &&
            (!rewind->absent || lsn < rewind->from || rewind->counts(rewind->user, lsn, true));
@@ -17,22 +17,22 @@ static bool rewind_exists(const struct msy_without *rewind, uint64_t lsn)
 
 /* A counter op that the backward walk is visiting. */
 struct sum_op {
-    const struct msy_back_change *found;
-    const struct msy_back_said *said;
+    const struct msy_pathlog_change *found;
+    const struct msy_pathlog_decoded *said;
     uint32_t index;
     bool counts, counted; /* Included and not undone, in the target and in the source. */
 };
 
-static meshsync_status rewind_add(struct msy_without *rewind, const struct sum_op *op)
+static meshsync_status rewind_add(struct msy_rewind *rewind, const struct sum_op *op)
 {
     struct msy_cursor cursor;
     struct msy_msgpack_head head;
-    const struct msy_back_change *found = op->found;
-    struct msy_without_add add = {.tip = msy_without_tip(found),
-                                  .lsn = found->lsn,
-                                  .there = rewind_exists(rewind, found->lsn),
-                                  .counts = op->counts,
-                                  .counted = op->counted};
+    const struct msy_pathlog_change *found = op->found;
+    struct msy_rewind_add add = {.tip = msy_rewind_tip(found),
+                                 .lsn = found->lsn,
+                                 .exists = rewind_exists(rewind, found->lsn),
+                                 .counts = op->counts,
+                                 .counted = op->counted};
     if (add.counts && add.counted) {
         return MESHSYNC_OK;
     }
@@ -41,7 +41,7 @@ static meshsync_status rewind_add(struct msy_without *rewind, const struct sum_o
         return MESHSYNC_E_STORE_CORRUPT;
     }
     memcpy(&add.delta, &head.number, sizeof add.delta);
-    if (!msy_array_grow(rewind->back.alloc, &rewind->adds, &rewind->adds_cap,
+    if (!msy_array_grow(rewind->pathlog.alloc, &rewind->adds, &rewind->adds_cap,
                         rewind->adds_count + 1, sizeof *rewind->adds)) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -52,22 +52,23 @@ static meshsync_status rewind_add(struct msy_without *rewind, const struct sum_o
 
 /* Records the range that a reset covers. This is needed only if the store has forks, because actor
  * and seq then do not identify the increments that the reset had seen. */
-static meshsync_status rewind_add_reset_range(struct msy_without *rewind, const struct sum_op *op,
+static meshsync_status rewind_add_reset_range(struct msy_rewind *rewind, const struct sum_op *op,
                                               const struct msy_leaf_reset *reset)
 {
-    if (!msy_store_forked(rewind->back.txn)) {
+    if (!msy_store_forked(rewind->pathlog.txn)) {
         return MESHSYNC_OK;
     }
-    if (!msy_array_grow(rewind->back.alloc, &rewind->taken, &rewind->taken_cap,
-                        rewind->taken_count + 1, sizeof *rewind->taken)) {
+    if (!msy_array_grow(rewind->pathlog.alloc, &rewind->reset_ranges, &rewind->reset_ranges_cap,
+                        rewind->reset_ranges_count + 1, sizeof *rewind->reset_ranges)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    rewind->taken[rewind->taken_count] = (struct msy_without_reset){.actor = reset->actor,
-                                                                    .seq = reset->seq,
-                                                                    .lsn = op->found->lsn,
-                                                                    .counts = op->counts,
-                                                                    .counted = op->counted};
-    rewind->taken_count += 1;
+    rewind->reset_ranges[rewind->reset_ranges_count] =
+        (struct msy_rewind_reset){.actor = reset->actor,
+                                  .seq = reset->seq,
+                                  .lsn = op->found->lsn,
+                                  .counts = op->counts,
+                                  .counted = op->counted};
+    rewind->reset_ranges_count += 1;
     return MESHSYNC_OK;
 }
 
@@ -77,7 +78,7 @@ static meshsync_status rewind_add_reset_range(struct msy_without *rewind, const 
  * That does not hold for a reset written by an undo, which covers only the increments that it
  * references.
  */
-static meshsync_status rewind_reset(struct msy_without *rewind, const struct sum_op *op)
+static meshsync_status rewind_reset(struct msy_rewind *rewind, const struct sum_op *op)
 {
     struct msy_cursor cursor;
     uint32_t count = 0;
@@ -107,37 +108,37 @@ static meshsync_status rewind_reset(struct msy_without *rewind, const struct sum
 }
 
 /* Sets *knew if the increment is a causal ancestor of the reset at lsn. */
-static meshsync_status rewind_reset_saw(struct msy_without *rewind, uint64_t lsn,
-                                        const struct msy_without_add *add, bool *knew)
+static meshsync_status rewind_reset_saw(struct msy_rewind *rewind, uint64_t lsn,
+                                        const struct msy_rewind_add *add, bool *knew)
 {
     struct msy_record record;
-    struct msy_past past = {.txn = rewind->back.txn,
-                            .space = rewind->back.space,
-                            .header = rewind->header,
-                            .lsn = lsn,
-                            .scratch = rewind->scratch};
-    meshsync_status status = msy_history_record(rewind->back.txn, lsn, &record);
+    struct msy_clear past = {.txn = rewind->pathlog.txn,
+                             .space = rewind->pathlog.space,
+                             .header = rewind->header,
+                             .lsn = lsn,
+                             .scratch = rewind->scratch};
+    meshsync_status status = msy_history_record(rewind->pathlog.txn, lsn, &record);
     status = status == MESHSYNC_OK ? msy_control_header(&record, rewind->header) : status;
     if (status == MESHSYNC_OK) {
-        msy_past_init(&past, rewind->back.alloc);
-        status = msy_past_knew(&past, &add->tip, add->lsn, knew);
-        msy_past_fini(&past);
+        msy_clear_init(&past, rewind->pathlog.alloc);
+        status = msy_clear_has_ancestor(&past, &add->tip, add->lsn, knew);
+        msy_clear_fini(&past);
     }
     return status;
 }
 
 /* ---- Undos that reference the ops they revert ---- */
 
-bool msy_without_is_undo(uint32_t kind, uint32_t kills_count, meshsync_bytes payload)
+bool msy_rewind_is_undo(uint32_t kind, uint32_t kills_count, meshsync_bytes payload)
 {
     static const uint8_t nothing = 0x90; /* An empty array. */
     return kind == MSY_OP_RESET && kills_count > 0 &&
            msy_bytes_equal(payload, msy_bytes(&nothing, 1));
 }
 
-static meshsync_status rewind_runs(struct msy_without *rewind, const struct sum_op *op)
+static meshsync_status rewind_runs(struct msy_rewind *rewind, const struct sum_op *op)
 {
-    struct msy_back_said said = *op->said;
+    struct msy_pathlog_decoded said = *op->said;
     if (!op->counts && !op->counted) {
         return MESHSYNC_OK;
     }
@@ -145,10 +146,10 @@ static meshsync_status rewind_runs(struct msy_without *rewind, const struct sum_
     rewind->resets_undone = rewind->resets_undone || !op->counts;
     rewind->resets_done = rewind->resets_done || !op->counted;
     for (uint32_t i = 0; i + 1 < said.kills_count; i += 2) {
-        struct msy_without_run run = {.counts = op->counts, .counted = op->counted};
-        msy_back_kill(op->found, &said, &run.low, &run.low_index);
-        msy_back_kill(op->found, &said, &run.high, &run.high_index);
-        if (!msy_array_grow(rewind->back.alloc, &rewind->runs, &rewind->runs_cap,
+        struct msy_rewind_run run = {.counts = op->counts, .counted = op->counted};
+        msy_pathlog_next_kill(op->found, &said, &run.low, &run.low_index);
+        msy_pathlog_next_kill(op->found, &said, &run.high, &run.high_index);
+        if (!msy_array_grow(rewind->pathlog.alloc, &rewind->runs, &rewind->runs_cap,
                             rewind->runs_count + 1, sizeof *rewind->runs)) {
             return MESHSYNC_E_NO_MEMORY;
         }
@@ -160,19 +161,19 @@ static meshsync_status rewind_runs(struct msy_without *rewind, const struct sum_
 
 /* Sets *leads if a change of the same actor is an ancestor of the run's last change, or is that
  * change. After a fork, changes on other fork lines can have the same sequence numbers. */
-static meshsync_status rewind_is_ancestor(struct msy_without *rewind, const struct msy_ref *high,
-                                          const struct msy_back_change *found, bool *leads)
+static meshsync_status rewind_is_ancestor(struct msy_rewind *rewind, const struct msy_ref *high,
+                                          const struct msy_pathlog_change *found, bool *leads)
 {
-    struct msy_store_txn *txn = rewind->back.txn;
-    const uint32_t space = rewind->back.space;
-    struct msy_tip from = msy_without_tip(found);
+    struct msy_store_txn *txn = rewind->pathlog.txn;
+    const uint32_t space = rewind->pathlog.space;
+    struct msy_tip from = msy_rewind_tip(found);
     struct msy_tip to = {.actor = high->actor, .seq = high->seq};
     struct msy_epoch epoch;
     bool goes_on = true;
     msy_put_be64(to.hash, high->hash_prefix);
-    meshsync_status status = msy_history_name(txn, space, &from);
+    meshsync_status status = msy_history_resolve_tip(txn, space, &from);
     if (status == MESHSYNC_OK) {
-        status = msy_history_name(txn, space, &to);
+        status = msy_history_resolve_tip(txn, space, &to);
     }
     while (status == MESHSYNC_OK && goes_on && !msy_actor_equal(&to.actor, &from.actor)) {
         status = msy_history_epoch(txn, space, &to.actor, &epoch);
@@ -184,8 +185,9 @@ static meshsync_status rewind_is_ancestor(struct msy_without *rewind, const stru
 }
 
 /* Sets *in if the op belongs to the run. */
-static meshsync_status rewind_in_run(struct msy_without *rewind, const struct msy_without_run *run,
-                                     const struct msy_back_change *found, uint32_t index, bool *in)
+static meshsync_status rewind_in_run(struct msy_rewind *rewind, const struct msy_rewind_run *run,
+                                     const struct msy_pathlog_change *found, uint32_t index,
+                                     bool *in)
 {
     const struct msy_ref *low = &run->low;
     const struct msy_ref *high = &run->high;
@@ -193,12 +195,14 @@ static meshsync_status rewind_in_run(struct msy_without *rewind, const struct ms
           msy_actor_equal(&high->actor, &found->actor) &&
           (found->seq > low->seq || (found->seq == low->seq && index >= run->low_index)) &&
           (found->seq < high->seq || (found->seq == high->seq && index <= run->high_index));
-    return *in && msy_store_forked(rewind->back.txn) ? rewind_is_ancestor(rewind, high, found, in)
-                                                     : MESHSYNC_OK;
+    return *in && msy_store_forked(rewind->pathlog.txn)
+               ? rewind_is_ancestor(rewind, high, found, in)
+               : MESHSYNC_OK;
 }
 
-meshsync_status msy_without_named(struct msy_without *rewind, const struct msy_back_change *found,
-                                  uint32_t index, bool *named)
+meshsync_status msy_rewind_is_undone(struct msy_rewind *rewind,
+                                     const struct msy_pathlog_change *found, uint32_t index,
+                                     bool *named)
 {
     meshsync_status status = MESHSYNC_OK;
     *named = false;
@@ -210,8 +214,9 @@ meshsync_status msy_without_named(struct msy_without *rewind, const struct msy_b
     return status;
 }
 
-meshsync_status msy_without_freed(struct msy_without *rewind, const struct msy_back_change *found,
-                                  uint32_t index, bool *freed)
+meshsync_status msy_rewind_is_reenabled(struct msy_rewind *rewind,
+                                        const struct msy_pathlog_change *found, uint32_t index,
+                                        bool *freed)
 {
     meshsync_status status = MESHSYNC_OK;
     *freed = false;
@@ -224,15 +229,15 @@ meshsync_status msy_without_freed(struct msy_without *rewind, const struct msy_b
 }
 
 /* Determines whether an op is in effect in the target (*counts) and in the source (*counted). */
-static meshsync_status rewind_in_effect(struct msy_without *rewind,
-                                        const struct msy_back_change *found, uint32_t index,
+static meshsync_status rewind_in_effect(struct msy_rewind *rewind,
+                                        const struct msy_pathlog_change *found, uint32_t index,
                                         bool *counts, bool *counted)
 {
     meshsync_status status = MESHSYNC_OK;
-    *counts = msy_without_counts(rewind, found);
-    *counted = msy_without_counted(rewind, found);
+    *counts = msy_rewind_in_target(rewind, found);
+    *counted = msy_rewind_in_source(rewind, found);
     for (uint32_t i = 0; i < rewind->runs_count && status == MESHSYNC_OK; i++) {
-        const struct msy_without_run *run = &rewind->runs[i];
+        const struct msy_rewind_run *run = &rewind->runs[i];
         bool in = false;
         if ((run->counts && *counts) || (run->counted && *counted)) {
             status = rewind_in_run(rewind, run, found, index, &in);
@@ -243,15 +248,15 @@ static meshsync_status rewind_in_effect(struct msy_without *rewind,
     return status;
 }
 
-meshsync_status msy_without_sum_op(struct msy_without *rewind, const struct msy_back_change *found,
-                                   uint32_t index, const struct msy_back_said *said)
+meshsync_status msy_rewind_sum_op(struct msy_rewind *rewind, const struct msy_pathlog_change *found,
+                                  uint32_t index, const struct msy_pathlog_decoded *said)
 {
     struct sum_op op = {.found = found, .said = said, .index = index};
     meshsync_status status = rewind_in_effect(rewind, found, index, &op.counts, &op.counted);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (rewind->by_name && msy_without_is_undo(said->kind, said->kills_count, said->payload)) {
+    if (rewind->undo_by_ref && msy_rewind_is_undo(said->kind, said->kills_count, said->payload)) {
         return rewind_runs(rewind, &op);
     }
     rewind->counter_found = rewind->counter_found || op.counts;
@@ -263,18 +268,18 @@ meshsync_status msy_without_sum_op(struct msy_without *rewind, const struct msy_
 
 /* Sets *takes if a reset of the leaf covers the increment. Considers the resets of the target if
  * `wanted` is set, and those of the source otherwise. */
-static meshsync_status rewind_reset_covers(struct msy_without *rewind, const struct msy_leaf *leaf,
-                                           const struct msy_without_add *add, bool wanted,
+static meshsync_status rewind_reset_covers(struct msy_rewind *rewind, const struct msy_leaf *leaf,
+                                           const struct msy_rewind_add *add, bool wanted,
                                            bool *takes)
 {
     meshsync_status status = MESHSYNC_OK;
     *takes = msy_leaf_resets(leaf, &add->tip.actor, add->tip.seq);
-    if (!*takes || !msy_store_forked(rewind->back.txn)) {
+    if (!*takes || !msy_store_forked(rewind->pathlog.txn)) {
         return MESHSYNC_OK;
     }
     *takes = false;
-    for (uint32_t i = 0; i < rewind->taken_count && !*takes && status == MESHSYNC_OK; i++) {
-        const struct msy_without_reset *reset = &rewind->taken[i];
+    for (uint32_t i = 0; i < rewind->reset_ranges_count && !*takes && status == MESHSYNC_OK; i++) {
+        const struct msy_rewind_reset *reset = &rewind->reset_ranges[i];
         if ((wanted ? reset->counts : reset->counted) && reset->lsn > add->lsn &&
             reset->seq >= add->tip.seq && msy_actor_equal(&reset->actor, &add->tip.actor)) {
             status = rewind_reset_saw(rewind, reset->lsn, add, takes);
@@ -283,15 +288,15 @@ static meshsync_status rewind_reset_covers(struct msy_without *rewind, const str
     return status;
 }
 
-meshsync_status msy_without_sum(struct msy_without *rewind, struct msy_leaf *leaf)
+meshsync_status msy_rewind_sum(struct msy_rewind *rewind, struct msy_leaf *leaf)
 {
     meshsync_status status = MESHSYNC_OK;
     bool takes = false;
     for (uint32_t i = 0; i < rewind->adds_count && status == MESHSYNC_OK; i++) {
-        const struct msy_without_add *add = &rewind->adds[i];
+        const struct msy_rewind_add *add = &rewind->adds[i];
         status = add->counted ? status : rewind_reset_covers(rewind, leaf, add, false, &takes);
         if (add->counted || takes) {
-            msy_leaf_take_delta(leaf, add->delta);
+            msy_leaf_subtract_delta(leaf, add->delta);
         }
     }
     leaf->resets_count = rewind->resets_undone ? 0 : leaf->resets_count;
@@ -301,10 +306,10 @@ meshsync_status msy_without_sum(struct msy_without *rewind, struct msy_leaf *lea
         status = msy_leaf_add_reset(leaf, &rewind->resets.resets[i]);
     }
     for (uint32_t i = 0; i < rewind->adds_count && status == MESHSYNC_OK; i++) {
-        const struct msy_without_add *add = &rewind->adds[i];
-        status = add->counts || !add->there ? status
-                                            : rewind_reset_covers(rewind, leaf, add, true, &takes);
-        if (add->there && (add->counts || takes)) {
+        const struct msy_rewind_add *add = &rewind->adds[i];
+        status = add->counts || !add->exists ? status
+                                             : rewind_reset_covers(rewind, leaf, add, true, &takes);
+        if (add->exists && (add->counts || takes)) {
             msy_leaf_add_delta(leaf, add->delta);
         }
     }
@@ -320,31 +325,31 @@ static bool rewind_select_none(const void *user, uint64_t lsn, bool holds)
     return false;
 }
 
-meshsync_status msy_without_counter(struct msy_without *rewind, meshsync_bytes key,
-                                    struct msy_leaf *leaf)
+meshsync_status msy_rewind_counter(struct msy_rewind *rewind, meshsync_bytes key,
+                                   struct msy_leaf *leaf)
 {
     uint64_t lsn = leaf->last_lsn;
-    meshsync_status status = msy_without_enter(rewind, key);
+    meshsync_status status = msy_rewind_enter(rewind, key);
     rewind->from = 0;
     rewind->counted = rewind_select_none;
     while (status == MESHSYNC_OK && lsn != 0) {
-        struct msy_back_change *found = NULL;
-        const struct msy_back_op *ops = NULL;
+        struct msy_pathlog_change *found = NULL;
+        const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
-        status = msy_back_change(&rewind->back, lsn, &found);
+        status = msy_pathlog_change(&rewind->pathlog, lsn, &found);
         lsn = 0;
         if (status == MESHSYNC_OK) {
-            msy_back_ops(found, msy_key_name(rewind->collection), rewind->path, &ops, &count);
+            msy_pathlog_ops(found, msy_key_name(rewind->collection), rewind->path, &ops, &count);
         }
         for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-            struct msy_back_said said;
-            const struct msy_back_op *op = &ops[count - 1 - i];
+            struct msy_pathlog_decoded said;
+            const struct msy_pathlog_op *op = &ops[count - 1 - i];
             lsn = op->before > lsn ? op->before : lsn;
-            msy_back_read(found, op, &said);
+            msy_pathlog_read(found, op, &said);
             if (said.kind == MSY_OP_ADD || said.kind == MSY_OP_RESET) {
-                status = msy_without_sum_op(rewind, found, op->index, &said);
+                status = msy_rewind_sum_op(rewind, found, op->index, &said);
             }
         }
     }
-    return status == MESHSYNC_OK ? msy_without_sum(rewind, leaf) : status;
+    return status == MESHSYNC_OK ? msy_rewind_sum(rewind, leaf) : status;
 }

@@ -13,22 +13,24 @@
 #include "state/rewind.h"
 
 /* Returns true if the op is such a counter undo. */
-bool msy_without_is_undo(uint32_t kind, uint32_t kills_count, meshsync_bytes payload);
+bool msy_rewind_is_undo(uint32_t kind, uint32_t kills_count, meshsync_bytes payload);
 /* Records an ADD or RESET op during the backward walk. Within a change, pass later ops first. */
-meshsync_status msy_without_sum_op(struct msy_without *rewind, const struct msy_back_change *found,
-                                   uint32_t index, const struct msy_back_said *said);
+meshsync_status msy_rewind_sum_op(struct msy_rewind *rewind, const struct msy_pathlog_change *found,
+                                  uint32_t index, const struct msy_pathlog_decoded *said);
 /* Sets *named if an undo that is in effect in the target reverts the op. All later ops of the path
  * must have been recorded. */
-meshsync_status msy_without_named(struct msy_without *rewind, const struct msy_back_change *found,
-                                  uint32_t index, bool *named);
-/* Like msy_without_named(), for undos that are in effect in the source but not in the target. */
-meshsync_status msy_without_freed(struct msy_without *rewind, const struct msy_back_change *found,
-                                  uint32_t index, bool *freed);
+meshsync_status msy_rewind_is_undone(struct msy_rewind *rewind,
+                                     const struct msy_pathlog_change *found, uint32_t index,
+                                     bool *named);
+/* Like msy_rewind_is_undone(), for undos that are in effect in the source but not in the target. */
+meshsync_status msy_rewind_is_reenabled(struct msy_rewind *rewind,
+                                        const struct msy_pathlog_change *found, uint32_t index,
+                                        bool *freed);
 /* Updates the leaf's sums and resets from the recorded ops. */
-meshsync_status msy_without_sum(struct msy_without *rewind, struct msy_leaf *leaf);
+meshsync_status msy_rewind_sum(struct msy_rewind *rewind, struct msy_leaf *leaf);
 
 /* Rebuilds the counter of a leaf from the history of its path. Only leaf->last_lsn must be set. */
-meshsync_status msy_without_counter(struct msy_without *rewind, meshsync_bytes key,
-                                    struct msy_leaf *leaf);
+meshsync_status msy_rewind_counter(struct msy_rewind *rewind, meshsync_bytes key,
+                                   struct msy_leaf *leaf);
 
 #endif

@@ -71,7 +71,7 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
     meshsync_bytes found;
     meshsync_bytes value;
     *lives = false;
-    if (view->bare) {
+    if (view->absent) {
         return MESHSYNC_OK;
     }
     memcpy(low, key.data, key.len);
@@ -107,7 +107,7 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
 
 /* ---- Opening ---- */
 
-static bool scan_bounds(struct msy_walk *walk, const meshsync_scan_options *options)
+static bool scan_bounds(struct msy_scanner *walk, const meshsync_scan_options *options)
 {
     uint8_t *from = walk->descending ? walk->high : walk->low;
     uint8_t *until = walk->descending ? walk->low : walk->high;
@@ -156,7 +156,7 @@ static bool scan_bounds(struct msy_walk *walk, const meshsync_scan_options *opti
     return true;
 }
 
-static meshsync_status scan_iters(struct msy_walk *walk)
+static meshsync_status scan_iters(struct msy_scanner *walk)
 {
     meshsync_status status = msy_store_iter_open(walk->view->txn, MSY_TABLE_STATE, &walk->iter);
     if (status == MESHSYNC_OK && walk->view->over != NULL) {
@@ -165,9 +165,9 @@ static meshsync_status scan_iters(struct msy_walk *walk)
     return status;
 }
 
-meshsync_status msy_walk_open(struct msy_walk *walk, struct msy_view *view,
-                              meshsync_bytes collection, const meshsync_scan_options *options,
-                              meshsync_error *error)
+meshsync_status msy_scanner_open(struct msy_scanner *walk, struct msy_view *view,
+                                 meshsync_bytes collection, const meshsync_scan_options *options,
+                                 meshsync_error *error)
 {
     meshsync_scan_options all = {.size = sizeof all};
     memset(walk, 0, sizeof *walk);
@@ -198,14 +198,14 @@ meshsync_status msy_walk_open(struct msy_walk *walk, struct msy_view *view,
     }
     status = scan_iters(walk);
     if (status != MESHSYNC_OK) {
-        msy_walk_close(walk);
+        msy_scanner_close(walk);
         return msy_fail(error, status, "the scan cannot be opened");
     }
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_walk_conflicts(struct msy_walk *walk, struct msy_view *view,
-                                   meshsync_error *error)
+meshsync_status msy_scanner_conflicts(struct msy_scanner *walk, struct msy_view *view,
+                                      meshsync_error *error)
 {
     memset(walk, 0, sizeof *walk);
     walk->view = view;
@@ -218,17 +218,17 @@ meshsync_status msy_walk_conflicts(struct msy_walk *walk, struct msy_view *view,
     (void)msy_key_after(walk->high, &walk->high_len);
     meshsync_status status = scan_iters(walk);
     if (status != MESHSYNC_OK) {
-        msy_walk_close(walk);
+        msy_scanner_close(walk);
         return msy_fail(error, status, "the scan cannot be opened");
     }
     return MESHSYNC_OK;
 }
 
-void msy_walk_close(struct msy_walk *walk)
+void msy_scanner_close(struct msy_scanner *walk)
 {
     msy_store_iter_close(walk->iter);
     msy_store_iter_close(walk->over_iter);
-    msy_walk_empty(walk);
+    msy_scanner_free_batch(walk);
     walk->iter = NULL;
     walk->over_iter = NULL;
     walk->done = true;
@@ -250,7 +250,7 @@ static bool scan_less(meshsync_bytes a, meshsync_bytes b)
     return msy_bytes_compare(a, b) < 0;
 }
 
-static meshsync_status scan_candidate(struct msy_walk *walk, meshsync_bytes *key,
+static meshsync_status scan_candidate(struct msy_scanner *walk, meshsync_bytes *key,
                                       meshsync_bytes *value)
 {
     meshsync_bytes high = msy_bytes(walk->high, walk->high_len);
@@ -273,7 +273,7 @@ static meshsync_status scan_candidate(struct msy_walk *walk, meshsync_bytes *key
 }
 
 /* Shrinks the range to skip all keys that start with prefix, or only that key if exact is set. */
-static meshsync_status scan_skip(struct msy_walk *walk, meshsync_bytes prefix, bool exact)
+static meshsync_status scan_skip(struct msy_scanner *walk, meshsync_bytes prefix, bool exact)
 {
     if (walk->descending) {
         memcpy(walk->high, prefix.data, prefix.len);
@@ -290,7 +290,7 @@ static meshsync_status scan_skip(struct msy_walk *walk, meshsync_bytes prefix, b
     return msy_key_after(walk->low, &walk->low_len) ? MESHSYNC_OK : MESHSYNC_E_END;
 }
 
-static meshsync_status scan_load(struct msy_walk *walk, meshsync_bytes key, meshsync_bytes value,
+static meshsync_status scan_load(struct msy_scanner *walk, meshsync_bytes key, meshsync_bytes value,
                                  meshsync_error *error)
 {
     struct msy_view *view = walk->view;
@@ -302,7 +302,7 @@ static meshsync_status scan_load(struct msy_walk *walk, meshsync_bytes key, mesh
 }
 
 /* Switches to the collection with this number during a conflict scan. */
-static meshsync_status scan_enter(struct msy_walk *walk, uint32_t number)
+static meshsync_status scan_enter(struct msy_scanner *walk, uint32_t number)
 {
     struct msy_view *view = walk->view;
     meshsync_bytes name;
@@ -322,7 +322,7 @@ static meshsync_status scan_enter(struct msy_walk *walk, uint32_t number)
     return MESHSYNC_OK;
 }
 
-static meshsync_status scan_conflict(struct msy_walk *walk, meshsync_bytes key,
+static meshsync_status scan_conflict(struct msy_scanner *walk, meshsync_bytes key,
                                      meshsync_entry *entry, meshsync_error *error)
 {
     struct msy_view *view = walk->view;
@@ -340,7 +340,7 @@ static meshsync_status scan_conflict(struct msy_walk *walk, meshsync_bytes key,
 
 /* Produces one entry per child path in a shallow scan: the child's own value, or a marker if only
  * its descendants have data. */
-static meshsync_status scan_shallow(struct msy_walk *walk, meshsync_bytes key,
+static meshsync_status scan_shallow(struct msy_scanner *walk, meshsync_bytes key,
                                     meshsync_entry *entry, meshsync_error *error)
 {
     struct msy_view *view = walk->view;
@@ -383,13 +383,14 @@ static meshsync_status scan_shallow(struct msy_walk *walk, meshsync_bytes key,
 }
 
 /* Returns true if the collection's paths have a single component and thus no descendants. */
-static bool scan_is_flat(const struct msy_walk *walk)
+static bool scan_is_flat(const struct msy_scanner *walk)
 {
     return walk->view->schema.type == MESHSYNC_REGISTER ||
            walk->view->schema.type == MESHSYNC_COUNTER;
 }
 
-meshsync_status msy_walk_next(struct msy_walk *walk, meshsync_entry *entry, meshsync_error *error)
+meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry,
+                                 meshsync_error *error)
 {
     bool known = walk->view->schema_known && walk->collection != 0 &&
                  walk->view->schema.collection == walk->collection;

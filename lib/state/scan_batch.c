@@ -10,57 +10,57 @@
 /* A batch ends early once its keys and values reach BATCH_BYTES_MAX. */
 enum { BATCH_BYTES_MAX = 1 << 20, BATCH_CHUNK_BYTES = 16 << 10 };
 
-struct msy_walk_room {
-    struct msy_walk_room *next;
+struct msy_scanner_chunk {
+    struct msy_scanner_chunk *next;
     size_t size; /* Capacity of `bytes`. */
     size_t used;
     uint8_t bytes[];
 };
 
-static void batch_free(struct msy_walk *walk, struct msy_walk_room **chunks)
+static void batch_free(struct msy_scanner *walk, struct msy_scanner_chunk **chunks)
 {
     while (*chunks != NULL) {
-        struct msy_walk_room *chunk = *chunks;
+        struct msy_scanner_chunk *chunk = *chunks;
         *chunks = chunk->next;
         msy_free(walk->view->alloc, chunk, sizeof *chunk + chunk->size);
     }
 }
 
-void msy_walk_empty(struct msy_walk *walk)
+void msy_scanner_free_batch(struct msy_scanner *walk)
 {
-    batch_free(walk, &walk->rooms);
+    batch_free(walk, &walk->chunks);
 }
 
 /* Starts a batch. One chunk is kept for reuse, because most batches need only one. */
-static void batch_begin(struct msy_walk *walk)
+static void batch_begin(struct msy_scanner *walk)
 {
-    if (walk->rooms != NULL) {
-        batch_free(walk, &walk->rooms->next);
-        walk->rooms->used = 0;
+    if (walk->chunks != NULL) {
+        batch_free(walk, &walk->chunks->next);
+        walk->chunks->used = 0;
     }
     walk->view->brief = true;
 }
 
 /* Returns space for `bytes` bytes at a stable address, or NULL if allocation fails. */
-static uint8_t *batch_reserve(struct msy_walk *walk, size_t bytes)
+static uint8_t *batch_reserve(struct msy_scanner *walk, size_t bytes)
 {
-    struct msy_walk_room *chunk = walk->rooms;
+    struct msy_scanner_chunk *chunk = walk->chunks;
     if (chunk == NULL || chunk->size - chunk->used < bytes) {
         size_t size = bytes < BATCH_CHUNK_BYTES ? BATCH_CHUNK_BYTES : bytes;
-        chunk = (struct msy_walk_room *)msy_new(walk->view->alloc, sizeof *chunk + size);
+        chunk = (struct msy_scanner_chunk *)msy_new(walk->view->alloc, sizeof *chunk + size);
         if (chunk == NULL) {
             return NULL;
         }
         chunk->size = size;
-        chunk->next = walk->rooms;
-        walk->rooms = chunk;
+        chunk->next = walk->chunks;
+        walk->chunks = chunk;
     }
     return chunk->bytes + chunk->used;
 }
 
 /* Decodes the current entry's path component after the scan's base path, and copies it to the
  * chunk. */
-static void batch_key(struct msy_walk *walk, uint8_t *chunk, meshsync_bytes *key)
+static void batch_key(struct msy_scanner *walk, uint8_t *chunk, meshsync_bytes *key)
 {
     const struct msy_view *view = walk->view;
     meshsync_bytes path = msy_bytes(view->key + walk->base_len, view->key_len - walk->base_len);
@@ -71,12 +71,12 @@ static void batch_key(struct msy_walk *walk, uint8_t *chunk, meshsync_bytes *key
     } else {
         (void)msy_path_next(&path, chunk, key); /* The scan has validated the path. */
     }
-    walk->rooms->used += key->len;
+    walk->chunks->used += key->len;
 }
 
 /* Copies a value's bytes if reading the next entry, or a write in the transaction, could change
  * them. */
-static meshsync_status batch_value(struct msy_walk *walk, meshsync_bytes *bytes)
+static meshsync_status batch_value(struct msy_scanner *walk, meshsync_bytes *bytes)
 {
     const struct msy_buf *scratch = &walk->view->scratch;
     uintptr_t at = (uintptr_t)bytes->data - (uintptr_t)scratch->data;
@@ -89,12 +89,12 @@ static meshsync_status batch_value(struct msy_walk *walk, meshsync_bytes *bytes)
     }
     memcpy(copy, bytes->data, bytes->len);
     bytes->data = copy;
-    walk->rooms->used += bytes->len;
+    walk->chunks->used += bytes->len;
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_walk_take(struct msy_walk *walk, meshsync_entry *entries, size_t count_max,
-                              size_t *count, meshsync_error *error)
+meshsync_status msy_scanner_next_batch(struct msy_scanner *walk, meshsync_entry *entries,
+                                       size_t count_max, size_t *count, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
     size_t copied = 0;
@@ -109,7 +109,7 @@ meshsync_status msy_walk_take(struct msy_walk *walk, meshsync_entry *entries, si
         uint8_t *chunk =
             batch_reserve(walk, MSY_KEY_BYTES_MAX); /* First: a step cannot be undone. */
         status = chunk == NULL ? msy_fail(error, MESHSYNC_E_NO_MEMORY, "scan: no memory")
-                               : msy_walk_next(walk, entry, error);
+                               : msy_scanner_next(walk, entry, error);
         if (status == MESHSYNC_OK) {
             batch_key(walk, chunk, &entry->key);
             status = batch_value(walk, &entry->value.bytes);

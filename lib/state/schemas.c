@@ -160,7 +160,7 @@ static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy
 
 /* If `rewind` is not NULL, the leaf is rewound first. */
 static meshsync_status schema_from_leaf(struct msy_store_txn *txn, meshsync_bytes key,
-                                        meshsync_bytes value, struct msy_without *rewind,
+                                        meshsync_bytes value, struct msy_rewind *rewind,
                                         struct msy_schema *schema)
 {
     struct msy_leaf leaf;
@@ -169,7 +169,7 @@ static meshsync_status schema_from_leaf(struct msy_store_txn *txn, meshsync_byte
     msy_leaf_init(&leaf, &alloc);
     meshsync_status status = msy_leaf_read(&leaf, key, value);
     if (status == MESHSYNC_OK && rewind != NULL) {
-        status = msy_without(rewind, key, &leaf);
+        status = msy_rewind(rewind, key, &leaf);
     }
     if (status == MESHSYNC_OK) {
         status = schema_choose(txn, &leaf, schema);
@@ -214,7 +214,7 @@ meshsync_status msy_schema_find(struct msy_store_txn *txn, uint32_t space, meshs
 }
 
 meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
-                                     struct msy_without *rewind, struct msy_schema *schema)
+                                     struct msy_rewind *rewind, struct msy_schema *schema)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     uint8_t key[MSY_KEY_BYTES_MAX];

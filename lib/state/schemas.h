@@ -44,9 +44,9 @@ meshsync_status msy_schema_find(struct msy_store_txn *txn, uint32_t space, meshs
                                 struct msy_schema *schema);
 /* Like msy_schema_find(), but rewinds the schema record first if `rewind` is not NULL. If the
  * collection did not exist yet in the rewound state, returns its current schema. */
-struct msy_without;
+struct msy_rewind;
 meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
-                                     struct msy_without *rewind, struct msy_schema *schema);
+                                     struct msy_rewind *rewind, struct msy_schema *schema);
 /* Gets the first schema whose name sorts after `after`. Start with an empty name. Returns E_END
  * after the last. */
 meshsync_status msy_schema_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,

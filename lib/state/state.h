@@ -46,8 +46,8 @@
 #include "state/undo_note.h"
 #include "wire/array.h"
 #include "wire/change.h"
-#include "wire/timed.h"
 #include "wire/value.h"
+#include "wire/value_ttl.h"
 
 /* Finds the application's merge functions. find returns NULL for functions that are not
  * registered. */
@@ -57,15 +57,15 @@ struct msy_merge_port {
 };
 
 struct msy_view {
-    struct msy_store_txn *txn;   /* Read transaction. */
-    struct msy_store_txn *over;  /* Overlay of uncommitted leaves that replace those of txn; may be
-                                    NULL. */
-    struct msy_without *without; /* Borrowed rewind for historical reads, or NULL for the current
-                                    state. Cannot be combined with `over`. */
-    const struct msy_cut *cut;   /* Borrowed cut that `rewind` reads, or NULL if the caller
-                                    configured the rewind directly. */
-    uint64_t now_ms; /* Unix time. Values that have expired by then are hidden; 0 hides none. */
-    uint64_t due_ms; /* Expiry time of the last value returned; 0 if it does not expire. */
+    struct msy_store_txn *txn;  /* Read transaction. */
+    struct msy_store_txn *over; /* Overlay of uncommitted leaves that replace those of txn; may be
+                                   NULL. */
+    struct msy_rewind *rewind;  /* Borrowed rewind for historical reads, or NULL for the current
+                                   state. Cannot be combined with `over`. */
+    const struct msy_cut *cut;  /* Borrowed cut that `rewind` reads, or NULL if the caller
+                                   configured the rewind directly. */
+    uint64_t now_ms;    /* Unix time. Values that have expired by then are hidden; 0 hides none. */
+    uint64_t expiry_ms; /* Expiry time of the last value returned; 0 if it does not expire. */
     uint32_t space;
     uint8_t store_id[16];
     struct msy_alloc *alloc;
@@ -79,9 +79,9 @@ struct msy_view {
     struct msy_schema schema; /* Schema of the most recently used collection. */
     bool schema_known;
     bool brief;                     /* Return entries without a context. */
-    bool then;                      /* Also rewind the collection's type and view. */
+    bool past_schema;               /* Also rewind the collection's type and view. */
     bool ordered;                   /* order is valid for leaf. */
-    bool bare;                      /* Nothing is stored at or below the path that was read last. */
+    bool absent;                    /* Nothing is stored at or below the path that was read last. */
     uint8_t key[MSY_KEY_BYTES_MAX]; /* Belongs to the last entry returned. */
     size_t key_len;
     struct msy_change_header header; /* Scratch. */
@@ -103,7 +103,7 @@ meshsync_status msy_view_contains(struct msy_view *view, meshsync_bytes collecti
                                   meshsync_bytes path, meshsync_error *error);
 
 /* State of a scan or a conflict scan. */
-struct msy_walk {
+struct msy_scanner {
     struct msy_view *view;
     uint32_t collection;
     uint8_t low[MSY_KEY_BYTES_MAX], high[MSY_KEY_BYTES_MAX]; /* Keys in [low, high). */
@@ -114,21 +114,22 @@ struct msy_walk {
     bool stepped; /* iter is on the last entry returned, so no seek is needed. */
     struct msy_store_iter *iter, *over_iter;
     char collection_name[MESHSYNC_NAME_BYTES_MAX + 1];
-    struct msy_walk_room *rooms; /* Owned. Copies made for the last batch. */
+    struct msy_scanner_chunk *chunks; /* Owned. Copies made for the last batch. */
 };
-meshsync_status msy_walk_open(struct msy_walk *walk, struct msy_view *view,
-                              meshsync_bytes collection, const meshsync_scan_options *options,
-                              meshsync_error *error);
-meshsync_status msy_walk_conflicts(struct msy_walk *walk, struct msy_view *view,
-                                   meshsync_error *error);
+meshsync_status msy_scanner_open(struct msy_scanner *walk, struct msy_view *view,
+                                 meshsync_bytes collection, const meshsync_scan_options *options,
+                                 meshsync_error *error);
+meshsync_status msy_scanner_conflicts(struct msy_scanner *walk, struct msy_view *view,
+                                      meshsync_error *error);
 /* Gets the next entry. Returns E_END after the last. */
-meshsync_status msy_walk_next(struct msy_walk *walk, meshsync_entry *entry, meshsync_error *error);
+meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry,
+                                 meshsync_error *error);
 /* Gets up to count_max entries, with decoded keys and without contexts. They stay valid until the
  * next batch. *count must be 0 on entry and is set even on failure. Returns E_END after the last
  * entry. */
-meshsync_status msy_walk_take(struct msy_walk *walk, meshsync_entry *entries, size_t count_max,
-                              size_t *count, meshsync_error *error);
-void msy_walk_close(struct msy_walk *walk);
+meshsync_status msy_scanner_next_batch(struct msy_scanner *walk, meshsync_entry *entries,
+                                       size_t count_max, size_t *count, meshsync_error *error);
+void msy_scanner_close(struct msy_scanner *walk);
 
 /*
  * Applies an intent to a transaction's overlay, as the writer will at commit. view->over must be a
@@ -149,13 +150,13 @@ meshsync_status msy_collections_digest(struct msy_store_txn *txn, uint32_t space
                                        uint8_t running[32], uint64_t *entries);
 /* Hashes the name and digest of one collection into `running`. */
 void msy_digest_add(uint8_t running[32], meshsync_bytes name, const uint8_t digest[32]);
-meshsync_status msy_collection_tell(struct msy_store_txn *txn, uint32_t space,
-                                    const struct msy_schema *schema,
-                                    meshsync_collection_info *info);
+meshsync_status msy_collection_describe(struct msy_store_txn *txn, uint32_t space,
+                                        const struct msy_schema *schema,
+                                        meshsync_collection_info *info);
 
 /* Format of a feed cursor: 8 bytes of the store id, be32 space, be64 LSN and be32 op index. An
- * optional be64 holds the last invalidation mark that was reported (struct msy_marked), or 0 if an
- * OVERFLOW event is pending. An empty cursor means the beginning of the log. */
+ * optional be64 holds the last invalidation mark that was reported (struct msy_invalidation), or 0
+ * if an OVERFLOW event is pending. An empty cursor means the beginning of the log. */
 enum { MSY_CURSOR_BYTES = 8 + 4 + 8 + 4, MSY_CURSOR_MARKED_BYTES = MSY_CURSOR_BYTES + 8 };
 
 /* State of a change feed. */
@@ -177,9 +178,9 @@ struct msy_feed_reader {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t device[32];
     bool local;
-    uint64_t marked_at; /* `at` of the last struct msy_marked that was examined. */
-    uint64_t floor;     /* Compaction watermark when the feed started. */
-    uint64_t moves;     /* msy_floors_moves() when the feed started. */
+    uint64_t marked_at; /* `at` of the last struct msy_invalidation that was examined. */
+    uint64_t watermark; /* Compaction watermark when the feed started. */
+    uint64_t moves;     /* msy_watermarks_progress() when the feed started. */
     /* An OVERFLOW event is pending: a change that the feed has passed was excluded or reinstated,
      * or later changes were compacted before delivery. */
     bool outdated;
@@ -234,11 +235,11 @@ struct msy_diff {
                                       tests. */
 
     /* Valid between msy_diff_begin() and msy_diff_end(). */
-    struct msy_store_txn *txn;     /* Borrowed. */
-    struct msy_store_iter *iter;   /* Iterates over the descendants of a cleared path. */
-    struct msy_view views[2];      /* Before and after. */
-    struct msy_without without[2]; /* The rewinds of the two views. */
-    struct msy_diff_path *paths;   /* Ascending. */
+    struct msy_store_txn *txn;    /* Borrowed. */
+    struct msy_store_iter *iter;  /* Iterates over the descendants of a cleared path. */
+    struct msy_view views[2];     /* Before and after. */
+    struct msy_rewind rewinds[2]; /* The rewinds of the two views. */
+    struct msy_diff_path *paths;  /* Ascending. */
     uint32_t paths_count, paths_cap, paths_next;
     struct msy_diff_path bound; /* If left_out is set, paths after this one were deferred. */
     bool left_out;
@@ -252,11 +253,11 @@ struct msy_diff {
     size_t path_len; /* 0 before the first path. */
     size_t root_len; /* Length of the cleared ancestor being scanned, or 0. */
     bool walking;    /* The scan of descendants is in progress. */
-    bool untold;     /* The current path has not been compared yet. */
+    bool pending;    /* The current path has not been compared yet. */
 };
 
 /* Parameters of a diff. The diff borrows the cuts, the collection name and the prefix. */
-struct msy_diff_of {
+struct msy_diff_params {
     uint32_t space;
     const struct msy_cut *before;
     const struct msy_cut *after;
@@ -264,7 +265,8 @@ struct msy_diff_of {
     meshsync_bytes prefix;
     struct msy_merge_port merge;
 };
-void msy_diff_init(struct msy_diff *diff, struct msy_alloc *alloc, const struct msy_diff_of *of);
+void msy_diff_init(struct msy_diff *diff, struct msy_alloc *alloc,
+                   const struct msy_diff_params *of);
 /* Attaches a transaction, which must contain both cuts and stay open until msy_diff_end(). The diff
  * can then resume in another transaction. After a failure, only msy_diff_end() may be called. */
 meshsync_status msy_diff_begin(struct msy_diff *diff, struct msy_store_txn *txn);

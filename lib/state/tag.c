@@ -54,7 +54,7 @@ static bool tag_parse(meshsync_bytes payload, struct msy_tag *tag)
     if (msy_mp_str(&alias, &other)) {
         return tag_take_name(other, tag->of);
     }
-    if (count < 4 || !msy_cut_take(&cursor, &tag->tips) ||
+    if (count < 4 || !msy_cut_parse_tips(&cursor, &tag->tips) ||
         !msy_mp_bin_copy(&cursor, tag->digest, sizeof tag->digest) ||
         !msy_mp_str(&cursor, &tag->note)) {
         return false;
@@ -142,7 +142,7 @@ static meshsync_status tag_read(struct msy_store_txn *txn, meshsync_bytes key, m
     struct msy_alloc alloc;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_leaf_init(&leaf, &alloc);
-    meshsync_status status = msy_store_doubt_leaf(txn, key, msy_leaf_read(&leaf, key, value));
+    meshsync_status status = msy_store_flag_leaf(txn, key, msy_leaf_read(&leaf, key, value));
     if (status == MESHSYNC_OK) {
         status = tag_from_leaf(txn, &leaf, tag);
     }
@@ -246,7 +246,7 @@ static meshsync_status tag_prove(struct msy_store_txn *txn, uint32_t space,
 {
     uint8_t digest[MESHSYNC_DIGEST_BYTES];
     uint64_t entries = 0;
-    meshsync_status status = msy_cut_kept(cut, txn, space, MSY_FLOORS_ALL);
+    meshsync_status status = msy_cut_retained(cut, txn, space, MSY_WATERMARKS_HIGHEST);
     if (status != MESHSYNC_E_FORGOTTEN) {
         return status;
     }
@@ -324,7 +324,7 @@ meshsync_status msy_tag_context(struct msy_store_txn *txn, uint32_t space, meshs
         return status;
     }
     msy_leaf_init(&leaf, out->alloc);
-    status = msy_store_doubt_leaf(txn, key, msy_leaf_read(&leaf, key, value));
+    status = msy_store_flag_leaf(txn, key, msy_leaf_read(&leaf, key, value));
     if (status == MESHSYNC_OK) {
         status = leaf.entries_count == 0 ? MESHSYNC_E_NOT_FOUND : tag_put_context(txn, &leaf, out);
     }

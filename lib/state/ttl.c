@@ -4,7 +4,7 @@
 
 #include "leaf/control.h"
 #include "state/state.h"
-#include "wire/timed.h"
+#include "wire/value_ttl.h"
 
 static meshsync_status ttl_entry_expired(struct msy_store_txn *txn,
                                          const struct msy_leaf_entry *entry, uint64_t now_ms,
@@ -21,8 +21,8 @@ static meshsync_status ttl_entry_expired(struct msy_store_txn *txn,
     return status;
 }
 
-meshsync_status msy_leaf_drop_ended(struct msy_store_txn *txn, struct msy_leaf *leaf,
-                                    uint64_t now_ms)
+meshsync_status msy_leaf_drop_expired(struct msy_store_txn *txn, struct msy_leaf *leaf,
+                                      uint64_t now_ms)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = leaf->entries_count; i > 0 && status == MESHSYNC_OK; i--) {
@@ -35,8 +35,8 @@ meshsync_status msy_leaf_drop_ended(struct msy_store_txn *txn, struct msy_leaf *
     return status;
 }
 
-meshsync_status msy_leaf_lasting(struct msy_store_txn *txn, const struct msy_leaf **leaf,
-                                 uint64_t now_ms, struct msy_leaf *scratch)
+meshsync_status msy_leaf_unexpired(struct msy_store_txn *txn, const struct msy_leaf **leaf,
+                                   uint64_t now_ms, struct msy_leaf *scratch)
 {
     const struct msy_leaf *whole = *leaf;
     meshsync_status status = MESHSYNC_OK;
@@ -54,11 +54,11 @@ meshsync_status msy_leaf_lasting(struct msy_store_txn *txn, const struct msy_lea
         status = msy_leaf_add(scratch, &whole->entries[i]);
     }
     *leaf = scratch;
-    return status == MESHSYNC_OK ? msy_leaf_drop_ended(txn, scratch, now_ms) : status;
+    return status == MESHSYNC_OK ? msy_leaf_drop_expired(txn, scratch, now_ms) : status;
 }
 
-meshsync_status msy_ended_count(const struct msy_view *view, meshsync_bytes collection,
-                                uint64_t *count)
+meshsync_status msy_ttl_count_expired(const struct msy_view *view, meshsync_bytes collection,
+                                      uint64_t *count)
 {
     uint8_t prefix[MSY_KEY_BYTES_MAX];
     struct msy_store_each row = {.txn = view->txn, .table = MSY_TABLE_STATE};
@@ -73,11 +73,11 @@ meshsync_status msy_ended_count(const struct msy_view *view, meshsync_bytes coll
     while (msy_store_each(&row)) {
         row.status = msy_leaf_read(&leaf, row.key, row.value);
         if (row.status != MESHSYNC_OK) {
-            row.status = msy_store_doubt_leaf(view->txn, row.key, row.status);
+            row.status = msy_store_flag_leaf(view->txn, row.key, row.status);
             continue;
         }
         const uint32_t all = leaf.entries_count;
-        row.status = msy_leaf_drop_ended(view->txn, &leaf, view->now_ms);
+        row.status = msy_leaf_drop_expired(view->txn, &leaf, view->now_ms);
         *count += all - leaf.entries_count;
     }
     msy_leaf_fini(&leaf);

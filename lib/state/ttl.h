@@ -9,17 +9,17 @@
 #include "store/store.h"
 
 /* Removes the values that expire at or before now_ms (Unix time) from a leaf in memory. */
-meshsync_status msy_leaf_drop_ended(struct msy_store_txn *txn, struct msy_leaf *leaf,
-                                    uint64_t now_ms);
+meshsync_status msy_leaf_drop_expired(struct msy_store_txn *txn, struct msy_leaf *leaf,
+                                      uint64_t now_ms);
 /* Makes *leaf point to a leaf without expired values, leaving the original unchanged. If the store
  * has values with a TTL, the result is a filtered copy in scratch. */
-meshsync_status msy_leaf_lasting(struct msy_store_txn *txn, const struct msy_leaf **leaf,
-                                 uint64_t now_ms, struct msy_leaf *scratch);
+meshsync_status msy_leaf_unexpired(struct msy_store_txn *txn, const struct msy_leaf **leaf,
+                                   uint64_t now_ms, struct msy_leaf *scratch);
 
 struct msy_view;
 /* Adds to *count the number of values in a collection that have expired by view->now_ms but are
  * still stored. */
-meshsync_status msy_ended_count(const struct msy_view *view, meshsync_bytes collection,
-                                uint64_t *count);
+meshsync_status msy_ttl_count_expired(const struct msy_view *view, meshsync_bytes collection,
+                                      uint64_t *count);
 
 #endif

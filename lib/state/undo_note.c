@@ -27,7 +27,7 @@ meshsync_status msy_undo_note_at(struct msy_store_txn *txn, uint32_t space, uint
     struct msy_record record;
     meshsync_status status = msy_history_record_raw(txn, lsn, &record);
     *note = msy_bytes(NULL, 0);
-    if (status != MESHSYNC_OK || record.space != space || msy_record_forgotten(&record)) {
+    if (status != MESHSYNC_OK || record.space != space || msy_record_is_stub(&record)) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     status = msy_store_suspect(txn, lsn, msy_control_header(&record, scratch));

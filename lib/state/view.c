@@ -61,23 +61,23 @@ static bool view_begins_with(meshsync_bytes key, meshsync_bytes start)
  * would be adjacent to key's position, because rows stay in order. Its checksum would be wrong,
  * because the checksum covers the key. */
 static meshsync_status view_absent(struct msy_view *view, meshsync_bytes key,
-                                   const struct msy_store_beside *beside)
+                                   const struct msy_store_neighbours *beside)
 {
-    const struct msy_store_row *rows[] = {&beside->before, &beside->behind};
+    const struct msy_store_row *rows[] = {&beside->before, &beside->after};
     for (size_t i = 0; i < 2; i++) {
         if (rows[i]->key.data != NULL && !msy_leaf_intact(rows[i]->key, rows[i]->value)) {
-            return msy_store_doubt_leaf(view->txn, key, MESHSYNC_E_STORE_CORRUPT);
+            return msy_store_flag_leaf(view->txn, key, MESHSYNC_E_STORE_CORRUPT);
         }
     }
-    view->bare =
-        !view_begins_with(beside->behind.key, key) && !view_begins_with(beside->newer.key, key);
+    view->absent =
+        !view_begins_with(beside->after.key, key) && !view_begins_with(beside->newer.key, key);
     return MESHSYNC_E_NOT_FOUND;
 }
 
 meshsync_status msy_view_value(struct msy_view *view, meshsync_bytes key, meshsync_bytes *value)
 {
-    struct msy_store_beside beside = {.before = {{NULL, 0}, {NULL, 0}}};
-    view->bare = false;
+    struct msy_store_neighbours beside = {.before = {{NULL, 0}, {NULL, 0}}};
+    view->absent = false;
     if (view->over != NULL) {
         meshsync_status status = msy_store_get(view->over, MSY_TABLE_STATE, key, value);
         return status == MESHSYNC_E_NOT_FOUND
@@ -93,15 +93,15 @@ meshsync_status msy_view_leaf(const struct msy_view *view, meshsync_bytes key, m
 {
     meshsync_status status = msy_leaf_read(leaf, key, value);
     if (status != MESHSYNC_OK) {
-        return msy_store_doubt_leaf(view->txn, key, status);
+        return msy_store_flag_leaf(view->txn, key, status);
     }
-    if (view->without == NULL) {
-        return view->now_ms == 0 ? status : msy_leaf_drop_ended(view->txn, leaf, view->now_ms);
+    if (view->rewind == NULL) {
+        return view->now_ms == 0 ? status : msy_leaf_drop_expired(view->txn, leaf, view->now_ms);
     }
     if (view->cut != NULL) {
-        msy_cut_enter(view->cut, key, view->without);
+        msy_cut_enter(view->cut, key, view->rewind);
     }
-    return msy_without(view->without, key, leaf);
+    return msy_rewind(view->rewind, key, leaf);
 }
 
 /* A collection is assigned its number when its first data is committed. For uncommitted writes
@@ -154,18 +154,18 @@ meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection
     }
     view->schema_known = false;
     if (view->cut != NULL) {
-        view->without->from = view->cut->from; /* Undo msy_cut_enter() for the last path. */
+        view->rewind->from = view->cut->from; /* Undo msy_cut_enter() for the last path. */
     }
-    meshsync_status status = msy_schema_find_past(view->txn, view->space, collection,
-                                                  view->then ? view->without : NULL, &view->schema);
+    meshsync_status status = msy_schema_find_past(
+        view->txn, view->space, collection, view->past_schema ? view->rewind : NULL, &view->schema);
     if (status == MESHSYNC_OK && view->over != NULL && view->schema.collection == 0) {
         status = view_provisional_number(view, collection);
     }
     if (status == MESHSYNC_OK) {
         /* Retention differs between collections, so check this collection's history. */
         status = view->cut != NULL && view->schema.collection != 0
-                     ? msy_since_check_cut(view->txn, view->space, view->schema.collection,
-                                           view->cut, error)
+                     ? msy_horizon_check_cut(view->txn, view->space, view->schema.collection,
+                                             view->cut, error)
                      : MESHSYNC_OK;
         view->schema_known = status == MESHSYNC_OK;
         return status;
@@ -214,7 +214,7 @@ meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, mesh
     memset(entry, 0, sizeof *entry);
     view->ordered = false;
     view->siblings_count = 0;
-    view->due_ms = 0;
+    view->expiry_ms = 0;
     entry->key =
         msy_bytes(view->key + MSY_STATE_PREFIX_BYTES, view->key_len - MSY_STATE_PREFIX_BYTES);
     meshsync_status status = view->brief ? MESHSYNC_OK : view_context(view);
@@ -223,7 +223,7 @@ meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, mesh
     }
     entry->context = (meshsync_bytes){view->context.data, view->brief ? 0 : view->context.len};
     if (view_is_plain(view)) {
-        view->due_ms = msy_value_show(view->leaf.entries[0].payload, &entry->value);
+        view->expiry_ms = msy_value_decode_timed(view->leaf.entries[0].payload, &entry->value);
         view->siblings_count = 1;
         entry->siblings_count = 1;
         return MESHSYNC_OK;

@@ -39,7 +39,7 @@ struct msy_view_range {
 meshsync_status msy_view_seek(const struct msy_view_range *range, meshsync_bytes *key,
                               meshsync_bytes *value);
 /* Frees the copies made for the last batch of a scan. */
-void msy_walk_empty(struct msy_walk *walk);
+void msy_scanner_free_batch(struct msy_scanner *walk);
 /* Turns a prefix into the smallest key that sorts after all keys with that prefix. Returns false if
  * there is no such key. */
 bool msy_key_after(uint8_t *key, size_t *len);

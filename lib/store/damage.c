@@ -32,10 +32,10 @@ meshsync_status msy_store_suspect(struct msy_store_txn *txn, uint64_t lsn, meshs
     return status;
 }
 
-bool msy_store_is_sound(struct msy_store_txn *txn, const struct msy_store_part *part)
+bool msy_store_checksum_ok(struct msy_store_txn *txn, const struct msy_store_part *part)
 {
-    return txn->ops->is_sound != NULL
-               ? txn->ops->is_sound(txn, part)
+    return txn->ops->checksum_ok != NULL
+               ? txn->ops->checksum_ok(txn, part)
                : msy_crc32c(0, part->bytes.data, part->bytes.len) == part->crc;
 }
 
@@ -70,7 +70,7 @@ bool msy_store_is_damaged(struct msy_store *store, uint64_t lsn)
     return found;
 }
 
-void msy_store_mended(struct msy_store *store, uint64_t lsn)
+void msy_store_repaired(struct msy_store *store, uint64_t lsn)
 {
     for (uint32_t i = 0; i < MSY_STORE_DAMAGED_MAX; i++) {
         uint64_t old = lsn;
@@ -81,33 +81,33 @@ void msy_store_mended(struct msy_store *store, uint64_t lsn)
     }
 }
 
-void msy_store_doubt(struct msy_store *store, uint32_t space)
+void msy_store_flag_space(struct msy_store *store, uint32_t space)
 {
     uint32_t none = 0;
-    (void)atomic_compare_exchange_strong(&store->doubted, &none, space);
+    (void)atomic_compare_exchange_strong(&store->flagged, &none, space);
 }
 
-meshsync_status msy_store_doubt_leaf(struct msy_store_txn *txn, meshsync_bytes key,
-                                     meshsync_status status)
+meshsync_status msy_store_flag_leaf(struct msy_store_txn *txn, meshsync_bytes key,
+                                    meshsync_status status)
 {
     if (status == MESHSYNC_E_STORE_CORRUPT && key.len >= 4) {
-        msy_store_doubt(txn->store, msy_get_be32(key.data));
+        msy_store_flag_space(txn->store, msy_get_be32(key.data));
     }
     return status;
 }
 
-uint32_t msy_store_doubted(struct msy_store *store)
+uint32_t msy_store_flagged_space(struct msy_store *store)
 {
-    return atomic_load(&store->doubted);
+    return atomic_load(&store->flagged);
 }
 
-bool msy_store_doubts(const struct msy_store_txn *txn, uint32_t space)
+bool msy_store_is_flagged(const struct msy_store_txn *txn, uint32_t space)
 {
-    return msy_store_doubted(txn->store) == space;
+    return msy_store_flagged_space(txn->store) == space;
 }
 
-void msy_store_doubt_ends(struct msy_store *store, uint32_t space)
+void msy_store_unflag_space(struct msy_store *store, uint32_t space)
 {
     uint32_t old = space;
-    (void)atomic_compare_exchange_strong(&store->doubted, &old, 0);
+    (void)atomic_compare_exchange_strong(&store->flagged, &old, 0);
 }

@@ -23,16 +23,16 @@ const uint8_t msy_disk_zeros[MSY_DISK_ZEROS_BYTES];
 /* LMDB's default number of reader slots, the size of a slot, and an allowance for the header. */
 enum { DISK_READERS = 126, DISK_READER_BYTES = 64, DISK_HEAD_BYTES = 512 };
 
-bool msy_disk_copies(int fd)
+bool msy_disk_is_cow(int fd)
 {
     struct statfs system;
     return fstatfs(fd, &system) == 0 && (unsigned long)system.f_type == BTRFS_SUPER_MAGIC;
 }
 
-void msy_disk_in_place(int fd)
+void msy_disk_disable_cow(int fd)
 {
     int flags = 0;
-    if (msy_disk_copies(fd) && ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 &&
+    if (msy_disk_is_cow(fd) && ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 &&
         (flags & FS_NOCOW_FL) == 0) {
         flags |= FS_NOCOW_FL;
         (void)ioctl(fd, FS_IOC_SETFLAGS, &flags); /* Failure only costs disk space. */
@@ -80,7 +80,7 @@ static int disk_make_lock(int folder_fd, uint64_t bytes, bool replaces)
     if (fd < 0) {
         return errno;
     }
-    msy_disk_in_place(fd);
+    msy_disk_disable_cow(fd);
     int result = msy_disk_reserve(fd, 0, bytes);
     result = disk_is_unsupported(result) ? disk_write(fd, bytes) : result;
     (void)close(fd); /* The file has no data yet. */
@@ -103,7 +103,7 @@ static int disk_repair_lock(int folder_fd, int fd, uint64_t bytes)
     if (fstat(fd, &file) != 0) {
         return errno;
     }
-    bool recreate = msy_disk_copies(fd) && ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 &&
+    bool recreate = msy_disk_is_cow(fd) && ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 &&
                     (flags & FS_NOCOW_FL) == 0;
     uint64_t need = (uint64_t)file.st_size > bytes ? (uint64_t)file.st_size : bytes;
     uint64_t have = (uint64_t)file.st_blocks * DISK_SECTOR_BYTES;

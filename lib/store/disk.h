@@ -12,9 +12,9 @@ enum { MSY_DISK_ZEROS_BYTES = 4096 };
 extern const uint8_t msy_disk_zeros[MSY_DISK_ZEROS_BYTES];
 
 /* True if the file is on btrfs, where copy-on-write needs new space for every write by default. */
-bool msy_disk_copies(int fd);
+bool msy_disk_is_cow(int fd);
 /* Turns off copy-on-write for an empty file on btrfs. Failure only costs disk space. */
-void msy_disk_in_place(int fd);
+void msy_disk_disable_cow(int fd);
 
 /* Preallocates a byte range without changing the file's length or content. Returns 0 or an errno
  * value, which is EOPNOTSUPP if the file system does not support preallocation. */

@@ -93,7 +93,7 @@ static bool journal_make(struct msy_journal *journal)
     msy_owner_follow(journal->folder_fd, MSY_JOURNAL_NAME);
     journal->file_bytes = 0;
     if (journal->fd >= 0) {
-        msy_disk_in_place(journal->fd);
+        msy_disk_disable_cow(journal->fd);
     }
     if (journal->fd >= 0 && journal_grow(journal, 1) && fsync(journal->fd) == 0 &&
         (fsync(journal->folder_fd) == 0 || errno == EINVAL)) {

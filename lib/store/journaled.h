@@ -61,9 +61,9 @@ struct journaled_store {
     uint64_t room_bytes;         /* Memtable size that triggers a flush and a new check of free
                                     space. */
     uint64_t commits_count;      /* Atomic: commits so far. */
-    uint64_t aside_bytes;        /* Memtable size for which disk space is reserved. */
+    uint64_t reserved_bytes;     /* Memtable size for which disk space is reserved. */
     uint64_t direct_count;       /* Number of initial small commits that bypass the journal. */
-    uint64_t gone_count;         /* Atomic: deleted rows that cursors had to skip. */
+    uint64_t skips_count;        /* Atomic: deleted rows that cursors had to skip. */
     bool large;                  /* The last transaction was large, so the next probably is too. */
     bool distrusted;             /* The outcome of a commit is unknown. */
 
@@ -87,8 +87,8 @@ void msy_journaled_free_iters(struct journaled_txn *txn);
 /* journaled_snapshot.c */
 meshsync_status msy_journaled_look(struct msy_store_txn *txn, enum msy_table table,
                                    meshsync_bytes key, meshsync_bytes *value,
-                                   struct msy_store_beside *beside);
-bool msy_journaled_is_sound(struct msy_store_txn *txn, const struct msy_store_part *part);
+                                   struct msy_store_neighbours *beside);
+bool msy_journaled_checksum_ok(struct msy_store_txn *txn, const struct msy_store_part *part);
 meshsync_status msy_journaled_share(struct msy_store_txn *txn, struct msy_store_txn **out);
 bool msy_journaled_is_newest(struct msy_store_txn *txn);
 

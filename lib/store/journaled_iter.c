@@ -143,7 +143,7 @@ static meshsync_status iter_choose(struct journaled_iter *iter, meshsync_bytes *
             *value = first->row.value;
             return MESHSYNC_OK;
         }
-        (void)__atomic_fetch_add(&iter_txn(iter)->store->gone_count, 1, __ATOMIC_RELAXED);
+        (void)__atomic_fetch_add(&iter_txn(iter)->store->skips_count, 1, __ATOMIC_RELAXED);
         iter_step(iter);
     }
     return tree->status;

@@ -21,7 +21,7 @@ bool msy_journaled_is_newest(struct msy_store_txn *base)
 
 meshsync_status msy_journaled_look(struct msy_store_txn *base, enum msy_table table,
                                    meshsync_bytes key, meshsync_bytes *value,
-                                   struct msy_store_beside *beside)
+                                   struct msy_store_neighbours *beside)
 {
     const struct journaled_txn *txn = (const struct journaled_txn *)base;
     struct msy_memtable_row row;
@@ -40,9 +40,9 @@ meshsync_status msy_journaled_look(struct msy_store_txn *base, enum msy_table ta
     return status;
 }
 
-bool msy_journaled_is_sound(struct msy_store_txn *base, const struct msy_store_part *part)
+bool msy_journaled_checksum_ok(struct msy_store_txn *base, const struct msy_store_part *part)
 {
-    return msy_store_is_sound(((const struct journaled_txn *)base)->tree, part);
+    return msy_store_checksum_ok(((const struct journaled_txn *)base)->tree, part);
 }
 
 meshsync_status msy_journaled_share(struct msy_store_txn *base, struct msy_store_txn **out)

@@ -303,7 +303,7 @@ static meshsync_status check_copy_entry(struct check *at, uint8_t *bytes, uint32
         status = at->sink->value(at->sink->user, node, at->value_pages, &number);
     }
     if (status == MESHSYNC_OK && (node->is_tree || node->overflow != 0)) {
-        msy_page_lead(bytes, index, number);
+        msy_page_set_ref(bytes, index, number);
     }
     return status;
 }
@@ -384,7 +384,7 @@ static meshsync_status check_copy_page(struct check *at, uint32_t level)
     }
     meshsync_status status = at->sink->page(at->sink->user, check_page_at(at, level), &at->copied);
     if (status == MESHSYNC_OK && level > 0) {
-        msy_page_lead(check_page_at(at, level - 1), at->levels[level - 1].next - 1, at->copied);
+        msy_page_set_ref(check_page_at(at, level - 1), at->levels[level - 1].next - 1, at->copied);
     }
     return status;
 }

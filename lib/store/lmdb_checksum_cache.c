@@ -22,20 +22,21 @@ struct cache_slot {
     uint64_t place_crc; /* Index of the part's first 4 KiB block (never 0) << 32 | checksum. */
 };
 
-struct msy_lmdb_sound {
+struct msy_lmdb_checksum_cache {
     struct cache_slot parts[MSY_SOUND_PARTS_MAX];
     uint64_t reads_count;
 };
 
 /* Returns the cache, creating it on first use, or NULL if out of memory. */
-static struct msy_lmdb_sound *cache_of(struct msy_lmdb_store *store)
+static struct msy_lmdb_checksum_cache *cache_of(struct msy_lmdb_store *store)
 {
-    struct msy_lmdb_sound *cache = __atomic_load_n(&store->sound, __ATOMIC_ACQUIRE);
+    struct msy_lmdb_checksum_cache *cache = __atomic_load_n(&store->checksums, __ATOMIC_ACQUIRE);
     if (cache != NULL) {
         return cache;
     }
-    struct msy_lmdb_sound *made = (struct msy_lmdb_sound *)msy_new(store->alloc, sizeof *made);
-    if (made != NULL && !__atomic_compare_exchange_n(&store->sound, &cache, made, false,
+    struct msy_lmdb_checksum_cache *made =
+        (struct msy_lmdb_checksum_cache *)msy_new(store->alloc, sizeof *made);
+    if (made != NULL && !__atomic_compare_exchange_n(&store->checksums, &cache, made, false,
                                                      __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE)) {
         msy_free(store->alloc, made, sizeof *made); /* Another thread won the race. */
         return cache;
@@ -59,11 +60,11 @@ static uint64_t cache_block(const struct msy_lmdb_txn *txn, meshsync_bytes bytes
     return block <= UINT32_MAX ? block : 0;
 }
 
-bool msy_lmdb_is_sound(struct msy_store_txn *base, const struct msy_store_part *part)
+bool msy_lmdb_checksum_ok(struct msy_store_txn *base, const struct msy_store_part *part)
 {
     struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
     uint64_t place = cache_block(txn, part->bytes);
-    struct msy_lmdb_sound *cache = place == 0 ? NULL : cache_of(txn->store);
+    struct msy_lmdb_checksum_cache *cache = place == 0 ? NULL : cache_of(txn->store);
     struct cache_slot *slot = NULL;
     uint64_t place_crc = place << 32 | part->crc;
     if (cache != NULL) {
@@ -84,7 +85,7 @@ bool msy_lmdb_is_sound(struct msy_store_txn *base, const struct msy_store_part *
     return good;
 }
 
-void msy_lmdb_sound_free(struct msy_lmdb_store *store)
+void msy_lmdb_checksum_cache_free(struct msy_lmdb_store *store)
 {
-    msy_free(store->alloc, store->sound, sizeof *store->sound);
+    msy_free(store->alloc, store->checksums, sizeof *store->checksums);
 }

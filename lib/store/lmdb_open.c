@@ -282,7 +282,7 @@ static meshsync_status open_create(const struct opening *opening)
     int fd =
         openat(opening->dir_fd, MSY_LMDB_NEW_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd >= 0) { /* LMDB accepts an empty file as a new store, and will report any error. */
-        msy_disk_in_place(fd);
+        msy_disk_disable_cow(fd);
         (void)close(fd); /* Nothing was written, so a close error is harmless. */
     }
     int result = MDB_SUCCESS;
@@ -479,7 +479,7 @@ static meshsync_status open_reader(struct opening *opening)
     if (result != MDB_SUCCESS) {
         return open_fail_env(opening, result);
     }
-    if (!store->shows || msy_lmdb_show_opening(store, opening->dir_fd)) {
+    if (!store->shows || msy_lmdb_announce_opening(store, opening->dir_fd)) {
         return MESHSYNC_OK;
     }
     return errno == EAGAIN
@@ -565,7 +565,7 @@ static meshsync_status open_data(struct opening *opening)
     }
     msy_tree_map(store);
     if (store->shows) {
-        msy_lmdb_show_opened(store);
+        msy_lmdb_announce_opened(store);
     } else if (!msy_lmdb_hold_table(store, opening->dir_fd)) {
         return open_fail_errno(opening, errno, "lock lock.mdb");
     }

@@ -197,7 +197,7 @@ void msy_page_node_read(const uint8_t *bytes, uint32_t index, struct msy_page_no
     }
 }
 
-void msy_page_lead(uint8_t *bytes, uint32_t index, uint64_t page)
+void msy_page_set_ref(uint8_t *bytes, uint32_t index, uint64_t page)
 {
     uint8_t *at = bytes + page_u16(bytes + MSY_PAGE_HEAD_BYTES + 2 * (size_t)index);
     if (page_u16(bytes + 10) == PAGE_BRANCH) {

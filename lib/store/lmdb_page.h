@@ -61,7 +61,7 @@ uint32_t msy_page_count(const uint8_t *bytes);
 void msy_page_node_read(const uint8_t *bytes, uint32_t index, struct msy_page_node *node);
 /* Sets the page number that an entry refers to: a branch's child, a leaf's overflow value, or a
  * table's root. */
-void msy_page_lead(uint8_t *bytes, uint32_t index, uint64_t page);
+void msy_page_set_ref(uint8_t *bytes, uint32_t index, uint64_t page);
 /* Zeroes the bytes of a branch or leaf that belong to no entry. */
 void msy_page_scrub(uint8_t *bytes);
 /* Builds a root page for a file without free pages. Page 0 gets no tables. `like` is a root page of

@@ -44,7 +44,7 @@ static bool readers_hold(int fd, int64_t at, int64_t len)
 
 /* ---- The reader ---- */
 
-bool msy_lmdb_show_opening(struct msy_lmdb_store *store, int folder_fd)
+bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
 {
     struct flock lock = readers_range(F_RDLCK, READERS_OPEN_AT, 0);
     struct stat mapped;
@@ -68,13 +68,13 @@ bool msy_lmdb_show_opening(struct msy_lmdb_store *store, int folder_fd)
     return mapped.st_dev == own.st_dev && mapped.st_ino == own.st_ino && named.st_ino == own.st_ino;
 }
 
-void msy_lmdb_show_opened(const struct msy_lmdb_store *store)
+void msy_lmdb_announce_opened(const struct msy_lmdb_store *store)
 {
     struct flock lock = readers_range(F_UNLCK, READERS_COMMITS_AT, 0);
     (void)fcntl(store->data_fd, F_OFD_SETLK, &lock); /* Releasing a lock cannot fail. */
 }
 
-bool msy_lmdb_show(struct msy_lmdb_txn *txn)
+bool msy_lmdb_announce(struct msy_lmdb_txn *txn)
 {
     struct msy_lmdb_store *store = txn->store;
     uint64_t commit = mdb_txn_id(txn->txn);
@@ -88,11 +88,11 @@ bool msy_lmdb_show(struct msy_lmdb_txn *txn)
     if (shown && mdb_env_info(store->env, &info) == MDB_SUCCESS && info.me_last_txnid == commit) {
         return true;
     }
-    msy_lmdb_hide(txn);
+    msy_lmdb_withdraw(txn);
     return false;
 }
 
-void msy_lmdb_hide(struct msy_lmdb_txn *txn)
+void msy_lmdb_withdraw(struct msy_lmdb_txn *txn)
 {
     struct msy_lmdb_store *store = txn->store;
     uint64_t commit = mdb_txn_id(txn->txn);
@@ -145,7 +145,7 @@ bool msy_lmdb_is_newest(const struct msy_store_txn *base)
 
 /* ---- The writer ---- */
 
-bool msy_lmdb_is_watched(const struct msy_store *base)
+bool msy_lmdb_has_readers(const struct msy_store *base)
 {
     const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
     return readers_hold(store->data_fd, READERS_OPEN_AT, 0) ||
@@ -171,18 +171,18 @@ static struct msy_lmdb_txn *readers_unpin(struct msy_lmdb_txn *txn)
     return next;
 }
 
-void msy_lmdb_keep_none(struct msy_lmdb_store *store)
+void msy_lmdb_unpin_all(struct msy_lmdb_store *store)
 {
     while (store->kept != NULL) {
         store->kept = readers_unpin(store->kept);
     }
 }
 
-meshsync_status msy_lmdb_keep_read(struct msy_lmdb_store *store)
+meshsync_status msy_lmdb_pin_readers(struct msy_lmdb_store *store)
 {
     struct msy_store_txn *last = NULL;
     if (!readers_hold(store->data_fd, READERS_OPEN_AT, 0)) {
-        msy_lmdb_keep_none(store);
+        msy_lmdb_unpin_all(store);
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_store_begin(&store->head, MSY_TXN_READ, &last);

@@ -44,21 +44,21 @@ static bool reserve_measure(const struct msy_lmdb_store *store, struct usage *us
  * which allocates all or nothing and reclaims recently freed space only on demand. */
 static bool reserve_up_to(struct msy_lmdb_store *store, const struct usage *usage, uint64_t to)
 {
-    uint64_t from = store->aside_end > usage->end ? store->aside_end : usage->end;
+    uint64_t from = store->reserved_end > usage->end ? store->reserved_end : usage->end;
     if (to <= from) {
         return true;
     }
-    bool asks = to - from <= usage->free_bytes || msy_disk_copies(usage->fd);
+    bool asks = to - from <= usage->free_bytes || msy_disk_is_cow(usage->fd);
     int result = asks ? msy_disk_reserve(usage->fd, from, to - from) : ENOSPC;
     if (msy_disk_is_full(result)) {
         return false;
     }
-    store->aside_end = to; /* Set even if the file system cannot preallocate. */
+    store->reserved_end = to; /* Set even if the file system cannot preallocate. */
     return true;
 }
 
-uint64_t msy_lmdb_disk_room(struct msy_lmdb_store *store, uint64_t used, uint64_t need,
-                            bool removes)
+uint64_t msy_lmdb_disk_reserve(struct msy_lmdb_store *store, uint64_t used, uint64_t need,
+                               bool removes)
 {
     struct usage usage;
     if (!reserve_measure(store, &usage)) {
@@ -68,7 +68,7 @@ uint64_t msy_lmdb_disk_room(struct msy_lmdb_store *store, uint64_t used, uint64_
     if (!reserve_up_to(store, &usage, used + need + 2 * usage.kept_bytes)) {
         (void)reserve_up_to(store, &usage, used + need + usage.kept_bytes); /* Checked below. */
     }
-    uint64_t end = store->aside_end > usage.end ? store->aside_end : usage.end;
+    uint64_t end = store->reserved_end > usage.end ? store->reserved_end : usage.end;
     uint64_t kept = removes ? 0 : usage.kept_bytes;
     return end > used + kept ? end - used - kept : 0;
 }
@@ -79,7 +79,7 @@ uint64_t msy_lmdb_disk_left(const struct msy_lmdb_store *store, uint64_t used, b
     if (!reserve_measure(store, &usage)) {
         return UINT64_MAX;
     }
-    uint64_t end = store->aside_end > usage.end ? store->aside_end : usage.end;
+    uint64_t end = store->reserved_end > usage.end ? store->reserved_end : usage.end;
     uint64_t left = usage.free_bytes + end;
     uint64_t kept = removes ? usage.kept_bytes / 2 : usage.kept_bytes;
     return left > used + kept ? left - used - kept : 0;
@@ -88,7 +88,7 @@ uint64_t msy_lmdb_disk_left(const struct msy_lmdb_store *store, uint64_t used, b
 int msy_lmdb_disk_why(struct msy_lmdb_store *store, int result)
 {
     struct usage usage;
-    store->aside_end = 0; /* Preallocate again from scratch next time. */
+    store->reserved_end = 0; /* Preallocate again from scratch next time. */
     return result == EIO && reserve_measure(store, &usage) &&
                    usage.free_bytes < RESERVE_COMMIT_BYTES
                ? ENOSPC

@@ -82,19 +82,19 @@ static int root_open_again(struct msy_lmdb_store *store, MDB_env *env)
                                                                                       : result;
 }
 
-int msy_lmdb_look_again(struct msy_lmdb_store *store)
+int msy_lmdb_open_fallback(struct msy_lmdb_store *store)
 {
     MDB_env *env = NULL;
     int result = MDB_SUCCESS;
     (void)pthread_mutex_lock(&store->lock);
-    if (store->again == NULL) {
+    if (store->fallback_env == NULL) {
         result = mdb_env_create(&env);
     }
     if (env != NULL) {
         result = root_open_again(store, env);
     }
     if (env != NULL && result == MDB_SUCCESS) {
-        __atomic_store_n(&store->again, env, __ATOMIC_RELEASE);
+        __atomic_store_n(&store->fallback_env, env, __ATOMIC_RELEASE);
     } else if (env != NULL) {
         mdb_env_close(env);
     }
@@ -124,7 +124,7 @@ uint64_t msy_lmdb_txn_id(const struct msy_store_txn *txn)
     return mdb_txn_id(((const struct msy_lmdb_txn *)txn)->txn);
 }
 
-uint64_t msy_lmdb_mark(struct msy_store *base, uint64_t commit)
+uint64_t msy_lmdb_commit_id(struct msy_store *base, uint64_t commit)
 {
     const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
     uint8_t root[MSY_PAGE_ROOT_BYTES];

@@ -95,7 +95,7 @@ meshsync_status msy_lmdb_snapshot_stats(struct msy_store_txn *base, struct msy_s
     return status;
 }
 
-uint64_t msy_lmdb_room(struct msy_store_txn *base)
+uint64_t msy_lmdb_capacity(struct msy_store_txn *base)
 {
     struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
     uint64_t cap = txn->store->bytes_max - txn->store->bytes_max / 20;
@@ -124,5 +124,5 @@ bool msy_lmdb_has_disk(struct msy_store_txn *base, uint64_t bytes)
     struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
     uint64_t used = 0;
     return msy_lmdb_used_bytes(txn, &used) != MESHSYNC_OK ||
-           msy_lmdb_disk_room(txn->store, used, bytes, false) >= bytes;
+           msy_lmdb_disk_reserve(txn->store, used, bytes, false) >= bytes;
 }

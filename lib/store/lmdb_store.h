@@ -18,7 +18,7 @@
  * the number of concurrently reading threads has no benefit. */
 #define MSY_LMDB_IDLE_MAX 32
 /* Size of the writer's cache of validated pages. */
-#define MSY_LMDB_VOUCHED 1024
+#define MSY_LMDB_VALIDATED 1024
 /* Result of a guarded call in which an assertion of LMDB failed. */
 #define MSY_LMDB_ASSERTED (-31999)
 /* LMDB's built-in tables: the free list and the main tree. The main tree holds the roots of the
@@ -26,7 +26,7 @@
 enum { MSY_LMDB_FREE = 0, MSY_LMDB_MAIN = 1 };
 
 /* A reader's position in a tree, as the path from the root to a leaf. Used by lmdb_tree.c. */
-struct msy_lmdb_way {
+struct msy_lmdb_position {
     struct msy_lmdb_txn *txn; /* Borrowed. NULL if the iterator uses an LMDB cursor. */
     uint64_t root;
     uint32_t depth;
@@ -38,7 +38,7 @@ struct msy_lmdb_way {
 struct msy_lmdb_iter {
     struct msy_store_iter head;
     MDB_cursor *cursor; /* Owned. NULL in a spare iterator and in one that uses `way`. */
-    struct msy_lmdb_way way;
+    struct msy_lmdb_position way;
     struct msy_lmdb_iter *next; /* Next in its transaction's idle or spare list. */
     /* For a scanning reader: the current page (or NULL) and the entry index in it. */
     const uint8_t *page;
@@ -81,7 +81,8 @@ struct msy_lmdb_store {
     struct msy_store head;
     struct msy_alloc *alloc; /* Borrowed. */
     MDB_env *env;            /* Owned. */
-    MDB_env *again; /* Atomic, owned. Read-only fallback after `env` failed fatally, else NULL. */
+    MDB_env *
+        fallback_env; /* Atomic, owned. Read-only fallback after `env` failed fatally, else NULL. */
     MDB_dbi tables[MSY_TABLE_COUNT]; /* Handles of small tables are set only if `apart`. */
     bool apart;                      /* Format 1 or 2: the small tables have their own trees. */
     uint64_t bytes_max;
@@ -107,15 +108,16 @@ struct msy_lmdb_store {
     bool unmapped; /* Remapping failed, so LMDB has no map and must not be used. */
 
     struct msy_lmdb_txn writer; /* Used only by the writing thread. */
-    uint64_t aside_end;         /* Writer only. Disk space is preallocated up to this file
+    uint64_t reserved_end;      /* Writer only. Disk space is preallocated up to this file
                                    offset. */
     uint8_t *covered;           /* Owned. Scratch memory for page checks; NULL in a read-only
                                    store. */
-    uint64_t vouched[MSY_LMDB_VOUCHED]; /* Pages validated in the current write transaction. */
-    bool distrusted;                    /* Writer only. A commit failed with a disk error. */
+    uint64_t validated[MSY_LMDB_VALIDATED]; /* Pages validated in the current write transaction. */
+    bool distrusted;                        /* Writer only. A commit failed with a disk error. */
     bool broken; /* Atomic. A write was interrupted, so the store must never write again. */
 
-    struct msy_lmdb_sound *sound; /* Atomic, owned. Checksum cache; NULL until first used. */
+    struct msy_lmdb_checksum_cache
+        *checksums; /* Atomic, owned. Checksum cache; NULL until first used. */
 
     bool opened; /* The store was opened successfully. */
     bool unsure; /* Atomic. Skip the clean-shutdown marker, so the next open checks every page. */
@@ -188,7 +190,7 @@ int msy_lmdb_root_why(const struct msy_lmdb_root *kept, int result);
 bool msy_lmdb_root_failed(const struct msy_lmdb_store *store);
 /* Opens a second, read-only environment on the existing data. It needs no reader table, because
  * nothing is written any more. */
-int msy_lmdb_look_again(struct msy_lmdb_store *store);
+int msy_lmdb_open_fallback(struct msy_lmdb_store *store);
 /* Opens all tables in a transaction of its own. Sets *apart if the small tables have their own
  * trees. */
 int msy_lmdb_open_tables(MDB_env *env, unsigned txn_flags, MDB_dbi *tables, bool *apart);
@@ -196,8 +198,8 @@ int msy_lmdb_open_tables(MDB_env *env, unsigned txn_flags, MDB_dbi *tables, bool
 /* Preallocates disk space for `need` more bytes beyond `used`. Returns the number of bytes that can
  * be put in the preallocated space. With `removes`, this includes the space set aside for
  * removals. */
-uint64_t msy_lmdb_disk_room(struct msy_lmdb_store *store, uint64_t used, uint64_t need,
-                            bool removes);
+uint64_t msy_lmdb_disk_reserve(struct msy_lmdb_store *store, uint64_t used, uint64_t need,
+                               bool removes);
 /* Returns the number of bytes that fit on the disk, without preallocating them, so other programs
  * may still take the space. With `removes`, this includes half of the space set aside for
  * removals. */
@@ -223,15 +225,15 @@ int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_c
 int msy_tree_find(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, MDB_val *value);
 /* Implements msy_store_look(). */
 meshsync_status msy_lmdb_look(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
-                              meshsync_bytes *value, struct msy_store_beside *beside);
+                              meshsync_bytes *value, struct msy_store_neighbours *beside);
 /* Positions `way` at the root of a table, or of the main tree if `table` is MSY_TABLE_COUNT. */
-int msy_tree_enter(struct msy_lmdb_txn *txn, unsigned table, struct msy_lmdb_way *way);
+int msy_tree_enter(struct msy_lmdb_txn *txn, unsigned table, struct msy_lmdb_position *way);
 const struct msy_page_tree *msy_tree_of(struct msy_lmdb_txn *txn, unsigned table);
-/* The writer reads through LMDB, so msy_tree_vouch() first validates the committed pages that a
+/* The writer reads through LMDB, so msy_tree_validate() first validates the committed pages that a
  * change at `key` will touch. With `beside` it also validates their neighbours, which a delete may
  * merge. Call msy_tree_begin_write() at the start of the transaction. */
 int msy_tree_begin_write(struct msy_lmdb_txn *txn);
-int msy_tree_vouch(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, bool beside);
+int msy_tree_validate(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, bool beside);
 /* Finds the address of LMDB's map. Call it whenever the map has changed. */
 void msy_tree_map(struct msy_lmdb_store *store);
 /* Reads the root page of a snapshot that just began. */
@@ -240,26 +242,27 @@ int msy_tree_begin(struct msy_lmdb_txn *txn);
 int msy_lmdb_iter_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op);
 
 /* lmdb_checksum_cache.c */
-bool msy_lmdb_is_sound(struct msy_store_txn *txn, const struct msy_store_part *part);
-void msy_lmdb_sound_free(struct msy_lmdb_store *store);
+bool msy_lmdb_checksum_ok(struct msy_store_txn *txn, const struct msy_store_part *part);
+void msy_lmdb_checksum_cache_free(struct msy_lmdb_store *store);
 
 /* lmdb_readers.c: readers in other processes. While a reader opens the store, it locks all commits.
  * Once the store is open, it keeps only the lock that shows its presence. The first function
  * returns false if it cannot take the lock. */
-bool msy_lmdb_show_opening(struct msy_lmdb_store *store, int folder_fd);
-void msy_lmdb_show_opened(const struct msy_lmdb_store *store);
-/* msy_lmdb_show() announces which commit a snapshot reads, and msy_lmdb_hide() withdraws the
- * announcement. msy_lmdb_show() returns false if a newer commit was made in the meantime. */
-bool msy_lmdb_show(struct msy_lmdb_txn *txn);
-void msy_lmdb_hide(struct msy_lmdb_txn *txn);
-/* msy_lmdb_keep_read() pins the commits that other processes are reading. The writer calls it
- * before each write transaction. msy_lmdb_keep_none() releases all pins. */
-meshsync_status msy_lmdb_keep_read(struct msy_lmdb_store *store);
-void msy_lmdb_keep_none(struct msy_lmdb_store *store);
+bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd);
+void msy_lmdb_announce_opened(const struct msy_lmdb_store *store);
+/* msy_lmdb_announce() announces which commit a snapshot reads, and msy_lmdb_withdraw() withdraws
+ * the announcement. msy_lmdb_announce() returns false if a newer commit was made in the
+ * meantime. */
+bool msy_lmdb_announce(struct msy_lmdb_txn *txn);
+void msy_lmdb_withdraw(struct msy_lmdb_txn *txn);
+/* msy_lmdb_pin_readers() pins the commits that other processes are reading. The writer calls it
+ * before each write transaction. msy_lmdb_unpin_all() releases all pins. */
+meshsync_status msy_lmdb_pin_readers(struct msy_lmdb_store *store);
+void msy_lmdb_unpin_all(struct msy_lmdb_store *store);
 /* Takes over LMDB's locks on its reader table. Call it after the first transaction. */
 bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd);
 /* True if another process has the store open for reading. */
-bool msy_lmdb_is_watched(const struct msy_store *store);
+bool msy_lmdb_has_readers(const struct msy_store *store);
 /* Locks readers out of this data file until the store is closed. Returns 0, EAGAIN if a reader has
  * it open, or another errno value. Readers of earlier releases are detected but not locked out. */
 int msy_lmdb_bar_readers(const struct msy_lmdb_store *store);
@@ -272,11 +275,11 @@ meshsync_status msy_lmdb_share(struct msy_store_txn *txn, struct msy_store_txn *
 bool msy_lmdb_is_newest(const struct msy_store_txn *txn);
 /* Returns an identifier of a commit that also distinguishes it from commits of other stores, or 0
  * if the root page cannot be read. */
-uint64_t msy_lmdb_mark(struct msy_store *store, uint64_t commit);
+uint64_t msy_lmdb_commit_id(struct msy_store *store, uint64_t commit);
 /* Doubles the map. No transaction may be open. Returns false if the map cannot grow. */
 bool msy_lmdb_widen(struct msy_store *store);
 /* Estimates the bytes that can be put before the store accepts only removals. */
-uint64_t msy_lmdb_room(struct msy_store_txn *txn);
+uint64_t msy_lmdb_capacity(struct msy_store_txn *txn);
 /* Implements msy_store_spare(). */
 uint64_t msy_lmdb_spare(struct msy_store_txn *txn);
 /* True if the disk has space for `bytes` more bytes, besides the space set aside for removals. */

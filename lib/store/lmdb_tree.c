@@ -119,7 +119,7 @@ static int tree_entry(const struct msy_lmdb_txn *txn, const uint8_t *page, uint3
 
 static int tree_step(struct msy_lmdb_iter *iter, bool back)
 {
-    struct msy_lmdb_way *way = &iter->way;
+    struct msy_lmdb_position *way = &iter->way;
     uint32_t *index = &way->indexes[way->depth - 1];
     if (back ? *index > 0
              : *index + 1 < msy_page_count_within(way->pages[way->depth - 1],
@@ -132,7 +132,7 @@ static int tree_step(struct msy_lmdb_iter *iter, bool back)
 
 static int tree_seek(struct msy_lmdb_iter *iter, meshsync_bytes key)
 {
-    struct msy_lmdb_way *way = &iter->way;
+    struct msy_lmdb_position *way = &iter->way;
     int result = tree_down(iter, 0, way->root, TREE_KEY, key);
     if (result == MDB_SUCCESS && way->indexes[way->depth - 1] >=
                                      msy_page_count_within(way->pages[way->depth - 1],
@@ -145,7 +145,7 @@ static int tree_seek(struct msy_lmdb_iter *iter, meshsync_bytes key)
 int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op)
 {
     const meshsync_bytes none = {NULL, 0};
-    struct msy_lmdb_way *way = &iter->way;
+    struct msy_lmdb_position *way = &iter->way;
     struct msy_page_node node;
     int result = MDB_SUCCESS;
     if (way->root == UINT64_MAX) {
@@ -218,7 +218,7 @@ const struct msy_page_tree *msy_tree_of(struct msy_lmdb_txn *txn, unsigned table
     return tree;
 }
 
-int msy_tree_enter(struct msy_lmdb_txn *txn, unsigned table, struct msy_lmdb_way *way)
+int msy_tree_enter(struct msy_lmdb_txn *txn, unsigned table, struct msy_lmdb_position *way)
 {
     const struct msy_page_tree *tree = msy_tree_of(txn, table);
     if (tree == NULL) {
@@ -240,7 +240,7 @@ int msy_tree_find(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, 
 }
 
 /* Gets the entry at the current position. */
-static int tree_row(const struct msy_lmdb_way *way, struct msy_store_row *row)
+static int tree_row(const struct msy_lmdb_position *way, struct msy_store_row *row)
 {
     struct msy_page_node node;
     int result =
@@ -255,7 +255,7 @@ static int tree_row(const struct msy_lmdb_way *way, struct msy_store_row *row)
 /* Looks up a key with a single descent. The key's row, or its two neighbours, are in the leaf that
  * is reached or one step away from it. */
 static int tree_look(struct msy_lmdb_iter *iter, meshsync_bytes key, meshsync_bytes *value,
-                     struct msy_store_beside *beside)
+                     struct msy_store_neighbours *beside)
 {
     struct msy_store_row found = {{NULL, 0}, {NULL, 0}};
     int result = iter->way.root == UINT64_MAX ? MDB_NOTFOUND : tree_seek(iter, key);
@@ -271,7 +271,7 @@ static int tree_look(struct msy_lmdb_iter *iter, meshsync_bytes key, meshsync_by
             *value = found.value;
             return MDB_SUCCESS;
         }
-        beside->behind = found;
+        beside->after = found;
     }
     result = tree_step(iter, true);
     if (result == MDB_SUCCESS) {
@@ -281,7 +281,7 @@ static int tree_look(struct msy_lmdb_iter *iter, meshsync_bytes key, meshsync_by
 }
 
 meshsync_status msy_lmdb_look(struct msy_store_txn *base, enum msy_table table, meshsync_bytes key,
-                              meshsync_bytes *value, struct msy_store_beside *beside)
+                              meshsync_bytes *value, struct msy_store_neighbours *beside)
 {
     struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
     struct msy_lmdb_iter iter; /* Only iter.way is used. */
@@ -357,7 +357,7 @@ static bool validate_page(const struct msy_lmdb_txn *txn, uint64_t number, bool 
                           bool lists_free)
 {
     struct msy_lmdb_store *store = txn->store;
-    uint64_t *vouched = &store->vouched[number % MSY_LMDB_VOUCHED];
+    uint64_t *vouched = &store->validated[number % MSY_LMDB_VALIDATED];
     size_t page_bytes = (size_t)store->page_bytes;
     if (*vouched == number) {
         return true;
@@ -407,7 +407,7 @@ static bool validate_near(const struct msy_lmdb_txn *txn, const struct msy_lmdb_
            *index > 0 && (*index < msy_page_count(checked->leaf) || checked->last);
 }
 
-int msy_tree_vouch(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *place, bool beside)
+int msy_tree_validate(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *place, bool beside)
 {
     const struct msy_lmdb_store *store = txn->store;
     const meshsync_bytes key = {place->mv_data, place->mv_size};
@@ -502,7 +502,7 @@ int msy_tree_begin_write(struct msy_lmdb_txn *txn)
         return MDB_SUCCESS;
     }
     uint64_t commit = mdb_txn_id(txn->txn) - 1;
-    memset(store->vouched, 0, sizeof store->vouched);
+    memset(store->validated, 0, sizeof store->validated);
     memset(txn->checked, 0, sizeof txn->checked);
     int result = tree_read_root(txn, commit) ? validate_free(txn) : MDB_CORRUPTED;
     /* A commit writes the roots of the tables into the main tree. */
@@ -513,7 +513,7 @@ int msy_tree_begin_write(struct msy_lmdb_txn *txn)
         } name = {.read = msy_lmdb_table_names[i]};
         if (name.read != NULL && !msy_table_is_small((enum msy_table)i)) {
             MDB_val key = {strlen(name.read), name.any};
-            result = msy_tree_vouch(txn, MSY_TABLE_COUNT, &key, true);
+            result = msy_tree_validate(txn, MSY_TABLE_COUNT, &key, true);
         }
     }
     return result;

@@ -7,10 +7,10 @@
 
 meshsync_status msy_store_look_slowly(struct msy_store_txn *txn, enum msy_table table,
                                       meshsync_bytes key, meshsync_bytes *value,
-                                      struct msy_store_beside *beside)
+                                      struct msy_store_neighbours *beside)
 {
     struct msy_store_iter *iter = NULL;
-    struct msy_store_row *behind = &beside->behind;
+    struct msy_store_row *behind = &beside->after;
     struct msy_store_row *before = &beside->before;
     meshsync_status status = msy_store_get(txn, table, key, value);
     if (status != MESHSYNC_E_NOT_FOUND) {
@@ -31,7 +31,7 @@ meshsync_status msy_store_look_slowly(struct msy_store_txn *txn, enum msy_table 
 }
 
 meshsync_status msy_store_look(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
-                               meshsync_bytes *value, struct msy_store_beside *beside)
+                               meshsync_bytes *value, struct msy_store_neighbours *beside)
 {
     memset(beside, 0, sizeof *beside);
     *value = (meshsync_bytes){NULL, 0};

@@ -212,7 +212,7 @@ struct msy_memtable *msy_memtable_share(struct msy_memtable *memtable)
     return memtable;
 }
 
-void msy_memtable_give(struct msy_memtable *memtable)
+void msy_memtable_release(struct msy_memtable *memtable)
 {
     if (memtable != NULL && __atomic_fetch_sub(&memtable->refs, 1, __ATOMIC_ACQ_REL) == 1) {
         struct msy_alloc *alloc = memtable->alloc;

@@ -45,7 +45,7 @@ static meshsync_status shrink_bar_readers(const struct shrink *at)
 /* Writes the new file and validates it, because the old file is about to be replaced. */
 static meshsync_status shrink_copy(struct shrink *at, int fd)
 {
-    msy_disk_in_place(fd);
+    msy_disk_disable_cow(fd);
     if (fchown(fd, at->before.st_uid, at->before.st_gid) != 0 ||
         fchmod(fd, at->before.st_mode & 0777) != 0) {
         return shrink_fail(at->error, "give the copy the owner and mode of " MSY_LMDB_DATA_NAME);

@@ -27,7 +27,7 @@ static bool store_key_valid(enum msy_table table, meshsync_bytes key)
  * value to each value. */
 static bool store_has_checksums(const struct msy_store_txn *txn, enum msy_table table)
 {
-    return txn->sealed && table != MSY_TABLE_LOG && table != MSY_TABLE_STATE;
+    return txn->checksummed && table != MSY_TABLE_LOG && table != MSY_TABLE_STATE;
 }
 
 static uint32_t store_checksum(meshsync_bytes key, const uint8_t *value, size_t len)
@@ -84,10 +84,11 @@ meshsync_status msy_store_begin(struct msy_store *store, enum msy_txn_mode mode,
     begun->ops = begun->ops == NULL ? store->ops : begun->ops;
     begun->store = store;
     begun->mode = mode;
-    begun->sealed = store->sealed;
+    begun->checksummed = store->checksummed;
     begun->forked = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->forked);
-    begun->holed = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->holed);
-    begun->forgot = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->forgot);
+    begun->excluded = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->excluded);
+    begun->compacted =
+        store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->compacted);
     begun->timed = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->timed);
     begun->uses_reserve = false;
     begun->large = false;
@@ -354,17 +355,18 @@ void msy_store_set_forked(struct msy_store_txn *txn)
     atomic_store(&txn->store->forked, MSY_HAS_SOME);
 }
 
-bool msy_store_holed(struct msy_store_txn *txn)
+bool msy_store_has_excluded(struct msy_store_txn *txn)
 {
-    return txn->holed == MSY_HAS_UNKNOWN ? store_has(txn, MSY_META_NEEDS, MSY_META_NEEDS_HOLES,
-                                                     &txn->holed, &txn->store->holed)
-                                         : txn->holed == MSY_HAS_SOME;
+    return txn->excluded == MSY_HAS_UNKNOWN
+               ? store_has(txn, MSY_META_NEEDS, MSY_META_NEEDS_EXCLUDED, &txn->excluded,
+                           &txn->store->excluded)
+               : txn->excluded == MSY_HAS_SOME;
 }
 
-void msy_store_set_holed(struct msy_store_txn *txn)
+void msy_store_set_excluded(struct msy_store_txn *txn)
 {
-    txn->holed = MSY_HAS_SOME;
-    atomic_store(&txn->store->holed, MSY_HAS_SOME);
+    txn->excluded = MSY_HAS_SOME;
+    atomic_store(&txn->store->excluded, MSY_HAS_SOME);
 }
 
 bool msy_store_timed(struct msy_store_txn *txn)
@@ -385,32 +387,33 @@ bool msy_store_known_timed(struct msy_store *store)
     return atomic_load(&store->timed) == MSY_HAS_SOME;
 }
 
-bool msy_store_forgot(struct msy_store_txn *txn)
+bool msy_store_has_compacted(struct msy_store_txn *txn)
 {
-    return txn->forgot == MSY_HAS_UNKNOWN ? store_has(txn, MSY_META_NEEDS, MSY_META_NEEDS_FORGOTTEN,
-                                                      &txn->forgot, &txn->store->forgot)
-                                          : txn->forgot == MSY_HAS_SOME;
+    return txn->compacted == MSY_HAS_UNKNOWN
+               ? store_has(txn, MSY_META_NEEDS, MSY_META_NEEDS_COMPACTED, &txn->compacted,
+                           &txn->store->compacted)
+               : txn->compacted == MSY_HAS_SOME;
 }
 
-void msy_store_set_forgot(struct msy_store_txn *txn)
+void msy_store_set_compacted(struct msy_store_txn *txn)
 {
-    txn->forgot = MSY_HAS_SOME;
-    txn->store->forgets += 1;
-    atomic_store(&txn->store->forgot, MSY_HAS_SOME);
+    txn->compacted = MSY_HAS_SOME;
+    txn->store->compactions += 1;
+    atomic_store(&txn->store->compacted, MSY_HAS_SOME);
 }
 
-meshsync_status msy_store_learn(struct msy_store_txn *txn)
+meshsync_status msy_store_load_flags(struct msy_store_txn *txn)
 {
     (void)msy_store_forked(txn);
-    (void)msy_store_holed(txn);
+    (void)msy_store_has_excluded(txn);
     (void)msy_store_timed(txn);
-    (void)msy_store_forgot(txn);
+    (void)msy_store_has_compacted(txn);
     return txn->failed;
 }
 
-uint64_t msy_store_forgets(const struct msy_store *store)
+uint64_t msy_store_compactions(const struct msy_store *store)
 {
-    return store->forgets;
+    return store->compactions;
 }
 
 meshsync_status msy_store_get_stats(struct msy_store *store, struct msy_store_stats *stats)
@@ -419,9 +422,9 @@ meshsync_status msy_store_get_stats(struct msy_store *store, struct msy_store_st
     return store->ops->get_stats(store, stats);
 }
 
-meshsync_status msy_store_get_room(struct msy_store *store, struct msy_store_stats *stats)
+meshsync_status msy_store_get_usage(struct msy_store *store, struct msy_store_stats *stats)
 {
-    *stats = (struct msy_store_stats){.room_only = true};
+    *stats = (struct msy_store_stats){.usage_only = true};
     return store->ops->get_stats(store, stats);
 }
 
@@ -461,7 +464,7 @@ bool msy_store_is_newest(struct msy_store_txn *txn)
     return txn->store->ops->is_newest != NULL && txn->store->ops->is_newest(txn);
 }
 
-meshsync_status msy_store_rest(struct msy_store *store)
+meshsync_status msy_store_flush(struct msy_store *store)
 {
-    return store->ops->rest != NULL ? store->ops->rest(store) : MESHSYNC_OK;
+    return store->ops->flush != NULL ? store->ops->flush(store) : MESHSYNC_OK;
 }

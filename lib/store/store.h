@@ -28,7 +28,7 @@ enum {
 #define MSY_META_NEEDS "needs"   /* be32: enum msy_need, in log/excluded.h. */
 #define MSY_META_FORKS "forks"   /* be64: number of forks found; see log/forks.c. */
 #define MSY_META_TIMED "timed"   /* u8 1: some values have an expiry time; see log/ttl_queue.h. */
-enum { MSY_META_NEEDS_FORGOTTEN = 1, MSY_META_NEEDS_HOLES = 2 };
+enum { MSY_META_NEEDS_COMPACTED = 1, MSY_META_NEEDS_EXCLUDED = 2 };
 
 /* The table numbers are part of the disk format, so add new tables only at the end. META, SPACES,
  * CLOCK, HEADS, DIGEST and RECENT are the small tables, which share pages. */
@@ -69,7 +69,7 @@ struct msy_store_stats {
     uint64_t entries[MSY_TABLE_COUNT];
     uint64_t readers_count; /* Reader slots in use, including those kept for reuse. */
     uint64_t last_txn_id;
-    bool room_only; /* Set by msy_store_get_room(), to skip counting entries. */
+    bool usage_only; /* Set by msy_store_get_usage(), to skip counting entries. */
 };
 
 struct msy_store_options {
@@ -136,15 +136,15 @@ meshsync_status msy_store_get(struct msy_store_txn *txn, enum msy_table table, m
 struct msy_store_row {
     meshsync_bytes key, value;
 };
-struct msy_store_beside {
-    struct msy_store_row before, behind; /* Neighbours on disk, where keys can be corrupt. */
+struct msy_store_neighbours {
+    struct msy_store_row before, after; /* Neighbours on disk, where keys can be corrupt. */
     /* The first row at or after the key that was written or deleted only in the memtable. */
     struct msy_store_row newer;
 };
 /* Like msy_store_get(), but on E_NOT_FOUND also gets the rows next to the key, at almost no extra
  * cost. Returns E_INVALID for tables other than LOG and STATE. */
 meshsync_status msy_store_look(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
-                               meshsync_bytes *value, struct msy_store_beside *beside);
+                               meshsync_bytes *value, struct msy_store_neighbours *beside);
 
 /*
  * Puts a row. Keys have 1 to 511 bytes, but at most 500 in small tables and 490 in BY_ACTOR. Values
@@ -212,7 +212,7 @@ bool msy_store_each(struct msy_store_each *row);
 meshsync_status msy_store_get_stats(struct msy_store *store, struct msy_store_stats *stats);
 /* Like msy_store_get_stats(), but without valid `entries`. Counting them visits every row of the
  * memtable. */
-meshsync_status msy_store_get_room(struct msy_store *store, struct msy_store_stats *stats);
+meshsync_status msy_store_get_usage(struct msy_store *store, struct msy_store_stats *stats);
 /* Writes a consistent, compact copy of the store to an open file while writers continue. Returns
  * E_UNSUPPORTED for an in-memory store, E_READ_ONLY for a read-only store, and E_STORE_CORRUPT if a
  * page is corrupt. */
@@ -235,7 +235,7 @@ bool msy_store_is_newest(struct msy_store_txn *txn);
 
 /* Flushes the memtable to the B-tree, which speeds up reads. Call this when there have been no
  * writes for a while. */
-meshsync_status msy_store_rest(struct msy_store *store);
+meshsync_status msy_store_flush(struct msy_store *store);
 
 /* If status is E_STORE_CORRUPT, adds the log record at lsn to the list of corrupt records. Returns
  * status. Safe on any thread. If the list is full, the record is added when it is next read. */
@@ -251,9 +251,9 @@ struct msy_store_part {
 };
 /* True if the part's checksum is valid. For a large part on disk, the checksum is computed on the
  * first read after the store is opened, and then on one read in 64. */
-bool msy_store_is_sound(struct msy_store_txn *txn, const struct msy_store_part *part);
+bool msy_store_checksum_ok(struct msy_store_txn *txn, const struct msy_store_part *part);
 /* Removes a record from the list of corrupt records, because it was repaired or proved intact. */
-void msy_store_mended(struct msy_store *store, uint64_t lsn);
+void msy_store_repaired(struct msy_store *store, uint64_t lsn);
 
 /* True if the store has forked actors (log/history.h). This flag and the next three are cached
  * after the first read. */
@@ -262,8 +262,8 @@ bool msy_store_forked(struct msy_store_txn *txn);
 void msy_store_set_forked(struct msy_store_txn *txn);
 
 /* Get and set the flag for excluded changes (log/excluded.h). */
-bool msy_store_holed(struct msy_store_txn *txn);
-void msy_store_set_holed(struct msy_store_txn *txn);
+bool msy_store_has_excluded(struct msy_store_txn *txn);
+void msy_store_set_excluded(struct msy_store_txn *txn);
 
 /* Get and set the flag for values with an expiry time (log/ttl_queue.h). */
 bool msy_store_timed(struct msy_store_txn *txn);
@@ -272,28 +272,28 @@ void msy_store_set_timed(struct msy_store_txn *txn);
 bool msy_store_known_timed(struct msy_store *store);
 
 /* Get and set the flag for compacted changes (log/compact_watermark.h). */
-bool msy_store_forgot(struct msy_store_txn *txn);
-void msy_store_set_forgot(struct msy_store_txn *txn);
+bool msy_store_has_compacted(struct msy_store_txn *txn);
+void msy_store_set_compacted(struct msy_store_txn *txn);
 
 /* Reads all four flags into the writing process's cache, so that a read error cannot go unnoticed
  * later. */
-meshsync_status msy_store_learn(struct msy_store_txn *txn);
+meshsync_status msy_store_load_flags(struct msy_store_txn *txn);
 /* Returns a counter that increases with every write transaction that compacts, even an aborted
  * one. */
-uint64_t msy_store_forgets(const struct msy_store *store);
+uint64_t msy_store_compactions(const struct msy_store *store);
 
 /* Flags a space whose state may differ from its log, so that the writer verifies it. Safe on any
  * thread. Only one space is flagged at a time; another is flagged when its problem is next
  * detected. */
-void msy_store_doubt(struct msy_store *store, uint32_t space);
+void msy_store_flag_space(struct msy_store *store, uint32_t space);
 /* If status is E_STORE_CORRUPT, flags the space that a leaf's key belongs to. Returns status. */
-meshsync_status msy_store_doubt_leaf(struct msy_store_txn *txn, meshsync_bytes key,
-                                     meshsync_status status);
+meshsync_status msy_store_flag_leaf(struct msy_store_txn *txn, meshsync_bytes key,
+                                    meshsync_status status);
 /* Returns the flagged space, or 0 if there is none. */
-uint32_t msy_store_doubted(struct msy_store *store);
-void msy_store_doubt_ends(struct msy_store *store, uint32_t space);
+uint32_t msy_store_flagged_space(struct msy_store *store);
+void msy_store_unflag_space(struct msy_store *store, uint32_t space);
 /* True if this space is flagged. */
-bool msy_store_doubts(const struct msy_store_txn *txn, uint32_t space);
+bool msy_store_is_flagged(const struct msy_store_txn *txn, uint32_t space);
 
 /* Faults that a memory store can simulate. */
 enum msy_store_fault {

@@ -76,11 +76,11 @@ static meshsync_status write_back_end(struct journaled_store *store, uint64_t by
     struct msy_memtable *old = store->memtable;
     store->memtable = store->spare;
     (void)pthread_mutex_unlock(&store->lock);
-    __atomic_store_n(&store->gone_count, 0, __ATOMIC_RELAXED);
-    store->aside_bytes = 0;
+    __atomic_store_n(&store->skips_count, 0, __ATOMIC_RELAXED);
+    store->reserved_bytes = 0;
     store->spare = old;
     if (!msy_memtable_reset(old, store->memtable)) {
-        msy_memtable_give(old); /* The last reader frees it. */
+        msy_memtable_release(old); /* The last reader frees it. */
         store->spare = NULL;
     }
     return bytes >= JOURNALED_LARGE_BYTES ? msy_write_back_settle(store->tree) : MESHSYNC_OK;
@@ -158,7 +158,7 @@ static meshsync_status journaled_begin_read(struct journaled_store *store,
         *out = &txn->head;
         return MESHSYNC_OK;
     }
-    msy_memtable_give(memtable);
+    msy_memtable_release(memtable);
     journaled_release_reader(store, txn);
     if (status != MESHSYNC_OK) {
         msy_store_abort(tree);
@@ -174,7 +174,7 @@ static void journaled_end_read(struct journaled_txn *txn)
     MSY_ASSERT(txn->iters_open == 0);
     if (txn->iters_open == 0) {
         msy_store_abort(txn->tree);
-        msy_memtable_give(txn->memtable);
+        msy_memtable_release(txn->memtable);
         journaled_release_reader(txn->store, txn);
     }
 }
@@ -200,7 +200,7 @@ static meshsync_status writer_spill(struct journaled_txn *txn)
 /* Returns the size that the memtable may reach before the B-tree's free space is checked again. */
 static uint64_t writer_budget(struct msy_store_txn *tree)
 {
-    uint64_t room = msy_lmdb_room(tree) / JOURNALED_ROOM_SHARE;
+    uint64_t room = msy_lmdb_capacity(tree) / JOURNALED_ROOM_SHARE;
     return room < JOURNALED_BYTES_MAX ? room : JOURNALED_BYTES_MAX;
 }
 
@@ -210,7 +210,7 @@ static meshsync_status writer_start(struct journaled_store *store, struct journa
     meshsync_status status = store->distrusted ? MESHSYNC_E_IO : MESHSYNC_OK;
     if (status == MESHSYNC_OK && !empty &&
         (msy_memtable_bytes(store->memtable) >= store->room_bytes ||
-         __atomic_load_n(&store->gone_count, __ATOMIC_RELAXED) >= JOURNALED_SKIPS_MAX)) {
+         __atomic_load_n(&store->skips_count, __ATOMIC_RELAXED) >= JOURNALED_SKIPS_MAX)) {
         status = journaled_flush(store);
         empty = true;
     }
@@ -310,7 +310,7 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
     }
     if (empty) {
         uint64_t base = msy_lmdb_txn_id(txn->tree);
-        status = msy_journal_start(&store->journal, msy_lmdb_mark(store->tree, base));
+        status = msy_journal_start(&store->journal, msy_lmdb_commit_id(store->tree, base));
         (void)pthread_mutex_lock(&store->lock);
         store->base = base;
         (void)pthread_mutex_unlock(&store->lock);
@@ -334,7 +334,7 @@ static void writer_publish(struct journaled_store *store)
     /* Other processes read the journal only once, after taking their lock, and then see only the
      * B-tree. While such a lock exists, each commit must reach the B-tree before it is
      * acknowledged. */
-    if (msy_lmdb_is_watched(store->tree)) {
+    if (msy_lmdb_has_readers(store->tree)) {
         (void)journaled_flush(store); /* The commit is durable; the next one retries. */
     }
 }
@@ -344,12 +344,12 @@ static bool writer_has_disk(struct journaled_txn *txn)
 {
     struct journaled_store *store = txn->store;
     uint64_t bytes = msy_memtable_bytes(store->memtable);
-    if (bytes <= store->aside_bytes) {
+    if (bytes <= store->reserved_bytes) {
         return true;
     }
     bytes += JOURNALED_RESERVE_BYTES;
     bool fits = msy_lmdb_has_disk(txn->tree, JOURNALED_RESERVE_SHARE * bytes);
-    store->aside_bytes = fits ? bytes : store->aside_bytes;
+    store->reserved_bytes = fits ? bytes : store->reserved_bytes;
     return fits;
 }
 
@@ -550,7 +550,7 @@ static meshsync_status journaled_get_stats(struct msy_store *base, struct msy_st
     }
     /* The snapshot may be a plain B-tree snapshot. */
     struct journaled_txn *txn = snapshot->ops == base->ops ? journaled_txn(snapshot) : NULL;
-    const bool counts = txn != NULL && !stats->room_only;
+    const bool counts = txn != NULL && !stats->usage_only;
     status = msy_lmdb_snapshot_stats(txn != NULL ? txn->tree : snapshot, stats);
     for (int i = 0; i < MSY_TABLE_COUNT && counts && status == MESHSYNC_OK; i++) {
         status = journaled_count(txn, (enum msy_table)i, &stats->entries[i]);
@@ -600,7 +600,7 @@ static void rest_journal(struct journaled_store *store)
     uint64_t commit = 0;
     if (store->journal.file_bytes > MSY_JOURNAL_BYTES_KEPT && !store->distrusted &&
         journaled_last_commit(store, &commit) == MESHSYNC_OK) {
-        msy_journal_shrink(&store->journal, msy_lmdb_mark(store->tree, commit));
+        msy_journal_shrink(&store->journal, msy_lmdb_commit_id(store->tree, commit));
     }
 }
 
@@ -612,7 +612,7 @@ static meshsync_status journaled_rest(struct msy_store *base)
     }
     (void)pthread_mutex_lock(&store->turn);
     meshsync_status status = journaled_flush(store);
-    msy_memtable_give(store->spare); /* Free memory that is needed only for writing. */
+    msy_memtable_release(store->spare); /* Free memory that is needed only for writing. */
     store->spare = NULL;
     msy_memtable_trim(store->memtable);
     msy_journal_trim(&store->journal);
@@ -632,8 +632,8 @@ static void journaled_free(struct journaled_store *store)
         msy_free(store->alloc, txn, sizeof *txn);
     }
     msy_journaled_free_iters(&store->writer);
-    msy_memtable_give(store->memtable);
-    msy_memtable_give(store->spare);
+    msy_memtable_release(store->memtable);
+    msy_memtable_release(store->spare);
     msy_journal_fini(&store->journal);
     msy_store_close(store->tree);
     (void)pthread_mutex_destroy(&store->lock);
@@ -676,10 +676,10 @@ static const struct msy_store_ops journaled_ops = {
     .get_stats = journaled_get_stats,
     .copy = journaled_copy,
     .sweep_readers = journaled_sweep_readers,
-    .rest = journaled_rest,
+    .flush = journaled_rest,
     .on_disk = journaled_on_disk,
     .look = msy_journaled_look,
-    .is_sound = msy_journaled_is_sound,
+    .checksum_ok = msy_journaled_checksum_ok,
     .share = msy_journaled_share,
     .is_newest = msy_journaled_is_newest,
 };
@@ -709,7 +709,7 @@ static meshsync_status open_init(struct journaled_store *store, struct msy_alloc
     store->head.ops = &journaled_ops;
     store->head.read_only = tree->read_only;
     store->head.suspect = tree->suspect;
-    store->head.sealed = tree->sealed;
+    store->head.checksummed = tree->checksummed;
     store->alloc = alloc;
     store->tree = tree;
     msy_journal_init(&store->journal, alloc, folder_fd);
@@ -732,7 +732,7 @@ static meshsync_status open_read(struct journaled_store *store, meshsync_error *
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "%s", meshsync_strerror(status));
     }
-    uint64_t mark = msy_lmdb_mark(store->tree, store->base);
+    uint64_t mark = msy_lmdb_commit_id(store->tree, store->base);
     status = mark == 0 ? msy_fail(error, MESHSYNC_E_IO, "cannot read the last commit's page")
                        : msy_journal_read(store->alloc, store->journal.folder_fd, mark, open_row,
                                           store->memtable, &count, error);

@@ -117,7 +117,7 @@ static meshsync_status lmdb_charge_space(struct msy_lmdb_txn *txn, size_t key_le
     if (used >= cap || need > cap - used) {
         return MESHSYNC_E_STORE_FULL;
     }
-    uint64_t disk = msy_lmdb_disk_room(store, used, need, txn->head.uses_reserve);
+    uint64_t disk = msy_lmdb_disk_reserve(store, used, need, txn->head.uses_reserve);
     if (need > disk) {
         return MESHSYNC_E_DISK_FULL;
     }
@@ -171,7 +171,7 @@ static int lmdb_remap(struct msy_lmdb_store *store)
 
 static int lmdb_renew(struct msy_lmdb_txn *txn)
 {
-    MDB_env *again = __atomic_load_n(&txn->store->again, __ATOMIC_ACQUIRE);
+    MDB_env *again = __atomic_load_n(&txn->store->fallback_env, __ATOMIC_ACQUIRE);
     MDB_env *env = again != NULL ? again : txn->store->env;
     if (txn->txn != NULL && mdb_txn_env(txn->txn) != env) {
         lmdb_empty_reader(txn);
@@ -190,7 +190,7 @@ static int lmdb_renew(struct msy_lmdb_txn *txn)
 static bool lmdb_is_consistent(struct msy_lmdb_txn *txn)
 {
     MDB_envinfo info;
-    return txn->store->shows ? msy_lmdb_show(txn)
+    return txn->store->shows ? msy_lmdb_announce(txn)
                              : mdb_env_info(txn->store->env, &info) == MDB_SUCCESS &&
                                    info.me_last_txnid <= mdb_txn_id(txn->txn) + 1;
 }
@@ -205,7 +205,7 @@ static int lmdb_renew_consistent(struct msy_lmdb_txn *txn)
         result = msy_tree_begin(txn);
         if (lmdb_is_consistent(txn)) {
             if (result != MDB_SUCCESS && txn->store->shows) {
-                msy_lmdb_hide(txn);
+                msy_lmdb_withdraw(txn);
             }
             return result;
         }
@@ -230,7 +230,7 @@ static int lmdb_start_reader(struct msy_lmdb_txn *txn)
             if (mapped != MDB_SUCCESS) {
                 return mapped;
             }
-        } else if (result != MDB_PANIC || msy_lmdb_look_again(txn->store) != MDB_SUCCESS) {
+        } else if (result != MDB_PANIC || msy_lmdb_open_fallback(txn->store) != MDB_SUCCESS) {
             return result;
         }
     }
@@ -326,7 +326,7 @@ static meshsync_status lmdb_begin_write(struct msy_lmdb_store *store, struct msy
         lmdb_stop_writing(store);
         return MESHSYNC_E_IO;
     }
-    meshsync_status status = msy_lmdb_keep_read(store);
+    meshsync_status status = msy_lmdb_pin_readers(store);
     if (status != MESHSYNC_OK) {
         lmdb_stop_writing(store);
         return status;
@@ -370,7 +370,7 @@ static void lmdb_end_read(struct msy_lmdb_txn *txn)
         return; /* The last user ends the shared transaction. */
     }
     if (txn->store->shows) {
-        msy_lmdb_hide(txn);
+        msy_lmdb_withdraw(txn);
     }
     mdb_txn_reset(txn->txn);
     /* Free nothing while a cursor is open, because its owner would use freed memory. */
@@ -453,7 +453,7 @@ static meshsync_status lmdb_commit(struct msy_store_txn *base)
 static int lmdb_validate(struct msy_lmdb_txn *txn, enum msy_table table, const MDB_val *key,
                          bool beside)
 {
-    return msy_tree_vouch(
+    return msy_tree_validate(
         txn, msy_lmdb_is_row(txn->store, table) ? MSY_TABLE_COUNT : (unsigned)table, key, beside);
 }
 
@@ -734,7 +734,7 @@ static void lmdb_mark(struct msy_lmdb_store *store, int fd)
 void msy_lmdb_close(struct msy_store *base)
 {
     struct msy_lmdb_store *store = lmdb_store(base);
-    msy_lmdb_keep_none(store);
+    msy_lmdb_unpin_all(store);
     MSY_ASSERT(store->active_count == 0 && !store->writing);
     if (store->active_count != 0 || store->writing || lmdb_broken(store)) {
         /* The store is still in use or was interrupted mid-write, so leak it. A writer keeps its
@@ -749,12 +749,12 @@ void msy_lmdb_close(struct msy_store *base)
     lmdb_free_iters(store->alloc, &store->writer.spare);
     if (store->env != NULL) {
         int fd = lmdb_keep_file(store);
-        mdb_env_close(store->again); /* Accepts NULL. */
+        mdb_env_close(store->fallback_env); /* Accepts NULL. */
         mdb_env_close(store->env);
         lmdb_mark(store, fd);
     }
     msy_free(store->alloc, store->covered, (size_t)store->page_bytes / 2);
-    msy_lmdb_sound_free(store);
+    msy_lmdb_checksum_cache_free(store);
     msy_inherit_close(store->readers_fd);
     msy_inherit_close(store->shows ? store->data_fd : -1);
     msy_inherit_close(store->lock_fd); /* Close last, because this admits another writer. */
@@ -778,7 +778,7 @@ const struct msy_store_ops msy_lmdb_ops = {
     .sweep_readers = lmdb_sweep_readers,
     .share = msy_lmdb_share,
     .look = msy_lmdb_look,
-    .is_sound = msy_lmdb_is_sound,
+    .checksum_ok = msy_lmdb_checksum_ok,
     .spare = msy_lmdb_spare,
 };
 

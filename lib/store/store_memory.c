@@ -361,7 +361,7 @@ meshsync_status msy_store_open_memory(struct msy_alloc *alloc, struct msy_store 
         return msy_fail(error, MESHSYNC_E_RESOURCE, "store: no mutex");
     }
     store->head.ops = &memory_ops;
-    store->head.sealed = true;
+    store->head.checksummed = true;
     store->alloc = alloc;
     msy_treap_pool_init(&store->pool, alloc);
     *out = &store->head;
@@ -445,7 +445,7 @@ void msy_store_memory_lose(struct msy_store *base)
 {
     memory_end_delay(base, true);
     atomic_store(&base->forked, MSY_HAS_UNKNOWN);
-    atomic_store(&base->holed, MSY_HAS_UNKNOWN);
+    atomic_store(&base->excluded, MSY_HAS_UNKNOWN);
 }
 
 meshsync_status msy_store_memory_clone(struct msy_store *base, struct msy_store **clone)

@@ -62,16 +62,16 @@ struct msy_store_ops {
     meshsync_status (*get_stats)(struct msy_store *store, struct msy_store_stats *stats);
     meshsync_status (*copy)(struct msy_store *store, int fd, meshsync_error *error);
     meshsync_status (*sweep_readers)(struct msy_store *store, uint32_t *freed);
-    meshsync_status (*rest)(struct msy_store *store);            /* May be NULL. */
+    meshsync_status (*flush)(struct msy_store *store);           /* May be NULL. */
     struct msy_store_txn *(*on_disk)(struct msy_store_txn *txn); /* May be NULL if txn has no
                                                                     memtable. */
     /* Creates another reader of the same commit. NULL if not supported. */
     meshsync_status (*share)(struct msy_store_txn *txn, struct msy_store_txn **out);
     /* If NULL, msy_store_look_slowly() is used. */
     meshsync_status (*look)(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
-                            meshsync_bytes *value, struct msy_store_beside *beside);
+                            meshsync_bytes *value, struct msy_store_neighbours *beside);
     /* If NULL, the checksum is computed on every read. */
-    bool (*is_sound)(struct msy_store_txn *txn, const struct msy_store_part *part);
+    bool (*checksum_ok)(struct msy_store_txn *txn, const struct msy_store_part *part);
     /* Called through the ops of txn->store. NULL if the store cannot tell. */
     bool (*is_newest)(struct msy_store_txn *txn);
     uint64_t (*spare)(struct msy_store_txn *txn); /* Called on the result of on_disk. NULL means no
@@ -84,14 +84,14 @@ struct msy_store_ops {
 struct msy_store {
     const struct msy_store_ops *ops; /* Static. */
     bool read_only;
-    bool suspect;             /* The file may be corrupt. */
-    bool sealed;              /* Values outside LOG and STATE end with a checksum; see store.c. */
-    _Atomic uint32_t forked;  /* Has forked actors. These four are enum msy_store_has. */
-    _Atomic uint32_t holed;   /* Has excluded changes. */
-    _Atomic uint32_t timed;   /* Has values with an expiry time. */
-    _Atomic uint32_t forgot;  /* Has compacted changes. */
-    uint64_t forgets;         /* Writer only. See msy_store_forgets(). */
-    _Atomic uint32_t doubted; /* Space flagged for verification, or 0; see damage.c. */
+    bool suspect;               /* The file may be corrupt. */
+    bool checksummed;           /* Values outside LOG and STATE end with a checksum; see store.c. */
+    _Atomic uint32_t forked;    /* Has forked actors. These four are enum msy_store_has. */
+    _Atomic uint32_t excluded;  /* Has excluded changes. */
+    _Atomic uint32_t timed;     /* Has values with an expiry time. */
+    _Atomic uint32_t compacted; /* Has compacted changes. */
+    uint64_t compactions;       /* Writer only. See msy_store_compactions(). */
+    _Atomic uint32_t flagged;   /* Space flagged for verification, or 0; see damage.c. */
     _Atomic uint32_t damaged_count;
     _Atomic uint64_t damaged[MSY_STORE_DAMAGED_MAX]; /* Corrupt LSNs; 0 is a free slot. */
 };
@@ -100,12 +100,12 @@ struct msy_store_txn {
     const struct msy_store_ops *ops; /* Static. */
     struct msy_store *store;
     enum msy_txn_mode mode;
-    bool sealed;            /* Copied from the store. */
+    bool checksummed;       /* Copied from the store. */
     uint32_t forked;        /* Has forked actors. These four are enum msy_store_has, for this
                                snapshot. */
-    uint32_t holed;         /* Has excluded changes. */
+    uint32_t excluded;      /* Has excluded changes. */
     uint32_t timed;         /* Has values with an expiry time. */
-    uint32_t forgot;        /* Has compacted changes. */
+    uint32_t compacted;     /* Has compacted changes. */
     bool uses_reserve;      /* Set by msy_store_use_reserve(). */
     bool large;             /* Set by msy_store_expect_many(). */
     uint64_t changes_count; /* Number of puts and deletes. Each invalidates cursor positions. */
@@ -123,6 +123,6 @@ struct msy_store_iter {
 /* lookup.c: a generic `look` operation, for implementations that have no faster one. */
 meshsync_status msy_store_look_slowly(struct msy_store_txn *txn, enum msy_table table,
                                       meshsync_bytes key, meshsync_bytes *value,
-                                      struct msy_store_beside *beside);
+                                      struct msy_store_neighbours *beside);
 
 #endif

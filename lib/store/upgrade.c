@@ -192,7 +192,7 @@ meshsync_status msy_lmdb_upgrade(struct msy_lmdb_store *store, struct msy_alloc 
     struct msy_store_txn *txn = NULL;
     meshsync_bytes format;
     uint32_t version = 0;
-    store->head.sealed = false;
+    store->head.checksummed = false;
     meshsync_status status = msy_store_begin(&store->head, MSY_TXN_READ, &txn);
     if (status != MESHSYNC_OK) {
         return status;
@@ -214,11 +214,11 @@ meshsync_status msy_lmdb_upgrade(struct msy_lmdb_store *store, struct msy_alloc 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    store->head.sealed = len == FORMAT_SEALED_BYTES;
+    store->head.checksummed = len == FORMAT_SEALED_BYTES;
     if (store->apart && !store->head.read_only && version <= FORMAT_APART_MAX) {
-        store->head.sealed = false;
+        store->head.checksummed = false;
         status = upgrade_all(store, alloc, len == FORMAT_BYTES);
-        store->head.sealed = status == MESHSYNC_OK;
+        store->head.checksummed = status == MESHSYNC_OK;
     } else if (version == FORMAT_WITHOUT_JOURNAL) {
         status = store->head.read_only ? MESHSYNC_E_READ_ONLY : upgrade_format_3(store);
     }

@@ -6,15 +6,15 @@
 #include <string.h>
 
 #include "peer/peer.h"
+#include "sync/compare_acks.h"
+#include "sync/compare_advertise.h"
+#include "sync/compare_content.h"
 #include "sync/compare_forks.h"
-#include "sync/compare_holds.h"
-#include "sync/compare_show.h"
 #include "sync/compare_since.h"
-#include "sync/compare_state.h"
 #include "sync/fetch_live_set.h"
-#include "sync/fetch_parts.h"
+#include "sync/fetch_parallel.h"
 #include "sync/fetch_want.h"
-#include "sync/serve_order.h"
+#include "sync/serve_priority.h"
 #include "sync/serve_push.h"
 
 /* Drops the entries of the peer's vector that a new epoch implies. */
@@ -22,7 +22,7 @@ static void commit_imply(struct msy_mesh *mesh, struct msy_store_txn *txn,
                          struct msy_channel *channel, const struct msy_actor *actor)
 {
     if (msy_vector_get(&channel->durable, actor) != NULL) {
-        msy_mesh_fail(mesh, msy_holds_imply(txn, channel->space, &channel->durable, actor));
+        msy_mesh_fail(mesh, msy_acks_imply(txn, channel->space, &channel->durable, actor));
     }
 }
 
@@ -36,15 +36,15 @@ static void commit_push(struct msy_mesh *mesh, struct msy_store_txn *txn,
         if (channel == NULL) {
             continue;
         }
-        msy_since_came(channel, &item->tip);
+        msy_since_committed(channel, &item->tip);
         if (item->has_before) {
             commit_imply(mesh, txn, channel, &item->tip.actor);
-            msy_show_imply_owed(channel, &item->before);
+            msy_advertise_drop_pending(channel, &item->before);
         }
         if (item->fork_line && item->first) {
             commit_imply(mesh, txn, channel, &item->twin);
         }
-        if (msy_channel_is(channel, MSY_WAY_OUT)) {
+        if (msy_channel_is(channel, MSY_DIR_OUT)) {
             if (item->change.len > 0) {
                 msy_push_to(mesh, txn, link, channel, item);
             }
@@ -65,7 +65,7 @@ static void commit_raise_own(struct msy_store_txn *txn, struct msy_mesh_space *s
     space->has_clock = false;
     if (item->fork_line && !space->stale) {
         space->stale =
-            msy_holds_raise(txn, space->number, &space->vector, &item->tip) != MESHSYNC_OK;
+            msy_acks_raise(txn, space->number, &space->vector, &item->tip) != MESHSYNC_OK;
     } else if (item->has_before || (!known && !item->first) ||
                (!space->stale && msy_vector_raise(&space->vector, &item->tip) != MESHSYNC_OK)) {
         space->stale = true;
@@ -81,12 +81,12 @@ static meshsync_status commit_resolve_chain(struct msy_mesh *mesh, struct msy_st
     if (!msy_store_forked(txn)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_history_name(txn, space, &item->tip);
+    meshsync_status status = msy_history_resolve_tip(txn, space, &item->tip);
     if (status == MESHSYNC_OK) {
         status = msy_history_fork_line(txn, space, &item->tip.actor, &fork_line);
     }
     if (status == MESHSYNC_E_NOT_FOUND) {
-        return item->has_before ? msy_history_name(txn, space, &item->before) : MESHSYNC_OK;
+        return item->has_before ? msy_history_resolve_tip(txn, space, &item->before) : MESHSYNC_OK;
     }
     item->fork_line = true;
     item->first = status == MESHSYNC_OK && fork_line.seq == item->tip.seq;
@@ -99,7 +99,8 @@ static meshsync_status commit_resolve_chain(struct msy_mesh *mesh, struct msy_st
     if (status == MESHSYNC_OK && item->first) {
         status = msy_history_twin(txn, space, &fork_line, &item->twin);
     }
-    return status == MESHSYNC_OK ? msy_fork_came(mesh, txn, space, &item->tip, &fork_line) : status;
+    return status == MESHSYNC_OK ? msy_fork_committed(mesh, txn, space, &item->tip, &fork_line)
+                                 : status;
 }
 
 /* Fills in `item` from a log record. Stubs and trimmed changes are announced but never pushed, so
@@ -109,9 +110,9 @@ static meshsync_status commit_read(struct msy_mesh *mesh, struct msy_store_txn *
                                    struct msy_push *item)
 {
     meshsync_bytes body;
-    if (msy_record_forgotten(record)) {
+    if (msy_record_is_stub(record)) {
         *item = (struct msy_push){.rank = MSY_RANK_BULK};
-        msy_record_name(record, &item->tip);
+        msy_record_stub_tip(record, &item->tip);
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_push_read(mesh, record->change, record->hash, item, &body);
@@ -144,18 +145,18 @@ static meshsync_status commit_record(struct msy_mesh *mesh, struct msy_store_txn
     status = commit_resolve_chain(mesh, txn, space->number, &item);
     commit_raise_own(txn, space, &item);
     if (item.has_before) {
-        msy_show_imply_fresh(space, &item.before);
+        msy_advertise_drop_fresh(space, &item.before);
     }
     if (item.fork_line) {
         msy_fork_fresh(mesh, txn, space, &item.tip, item.first ? &item.twin : NULL);
     } else {
-        msy_show_fresh(mesh, space, &item.tip);
+        msy_advertise_tip(mesh, space, &item.tip);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_want_came(mesh, txn, space, &real);
+        status = msy_want_committed(mesh, txn, space, &real);
     }
     if (status == MESHSYNC_OK && !msy_actor_equal(&real.actor, &item.tip.actor)) {
-        status = msy_want_came(mesh, txn, space, &item.tip);
+        status = msy_want_committed(mesh, txn, space, &item.tip);
     }
     commit_push(mesh, txn, space, &item);
     return status;
@@ -192,14 +193,14 @@ void msy_sync_committed(struct msy_mesh *mesh, const struct msy_mesh_event *even
             member) {
             msy_want_admitted(mesh, space);
         }
-        msy_want_settle(mesh, space);
-        msy_fetch_parts_came(mesh, space);
+        msy_want_update_status(mesh, space);
+        msy_fetch_parallel_committed(mesh, space);
         msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
     }
     bool failed = status != MESHSYNC_OK && status != MESHSYNC_E_END;
     for (uint32_t i = 0; i < mesh->spaces_count && failed; i++) {
         mesh->spaces[i]->stale = true; /* We missed records, so send the full vector. */
-        msy_show_whole(mesh, mesh->spaces[i]);
+        msy_advertise_all(mesh, mesh->spaces[i]);
     }
     msy_store_abort(txn);
     msy_mesh_fail(mesh, status == MESHSYNC_E_END ? MESHSYNC_OK : status);

@@ -5,7 +5,7 @@
 #define MSY_SYNC_COMPARE_H
 
 #include "peer/peer.h"
-#include "sync/compare_moves.h"
+#include "sync/compare_states.h"
 
 struct msy_sketching; /* Defined in compare_sketching.h. */
 
@@ -20,22 +20,22 @@ struct msy_learning {
 };
 
 /* Our progress in advertising our version vector to the peer. */
-struct msy_showing {
-    enum msy_show_state state;
+struct msy_advertising {
+    enum msy_advertise_state state;
     uint8_t clock[MSY_CLOCK_BYTES];  /* The vector digest that we last sent. */
     bool vector_due;                 /* Send our full vector once the send backlog allows it. */
-    bool since_told;                 /* We have sent the one full-length SINCE that is allowed. */
+    bool since_sent;                 /* We have sent the one full-length SINCE that is allowed. */
     bool since_none;                 /* We sent no SINCE, or one whose base the peer may lack. */
     struct msy_sketching *sketching; /* Owned sketch comparison that the peer started, or NULL. */
 };
 
 struct msy_compare_channel {
     struct msy_learning learn;
-    struct msy_showing show;
-    uint64_t told_ms;        /* When the peer's last VECTOR or NOTE arrived. */
-    struct msy_vector early; /* Changes exchanged by early push; see compare_early.h. */
-    struct msy_vector owed;  /* Tips that we have not yet announced to the peer. */
-    uint64_t owed_ms;        /* When the oldest tip in `owed` was queued. */
+    struct msy_advertising show;
+    uint64_t advertised_ms;    /* When the peer's last VECTOR or NOTE arrived. */
+    struct msy_vector early;   /* Changes exchanged by early push; see compare_early.h. */
+    struct msy_vector pending; /* Tips that we have not yet announced to the peer. */
+    uint64_t pending_ms;       /* When the oldest tip in `pending` was queued. */
     uint64_t noted_ms;
     /* Content digests, which are compared while both version vectors are equal. */
     uint8_t digest_sent[32];  /* The vector hash in our last DIGEST. */
@@ -59,16 +59,16 @@ struct msy_compare_space {
     uint64_t changed_ms;
     uint64_t compared_ms;
     uint64_t noted_ms;
-    uint64_t looked_ms; /* When we last scanned the peers' vectors for unknown fork lines. */
-    uint32_t look_next; /* Index in the peers' vectors at which that scan resumes. */
-    uint32_t looked_to; /* Index that the current scan reached, or 0 if it reached the end. */
+    uint64_t scanned_ms; /* When we last scanned the peers' vectors for unknown fork lines. */
+    uint32_t scan_next;  /* Index in the peers' vectors at which that scan resumes. */
+    uint32_t scanned_to; /* Index that the current scan reached, or 0 if it reached the end. */
 };
 
 /* A common base: a version vector that this node and a peer both once had. */
 struct msy_base {
     uint64_t lsn;     /* Our last LSN when we had the vector, or 0 if this entry is unused. */
     uint8_t hash[32]; /* Vector hash, as in DIGEST. */
-    bool heard;       /* The peer is known to remember this base too. */
+    bool confirmed;   /* The peer is known to remember this base too. */
 };
 
 /* The last known version vector of a device in one space. It outlives the device's sessions. */

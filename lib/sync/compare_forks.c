@@ -8,8 +8,8 @@
 #include "sync/compare_forks.h"
 #include "peer/peer.h"
 #include "sync/compare.h"
-#include "sync/compare_holds.h"
-#include "sync/compare_show.h"
+#include "sync/compare_acks.h"
+#include "sync/compare_advertise.h"
 #include "sync/fetch_want.h"
 #include "sync/serve_stream.h"
 
@@ -30,13 +30,13 @@ static meshsync_status fork_rename(struct msy_store_txn *txn, uint32_t space,
         return MESHSYNC_OK;
     }
     struct msy_tip tip = *entry;
-    meshsync_status status = msy_history_name(txn, space, &tip);
+    meshsync_status status = msy_history_resolve_tip(txn, space, &tip);
     if (status == MESHSYNC_OK && !msy_actor_equal(&tip.actor, id)) {
         bool implied = false;
         msy_vector_drop(vector, id);
         status = msy_history_covers(txn, space, vector, &tip.actor, tip.seq, &implied);
         if (status == MESHSYNC_OK && !implied) {
-            status = msy_holds_raise(txn, space, vector, &tip);
+            status = msy_acks_raise(txn, space, vector, &tip);
         }
     }
     return status;
@@ -74,8 +74,8 @@ static meshsync_status fork_rename_all(struct msy_mesh *mesh, struct msy_store_t
     return status;
 }
 
-meshsync_status msy_fork_came(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
-                              const struct msy_tip *tip, const struct msy_fork_line *fork_line)
+meshsync_status msy_fork_committed(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
+                                   const struct msy_tip *tip, const struct msy_fork_line *fork_line)
 {
     struct msy_actor id = tip->actor;
     struct msy_epoch epoch;
@@ -106,7 +106,7 @@ static void fork_announce(struct msy_mesh *mesh, struct msy_mesh_space *space,
         msy_vector_reset(&space->compare->fork_tips);
     }
     msy_mesh_fail(mesh, msy_vector_raise(&space->compare->fork_tips, tip));
-    msy_show_fresh(mesh, space, tip);
+    msy_advertise_tip(mesh, space, tip);
 }
 
 void msy_fork_fresh(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_space *space,
@@ -132,7 +132,7 @@ static meshsync_status fork_scan(struct msy_mesh *mesh, struct msy_store_txn *tx
     const struct msy_vector *theirs = &channel->durable;
     uint32_t at = 0;
     uint32_t lookups = 0;
-    uint32_t i = space->compare->look_next < theirs->count ? space->compare->look_next : 0;
+    uint32_t i = space->compare->scan_next < theirs->count ? space->compare->scan_next : 0;
     meshsync_status status = MESHSYNC_OK;
     for (; i < theirs->count && status == MESHSYNC_OK && lookups < FORK_LOOKUPS_MAX; i++) {
         const struct msy_tip *tip = &theirs->tips[i];
@@ -145,13 +145,13 @@ static meshsync_status fork_scan(struct msy_mesh *mesh, struct msy_store_txn *tx
         bool here = ours != NULL && ours->seq == tip->seq &&
                     memcmp(ours->hash, tip->hash, MSY_TIP_PREFIX_BYTES) == 0;
         bool ahead = ours == NULL || ours->seq < tip->seq;
-        if (here || (ahead && msy_want_moves(space, &tip->actor))) {
+        if (here || (ahead && msy_want_is_underway(space, &tip->actor))) {
             continue;
         }
         lookups += 1;
         status = msy_want_also(mesh, txn, space, tip, mesh->now_ms, false);
     }
-    space->compare->looked_to = i < theirs->count ? i : space->compare->looked_to;
+    space->compare->scanned_to = i < theirs->count ? i : space->compare->scanned_to;
     return status;
 }
 
@@ -161,23 +161,23 @@ void msy_fork_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
     struct msy_store_txn *txn = NULL;
-    if (space->compare->looked_ms != 0 &&
-        mesh->now_ms - space->compare->looked_ms < MSY_DIGEST_MS) {
+    if (space->compare->scanned_ms != 0 &&
+        mesh->now_ms - space->compare->scanned_ms < MSY_DIGEST_MS) {
         return;
     }
-    space->compare->looked_ms = mesh->now_ms;
-    space->compare->looked_to = 0;
+    space->compare->scanned_ms = mesh->now_ms;
+    space->compare->scanned_to = 0;
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK) {
         status = msy_space_vector(mesh, txn, space);
     }
     while (status == MESHSYNC_OK &&
-           (channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
-        if (channel->told) {
+           (channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
+        if (channel->vector_known) {
             status = fork_scan(mesh, txn, space, channel);
         }
     }
-    space->compare->look_next = space->compare->looked_to;
+    space->compare->scan_next = space->compare->scanned_to;
     msy_store_abort(txn);
     msy_mesh_fail(mesh, status);
 }

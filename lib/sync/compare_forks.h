@@ -8,8 +8,9 @@
 
 /* Renames the affected entries of all stored vectors after a change of a fork line was committed.
  * `tip` must use the id of its chain. */
-meshsync_status msy_fork_came(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
-                              const struct msy_tip *tip, const struct msy_fork_line *fork_line);
+meshsync_status msy_fork_committed(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
+                                   const struct msy_tip *tip,
+                                   const struct msy_fork_line *fork_line);
 /* Queues a NOTE for a change of a fork line. For the first change of a fork line, `twin` is the
  * sibling line, whose tip is announced too. Otherwise `twin` is NULL. */
 void msy_fork_fresh(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_space *space,

@@ -11,9 +11,9 @@
 #include "sync/compare_since.h"
 #include "peer/peer.h"
 #include "sync/compare.h"
+#include "sync/compare_acks.h"
 #include "sync/compare_hash.h"
-#include "sync/compare_holds.h"
-#include "sync/compare_learn.h"
+#include "sync/compare_receive.h"
 #include "sync/fetch_want.h"
 
 #include <string.h>
@@ -32,10 +32,10 @@ static void since_persist(struct msy_mesh *mesh, const struct msy_mesh_link *lin
     for (uint32_t i = 0; i < MSY_BASES_MAX && known->bases[i].lsn != 0; i++) {
         msy_put_be64(bytes + len, known->bases[i].lsn);
         memcpy(bytes + len + 8, known->bases[i].hash, 32);
-        bytes[len + 40] = known->bases[i].heard ? 1 : 0;
+        bytes[len + 40] = known->bases[i].confirmed ? 1 : 0;
         len += MSY_PEER_BASE_BYTES;
     }
-    uint8_t *copy = msy_effect_room(mesh, len);
+    uint8_t *copy = msy_effect_alloc(mesh, len);
     struct msy_mesh_effect *effect = copy != NULL ? msy_effect_add(mesh, MSY_MESH_REMEMBER) : NULL;
     if (effect != NULL) {
         memcpy(copy, bytes, len);
@@ -48,7 +48,7 @@ static void since_persist(struct msy_mesh *mesh, const struct msy_mesh_link *lin
 static void since_load(struct msy_mesh *mesh, struct msy_store_txn *txn,
                        const struct msy_mesh_link *link, uint32_t space)
 {
-    struct msy_known_space *known = msy_holds_known(mesh, link, space, false);
+    struct msy_known_space *known = msy_acks_cached(mesh, link, space, false);
     uint8_t key[MSY_PEER_KEY_BYTES];
     meshsync_bytes value;
     if ((link->features & MSY_FEATURE_SINCE) == 0 || (known != NULL && known->bases[0].lsn != 0) ||
@@ -56,11 +56,11 @@ static void since_load(struct msy_mesh *mesh, struct msy_store_txn *txn,
             MESHSYNC_OK) {
         return; /* A damaged row is treated like a missing one. */
     }
-    known = msy_holds_known(mesh, link, space, true);
+    known = msy_acks_cached(mesh, link, space, true);
     for (uint32_t i = 0;
          known != NULL && i < MSY_BASES_MAX && (i + 1) * MSY_PEER_BASE_BYTES <= value.len; i++) {
         const uint8_t *at = value.data + i * MSY_PEER_BASE_BYTES;
-        known->bases[i] = (struct msy_base){.lsn = msy_get_be64(at), .heard = at[40] == 1};
+        known->bases[i] = (struct msy_base){.lsn = msy_get_be64(at), .confirmed = at[40] == 1};
         memcpy(known->bases[i].hash, at + 8, 32);
     }
 }
@@ -69,7 +69,7 @@ void msy_since_note(struct msy_mesh *mesh, const struct msy_mesh_link *link, uin
                     const struct msy_base *base)
 {
     struct msy_known_space *known =
-        (link->features & MSY_FEATURE_SINCE) != 0 ? msy_holds_known(mesh, link, space, true) : NULL;
+        (link->features & MSY_FEATURE_SINCE) != 0 ? msy_acks_cached(mesh, link, space, true) : NULL;
     if (known == NULL) {
         return; /* Without a base, the vectors are compared by another method. */
     }
@@ -78,10 +78,10 @@ void msy_since_note(struct msy_mesh *mesh, const struct msy_mesh_link *link, uin
     if (!again) {
         memmove(&known->bases[1], first, (MSY_BASES_MAX - 1) * sizeof *first);
     }
-    bool heard = base->heard || (again && first->heard);
-    bool changed = !again || heard != first->heard;
+    bool heard = base->confirmed || (again && first->confirmed);
+    bool changed = !again || heard != first->confirmed;
     *first = *base;
-    first->heard = heard;
+    first->confirmed = heard;
     if (changed) {
         since_persist(mesh, link, known);
     }
@@ -104,8 +104,8 @@ static meshsync_status since_read(struct msy_mesh *mesh, struct msy_store_txn *t
     meshsync_bytes body;
     const uint8_t *signature = NULL;
     meshsync_status status = MESHSYNC_OK;
-    if (msy_record_forgotten(record)) {
-        msy_record_name(record, tip);
+    if (msy_record_is_stub(record)) {
+        msy_record_stub_tip(record, tip);
         *before = (struct msy_tip){.actor = tip->actor, .seq = tip->seq - 1};
         status = msy_history_find(txn, record->space, &before->actor, before->seq, NULL, &lsn);
         status = status == MESHSYNC_OK ? msy_history_record_raw(txn, lsn, &last) : status;
@@ -181,18 +181,18 @@ static meshsync_status since_rebuild(struct msy_mesh *mesh, struct msy_store_txn
 }
 
 static void since_name(const struct msy_mesh_link *link, const uint8_t hash[32],
-                       uint8_t name[MSY_BASE_NAME_BYTES])
+                       uint8_t name[MSY_BASE_ID_BYTES])
 {
     const meshsync_bytes parts[3] = {{(const uint8_t *)since_label, sizeof since_label - 1},
                                      {link->hash, sizeof link->hash},
                                      {hash, 32}};
-    msy_hash(name, MSY_BASE_NAME_BYTES, parts, 3);
+    msy_hash(name, MSY_BASE_ID_BYTES, parts, 3);
 }
 
 bool msy_since_may(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space)
 {
     const struct msy_known_space *known = (link->features & MSY_FEATURE_SINCE) != 0
-                                              ? msy_holds_known(mesh, link, space, false)
+                                              ? msy_acks_cached(mesh, link, space, false)
                                               : NULL;
     return known != NULL && known->bases[0].lsn != 0;
 }
@@ -261,7 +261,7 @@ static meshsync_status since_put_tips(const struct msy_vector *base, const struc
 static const struct msy_base *since_confirmed_base(const struct msy_known_space *known)
 {
     for (uint32_t i = 0; i < MSY_BASES_MAX; i++) {
-        if (known->bases[i].lsn != 0 && known->bases[i].heard) {
+        if (known->bases[i].lsn != 0 && known->bases[i].confirmed) {
             return &known->bases[i];
         }
     }
@@ -273,12 +273,12 @@ meshsync_status msy_since_make(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                size_t bytes_max, bool *made)
 {
     struct msy_buf *out = &mesh->compare->since;
-    uint8_t name[MSY_BASE_NAME_BYTES];
+    uint8_t name[MSY_BASE_ID_BYTES];
     struct msy_vector base;
     since_load(mesh, txn, link, space->number);
     const struct msy_base *heard =
         msy_since_may(mesh, link, space->number)
-            ? since_confirmed_base(msy_holds_known(mesh, link, space->number, false))
+            ? since_confirmed_base(msy_acks_cached(mesh, link, space->number, false))
             : NULL;
     *made = false;
     if (heard == NULL) {
@@ -324,11 +324,11 @@ static meshsync_status since_add(const struct msy_since_at *at, struct msy_tip *
     return status == MESHSYNC_OK || unknown ? msy_vector_raise(&at->mesh->tips, tip) : status;
 }
 
-void msy_since_came(struct msy_channel *channel, const struct msy_tip *tip)
+void msy_since_committed(struct msy_channel *channel, const struct msy_tip *tip)
 {
     const struct msy_tip *theirs =
         channel->compare->learn.assumed ? msy_vector_get(&channel->durable, &tip->actor) : NULL;
-    if (theirs != NULL && theirs->seq == tip->seq && msy_tip_nameless(theirs)) {
+    if (theirs != NULL && theirs->seq == tip->seq && msy_tip_lacks_hash(theirs)) {
         memcpy(channel->durable.tips[theirs - channel->durable.tips].hash, tip->hash,
                sizeof tip->hash);
     }
@@ -407,7 +407,7 @@ static void since_prefer(struct msy_known_space *known, uint32_t index, struct m
     channel->compare->show.since_none =
         channel->compare->show.since_none || since_confirmed_base(known) != &known->bases[index];
     memmove(&known->bases[1], &known->bases[0], index * sizeof base);
-    base.heard = true;
+    base.confirmed = true;
     known->bases[0] = base;
 }
 
@@ -416,8 +416,8 @@ static meshsync_status since_search(const struct msy_since_at *at, const struct 
 {
     struct msy_mesh *mesh = at->mesh;
     uint8_t hash[32];
-    uint8_t name[MSY_BASE_NAME_BYTES];
-    struct msy_known_space *known = msy_holds_known(mesh, at->link, at->space->number, false);
+    uint8_t name[MSY_BASE_ID_BYTES];
+    struct msy_known_space *known = msy_acks_cached(mesh, at->link, at->space->number, false);
     meshsync_status status = MESHSYNC_OK;
     *good = false;
     if (since->base != NULL) { /* The peer's base may be our current vector. */
@@ -461,7 +461,7 @@ meshsync_status msy_since_learn(const struct msy_since_at *at, const struct msy_
     status = msy_vector_copy(&at->channel->durable, &mesh->tips);
     for (uint32_t i = 0; i < at->channel->durable.count && status == MESHSYNC_OK; i++) {
         const struct msy_tip *tip = &at->channel->durable.tips[i];
-        if (msy_tip_nameless(tip)) {
+        if (msy_tip_lacks_hash(tip)) {
             /* The first change of a chain is needed to verify the later ones. Reading it now
              * detects damage before the replica needs it. */
             struct msy_epoch epoch;
@@ -471,13 +471,13 @@ meshsync_status msy_since_learn(const struct msy_since_at *at, const struct msy_
     }
     if (status == MESHSYNC_OK) {
         mesh->stats.clocks_since += 1;
-        status = msy_learn_told(mesh, at->txn, at->link, at->channel, at->space);
+        status = msy_learn_complete(mesh, at->txn, at->link, at->channel, at->space);
     }
     return status;
 }
 
 uint64_t msy_since_lsn(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space)
 {
-    const struct msy_known_space *known = msy_holds_known(mesh, link, space, false);
+    const struct msy_known_space *known = msy_acks_cached(mesh, link, space, false);
     return known != NULL ? known->bases[0].lsn : 0;
 }

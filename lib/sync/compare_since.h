@@ -31,7 +31,7 @@ meshsync_status msy_since_make(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                const struct msy_mesh_link *link, const struct msy_mesh_space *space,
                                size_t bytes_max, bool *made);
 /* Fills in a hash that the peer omitted, once the change has arrived. */
-void msy_since_came(struct msy_channel *channel, const struct msy_tip *tip);
+void msy_since_committed(struct msy_channel *channel, const struct msy_tip *tip);
 /* Tries to derive the peer's vector from its digest and, if since->base is set, its delta. Sets
  * *good on success. */
 meshsync_status msy_since_learn(const struct msy_since_at *at, const struct msy_since *since,

@@ -23,11 +23,11 @@
 #include "clock/sketch.h"
 #include "peer/peer.h"
 #include "sync/compare.h"
+#include "sync/compare_acks.h"
+#include "sync/compare_advertise.h"
 #include "sync/compare_hash.h"
-#include "sync/compare_holds.h"
-#include "sync/compare_learn.h"
-#include "sync/compare_show.h"
-#include "sync/compare_sketching.h"
+#include "sync/compare_receive.h"
+#include "sync/compare_sketch_local.h"
 #include "sync/fetch_want.h"
 
 /* Context for handling a SWAP. */
@@ -42,7 +42,7 @@ struct sketch_at {
 bool msy_sketch_may(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                     const struct msy_channel *channel, const struct msy_mesh_space *space)
 {
-    return (link->features & MSY_FEATURE_SKETCH) != 0 && msy_channel_is(channel, MSY_WAY_BOTH) &&
+    return (link->features & MSY_FEATURE_SKETCH) != 0 && msy_channel_is(channel, MSY_DIR_BOTH) &&
            channel->has_ours && space->vector.count >= mesh->offer.sketch_tips_min;
 }
 
@@ -128,9 +128,9 @@ static meshsync_status sketch_send_full_vector(struct msy_mesh *mesh, struct msy
                                                struct msy_channel *channel)
 {
     if (channel->compare->show.state != MSY_SHOW_NOTHING) {
-        msy_show_vector(mesh, link, channel);
+        msy_advertise_vector(mesh, link, channel);
     }
-    return link->state == MSY_LINK_LIVE ? msy_learn_unwait(mesh, link, channel) : MESHSYNC_OK;
+    return link->state == MSY_LINK_LIVE ? msy_learn_stop_waiting(mesh, link, channel) : MESHSYNC_OK;
 }
 
 meshsync_status msy_sketch_on_seek(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -143,7 +143,7 @@ meshsync_status msy_sketch_on_seek(struct msy_mesh *mesh, struct msy_mesh_link *
         numbers[1] > MSY_SKETCH_SYMBOLS_MAX || numbers[2] > MSY_SKETCH_SYMBOLS_MAX - numbers[1]) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status = msy_channel_slot(link, numbers[0], MSY_WAY_OUT, &channel);
+    meshsync_status status = msy_channel_slot(link, numbers[0], MSY_DIR_OUT, &channel);
     struct msy_mesh_space *space = NULL;
     if (status == MESHSYNC_OK && channel != NULL) {
         space = msy_space_find(mesh, channel->space);
@@ -159,7 +159,7 @@ meshsync_status msy_sketch_on_seek(struct msy_mesh *mesh, struct msy_mesh_link *
         begins = space->vector.count >= mesh->offer.sketch_tips_min;
     }
     if (status == MESHSYNC_OK && begins) {
-        msy_show_move(channel, MSY_SHOW_SKETCH);
+        msy_advertise_move(channel, MSY_SHOW_SKETCH);
         msy_sketching_free(mesh, &channel->compare->show.sketching);
         status = msy_sketching_new(mesh, link, space, &channel->compare->show.sketching);
     }
@@ -304,7 +304,7 @@ meshsync_status msy_sketch_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
         part.tips > MSY_PEER_TIPS_MAX) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status = msy_channel_slot(link, part.channel, MSY_WAY_IN, &channel);
+    meshsync_status status = msy_channel_slot(link, part.channel, MSY_DIR_IN, &channel);
     if (status != MESHSYNC_OK || channel == NULL || channel->compare->learn.seeking == NULL) {
         return status;
     }
@@ -313,7 +313,7 @@ meshsync_status msy_sketch_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
     if (part.first != have || have + part.count != seeking->given) {
         return MESHSYNC_E_PROTOCOL; /* These are not the symbols that we requested. */
     }
-    if (!msy_channel_is(channel, MSY_WAY_BOTH)) {
+    if (!msy_channel_is(channel, MSY_DIR_BOTH)) {
         return msy_learn_ask(mesh, link, channel); /* The peer may not see our entries. */
     }
     status = msy_buf_append(&seeking->symbols, part.symbols.data, part.symbols.len);
@@ -366,7 +366,7 @@ static meshsync_status sketch_learn(const struct sketch_at *at, const struct msy
         return status;
     }
     for (uint32_t i = 0; i < noted->count && status == MESHSYNC_OK; i++) {
-        status = msy_holds_raise(at->txn, at->space->number, &mesh->tips, &noted->tips[i]);
+        status = msy_acks_raise(at->txn, at->space->number, &mesh->tips, &noted->tips[i]);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -380,7 +380,7 @@ static meshsync_status sketch_learn(const struct sketch_at *at, const struct msy
         return status;
     }
     mesh->stats.clocks_swapped += 1;
-    status = msy_learn_told(mesh, at->txn, at->link, at->channel, at->space);
+    status = msy_learn_complete(mesh, at->txn, at->link, at->channel, at->space);
     return status;
 }
 
@@ -418,7 +418,7 @@ static meshsync_status sketch_answer(const struct sketch_at *at, const struct ms
 {
     struct msy_mesh *mesh = at->mesh;
     struct msy_channel *channel = at->channel;
-    bool wants = msy_channel_is(channel, MSY_WAY_IN) && !channel->told;
+    bool wants = msy_channel_is(channel, MSY_DIR_IN) && !channel->vector_known;
     msy_buf_reset(&mesh->scratch);
     meshsync_status status = msy_buf_reserve(&mesh->scratch, 1);
     if (status == MESHSYNC_OK) {
@@ -439,7 +439,7 @@ static meshsync_status sketch_on_request(const struct sketch_at *at, const struc
     struct msy_channel *channel = at->channel;
     uint32_t count = swap->pairs_count + swap->asks_count;
     struct msy_sketch_row *rows = msy_new_array(mesh->alloc, count + 1, sizeof *rows);
-    bool told = channel->told;
+    bool told = channel->vector_known;
     bool good = true;
     if (rows == NULL) {
         return MESHSYNC_E_NO_MEMORY;
@@ -453,11 +453,11 @@ static meshsync_status sketch_on_request(const struct sketch_at *at, const struc
     }
     msy_free(mesh->alloc, rows, (count + 1) * sizeof *rows);
     msy_sketching_free(mesh, &channel->compare->show.sketching);
-    *learned = !told && channel->told;
+    *learned = !told && channel->vector_known;
     if (status == MESHSYNC_OK && !good) {
         return msy_learn_ask(mesh, at->link, channel); /* The derived vector is wrong. */
     }
-    return status == MESHSYNC_OK ? msy_learn_unwait(mesh, at->link, channel) : status;
+    return status == MESHSYNC_OK ? msy_learn_stop_waiting(mesh, at->link, channel) : status;
 }
 
 meshsync_status msy_sketch_on_swap(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -471,7 +471,7 @@ meshsync_status msy_sketch_on_swap(struct msy_mesh *mesh, struct msy_mesh_link *
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status =
-        msy_channel_slot(link, swap.channel, swap.reply ? MSY_WAY_IN : MSY_WAY_OUT, &channel);
+        msy_channel_slot(link, swap.channel, swap.reply ? MSY_DIR_IN : MSY_DIR_OUT, &channel);
     if (status != MESHSYNC_OK || channel == NULL) {
         return status;
     }
@@ -494,7 +494,7 @@ meshsync_status msy_sketch_on_swap(struct msy_mesh *mesh, struct msy_mesh_link *
     }
     msy_store_abort(at.txn);
     if (status == MESHSYNC_OK && learned) {
-        msy_learn_heard(mesh, at.space);
+        msy_learn_updated(mesh, at.space);
     }
     return status;
 }

@@ -6,41 +6,42 @@
 
 #include "peer/peer.h"
 
-struct msy_fetch_parts; /* A parallel fetch; defined in fetch_parts.c. */
-struct msy_fetch_roll;  /* A live-set reconciliation; defined in fetch_live_set.c. */
+struct msy_fetch_parallel; /* A parallel fetch; defined in fetch_parts.c. */
+struct msy_fetch_roll;     /* A live-set reconciliation; defined in fetch_live_set.c. */
 
 /* A peer's performance in a parallel fetch. */
 struct msy_pull {
-    uint64_t began_ms; /* When the peer started to stream to us. */
-    uint32_t room;     /* Number of parts to request at a time; 0 means MSY_PULL_MIN. */
-    uint64_t part_ms;  /* Moving average of the time per part. */
-    uint64_t done_ms;  /* When the peer completed its last part. */
-    uint64_t rest_ms;  /* No parts are requested before this time, because the peer was too slow. */
+    uint64_t began_ms;         /* When the peer started to stream to us. */
+    uint32_t limit;            /* Number of parts to request at a time; 0 means MSY_PULL_MIN. */
+    uint64_t part_ms;          /* Moving average of the time per part. */
+    uint64_t done_ms;          /* When the peer completed its last part. */
+    uint64_t backoff_until_ms; /* No parts are requested before this time, because the peer was too
+                                  slow. */
 };
 
 struct msy_fetch_channel {
-    bool through;         /* Nothing is left to fetch from the peer. */
+    bool fetched_all;     /* Nothing is left to fetch from the peer. */
     bool synced;          /* Fetching and reconciliation are complete, and SYNCED was emitted. */
     uint64_t asked;       /* Serial number of our last WANT; never decreases. */
     uint64_t window;      /* Flow-control window in bytes, or 0 before the first request. */
-    uint64_t dealt;       /* Bytes processed since the window last grew. */
+    uint64_t processed;   /* Bytes processed since the window last grew. */
     int64_t fetch_credit; /* Bytes that the peer may still send. */
     uint64_t credit_due;  /* Processed bytes whose credit we have not yet returned. */
-    uint32_t flying;      /* Number of the peer's streamed batches that await the replica. */
+    uint32_t in_flight;   /* Number of the peer's streamed batches that await the replica. */
     uint32_t wants_count; /* Number of wants that are assigned to this peer. */
     uint64_t progress_ms;
     uint64_t failed_ms; /* When the peer last failed to deliver a wanted tip, or 0 if never. */
     struct msy_pull pull;
-    struct msy_lazy_set pruned; /* Devices whose changes we asked the peer not to push. */
-    struct msy_buf tips;        /* Stub dependencies that arrived with stubs that we already had. */
-    bool rolling;               /* A live-set request to the peer is outstanding. */
-    uint32_t roll_fails;        /* Consecutive reconciliations in which the peer could not help. */
-    uint64_t roll_rest_ms;      /* No live-set request is sent to the peer before this time. */
+    struct msy_pruned_set pruned; /* Devices whose changes we asked the peer not to push. */
+    struct msy_buf tips;   /* Stub dependencies that arrived with stubs that we already had. */
+    bool rolling;          /* A live-set request to the peer is outstanding. */
+    uint32_t roll_fails;   /* Consecutive reconciliations in which the peer could not help. */
+    uint64_t roll_rest_ms; /* No live-set request is sent to the peer before this time. */
 };
 
 struct msy_fetch_link {
-    uint64_t push_flying_bytes; /* Bytes that the peer pushed and that await the replica. */
-    bool mending;               /* A MEND request to the peer is outstanding. */
+    uint64_t push_in_flight_bytes; /* Bytes that the peer pushed and that await the replica. */
+    bool repairing;                /* A MEND request to the peer is outstanding. */
 };
 
 struct msy_want {
@@ -57,15 +58,15 @@ struct msy_want {
 };
 
 struct msy_fetch_space {
-    struct msy_vector flying; /* Tips of the received changes that await the replica. */
-    uint32_t flying_count;
+    struct msy_vector in_flight; /* Tips of the received changes that await the replica. */
+    uint32_t in_flight_count;
     struct msy_want *wants; /* Owned, sorted by actor and then by `also`. */
     uint32_t wants_count;
     uint32_t wants_cap;
-    struct msy_fetch_parts *parts; /* Owned state of the parallel fetch, or NULL. */
-    uint64_t parts_rest_ms;        /* Earliest time for the next parallel fetch. */
-    bool owes;                     /* Some stubs await live-set reconciliation. */
-    struct msy_fetch_roll *roll;   /* Owned state of the running reconciliation, or NULL. */
+    struct msy_fetch_parallel *parts; /* Owned state of the parallel fetch, or NULL. */
+    uint64_t parts_backoff_ms;        /* Earliest time for the next parallel fetch. */
+    bool unreconciled;                /* Some stubs await live-set reconciliation. */
+    struct msy_fetch_roll *roll;      /* Owned state of the running reconciliation, or NULL. */
 };
 
 /* A batch that was submitted to the replica and is not yet answered. */
@@ -80,14 +81,14 @@ struct msy_submit {
     uint32_t count; /* Number of changes in the batch. */
     bool early;     /* The changes may be forwarded before they are durable here. */
     enum msy_mesh_load load;
-    bool may_owe; /* The batch repairs a record with a trimmed change. That may require
-                     reconciliation, although no new log record signals it. */
+    bool may_reconcile; /* The batch repairs a record with a trimmed change. That may require
+                           reconciliation, although no new log record signals it. */
 };
 
 /* The repair of one damaged log record. */
-struct msy_mend {
+struct msy_log_repair {
     uint64_t lsn;
-    bool named; /* The change was identified from the index, so space and tip are valid. */
+    bool identified; /* The change was identified from the index, so space and tip are valid. */
     uint32_t space;
     struct msy_tip tip; /* Has only the prefix of the change hash. */
     uint32_t link;      /* The link on which the request was sent, or 0. */
@@ -104,12 +105,12 @@ struct msy_fetch {
     uint64_t submit_next;
     uint64_t full_until_ms; /* The store was full: nothing is fetched or submitted before this
                                time. */
-    struct msy_mend mends[MSY_STORE_DAMAGED_MAX];
-    uint32_t mends_count;
-    uint64_t mend_at_ms;                      /* Timer for repairs; MSY_NEVER if there are none. */
-    uint8_t mend_key[MSY_BY_ACTOR_KEY_BYTES]; /* Key at which the index scan resumes. */
-    struct msy_buf whole;                     /* Scratch space for restoring the omitted prefix of
-                                                 pushed changes. */
+    struct msy_log_repair repairs[MSY_STORE_DAMAGED_MAX];
+    uint32_t repairs_count;
+    uint64_t repair_at_ms; /* Timer for repairs; MSY_NEVER if there are none. */
+    uint8_t repair_key[MSY_BY_ACTOR_KEY_BYTES]; /* Key at which the index scan resumes. */
+    struct msy_buf whole;                       /* Scratch space for restoring the omitted prefix of
+                                                   pushed changes. */
 };
 
 #endif

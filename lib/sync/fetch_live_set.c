@@ -80,8 +80,8 @@ void msy_roll_look(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_
 {
     struct msy_actor actor = {{0}};
     uint64_t seq = 0;
-    bool owes = msy_history_next_owed(txn, space->number, &actor, &seq) == MESHSYNC_OK;
-    space->fetch->owes = owes;
+    bool owes = msy_history_next_pending(txn, space->number, &actor, &seq) == MESHSYNC_OK;
+    space->fetch->unreconciled = owes;
     if (space->fetch->roll != NULL && space->fetch->roll->state == ROLL_WAITS) {
         msy_space_wake(mesh, &space->roll_at_ms, mesh->now_ms + MSY_ROLL_LOOK_MS);
     }
@@ -96,7 +96,7 @@ static struct msy_channel *roll_channel(struct msy_mesh *mesh, const struct msy_
     struct msy_channel *channel = *link != NULL && (*link)->state == MSY_LINK_LIVE
                                       ? msy_channel_find(*link, space->number)
                                       : NULL;
-    return channel != NULL && msy_channel_is(channel, MSY_WAY_IN) ? channel : NULL;
+    return channel != NULL && msy_channel_is(channel, MSY_DIR_IN) ? channel : NULL;
 }
 
 /* If we pay, a roll call waits for a round. A peer that pays may refuse an answer. */
@@ -113,9 +113,9 @@ static struct msy_channel *roll_choose(struct msy_mesh *mesh, struct msy_mesh_sp
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
     struct msy_channel *best = NULL;
-    while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
-        if ((link->features & MSY_FEATURE_NAMES) == 0 || !channel->fetch->through ||
-            !msy_space_believes(mesh, NULL, space, link->device)) {
+    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
+        if ((link->features & MSY_FEATURE_NAMES) == 0 || !channel->fetch->fetched_all ||
+            !msy_space_trusts(mesh, NULL, space, link->device)) {
             continue;
         }
         if (!channel->has_ours || channel->fetch->rolling || !roll_affords(mesh, link)) {
@@ -198,7 +198,7 @@ static void roll_submit(struct msy_mesh *mesh, struct msy_mesh_space *space,
         roll_leave(mesh, space);
         return;
     }
-    roll_move(mesh, roll, load == MSY_MESH_LOAD_DEAD ? ROLL_REMOVES : ROLL_SETTLES);
+    roll_move(mesh, roll, load == MSY_MESH_LOAD_SUPERSEDED ? ROLL_REMOVES : ROLL_SETTLES);
 }
 
 /* Who forgot changes is away, and perhaps lost. People know a space by its name here. */
@@ -245,14 +245,15 @@ static void roll_next(struct msy_mesh *mesh, struct msy_mesh_space *space)
     } else if (roll->ask.len > 0) {
         roll_ask(mesh, space);
     } else {
-        roll_submit(mesh, space, MSY_MESH_LOAD_SETTLED, &roll->owed);
+        roll_submit(mesh, space, MSY_MESH_LOAD_RECONCILED, &roll->owed);
     }
 }
 
 static void roll_compare(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     struct msy_fetch_roll *roll = space->fetch->roll;
-    const struct msy_mesh_roll at = {.owed = &roll->owed, .dead = &roll->dead, .ask = &roll->ask};
+    const struct msy_mesh_live_set at = {
+        .owed = &roll->owed, .dead = &roll->dead, .ask = &roll->ask};
     struct msy_store_txn *txn = NULL;
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK) {
@@ -275,7 +276,7 @@ static void roll_compare(struct msy_mesh *mesh, struct msy_mesh_space *space)
         return;
     }
     if (roll->dead.len > 0) {
-        roll_submit(mesh, space, MSY_MESH_LOAD_DEAD, &roll->dead);
+        roll_submit(mesh, space, MSY_MESH_LOAD_SUPERSEDED, &roll->dead);
     } else {
         roll_next(mesh, space);
     }
@@ -323,7 +324,7 @@ void msy_roll_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
         roll = NULL;
     }
     if (roll == NULL) {
-        if (space->fetch->owes) {
+        if (space->fetch->unreconciled) {
             roll_begin(mesh, space);
         }
         return;
@@ -357,7 +358,7 @@ meshsync_status msy_roll_on_answer(struct msy_mesh *mesh, struct msy_mesh_link *
         !msy_message_get_living(content, &number, &answer)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status = msy_channel_slot(link, number, MSY_WAY_IN, &channel);
+    meshsync_status status = msy_channel_slot(link, number, MSY_DIR_IN, &channel);
     if (status != MESHSYNC_OK || channel == NULL) {
         return status;
     }
@@ -391,7 +392,7 @@ void msy_roll_look_again(struct msy_mesh *mesh, struct msy_mesh_space *space)
     }
     msy_store_abort(txn);
     msy_mesh_fail(mesh, status);
-    msy_want_settle(mesh, space);
+    msy_want_update_status(mesh, space);
     msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
 }
 
@@ -404,7 +405,7 @@ void msy_roll_received(struct msy_mesh *mesh, struct msy_mesh_space *space,
     }
     if (event->status != MESHSYNC_OK) {
         roll_leave(mesh, space);
-    } else if (submit->load == MSY_MESH_LOAD_DEAD) {
+    } else if (submit->load == MSY_MESH_LOAD_SUPERSEDED) {
         roll_next(mesh, space);
     } else {
         roll_leave(mesh, space); /* What is owed still, this peer does not know. */

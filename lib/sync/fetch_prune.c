@@ -17,11 +17,11 @@ void msy_prune_ask(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_
         return; /* The device is not known yet; a later duplicate will trigger the PRUNE. */
     }
     memcpy(device[0], epoch.device, sizeof device[0]);
-    if (msy_lazy_has(&channel->fetch->pruned, device[0], &asked_ms) &&
+    if (msy_pruned_has(&channel->fetch->pruned, device[0], &asked_ms) &&
         mesh->now_ms - asked_ms < MSY_PRUNE_MS) {
         return;
     }
-    msy_lazy_add(mesh, &channel->fetch->pruned, device[0]);
+    msy_pruned_add(mesh, &channel->fetch->pruned, device[0]);
     msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: prune %02x%02x%02x%02x in space %u",
                   link->number, device[0][0], device[0][1], device[0][2], device[0][3],
                   channel->space);
@@ -30,8 +30,8 @@ void msy_prune_ask(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_
                                              (const uint8_t(*)[32])device, 1));
 }
 
-bool msy_prune_comes(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                     const struct msy_mesh_space *space, const struct msy_tip *tip)
+bool msy_prune_expects_push(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                            const struct msy_mesh_space *space, const struct msy_tip *tip)
 {
     uint32_t at = 0;
     struct msy_epoch epoch;
@@ -40,8 +40,8 @@ bool msy_prune_comes(struct msy_mesh *mesh, struct msy_store_txn *txn,
     if (msy_history_epoch(txn, space->number, &tip->actor, &epoch) != MESHSYNC_OK) {
         return true; /* An unknown device cannot have been pruned. */
     }
-    while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
-        if (!msy_lazy_has(&channel->fetch->pruned, epoch.device, NULL)) {
+    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
+        if (!msy_pruned_has(&channel->fetch->pruned, epoch.device, NULL)) {
             return true;
         }
     }
@@ -54,6 +54,6 @@ void msy_prune_end(struct msy_store_txn *txn, struct msy_channel *channel,
     struct msy_epoch epoch;
     if (channel->fetch->pruned.count > 0 &&
         msy_history_epoch(txn, channel->space, &tip->actor, &epoch) == MESHSYNC_OK) {
-        msy_lazy_drop(&channel->fetch->pruned, epoch.device);
+        msy_pruned_drop(&channel->fetch->pruned, epoch.device);
     }
 }

@@ -17,7 +17,7 @@ void msy_prune_end(struct msy_store_txn *txn, struct msy_channel *channel,
                    const struct msy_tip *tip);
 /* Returns true if some peer may push the change, or false if its device is pruned on all
  * channels. */
-bool msy_prune_comes(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                     const struct msy_mesh_space *space, const struct msy_tip *tip);
+bool msy_prune_expects_push(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                            const struct msy_mesh_space *space, const struct msy_tip *tip);
 
 #endif

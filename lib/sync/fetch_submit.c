@@ -23,7 +23,7 @@ static meshsync_status submit_enter(struct msy_mesh *mesh, uint32_t link,
                         mesh->fetch->submits_count + 1, sizeof *mesh->fetch->submits)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    uint8_t *copy = msy_effect_room(mesh, list.len);
+    uint8_t *copy = msy_effect_alloc(mesh, list.len);
     struct msy_mesh_effect *effect = copy != NULL ? msy_effect_add(mesh, MSY_MESH_SUBMIT) : NULL;
     if (effect == NULL) {
         return MESHSYNC_E_NO_MEMORY;
@@ -45,7 +45,7 @@ static meshsync_status submit_enter(struct msy_mesh *mesh, uint32_t link,
     msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: %u %s %s in space %u", link,
                   about->count, loads[about->load], submit->stream ? "fetched" : "pushed",
                   space->number);
-    space->fetch->flying_count += 1;
+    space->fetch->in_flight_count += 1;
     return MESHSYNC_OK;
 }
 
@@ -60,9 +60,9 @@ meshsync_status msy_submit_put(struct msy_mesh *mesh, struct msy_mesh_link *link
         return status;
     }
     if (submit->stream) {
-        channel->fetch->flying += 1;
+        channel->fetch->in_flight += 1;
     } else {
-        link->fetch->push_flying_bytes += list.len;
+        link->fetch->push_in_flight_bytes += list.len;
     }
     return MESHSYNC_OK;
 }
@@ -105,5 +105,5 @@ bool msy_submit_take(struct msy_mesh *mesh, uint64_t id, struct msy_submit *out)
 
 bool msy_submit_is_idle(const struct msy_channel *channel)
 {
-    return channel->fetch->flying == 0;
+    return channel->fetch->in_flight == 0;
 }

@@ -8,11 +8,11 @@
 
 #include "base/array.h"
 #include "peer/peer.h"
-#include "sync/compare_holds.h"
-#include "sync/compare_show.h"
+#include "sync/compare_acks.h"
+#include "sync/compare_advertise.h"
 #include "sync/fetch.h"
 #include "sync/fetch_prune.h"
-#include "sync/pace_link.h"
+#include "sync/pace_batching.h"
 #include "sync/pace_metered.h"
 
 /* --- table of wants --------------------------------------------------------------------------- */
@@ -49,8 +49,8 @@ static struct msy_want *want_find(struct msy_mesh_space *space, const struct msy
 /* Returns true if `tip` is the wanted change. */
 static bool want_same(const struct msy_tip *wanted, const struct msy_tip *tip)
 {
-    return wanted->seq == tip->seq &&
-           (msy_tip_nameless(wanted) || memcmp(wanted->hash, tip->hash, MSY_TIP_PREFIX_BYTES) == 0);
+    return wanted->seq == tip->seq && (msy_tip_lacks_hash(wanted) ||
+                                       memcmp(wanted->hash, tip->hash, MSY_TIP_PREFIX_BYTES) == 0);
 }
 
 /* Unassigns the want from its link, and avoids that link next time. */
@@ -98,7 +98,7 @@ static meshsync_status want_is_here(struct msy_store_txn *txn, const struct msy_
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_history_find(txn, space->number, &tip->actor, tip->seq,
-                                              msy_tip_nameless(tip) ? NULL : tip->hash, &lsn);
+                                              msy_tip_lacks_hash(tip) ? NULL : tip->hash, &lsn);
     *here = status == MESHSYNC_OK;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
@@ -121,7 +121,7 @@ static meshsync_status want_insert(struct msy_mesh *mesh, struct msy_mesh_space 
     return MESHSYNC_OK;
 }
 
-bool msy_want_moves(struct msy_mesh_space *space, const struct msy_actor *actor)
+bool msy_want_is_underway(struct msy_mesh_space *space, const struct msy_actor *actor)
 {
     const struct msy_want *want = want_find(space, actor);
     return want != NULL && want->tries == 0;
@@ -171,7 +171,7 @@ meshsync_status msy_want_add(struct msy_mesh *mesh, struct msy_store_txn *txn,
     if (tip->seq > want->tip.seq) {
         want->tip = *tip;
         want->tries = 0;
-    } else if (tip->seq == want->tip.seq && msy_tip_nameless(&want->tip)) {
+    } else if (tip->seq == want->tip.seq && msy_tip_lacks_hash(&want->tip)) {
         want->tip = *tip;
     }
     want->cause = want->cause && cause;
@@ -182,8 +182,8 @@ meshsync_status msy_want_add(struct msy_mesh *mesh, struct msy_store_txn *txn,
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_want_came(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                              struct msy_mesh_space *space, const struct msy_tip *tip)
+meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                   struct msy_mesh_space *space, const struct msy_tip *tip)
 {
     uint32_t at = want_lower(space, &tip->actor);
     meshsync_status status = MESHSYNC_OK;
@@ -254,7 +254,7 @@ void msy_want_later(struct msy_mesh *mesh, const struct msy_mesh_event *event)
         msy_space_wake(mesh, &space->wants_at_ms, later_ms);
     }
     msy_mesh_fail(mesh, status);
-    msy_want_settle(mesh, space);
+    msy_want_update_status(mesh, space);
 }
 
 /* --- choosing a peer -------------------------------------------------------------------------- */
@@ -297,12 +297,12 @@ static struct msy_channel *want_choose(struct msy_mesh *mesh, const struct msy_m
     struct msy_channel *channel = NULL;
     struct msy_channel *best = NULL;
     bool best_asks = false;
-    while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
-        if (!channel->told || (!want->cause && !want_advertised(channel, &want->tip)) ||
-            (msy_tip_nameless(&want->tip) && (link->features & MSY_FEATURE_SINCE) == 0)) {
+    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
+        if (!channel->vector_known || (!want->cause && !want_advertised(channel, &want->tip)) ||
+            (msy_tip_lacks_hash(&want->tip) && (link->features & MSY_FEATURE_SINCE) == 0)) {
             continue;
         }
-        bool asks = msy_pace_metered_ask(mesh, link);
+        bool asks = msy_pace_metered_may_request(mesh, link);
         if (best == NULL || (asks && !best_asks) ||
             (asks == best_asks && want_prefers(want, link, channel, *chosen, best))) {
             best_asks = asks;
@@ -323,9 +323,9 @@ static meshsync_status want_fall_back(struct msy_mesh *mesh, struct msy_store_tx
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
     struct msy_tip best = {.seq = 0};
-    while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
+    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
         const struct msy_tip *theirs = msy_vector_get(&channel->durable, &want->tip.actor);
-        if (channel->told && theirs != NULL && theirs->seq > best.seq &&
+        if (channel->vector_known && theirs != NULL && theirs->seq > best.seq &&
             theirs->seq < want->tip.seq) {
             best = *theirs;
         }
@@ -357,9 +357,10 @@ static bool want_is_moving(struct msy_mesh *mesh, const struct msy_mesh_space *s
 {
     struct msy_mesh_link *link = msy_mesh_link_find(mesh, want->link);
     struct msy_channel *channel = link != NULL ? msy_channel_find(link, space->number) : NULL;
-    if (channel != NULL && msy_channel_is(channel, MSY_WAY_IN) && channel->fetching) {
+    if (channel != NULL && msy_channel_is(channel, MSY_DIR_IN) && channel->fetching) {
         /* While the replica is writing earlier batches, the peer may be waiting for credit. */
-        uint64_t moved_ms = channel->fetch->flying > 0 ? mesh->now_ms : channel->fetch->progress_ms;
+        uint64_t moved_ms =
+            channel->fetch->in_flight > 0 ? mesh->now_ms : channel->fetch->progress_ms;
         if (moved_ms + MSY_WANT_PROGRESS_MS > mesh->now_ms) {
             want->at_ms = moved_ms + MSY_WANT_PROGRESS_MS;
             return true;
@@ -378,7 +379,7 @@ static bool want_is_applying(const struct msy_mesh_space *space, const struct ms
     const struct msy_actor *actor = &want->tip.actor;
     const struct msy_tip *own = msy_vector_get(&space->vector, actor);
     const struct msy_tip *flying =
-        space->fetch->flying_count > 0 ? msy_vector_get(&space->fetch->flying, actor) : NULL;
+        space->fetch->in_flight_count > 0 ? msy_vector_get(&space->fetch->in_flight, actor) : NULL;
     if (flying == NULL) {
         return false;
     }
@@ -424,7 +425,7 @@ static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *
         want->at_ms = mesh->now_ms + want_backoff(want);
         return want->cause ? MESHSYNC_OK : want_fall_back(mesh, txn, space, want, remove);
     }
-    if (!msy_pace_metered_ask(mesh, link)) {
+    if (!msy_pace_metered_may_request(mesh, link)) {
         want->at_ms = mesh->now_ms + MSY_WANT_BACKOFF_MS_MAX; /* Another peer may connect. */
         return MESHSYNC_OK;
     }
@@ -507,10 +508,11 @@ static void want_ask(struct msy_mesh *mesh, struct msy_mesh_space *space)
     uint32_t at = 0;
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
-    while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
+    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
         meshsync_status status = MESHSYNC_OK;
         if (channel->fetch->wants_count > 0) {
-            msy_show_owed(mesh, link); /* Keeps the peer from resending what we already have. */
+            msy_advertise_flush(mesh,
+                                link); /* Keeps the peer from resending what we already have. */
             if (space->parts_at_ms == MSY_NEVER) { /* Consider a parallel fetch later. */
                 msy_space_wake(mesh, &space->parts_at_ms,
                                mesh->now_ms + msy_want_alone_ms(mesh, 0));
@@ -549,7 +551,7 @@ void msy_want_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
         msy_space_wake(mesh, &space->wants_at_ms, mesh->now_ms + MSY_WANT_PROGRESS_MS);
     }
     want_ask(mesh, space);
-    msy_want_settle(mesh, space);
+    msy_want_update_status(mesh, space);
 }
 
 void msy_want_again(struct msy_mesh *mesh, struct msy_mesh_link *link)
@@ -558,7 +560,7 @@ void msy_want_again(struct msy_mesh *mesh, struct msy_mesh_link *link)
         const struct msy_channel *channel = link->channels[i];
         struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
         bool any = false;
-        if (space == NULL || !msy_channel_is(channel, MSY_WAY_IN)) {
+        if (space == NULL || !msy_channel_is(channel, MSY_DIR_IN)) {
             continue;
         }
         for (uint32_t k = 0; k < space->fetch->wants_count; k++) {
@@ -605,7 +607,7 @@ void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
     if (space != NULL) {
         want_wake_parts(mesh, space);
     }
-    if (space != NULL && space->fetch->owes) {
+    if (space != NULL && space->fetch->unreconciled) {
         msy_space_wake(mesh, &space->roll_at_ms, at_ms); /* Reconcile with another peer. */
     }
     for (uint32_t i = 0; space != NULL && i < space->fetch->wants_count; i++) {
@@ -631,7 +633,7 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
     if (!msy_message_get_numbers(content, numbers, 2)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status = msy_channel_slot(link, numbers[0], MSY_WAY_IN, &channel);
+    meshsync_status status = msy_channel_slot(link, numbers[0], MSY_DIR_IN, &channel);
     if (status != MESHSYNC_OK || channel == NULL) {
         return status;
     }
@@ -654,12 +656,12 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
             want_fail(mesh, space, want);
             want->at_ms = mesh->now_ms + want_backoff(want);
             msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);
-            msy_pace_metered_dry(mesh, link);
+            msy_pace_metered_pause(mesh, link);
         }
     }
     if (space != NULL) {
         want_wake_parts(mesh, space);
-        msy_want_settle(mesh, space);
+        msy_want_update_status(mesh, space);
     }
     return MESHSYNC_OK;
 }
@@ -669,46 +671,48 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
  * large one. A larger window also hides long round trips. */
 static void want_grow_window(struct msy_channel *channel, uint64_t bytes)
 {
-    channel->fetch->dealt += bytes;
-    if (channel->fetch->dealt >= channel->fetch->window &&
+    channel->fetch->processed += bytes;
+    if (channel->fetch->processed >= channel->fetch->window &&
         channel->fetch->window < MSY_STREAM_CREDIT_BYTES_MAX) {
         channel->fetch->credit_due += channel->fetch->window;
         channel->fetch->window *= 2;
-        channel->fetch->dealt = 0;
+        channel->fetch->processed = 0;
     }
 }
 
-void msy_want_dealt(struct msy_mesh *mesh, struct msy_mesh_link *link, struct msy_channel *channel,
-                    uint64_t bytes)
+void msy_want_batch_done(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                         struct msy_channel *channel, uint64_t bytes)
 {
-    if (!msy_channel_is(channel, MSY_WAY_IN) || channel->fetch->flying == 0) {
+    if (!msy_channel_is(channel, MSY_DIR_IN) || channel->fetch->in_flight == 0) {
         return;
     }
-    channel->fetch->flying -= 1;
+    channel->fetch->in_flight -= 1;
     channel->fetch->credit_due += bytes;
     channel->fetch->progress_ms = mesh->now_ms;
     want_grow_window(channel, bytes);
-    if (channel->fetch->credit_due >= channel->fetch->window / 4 || channel->fetch->flying == 0) {
+    if (channel->fetch->credit_due >= channel->fetch->window / 4 ||
+        channel->fetch->in_flight == 0) {
         msy_session_wrote(mesh, link, want_put_credit(link, channel));
     }
 }
 
-void msy_want_settle(struct msy_mesh *mesh, struct msy_mesh_space *space)
+void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     uint32_t at = 0;
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
-    while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
-        bool synced = channel->told;
+    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
+        bool synced = channel->vector_known;
         for (uint32_t i = 0; i < space->fetch->wants_count && synced; i++) {
             synced = space->fetch->wants[i].later_ms > mesh->now_ms ||
                      !want_advertised(channel, &space->fetch->wants[i].tip);
         }
-        channel->fetch->through = synced;
+        channel->fetch->fetched_all = synced;
         if (synced && !space->joining && space->fetch->wants_count == 0) {
             space->newcomer = false;
         }
-        if (synced && space->fetch->owes) { /* Not synced yet: try to reconcile with this peer. */
+        if (synced &&
+            space->fetch->unreconciled) { /* Not synced yet: try to reconcile with this peer. */
             synced = false;
             if (space->fetch->roll == NULL) {
                 msy_space_wake(mesh, &space->roll_at_ms, mesh->now_ms);
@@ -731,22 +735,22 @@ void msy_want_admitted(struct msy_mesh *mesh, const struct msy_mesh_space *space
     uint32_t at = 0;
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
-    while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
+    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
         channel->fetch->synced = false;
     }
 }
 
-bool msy_want_is_through(const struct msy_channel *channel)
+bool msy_want_is_synced(const struct msy_channel *channel)
 {
     return channel->fetch->synced;
 }
 
-bool msy_want_owes(const struct msy_mesh_space *space)
+bool msy_want_unreconciled(const struct msy_mesh_space *space)
 {
-    return space->fetch->owes;
+    return space->fetch->unreconciled;
 }
 
 bool msy_want_is_idle(const struct msy_mesh_space *space)
 {
-    return space->fetch->wants_count == 0 && space->fetch->flying_count == 0;
+    return space->fetch->wants_count == 0 && space->fetch->in_flight_count == 0;
 }

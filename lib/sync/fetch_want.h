@@ -19,10 +19,10 @@ meshsync_status msy_want_also(struct msy_mesh *mesh, struct msy_store_txn *txn,
                               struct msy_mesh_space *space, const struct msy_tip *tip,
                               uint64_t at_ms, bool cause);
 /* Returns true if the actor's highest wanted tip has had no failed attempt. */
-bool msy_want_moves(struct msy_mesh_space *space, const struct msy_actor *actor);
+bool msy_want_is_underway(struct msy_mesh_space *space, const struct msy_actor *actor);
 /* Removes the wants that a newly committed change satisfies. */
-meshsync_status msy_want_came(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                              struct msy_mesh_space *space, const struct msy_tip *tip);
+meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                   struct msy_mesh_space *space, const struct msy_tip *tip);
 /* Sends requests for the wants that are due. */
 void msy_want_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
 /* Immediately requests all unassigned wants that the peer has advertised. */
@@ -33,11 +33,11 @@ void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
 meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                 meshsync_bytes content);
 /* Call this when a streamed batch has been processed. Returns its credit to the peer. */
-void msy_want_dealt(struct msy_mesh *mesh, struct msy_mesh_link *link, struct msy_channel *channel,
-                    uint64_t bytes);
+void msy_want_batch_done(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                         struct msy_channel *channel, uint64_t bytes);
 /* Updates the sync status of the space's channels, and emits SYNCED for each one that has just
  * caught up. */
-void msy_want_settle(struct msy_mesh *mesh, struct msy_mesh_space *space);
+void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space);
 void msy_want_missing(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 void msy_want_later(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 /* Sends a WANT or FETCH. The first request on a channel is preceded by the initial credit. */
@@ -48,14 +48,15 @@ meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
 uint64_t msy_want_alone_ms(const struct msy_mesh *mesh, uint64_t rtt_us);
 /* Makes all wants of the space due now. `avoid` is a link that failed to deliver them, or 0. */
 void msy_want_now(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t avoid);
-/* Returns true if the channel has caught up, as of the last msy_want_settle(). */
-bool msy_want_is_through(const struct msy_channel *channel);
+/* Returns true if the channel has caught up, as of the last msy_want_update_status(). */
+bool msy_want_is_synced(const struct msy_channel *channel);
 /* Returns true if stubs in the space await live-set reconciliation. */
-bool msy_want_owes(const struct msy_mesh_space *space);
+bool msy_want_unreconciled(const struct msy_mesh_space *space);
 /* Returns true if the space has no wants and no batches that await the replica. */
 bool msy_want_is_idle(const struct msy_mesh_space *space);
-/* Call this when this device has just been admitted. The next msy_want_settle() emits SYNCED again,
- * because callers that wait for the initial sync ignore a SYNCED from before the admission. */
+/* Call this when this device has just been admitted. The next msy_want_update_status() emits SYNCED
+ * again, because callers that wait for the initial sync ignore a SYNCED from before the
+ * admission. */
 void msy_want_admitted(struct msy_mesh *mesh, const struct msy_mesh_space *space);
 
 #endif

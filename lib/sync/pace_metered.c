@@ -20,14 +20,14 @@ static bool terms_supported(const struct msy_mesh_link *link)
     return (link->features & MSY_FEATURE_TERMS) != 0;
 }
 
-void msy_pace_metered_tell(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t bytes,
-                           bool again)
+void msy_pace_metered_send_terms(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t bytes,
+                                 bool again)
 {
-    uint64_t beat_ms = mesh->metered == MESHSYNC_METERED_NOT ? 0 : MSY_METERED_BEAT_MS;
+    uint64_t beat_ms = mesh->metered == MESHSYNC_METERED_NOT ? 0 : MSY_METERED_HEARTBEAT_MS;
     const uint64_t numbers[4] = {terms_ranks(mesh), bytes, beat_ms, again ? 1 : 0};
     if (terms_supported(link) && link->state == MSY_LINK_LIVE) {
         link->pace->terms.asked_ms = again ? mesh->now_ms : link->pace->terms.asked_ms;
-        link->beat_told = mesh->metered != MESHSYNC_METERED_NOT;
+        link->heartbeat_announced = mesh->metered != MESHSYNC_METERED_NOT;
         msy_session_numbers(mesh, link, MSY_MESSAGE_TERMS, numbers, 4);
     }
 }
@@ -36,7 +36,7 @@ void msy_pace_metered_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     link->pace->terms = (struct msy_pace_metered){.ranks = MSY_RANK_COUNT};
     if (mesh->metered != MESHSYNC_METERED_NOT) {
-        msy_pace_metered_tell(mesh, link, 0, false);
+        msy_pace_metered_send_terms(mesh, link, 0, false);
     }
 }
 
@@ -55,7 +55,7 @@ void msy_pace_metered_spend(struct msy_mesh_link *link, uint64_t bytes)
     terms->out_bytes -= (int64_t)bytes;
 }
 
-void msy_pace_metered_give_back(struct msy_mesh_link *link, uint64_t bytes)
+void msy_pace_metered_refund(struct msy_mesh_link *link, uint64_t bytes)
 {
     struct msy_pace_metered *terms = &link->pace->terms;
     terms->sent_bytes -= msy_min_u64(bytes, terms->sent_bytes);
@@ -73,14 +73,14 @@ void msy_pace_metered_got(struct msy_mesh_link *link, uint64_t bytes)
     link->pace->terms.got_bytes += bytes;
 }
 
-void msy_pace_metered_told(struct msy_mesh_link *link)
+void msy_pace_metered_resume(struct msy_mesh_link *link)
 {
-    link->pace->terms.dry_ms = 0;
+    link->pace->terms.paused_ms = 0;
 }
 
-void msy_pace_metered_dry(const struct msy_mesh *mesh, struct msy_mesh_link *link)
+void msy_pace_metered_pause(const struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    link->pace->terms.dry_ms = msy_pace_metered_cost(mesh, link) ? mesh->now_ms : 0;
+    link->pace->terms.paused_ms = msy_link_is_metered(mesh, link) ? mesh->now_ms : 0;
 }
 
 void msy_pace_metered_cut(struct msy_mesh_link *link)
@@ -93,10 +93,10 @@ bool msy_pace_metered_is_round(const struct msy_mesh *mesh, const struct msy_mes
     return link->number == mesh->pace->round.link;
 }
 
-bool msy_pace_metered_ask(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
+bool msy_pace_metered_may_request(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    if (link->pace->terms.dry_ms != 0 &&
-        mesh->now_ms - link->pace->terms.dry_ms < MSY_METERED_ASK_MS) {
+    if (link->pace->terms.paused_ms != 0 &&
+        mesh->now_ms - link->pace->terms.paused_ms < MSY_METERED_ASK_MS) {
         return false;
     }
     if (mesh->metered == MESHSYNC_METERED_NOT || msy_pace_metered_is_round(mesh, link)) {

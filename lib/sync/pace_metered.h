@@ -19,7 +19,7 @@ struct msy_pace_metered {
     uint32_t ranks;      /* Number of priorities that the peer accepts; MSY_RANK_COUNT for all. */
     int64_t in_bytes;    /* Remaining bytes that the peer accepts regardless of priority. */
     int64_t out_bytes;   /* Remaining bytes that our own metering allows regardless of priority. */
-    uint64_t dry_ms;     /* When the peer ended a stream at its limit, which pauses our requests; or
+    uint64_t paused_ms;  /* When the peer ended a stream at its limit, which pauses our requests; or
                             0. */
     uint64_t again_ms;   /* When the peer last asked us to repeat our requests. */
     uint64_t asked_ms;   /* When we last asked the peer to repeat its requests. */
@@ -38,11 +38,11 @@ struct msy_pace_metered {
 struct msy_pace_round {
     uint64_t id; /* 0 if there has been no round. */
     bool done;
-    uint64_t at_ms;      /* Timer of the round; MSY_NEVER if none is running. */
-    uint64_t ends_ms;    /* Deadline of the round. */
-    uint64_t through_ms; /* Since when nothing has been in flight, or 0 while data is in flight. */
-    uint64_t bytes_max;  /* Byte budget for each direction. */
-    uint32_t link;       /* Link of the current peer, or 0 if there is none. */
+    uint64_t at_ms;     /* Timer of the round; MSY_NEVER if none is running. */
+    uint64_t ends_ms;   /* Deadline of the round. */
+    uint64_t idle_ms;   /* Since when nothing has been in flight, or 0 while data is in flight. */
+    uint64_t bytes_max; /* Byte budget for each direction. */
+    uint32_t link;      /* Link of the current peer, or 0 if there is none. */
     uint64_t in_before, out_before;
     uint64_t in_bytes, out_bytes; /* Bytes spent with the previous peers of this round. */
     uint32_t peers;
@@ -53,27 +53,27 @@ struct msy_pace_round {
 void msy_pace_metered_start(struct msy_mesh *mesh, struct msy_mesh_link *link);
 /* Sends TERMS, which allows the peer to send the priorities of our metering mode, plus `bytes` of
  * any priority. If `again` is set, the peer also repeats its unanswered requests. */
-void msy_pace_metered_tell(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t bytes,
-                           bool again);
+void msy_pace_metered_send_terms(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t bytes,
+                                 bool again);
 /* Returns true if the limits of both sides allow sending a change of this priority. */
 bool msy_pace_metered_may(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           enum msy_rank rank);
 void msy_pace_metered_spend(struct msy_mesh_link *link, uint64_t bytes);
-void msy_pace_metered_give_back(struct msy_mesh_link *link, uint64_t bytes);
+void msy_pace_metered_refund(struct msy_mesh_link *link, uint64_t bytes);
 /* These record that the peer has answered a PING, and the bytes of changes that it sent. */
 void msy_pace_metered_answered(struct msy_mesh_link *link);
 void msy_pace_metered_got(struct msy_mesh_link *link, uint64_t bytes);
 /* Call this when the peer advertises tips. It may be allowed to send some of them, so requests
  * resume. */
-void msy_pace_metered_told(struct msy_mesh_link *link);
+void msy_pace_metered_resume(struct msy_mesh_link *link);
 /* Records that the peer ended a stream without all requested changes. On a metered link this pauses
  * our requests. */
-void msy_pace_metered_dry(const struct msy_mesh *mesh, struct msy_mesh_link *link);
+void msy_pace_metered_pause(const struct msy_mesh *mesh, struct msy_mesh_link *link);
 /* Records that we ended a stream early because of a metering limit. */
 void msy_pace_metered_cut(struct msy_mesh_link *link);
 /* Returns true if it is this peer's turn in a sync round. */
 bool msy_pace_metered_is_round(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
 /* Returns true if the metering state allows requesting changes from the peer. */
-bool msy_pace_metered_ask(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
+bool msy_pace_metered_may_request(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
 
 #endif

@@ -46,7 +46,7 @@ void msy_quota_spend(struct msy_quota *quota, uint64_t bytes, uint64_t unix_ms)
     quota->spent_bytes += bytes;
 }
 
-void msy_quota_give_back(struct msy_quota *quota, uint64_t bytes)
+void msy_quota_refund(struct msy_quota *quota, uint64_t bytes)
 {
     quota->spent_bytes -= bytes < quota->spent_bytes ? bytes : quota->spent_bytes;
 }
@@ -58,5 +58,5 @@ uint64_t msy_quota_wait_ms(const struct msy_quota *quota, uint64_t unix_ms)
     }
     uint64_t left_ms =
         QUOTA_HOUR_MS - unix_ms % QUOTA_HOUR_MS; /* A pause can end only on the hour. */
-    return left_ms < MSY_QUOTA_LOOK_MS ? left_ms : MSY_QUOTA_LOOK_MS;
+    return left_ms < MSY_QUOTA_CHECK_MS ? left_ms : MSY_QUOTA_CHECK_MS;
 }

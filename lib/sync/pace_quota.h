@@ -20,8 +20,8 @@ meshsync_paused msy_quota_state(const struct msy_quota *quota, uint64_t unix_ms)
 /* Counts sent bytes. The last send of a day may exceed the quota. */
 void msy_quota_spend(struct msy_quota *quota, uint64_t bytes, uint64_t unix_ms);
 /* Refunds bytes that were counted but not sent. */
-void msy_quota_give_back(struct msy_quota *quota, uint64_t bytes);
-/* Returns how long to wait before checking again, at most MSY_QUOTA_LOOK_MS. Returns 0 if sending
+void msy_quota_refund(struct msy_quota *quota, uint64_t bytes);
+/* Returns how long to wait before checking again, at most MSY_QUOTA_CHECK_MS. Returns 0 if sending
  * is allowed now. */
 uint64_t msy_quota_wait_ms(const struct msy_quota *quota, uint64_t unix_ms);
 

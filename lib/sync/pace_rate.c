@@ -56,7 +56,7 @@ void msy_rate_spend(struct msy_rate *rate, uint64_t bytes)
     }
 }
 
-void msy_rate_give_back(struct msy_rate *rate, uint64_t bytes)
+void msy_rate_refund(struct msy_rate *rate, uint64_t bytes)
 {
     if (rate->bytes_per_s > 0) {
         int64_t level = rate->level_mbytes + (int64_t)(bytes * RATE_MBYTES);
@@ -70,5 +70,5 @@ uint64_t msy_rate_at_ms(const struct msy_rate *rate, uint64_t now_ms)
         return now_ms;
     }
     /* Wait somewhat longer than necessary, so that several changes can share a message. */
-    return now_ms + (uint64_t)-rate->level_mbytes / rate->bytes_per_s + MSY_RATE_REST_MS;
+    return now_ms + (uint64_t)-rate->level_mbytes / rate->bytes_per_s + MSY_RATE_BATCH_MS;
 }

@@ -26,7 +26,7 @@ void msy_rate_init(struct msy_rate *rate, uint64_t bytes_per_s, uint64_t burst_b
 bool msy_rate_may(struct msy_rate *rate, enum msy_rate_class rate_class, uint64_t now_ms);
 void msy_rate_spend(struct msy_rate *rate, uint64_t bytes);
 /* Refunds bytes that were counted but not sent. */
-void msy_rate_give_back(struct msy_rate *rate, uint64_t bytes);
+void msy_rate_refund(struct msy_rate *rate, uint64_t bytes);
 /* Returns when BULK traffic may be sent again if nothing else is sent. The result is at least
  * now_ms. */
 uint64_t msy_rate_at_ms(const struct msy_rate *rate, uint64_t now_ms);

@@ -11,7 +11,7 @@
 #include "sync/pace_round.h"
 
 #include "peer/peer.h"
-#include "sync/compare_show.h"
+#include "sync/compare_advertise.h"
 #include "sync/fetch_live_set.h"
 #include "sync/fetch_submit.h"
 #include "sync/fetch_want.h"
@@ -40,15 +40,15 @@ static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
     round->more = round->more || link->pace->terms.cut;
     for (uint32_t i = 0; i < link->channels_count; i++) {
         const struct msy_channel *channel = link->channels[i];
-        const bool one_way = channel->state == MSY_CHANNEL_LISTENS ||      /* We cannot send. */
+        const bool one_way = channel->state == MSY_CHANNEL_INBOUND ||      /* We cannot send. */
                              channel->refused == MESHSYNC_REFUSAL_PENDING; /* The peer cannot
                                                                               send. */
         round->more = round->more || one_way ||
-                      (msy_channel_is(channel, MSY_WAY_IN) && !msy_want_is_through(channel));
+                      (msy_channel_is(channel, MSY_DIR_IN) && !msy_want_is_synced(channel));
     }
     link->pace->terms.out_bytes = 0;
     if (link->state == MSY_LINK_LIVE) {
-        msy_pace_metered_tell(mesh, link, 0, false);
+        msy_pace_metered_send_terms(mesh, link, 0, false);
     }
 }
 
@@ -56,17 +56,17 @@ static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     struct msy_pace_round *round = &mesh->pace->round;
     round->link = link->number;
-    round->through_ms = 0;
+    round->idle_ms = 0;
     round->peers += 1;
     round->in_before = link->pace->terms.got_bytes;
     round->out_before = link->pace->terms.sent_bytes;
     link->pace->terms.round = round->id;
     link->pace->terms.answered = false;
-    link->pace->terms.dry_ms = 0;
+    link->pace->terms.paused_ms = 0;
     link->pace->terms.cut = false;
     link->pace->terms.out_bytes = (int64_t)round_left(round->bytes_max, round->out_bytes);
-    msy_show_owed(mesh, link);
-    msy_pace_metered_tell(mesh, link, round_left(round->bytes_max, round->in_bytes), true);
+    msy_advertise_flush(mesh, link);
+    msy_pace_metered_send_terms(mesh, link, round_left(round->bytes_max, round->in_bytes), true);
     link->ping_out = false; /* Force a new PING, whose PONG follows the peer's requests. */
     if (link->state == MSY_LINK_LIVE) {
         msy_session_ping(mesh, link);
@@ -83,7 +83,7 @@ static bool round_turn_complete(struct msy_mesh *mesh, const struct msy_mesh_lin
     for (uint32_t i = 0; i < link->channels_count && complete; i++) {
         const struct msy_channel *channel = link->channels[i];
         complete = !channel->serving && !channel->fetching && msy_submit_is_idle(channel) &&
-                   (!msy_channel_is(channel, MSY_WAY_IN) || channel->told);
+                   (!msy_channel_is(channel, MSY_DIR_IN) || channel->vector_known);
     }
     return complete;
 }
@@ -102,8 +102,8 @@ static struct msy_mesh_link *round_next(struct msy_mesh *mesh, uint64_t *soon_ms
         bool common = false;
         for (uint32_t k = 0; k < link->channels_count; k++) {
             const struct msy_channel *channel = link->channels[k];
-            common = common || (msy_channel_is(channel, MSY_WAY_IN) && channel->told) ||
-                     (channel->rejoined && channel->state == MSY_CHANNEL_TELLS);
+            common = common || (msy_channel_is(channel, MSY_DIR_IN) && channel->vector_known) ||
+                     (channel->rejoined && channel->state == MSY_CHANNEL_OUTBOUND);
         }
         uint64_t at_ms = link->pace->terms.asked_ms + 2 * MSY_PACE_METERED_AGAIN_MS;
         if (common && (link->pace->terms.asked_ms == 0 || at_ms <= mesh->now_ms)) {
@@ -136,19 +136,18 @@ static bool round_try_end_turn(struct msy_mesh *mesh, bool late)
         return true;
     }
     if (!round_turn_complete(mesh, link)) {
-        round->through_ms = 0;
-    } else if (round->through_ms == 0) {
-        round->through_ms = mesh->now_ms; /* The last changes may not be committed yet. */
+        round->idle_ms = 0;
+    } else if (round->idle_ms == 0) {
+        round->idle_ms = mesh->now_ms; /* The last changes may not be committed yet. */
     }
-    if (!late &&
-        (round->through_ms == 0 || mesh->now_ms < round->through_ms + MSY_PACE_ROUND_REST_MS)) {
+    if (!late && (round->idle_ms == 0 || mesh->now_ms < round->idle_ms + MSY_PACE_ROUND_IDLE_MS)) {
         return false;
     }
     round_leave(mesh, link);
     return true;
 }
 
-void msy_pace_round_look(struct msy_mesh *mesh)
+void msy_pace_round_advance(struct msy_mesh *mesh)
 {
     struct msy_pace_round *round = &mesh->pace->round;
     if (round->id == 0 || round->done) {
@@ -167,12 +166,11 @@ void msy_pace_round_look(struct msy_mesh *mesh)
         } else if (late || round->peers > 0) {
             round->done = true;
             round->at_ms = MSY_NEVER;
-            mesh->held = true; /* Wake waiting callers. */
+            mesh->acked = true; /* Wake waiting callers. */
             return;
         }
     }
-    round->at_ms =
-        round->through_ms != 0 ? round->through_ms + MSY_PACE_ROUND_REST_MS : round->ends_ms;
+    round->at_ms = round->idle_ms != 0 ? round->idle_ms + MSY_PACE_ROUND_IDLE_MS : round->ends_ms;
     round->at_ms = msy_min_u64(round->at_ms, round->ends_ms);
 }
 
@@ -198,10 +196,10 @@ void msy_pace_round_on_meter(struct msy_mesh *mesh, const struct msy_mesh_event 
             continue;
         }
         link->heard_ms = mesh->now_ms; /* The old heartbeat interval may have been longer. */
-        link->pace->terms.dry_ms = 0;
-        msy_pace_metered_tell(mesh, link, 0, true);
+        link->pace->terms.paused_ms = 0;
+        msy_pace_metered_send_terms(mesh, link, 0, true);
         msy_want_again(mesh, link);
-        msy_mesh_link_wake(mesh, &link->beat_at_ms, mesh->now_ms);
+        msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, mesh->now_ms);
         msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
     }
 }
@@ -212,13 +210,13 @@ meshsync_status msy_pace_round_on_terms(struct msy_mesh *mesh, struct msy_mesh_l
     uint64_t numbers[4];
     if ((link->features & MSY_FEATURE_TERMS) == 0 ||
         !msy_message_get_numbers(content, numbers, 4) || numbers[0] > MSY_RANK_COUNT ||
-        numbers[1] > MSY_RATE_BYTES_MAX || numbers[2] > MSY_BEAT_MS_MAX || numbers[3] > 1) {
+        numbers[1] > MSY_RATE_BYTES_MAX || numbers[2] > MSY_HEARTBEAT_MS_MAX || numbers[3] > 1) {
         return MESHSYNC_E_PROTOCOL;
     }
     link->pace->terms.ranks = (uint32_t)numbers[0];
     link->pace->terms.in_bytes = (int64_t)numbers[1];
-    link->peer_beat_ms = numbers[2];
-    msy_mesh_link_wake(mesh, &link->beat_at_ms, mesh->now_ms);
+    link->peer_heartbeat_ms = numbers[2];
+    msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, mesh->now_ms);
     msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
     if (numbers[3] == 0 ||
         (link->pace->terms.again_ms != 0 &&
@@ -226,8 +224,8 @@ meshsync_status msy_pace_round_on_terms(struct msy_mesh *mesh, struct msy_mesh_l
         return MESHSYNC_OK;
     }
     link->pace->terms.again_ms = mesh->now_ms;
-    link->pace->terms.dry_ms = 0;
-    msy_show_owed(mesh, link); /* Lets the peer see what it can request. */
+    link->pace->terms.paused_ms = 0;
+    msy_advertise_flush(mesh, link); /* Lets the peer see what it can request. */
     msy_want_again(mesh, link);
     return MESHSYNC_OK;
 }

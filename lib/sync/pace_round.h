@@ -9,7 +9,7 @@
 
 void msy_pace_round_start(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 /* Advances the running round, if there is one. */
-void msy_pace_round_look(struct msy_mesh *mesh);
+void msy_pace_round_advance(struct msy_mesh *mesh);
 /* Copies the round with this id. Returns E_NOT_FOUND if it has not started, or if a later round has
  * replaced it. */
 meshsync_status msy_pace_round_get(const struct msy_mesh *mesh, uint64_t id,

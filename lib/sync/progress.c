@@ -8,11 +8,11 @@
 #include "sync/compare.h"
 #include "sync/fetch.h"
 
-bool msy_sync_is_through(const struct msy_mesh_link *link)
+bool msy_sync_is_complete(const struct msy_mesh_link *link)
 {
     for (uint32_t i = 0; i < link->channels_count; i++) {
         const struct msy_channel *channel = link->channels[i];
-        if (msy_channel_is(channel, MSY_WAY_IN) && !channel->fetch->synced) {
+        if (msy_channel_is(channel, MSY_DIR_IN) && !channel->fetch->synced) {
             return false;
         }
     }
@@ -24,7 +24,7 @@ bool msy_sync_is_through(const struct msy_mesh_link *link)
 /* Context for computing the lag from the store, which may be ahead of the cached vectors. */
 struct lag_query {
     struct msy_store_txn *txn;
-    bool told; /* The cached vectors are as recent as the store. */
+    bool cached; /* The cached vectors are as recent as the store. */
     struct msy_vector own;
 };
 
@@ -33,10 +33,10 @@ static meshsync_status lag_lacks(struct msy_mesh *mesh, struct lag_query *query,
                                  struct msy_mesh_space *space, const struct msy_channel *channel,
                                  uint64_t *lacks)
 {
-    const struct msy_vector *own = query->told ? &space->vector : &query->own;
+    const struct msy_vector *own = query->cached ? &space->vector : &query->own;
     struct msy_stream stream;
     bool all = true;
-    meshsync_status status = query->told
+    meshsync_status status = query->cached
                                  ? msy_space_vector(mesh, query->txn, space)
                                  : msy_history_vector(query->txn, space->number, &query->own);
     for (uint32_t i = 0; status == MESHSYNC_OK && i < own->count && all; i++) {
@@ -66,13 +66,13 @@ uint64_t msy_sync_lag(struct msy_mesh *mesh, const struct msy_mesh_link *link)
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &query.txn);
     if (status == MESHSYNC_OK) {
         status = msy_history_last_lsn(query.txn, &lsn);
-        query.told = lsn == mesh->committed_lsn;
+        query.cached = lsn == mesh->committed_lsn;
     }
     for (uint32_t i = 0; i < link->channels_count && status == MESHSYNC_OK; i++) {
         const struct msy_channel *channel = link->channels[i];
         struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
         if (space != NULL && channel->state != MSY_CHANNEL_REFUSED) {
-            bool known = channel->told && channel->state == MSY_CHANNEL_OPEN;
+            bool known = channel->vector_known && channel->state == MSY_CHANNEL_OPEN;
             spaces += 1;
             status = known ? lag_lacks(mesh, &query, space, channel, &lag) : MESHSYNC_E_NOT_FOUND;
         }
@@ -105,8 +105,8 @@ static bool quiet_channel(const struct msy_mesh_space *space, const struct msy_c
     if (channel->state != MSY_CHANNEL_OPEN) {
         return true;
     }
-    if (!channel->told || !channel->fetch->synced || channel->compare->show.vector_due ||
-        channel->fetching || channel->serving || channel->fetch->flying != 0) {
+    if (!channel->vector_known || !channel->fetch->synced || channel->compare->show.vector_due ||
+        channel->fetching || channel->serving || channel->fetch->in_flight != 0) {
         return false;
     }
     for (uint32_t i = 0; i < space->vector.count; i++) {

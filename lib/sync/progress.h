@@ -6,7 +6,7 @@
 #include "peer/peer.h"
 
 /* Returns true if nothing is known to be left to fetch in the session. */
-bool msy_sync_is_through(const struct msy_mesh_link *link);
+bool msy_sync_is_complete(const struct msy_mesh_link *link);
 /* Counts the local changes that the peer lacks. Returns UINT64_MAX if the peer's vector is unknown
  * for any shared space, or if no space is shared. */
 uint64_t msy_sync_lag(struct msy_mesh *mesh, const struct msy_mesh_link *link);

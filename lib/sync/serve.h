@@ -4,50 +4,50 @@
 #define MSY_SYNC_SERVE_H
 
 #include "peer/peer.h"
+#include "sync/pace_priority.h"
 #include "sync/pace_quota.h"
-#include "sync/pace_rank.h"
 #include "sync/pace_rate.h"
 #include "wire/compress.h"
 
 struct msy_serve_order; /* The priority scan of a stream; defined in serve_order.c. */
 
 /* Our state as the planner of a peer's parallel fetch. */
-struct msy_serve_parts {
+struct msy_serve_parallel {
     struct msy_stream stream; /* The changes that are not yet assigned to a part. */
     bool begun;               /* The channel's stream has been copied to `stream`. */
-    uint32_t owed;            /* Number of parts that we may still announce. */
+    uint32_t requested;       /* Number of parts that we may still announce. */
 };
 
 struct msy_serve_channel {
-    bool introduced;               /* We have sent our introduction. */
-    bool told_removal;             /* We have sent the peer the change that revoked it. */
-    bool heard_introduction;       /* We have received the peer's introduction. */
-    struct msy_tip removal;        /* Our revocation as sent by the peer; seq is 0 if none. */
-    bool objected;                 /* We have disputed the peer's refusal. */
-    struct msy_serve_parts *parts; /* Owned planner state, or NULL. */
-    uint64_t heard_want;           /* Serial number of the last WANT received. */
+    bool introduced;                  /* We have sent our introduction. */
+    bool revocation_sent;             /* We have sent the peer the change that revoked it. */
+    bool heard_introduction;          /* We have received the peer's introduction. */
+    struct msy_tip revocation;        /* Our revocation as sent by the peer; seq is 0 if none. */
+    bool disputed;                    /* We have disputed the peer's refusal. */
+    struct msy_serve_parallel *parts; /* Owned planner state, or NULL. */
+    uint64_t heard_want;              /* Serial number of the last WANT received. */
     uint64_t held_again_ms; /* Until then, changes that the peer cannot apply are not resent. */
     int64_t credit;
     struct msy_stream stream;
-    struct msy_vector served;      /* The tips at which the stream ends. */
-    struct msy_serve_order *order; /* Owned state of the priority scan, or NULL. */
-    bool order_due;                /* A new priority scan is needed. */
-    bool unordered;                /* Nothing may be streamed until the priority scan ends. */
-    bool cut;                      /* The peer lacks compacted changes and cannot accept their
-                                      stubs. */
-    bool told_tips;                /* We have sent the stub dependencies in this stream. */
-    uint64_t told_past;            /* Compaction watermark plus last erasure when told_tips was
-                                      set. */
-    struct msy_turns turns;        /* The channel's share of the link, for fair queuing. */
-    struct msy_lazy_set lazy;      /* Devices whose changes the peer asked us not to push. */
-    struct msy_press *press;       /* Owned compressor for output, or NULL. */
-    uint64_t press_ms;             /* When the compressor was last used. */
-    struct msy_unpress *unpress;   /* Owned decompressor for input, or NULL. */
+    struct msy_vector served;          /* The tips at which the stream ends. */
+    struct msy_serve_order *order;     /* Owned state of the priority scan, or NULL. */
+    bool order_due;                    /* A new priority scan is needed. */
+    bool unordered;                    /* Nothing may be streamed until the priority scan ends. */
+    bool cut;                          /* The peer lacks compacted changes and cannot accept their
+                                          stubs. */
+    bool told_tips;                    /* We have sent the stub dependencies in this stream. */
+    uint64_t told_past;                /* Compaction watermark plus last erasure when told_tips was
+                                          set. */
+    struct msy_turns turns;            /* The channel's share of the link, for fair queuing. */
+    struct msy_pruned_set pruned;      /* Devices whose changes the peer asked us not to push. */
+    struct msy_compressor *compressor; /* Owned compressor for output, or NULL. */
+    uint64_t compressor_ms;            /* When the compressor was last used. */
+    struct msy_decompressor *decompressor; /* Owned decompressor for input, or NULL. */
 };
 
 struct msy_serve_link {
     bool serves;                /* Some channel may have an active stream. */
-    bool tells_parts;           /* Some channel may have parts to announce. */
+    bool plans_parts;           /* Some channel may have parts to announce. */
     bool orders;                /* Some channel may need a priority scan. */
     uint32_t serve_next;        /* Index of the channel to consider first. */
     struct msy_rate rate;       /* Rate limit for changes sent to this peer. */
@@ -55,8 +55,8 @@ struct msy_serve_link {
     struct msy_turns turns_all; /* Fair queuing state that the link's channels share. */
     bool rate_waits;            /* The link is blocked only by the node's rate limit. */
     enum msy_rank rate_rank;    /* Priority of the blocked change. */
-    uint32_t presses_count;
-    uint32_t unpresses_count;
+    uint32_t compressors_count;
+    uint32_t decompressors_count;
 };
 
 struct msy_serve_space {

@@ -15,7 +15,7 @@
 #include <string.h>
 
 #include "peer/peer.h"
-#include "secure/claim.h"
+#include "secure/join_proof.h"
 #include "sync/serve.h"
 #include "sync/serve_stream.h"
 
@@ -117,15 +117,15 @@ meshsync_status msy_introduce_pending(struct msy_mesh *mesh, struct msy_store_tx
                                                                                 : status;
 }
 
-meshsync_status msy_introduce_removal(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                      struct msy_mesh_link *link, struct msy_channel *channel,
-                                      uint64_t lsn)
+meshsync_status msy_introduce_revocation(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                         struct msy_mesh_link *link, struct msy_channel *channel,
+                                         uint64_t lsn)
 {
     struct msy_record record;
-    if (channel->serve->told_removal || !channel->has_ours) {
+    if (channel->serve->revocation_sent || !channel->has_ours) {
         return MESHSYNC_OK;
     }
-    channel->serve->told_removal = true;
+    channel->serve->revocation_sent = true;
     meshsync_status status = msy_history_record(txn, lsn, &record);
     if (status == MESHSYNC_OK && msy_record_full(&record) &&
         record.change.len <= INTRODUCE_BYTES_MAX) {
@@ -136,39 +136,39 @@ meshsync_status msy_introduce_removal(struct msy_mesh *mesh, struct msy_store_tx
                                                                                 : status;
 }
 
-bool msy_introduce_objects(const struct msy_mesh *mesh, struct msy_store_txn *txn,
-                           struct msy_channel *channel, const struct msy_mesh_space *space)
+bool msy_introduce_disputes(const struct msy_mesh *mesh, struct msy_store_txn *txn,
+                            struct msy_channel *channel, const struct msy_mesh_space *space)
 {
     const struct msy_mesh_ports *ports = &mesh->ports;
     struct msy_serve_channel *serve = channel->serve;
-    const struct msy_tip *tip = &serve->removal;
+    const struct msy_tip *tip = &serve->revocation;
     meshsync_status status = MESHSYNC_E_NOT_FOUND;
     uint64_t lsn = 0;
     bool admitted = false;
-    if (serve->objected || channel->grants) {
+    if (serve->disputed || channel->grants) {
         return false;
     }
     if (space->joining && channel->refused == MESHSYNC_REFUSAL_TICKET_UNKNOWN) {
         uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
         uint8_t proof[MSY_SIGN_BYTES];
         const struct msy_join_claim claim = {mesh->device, invite, proof, mesh->unix_ms};
-        msy_claim_make(space->id, space->invite_seed, mesh->device, invite, proof);
+        msy_join_proof_make(space->id, space->invite_seed, mesh->device, invite, proof);
         status = ports->may_join(ports->user, txn, space->number, &claim, &admitted);
     } else if (tip->seq != 0 && msy_history_find(txn, space->number, &tip->actor, tip->seq,
                                                  tip->hash, &lsn) == MESHSYNC_OK) {
         status = ports->is_member(ports->user, txn, space->number, mesh->device, &admitted);
     }
-    serve->objected = status == MESHSYNC_OK && admitted;
-    return serve->objected;
+    serve->disputed = status == MESHSYNC_OK && admitted;
+    return serve->disputed;
 }
 
-void msy_introduce_let_in(struct msy_channel *channel, bool peer_granted, bool self_granted)
+void msy_introduce_granted(struct msy_channel *channel, bool peer_granted, bool self_granted)
 {
     struct msy_serve_channel *serve = channel->serve;
-    serve->told_removal = serve->told_removal && !peer_granted;
+    serve->revocation_sent = serve->revocation_sent && !peer_granted;
     if (self_granted) {
-        serve->removal.seq = 0;
-        serve->objected = false;
+        serve->revocation.seq = 0;
+        serve->disputed = false;
     }
 }
 
@@ -209,7 +209,7 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
         return MESHSYNC_E_PROTOCOL;
     }
     if (header->version == 2) { /* A revocation notice, not an introduction. */
-        struct msy_tip *removal = &channel->serve->removal;
+        struct msy_tip *removal = &channel->serve->revocation;
         if (removal->seq != 0 || channel->grants) {
             return MESHSYNC_OK;
         }
@@ -223,7 +223,7 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
         return MESHSYNC_E_PROTOCOL;
     }
     if ((channel->serve->heard_introduction && channel->refuses != MESHSYNC_REFUSAL_PENDING) ||
-        channel->unheard || (msy_channel_is(channel, MSY_WAY_OUT) && !channel->has_invite)) {
+        channel->ignored || (msy_channel_is(channel, MSY_DIR_OUT) && !channel->has_invite)) {
         return MESHSYNC_OK; /* Repeated, refused, or from a member that we already know. */
     }
     channel->serve->heard_introduction = true;

@@ -13,17 +13,17 @@ meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *
                                    struct msy_mesh_link *link, struct msy_channel *channel,
                                    struct msy_mesh_space *space);
 /* Sends a revoked peer the change at `lsn` that revoked it, once per revocation. */
-meshsync_status msy_introduce_removal(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                      struct msy_mesh_link *link, struct msy_channel *channel,
-                                      uint64_t lsn);
+meshsync_status msy_introduce_revocation(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                         struct msy_mesh_link *link, struct msy_channel *channel,
+                                         uint64_t lsn);
 /* Returns true, once per refusal, if our records contradict the peer's refusal. Either we have the
  * revocation that the peer sent and are nevertheless a member, or we have the record of a ticket
  * that the peer does not know. */
-bool msy_introduce_objects(const struct msy_mesh *mesh, struct msy_store_txn *txn,
-                           struct msy_channel *channel, const struct msy_mesh_space *space);
+bool msy_introduce_disputes(const struct msy_mesh *mesh, struct msy_store_txn *txn,
+                            struct msy_channel *channel, const struct msy_mesh_space *space);
 /* Resets the revocation state of each side that now has access, so that a later revocation is sent
  * and processed again. */
-void msy_introduce_let_in(struct msy_channel *channel, bool peer_granted, bool self_granted);
+void msy_introduce_granted(struct msy_channel *channel, bool peer_granted, bool self_granted);
 /* Handles an introduction or revocation notice. Sets *is_new if the change must be submitted to the
  * replica. */
 meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_link *link,

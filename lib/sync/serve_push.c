@@ -15,12 +15,12 @@
 
 #include "peer/peer.h"
 #include "secure/crypto.h"
-#include "sync/compare_early.h"
-#include "sync/compare_holds.h"
+#include "sync/compare_acks.h"
+#include "sync/compare_early_push.h"
 #include "sync/pace_metered.h"
-#include "sync/pace_rank.h"
+#include "sync/pace_priority.h"
 #include "sync/serve.h"
-#include "sync/serve_order.h"
+#include "sync/serve_priority.h"
 #include "sync/serve_stream.h"
 
 /* --- pushing ---------------------------------------------------------------------------------- */
@@ -28,7 +28,7 @@
 static bool push_is_pruned(struct msy_store_txn *txn, const struct msy_channel *channel,
                            struct msy_push *item)
 {
-    if (channel->serve->lazy.count == 0) {
+    if (channel->serve->pruned.count == 0) {
         return false;
     }
     if (!item->has_device) {
@@ -39,22 +39,23 @@ static bool push_is_pruned(struct msy_store_txn *txn, const struct msy_channel *
         memcpy(item->device, epoch.device, sizeof item->device);
         item->has_device = true;
     }
-    return msy_lazy_has(&channel->serve->lazy, item->device, NULL);
+    return msy_pruned_has(&channel->serve->pruned, item->device, NULL);
 }
 
 /* Returns true if the peer lacks the change and has the previous change of its chain. A peer that
  * is further behind could not apply the change yet, and will get it in a stream. */
 static bool push_follows(const struct msy_channel *channel, const struct msy_push *item)
 {
-    uint64_t known = msy_early_knows(channel, &item->tip.actor);
-    if (!channel->told || known >= item->tip.seq) {
+    uint64_t known = msy_early_peer_seq(channel, &item->tip.actor);
+    if (!channel->vector_known || known >= item->tip.seq) {
         return false;
     }
     if (!item->first) {
         return known == item->tip.seq - 1;
     }
-    return !item->has_before || msy_early_knows(channel, &item->before.actor) >= item->before.seq ||
-           (item->fork_line && msy_channel_knows(channel, &item->twin) >= item->tip.seq);
+    return !item->has_before ||
+           msy_early_peer_seq(channel, &item->before.actor) >= item->before.seq ||
+           (item->fork_line && msy_channel_peer_seq(channel, &item->twin) >= item->tip.seq);
 }
 
 /* Returns true if the metering limits, the send backlog and the rate limits allow the push.
@@ -87,17 +88,17 @@ void msy_push_to(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_me
     }
     uint32_t flags = item->early ? 0 : MSY_CHANGES_DURABLE;
     meshsync_bytes change = item->change;
-    if ((link->features & MSY_FEATURE_SHORT) != 0 && msy_change_starts(change)) {
+    if ((link->features & MSY_FEATURE_SHORT) != 0 && msy_change_has_prefix(change)) {
         flags |= MSY_CHANGES_SHORT;
-        change.data += MSY_CHANGE_START_BYTES;
-        change.len -= MSY_CHANGE_START_BYTES;
+        change.data += MSY_CHANGE_PREFIX_BYTES;
+        change.len -= MSY_CHANGE_PREFIX_BYTES;
     }
     meshsync_status status = msy_session_change(link, channel, flags, change);
     if (status == MESHSYNC_OK && item->early) {
         msy_early_add(channel, &item->tip);
         mesh->stats.changes_early += 1;
     } else if (status == MESHSYNC_OK) {
-        status = msy_holds_raise(txn, channel->space, &channel->sent, &item->tip);
+        status = msy_acks_raise(txn, channel->space, &channel->sent, &item->tip);
     }
     if (status == MESHSYNC_OK) {
         msy_serve_spend(mesh, link, change.len + 4);
@@ -138,16 +139,16 @@ static bool push_is_small(struct msy_store_txn *txn, const struct msy_mesh_space
 {
     struct msy_record record;
     uint64_t bytes = 0;
-    uint64_t last = lsn + MSY_LACKS_RECORDS_MAX;
+    uint64_t last = lsn + MSY_PUSH_MISSING_RECORDS_MAX;
     meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK && bytes <= MSY_LACKS_BYTES_MAX && lsn < last) {
+    while (status == MESHSYNC_OK && bytes <= MSY_PUSH_MISSING_BYTES_MAX && lsn < last) {
         lsn += 1;
         status = msy_history_record_from(txn, &lsn, &record);
         if (status == MESHSYNC_OK && record.space == space->number) {
             bytes += record.change.len;
         }
     }
-    return status == MESHSYNC_E_END && bytes <= MSY_LACKS_BYTES_MAX;
+    return status == MESHSYNC_E_END && bytes <= MSY_PUSH_MISSING_BYTES_MAX;
 }
 
 /*
@@ -156,14 +157,14 @@ static bool push_is_small(struct msy_store_txn *txn, const struct msy_mesh_space
  * - Priorities differ or the link is metered, so the peer must request the changes.
  * - We dialled the link, so the peer has already sent its request.
  */
-void msy_push_lacks(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
-                    struct msy_channel *channel, struct msy_mesh_space *space, uint64_t lsn)
+void msy_push_missing(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
+                      struct msy_channel *channel, struct msy_mesh_space *space, uint64_t lsn)
 {
     struct msy_record record;
     struct msy_push item;
     meshsync_bytes body;
-    if (lsn == 0 || !link->accepted || !link->alone || !msy_channel_is(channel, MSY_WAY_OUT) ||
-        msy_pace_metered_cost(mesh, link) || msy_store_forked(txn)) {
+    if (lsn == 0 || !link->accepted || !link->alone || !msy_channel_is(channel, MSY_DIR_OUT) ||
+        msy_link_is_metered(mesh, link) || msy_store_forked(txn)) {
         return;
     }
     msy_serve_ranks(mesh, txn, space);
@@ -188,9 +189,9 @@ meshsync_status msy_push_on_prune(struct msy_mesh *mesh, struct msy_mesh_link *l
     if (!msy_message_get_hashes(content, &number, device, 1)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status = msy_channel_slot(link, number, MSY_WAY_OUT, &channel);
+    meshsync_status status = msy_channel_slot(link, number, MSY_DIR_OUT, &channel);
     if (status == MESHSYNC_OK && channel != NULL) {
-        msy_lazy_add(mesh, &channel->serve->lazy, device[0]);
+        msy_pruned_add(mesh, &channel->serve->pruned, device[0]);
     }
     return status;
 }
@@ -212,7 +213,7 @@ static meshsync_status push_early(struct msy_mesh *mesh, struct msy_store_txn *t
         status = msy_history_expect(txn, space->number, &mesh->header, &named);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_holds_is_news(txn, space, &named, &is_new);
+        status = msy_acks_is_new(txn, space, &named, &is_new);
     }
     if (status != MESHSYNC_OK || !is_new || !msy_actor_equal(&named.actor, &item.tip.actor)) {
         return status; /* Fork lines get their ids only at commit. */
@@ -231,9 +232,9 @@ static meshsync_status push_early(struct msy_mesh *mesh, struct msy_store_txn *t
         struct msy_mesh_link *link = mesh->links[i];
         struct msy_channel *channel =
             link->state == MSY_LINK_LIVE ? msy_channel_find(link, space->number) : NULL;
-        if (channel != NULL && msy_early_takes(mesh, link, channel) &&
+        if (channel != NULL && msy_early_allowed(mesh, link, channel) &&
             memcmp(link->device, item.device, sizeof item.device) != 0 && /* Skip its author. */
-            msy_early_room(channel, &item.tip.actor)) {
+            msy_early_can_track(channel, &item.tip.actor)) {
             msy_push_to(mesh, txn, link, channel, &item);
         }
     }

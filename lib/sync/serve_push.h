@@ -35,7 +35,7 @@ meshsync_status msy_push_on_prune(struct msy_mesh *mesh, struct msy_mesh_link *l
 /* Forwards verified changes that are not yet durable here to the peers that accept early pushes. */
 void msy_push_verified(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 /* Pushes the log records after `lsn` to a peer that has no other session, if they are few. */
-void msy_push_lacks(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
-                    struct msy_channel *channel, struct msy_mesh_space *space, uint64_t lsn);
+void msy_push_missing(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
+                      struct msy_channel *channel, struct msy_mesh_space *space, uint64_t lsn);
 
 #endif

@@ -7,14 +7,14 @@
 #include "clock/hlc.h"
 #include "peer/peer.h"
 #include "secure/crypto.h"
-#include "sync/compare_holds.h"
-#include "sync/compare_show.h"
+#include "sync/compare_acks.h"
+#include "sync/compare_advertise.h"
 #include "sync/pace_metered.h"
 #include "sync/pace_quota.h"
 #include "sync/pace_rate.h"
 #include "sync/serve.h"
-#include "sync/serve_order.h"
-#include "sync/serve_parts.h"
+#include "sync/serve_parallel.h"
+#include "sync/serve_priority.h"
 #include "sync/serve_stubs.h"
 
 meshsync_status msy_serve_on_credit(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -25,7 +25,7 @@ meshsync_status msy_serve_on_credit(struct msy_mesh *mesh, struct msy_mesh_link 
     if (!msy_message_get_numbers(content, numbers, 2)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status = msy_channel_slot(link, numbers[0], MSY_WAY_OUT, &channel);
+    meshsync_status status = msy_channel_slot(link, numbers[0], MSY_DIR_OUT, &channel);
     if (status != MESHSYNC_OK || channel == NULL) {
         return status;
     }
@@ -44,7 +44,7 @@ static meshsync_status serve_find(struct msy_store_txn *txn, uint32_t space, str
 {
     struct msy_record record;
     uint64_t lsn = 0;
-    bool nameless = msy_tip_nameless(tip);
+    bool nameless = msy_tip_lacks_hash(tip);
     meshsync_status status =
         msy_history_find(txn, space, &tip->actor, tip->seq, nameless ? NULL : tip->hash, &lsn);
     if (status != MESHSYNC_OK || !nameless) {
@@ -110,14 +110,14 @@ static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn
             status = MESHSYNC_OK;
             continue;
         }
-        if (status == MESHSYNC_OK && channel->serve->lazy.count > 0) {
+        if (status == MESHSYNC_OK && channel->serve->pruned.count > 0) {
             status = msy_history_epoch(txn, channel->space, &tip.actor, &epoch);
             if (status == MESHSYNC_OK) {
-                msy_lazy_drop(&channel->serve->lazy, epoch.device);
+                msy_pruned_drop(&channel->serve->pruned, epoch.device);
             }
         }
         if (status == MESHSYNC_OK) {
-            status = msy_history_name(txn, channel->space, &tip);
+            status = msy_history_resolve_tip(txn, channel->space, &tip);
         }
         if (status == MESHSYNC_OK) {
             status = msy_vector_raise(&mesh->tips, &tip);
@@ -154,12 +154,12 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
     if (!msy_message_get_tips(content, &tips)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status = msy_channel_slot(link, tips.channel, MSY_WAY_OUT, &channel);
+    meshsync_status status = msy_channel_slot(link, tips.channel, MSY_DIR_OUT, &channel);
     if (status != MESHSYNC_OK || channel == NULL) {
         return status;
     }
     channel->serve->heard_want = tips.number;
-    msy_serve_parts_free(mesh, channel); /* A WANT ends the peer's parallel fetch. */
+    msy_serve_parallel_free(mesh, channel); /* A WANT ends the peer's parallel fetch. */
     channel->serve->unordered = channel->serve->unordered || !channel->serving;
     channel->serving = true;
     link->serve->serves = true;
@@ -169,7 +169,7 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
         status = serve_collect(mesh, txn, channel, &tips);
     }
     if (status == MESHSYNC_OK && mesh->tips.count > 0) {
-        channel->serve->stream.answers = true;
+        channel->serve->stream.can_retry = true;
         channel->serve->stream.insists = true;
         status = msy_stream_plan(&channel->serve->stream, txn, channel->space, &channel->durable,
                                  mesh->tips.tips, mesh->tips.count);
@@ -212,7 +212,7 @@ static meshsync_status serve_extend(struct msy_mesh *mesh, struct msy_store_txn 
         const struct msy_tip *served = &channel->serve->served.tips[i];
         const struct msy_tip *own = msy_vector_get(&space->vector, &served->actor);
         if (own == NULL || own->seq <= served->seq ||
-            own->seq <= msy_channel_knows(channel, &served->actor)) {
+            own->seq <= msy_channel_peer_seq(channel, &served->actor)) {
             continue;
         }
         if (!copied) {
@@ -257,7 +257,7 @@ static void serve_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
 meshsync_status msy_serve_check(struct msy_mesh *mesh, const struct msy_record *record,
                                 const struct msy_tip *tip)
 {
-    if (msy_record_sealed(record)) {
+    if (msy_record_has_checksum(record)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_change_parse(&mesh->serve->served, record->change, NULL);
@@ -332,7 +332,7 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (msy_record_forgotten(&record)) {
+    if (msy_record_is_stub(&record)) {
         return msy_serve_names(mesh, txn, link, channel, bytes);
     }
     const uint32_t trimmed = msy_record_full(&record) ? 0 : MSY_CHANGES_TRIMMED;
@@ -356,7 +356,7 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
     status = msy_session_change(link, channel, MSY_CHANGES_STREAM | MSY_CHANGES_DURABLE | trimmed,
                                 record.change);
     if (status == MESHSYNC_OK) {
-        status = msy_holds_raise(txn, channel->space, &channel->sent, &tip);
+        status = msy_acks_raise(txn, channel->space, &channel->sent, &tip);
     }
     if (status == MESHSYNC_OK) {
         channel->serve->credit -= (int64_t)*bytes;
@@ -377,7 +377,7 @@ static meshsync_status serve_channel(struct msy_mesh *mesh, struct msy_store_txn
     uint64_t sent_bytes = 0;
     enum msy_rank rank = serve_rank(mesh, channel);
     meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK && sent_bytes < MSY_CHANGES_BYTES_GOOD && *left != 0) {
+    while (status == MESHSYNC_OK && sent_bytes < MSY_CHANGES_BYTES_TARGET && *left != 0) {
         uint64_t bytes = 0;
         if (channel->serve->stream.count == 0) {
             status = serve_extend(mesh, txn, channel);
@@ -401,7 +401,7 @@ static meshsync_status serve_channel(struct msy_mesh *mesh, struct msy_store_txn
 
 static bool serve_ready(const struct msy_channel *channel)
 {
-    return msy_channel_is(channel, MSY_WAY_OUT) && channel->serving && !channel->serve->unordered &&
+    return msy_channel_is(channel, MSY_DIR_OUT) && channel->serving && !channel->serve->unordered &&
            (channel->serve->credit > 0 || channel->serve->stream.count == 0);
 }
 
@@ -470,7 +470,7 @@ static uint64_t serve_scan(struct msy_mesh *mesh, struct msy_mesh_link *link)
             msy_serve_order_free(mesh, channel);
             continue;
         }
-        next_ms = msy_min_u64(next_ms, msy_serve_order_look(mesh, txn, space, channel));
+        next_ms = msy_min_u64(next_ms, msy_serve_order_scan(mesh, txn, space, channel));
     }
     msy_store_abort(txn);
     return next_ms;
@@ -529,14 +529,14 @@ void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
     uint64_t left = MSY_SERVE_TURN_BYTES;
     enum msy_rank rank = MSY_RANK_BULK;
     link->serve->rate_waits = false;
-    msy_show_vectors(mesh, link);
+    msy_advertise_vectors(mesh, link);
     serve_channels(link);
     if (link->serve->orders) {
         uint64_t look_ms = serve_scan(mesh, link);
         link->serve->orders = look_ms != MSY_NEVER;
         msy_mesh_link_wake(mesh, &link->serve_at_ms, look_ms);
     }
-    msy_serve_parts_turn(mesh, link);
+    msy_serve_parallel_turn(mesh, link);
     while (left > 0 && link->serve->serves && link->state == MSY_LINK_LIVE &&
            msy_session_backlog(link) < MSY_SERVE_OUT_BYTES_LOW) {
         struct msy_channel *channel = serve_next(mesh, link, &rank);

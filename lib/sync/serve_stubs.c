@@ -15,7 +15,7 @@
 
 #include "base/array.h"
 #include "peer/peer.h"
-#include "sync/compare_holds.h"
+#include "sync/compare_acks.h"
 #include "sync/pace_metered.h"
 #include "sync/serve.h"
 #include "sync/serve_stream.h"
@@ -62,9 +62,9 @@ static meshsync_status names_put_tips(struct msy_store_txn *txn, struct msy_chan
                                       struct msy_buf *out)
 {
     struct msy_serve_channel *serve = channel->serve;
-    struct msy_floor floor;
+    struct msy_watermark floor;
     uint64_t erased = 0;
-    meshsync_status status = msy_floor_read(txn, channel->space, &floor);
+    meshsync_status status = msy_watermark_read(txn, channel->space, &floor);
     if (status == MESHSYNC_OK) {
         status = msy_history_erased(txn, channel->space, &erased);
     }
@@ -118,7 +118,7 @@ static bool names_takes(struct msy_mesh *mesh, struct msy_store_txn *txn,
 {
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     return (link->features & feature) == feature && space != NULL &&
-           msy_space_believes(mesh, txn, space, mesh->device);
+           msy_space_trusts(mesh, txn, space, mesh->device);
 }
 
 /* The peer cannot have what the stream stands at: ends its segment. */
@@ -147,7 +147,7 @@ static meshsync_status names_take(struct msy_mesh *mesh, struct msy_store_txn *t
 {
     struct msy_serve *serve = mesh->serve;
     struct msy_tip name;
-    msy_record_name(record, &name);
+    msy_record_stub_tip(record, &name);
     if (!msy_array_grow(mesh->alloc, &serve->names, &serve->names_cap, serve->names_count + 1,
                         sizeof *serve->names)) {
         return MESHSYNC_E_NO_MEMORY;
@@ -155,7 +155,7 @@ static meshsync_status names_take(struct msy_mesh *mesh, struct msy_store_txn *t
     serve->names[serve->names_count] = name;
     serve->names_count += 1;
     name.actor = channel->serve->stream.segments[0].actor; /* Its chain. */
-    meshsync_status status = msy_holds_raise(txn, channel->space, &channel->sent, &name);
+    meshsync_status status = msy_acks_raise(txn, channel->space, &channel->sent, &name);
     return status == MESHSYNC_OK ? msy_stream_advance(&channel->serve->stream, txn) : status;
 }
 
@@ -194,7 +194,7 @@ meshsync_status msy_serve_names(struct msy_mesh *mesh, struct msy_store_txn *txn
            msy_stream_rank(stream) == rank;
          looked++) {
         status = msy_stream_peek(stream, txn, &lsn, &record);
-        if (status != MESHSYNC_OK || !msy_record_forgotten(&record)) {
+        if (status != MESHSYNC_OK || !msy_record_is_stub(&record)) {
             break;
         }
         if (takes) {
@@ -252,7 +252,7 @@ meshsync_status msy_serve_on_roll(struct msy_mesh *mesh, struct msy_mesh_link *l
         !msy_message_get_living(content, &number, &ask) || ask.len > MSY_LIVING_ASK_MAX) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status = msy_channel_slot(link, number, MSY_WAY_OUT, &channel);
+    meshsync_status status = msy_channel_slot(link, number, MSY_DIR_OUT, &channel);
     if (status != MESHSYNC_OK || channel == NULL) {
         return status;
     }
@@ -264,7 +264,7 @@ meshsync_status msy_serve_on_roll(struct msy_mesh *mesh, struct msy_mesh_link *l
         status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
         if (status == MESHSYNC_OK) {
             status = mesh->ports.living_write(mesh->ports.user, txn, channel->space, ask,
-                                              MSY_CHANGES_BYTES_GOOD, answer);
+                                              MSY_CHANGES_BYTES_TARGET, answer);
         }
         msy_store_abort(txn);
     }

@@ -8,25 +8,25 @@
 #include "peer/peer.h"
 #include "sync/commits.h"
 #include "sync/compare.h"
-#include "sync/compare_digest.h"
-#include "sync/compare_holds.h"
-#include "sync/compare_learn.h"
-#include "sync/compare_show.h"
+#include "sync/compare_acks.h"
+#include "sync/compare_advertise.h"
+#include "sync/compare_content.h"
+#include "sync/compare_receive.h"
 #include "sync/compare_sketch.h"
-#include "sync/compare_sketching.h"
-#include "sync/compare_state.h"
+#include "sync/compare_sketch_local.h"
+#include "sync/compare_vector_digest.h"
 #include "sync/fetch.h"
-#include "sync/fetch_damaged.h"
-#include "sync/fetch_intake.h"
 #include "sync/fetch_live_set.h"
-#include "sync/fetch_parts.h"
+#include "sync/fetch_parallel.h"
+#include "sync/fetch_receive.h"
+#include "sync/fetch_repair.h"
 #include "sync/fetch_want.h"
 #include "sync/pace.h"
 #include "sync/pace_round.h"
 #include "sync/serve.h"
-#include "sync/serve_order.h"
-#include "sync/serve_packed.h"
-#include "sync/serve_parts.h"
+#include "sync/serve_compress.h"
+#include "sync/serve_parallel.h"
+#include "sync/serve_priority.h"
 #include "sync/serve_push.h"
 #include "sync/serve_stream.h"
 #include "sync/serve_stubs.h"
@@ -71,7 +71,7 @@ static meshsync_status sync_open(struct msy_mesh *mesh, const struct msy_mesh_op
     mesh->serve = &made->serve;
     mesh->pace = &made->pace;
     msy_buf_init(&made->compare.since, mesh->alloc, SYNC_SCRATCH_BYTES_MAX);
-    made->fetch.mend_at_ms = MSY_NEVER;
+    made->fetch.repair_at_ms = MSY_NEVER;
     made->fetch.full_until_ms = options->full_until_ms;
     msy_buf_init(&made->fetch.whole, mesh->alloc, MSY_SESSION_OUT_BYTES_HARD);
     msy_change_init(&made->serve.served, mesh->alloc);
@@ -90,7 +90,7 @@ static void sync_end(struct msy_mesh *mesh)
     if (made == NULL) {
         return;
     }
-    msy_holds_free(mesh);
+    msy_acks_free(mesh);
     msy_free(mesh->alloc, made->fetch.submits,
              made->fetch.submits_cap * sizeof *made->fetch.submits);
     msy_buf_fini(&made->compare.since);
@@ -125,7 +125,7 @@ meshsync_status msy_sync_open_space(struct msy_mesh *mesh, struct msy_mesh_space
     space->pace = &made->pace;
     msy_vector_init(&made->compare.fresh, mesh->alloc);
     msy_vector_init(&made->compare.fork_tips, mesh->alloc);
-    msy_vector_init(&made->fetch.flying, mesh->alloc);
+    msy_vector_init(&made->fetch.in_flight, mesh->alloc);
     made->compare.changed_ms = mesh->now_ms;
     made->serve.ranks = (struct msy_ranks){.stale = true, .whole = MSY_RANK_NORMAL};
     return MESHSYNC_OK;
@@ -137,11 +137,11 @@ void msy_sync_close_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
     if (made == NULL) {
         return;
     }
-    msy_fetch_parts_free(mesh, space);
+    msy_fetch_parallel_free(mesh, space);
     msy_roll_free(mesh, space);
     msy_vector_fini(&made->compare.fresh);
     msy_vector_fini(&made->compare.fork_tips);
-    msy_vector_fini(&made->fetch.flying);
+    msy_vector_fini(&made->fetch.in_flight);
     msy_free(mesh->alloc, made->fetch.wants, made->fetch.wants_cap * sizeof *made->fetch.wants);
     msy_ranks_fini(&made->serve.ranks, mesh->alloc);
     msy_free(mesh->alloc, made, sizeof *made);
@@ -186,7 +186,7 @@ meshsync_status msy_sync_open_channel(struct msy_mesh *mesh, struct msy_channel 
     channel->serve = &made->serve;
     msy_buf_init(&made->fetch.tips, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
     msy_vector_init(&made->compare.early, mesh->alloc);
-    msy_vector_init(&made->compare.owed, mesh->alloc);
+    msy_vector_init(&made->compare.pending, mesh->alloc);
     msy_vector_init(&made->serve.served, mesh->alloc);
     msy_stream_init(&made->serve.stream, mesh->alloc);
     return MESHSYNC_OK;
@@ -199,15 +199,15 @@ void msy_sync_close_channel(struct msy_mesh *mesh, struct msy_mesh_link *link,
     if (made == NULL) {
         return;
     }
-    msy_pack_forget(link, channel);
-    msy_serve_parts_free(mesh, channel);
+    msy_pack_free(link, channel);
+    msy_serve_parallel_free(mesh, channel);
     msy_serve_order_free(mesh, channel);
     msy_vector_fini(&made->compare.early);
-    msy_vector_fini(&made->compare.owed);
+    msy_vector_fini(&made->compare.pending);
     msy_vector_fini(&made->serve.served);
     msy_stream_fini(&made->serve.stream);
-    msy_lazy_fini(mesh, &made->serve.lazy);
-    msy_lazy_fini(mesh, &made->fetch.pruned);
+    msy_pruned_fini(mesh, &made->serve.pruned);
+    msy_pruned_fini(mesh, &made->fetch.pruned);
     msy_buf_fini(&made->fetch.tips);
     msy_sketching_free(mesh, &made->compare.learn.seeking);
     msy_sketching_free(mesh, &made->compare.show.sketching);
@@ -219,12 +219,12 @@ void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
                        struct msy_channel *channel)
 {
     struct msy_compare_channel *compare = channel->compare;
-    msy_holds_keep(mesh, link, channel);
+    msy_acks_cache(mesh, link, channel);
     msy_want_release(mesh, link, channel, mesh->now_ms);
     msy_vector_reset(&channel->durable);
-    channel->told = false;
+    channel->vector_known = false;
     channel->fetching = false;
-    msy_lazy_fini(mesh, &channel->fetch->pruned);
+    msy_pruned_fini(mesh, &channel->fetch->pruned);
     msy_buf_fini(&channel->fetch->tips);
     msy_sketching_free(mesh, &compare->learn.seeking);
     compare->learn = (struct msy_learning){.state = MSY_LEARN_NEW};
@@ -240,16 +240,16 @@ void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel)
     msy_vector_reset(&channel->sent);
     channel->serving = false;
     msy_vector_reset(&compare->early);
-    msy_vector_reset(&compare->owed);
+    msy_vector_reset(&compare->pending);
     msy_sketching_free(mesh, &compare->show.sketching);
-    compare->show = (struct msy_showing){.state = MSY_SHOW_NOTHING};
+    compare->show = (struct msy_advertising){.state = MSY_SHOW_NOTHING};
     memset(compare->digest_sent, 0, sizeof compare->digest_sent);
     msy_vector_reset(&serve->served);
-    msy_serve_parts_free(mesh, channel);
+    msy_serve_parallel_free(mesh, channel);
     msy_serve_order_free(mesh, channel);
     msy_stream_fini(&serve->stream);
     msy_stream_init(&serve->stream, mesh->alloc);
-    msy_lazy_fini(mesh, &serve->lazy);
+    msy_pruned_fini(mesh, &serve->pruned);
     serve->credit = 0;
     serve->told_tips = false;
 }
@@ -258,19 +258,19 @@ void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel)
 
 static void sync_due_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
-    if (msy_timer_rings(mesh, &space->note_at_ms)) {
-        msy_show_notes(mesh, space);
+    if (msy_timer_expired(mesh, &space->note_at_ms)) {
+        msy_advertise_notes(mesh, space);
     }
-    if (msy_timer_rings(mesh, &space->wants_at_ms)) {
+    if (msy_timer_expired(mesh, &space->wants_at_ms)) {
         msy_want_due(mesh, space);
     }
-    if (msy_timer_rings(mesh, &space->parts_at_ms)) {
-        msy_fetch_parts_due(mesh, space);
+    if (msy_timer_expired(mesh, &space->parts_at_ms)) {
+        msy_fetch_parallel_due(mesh, space);
     }
-    if (msy_timer_rings(mesh, &space->roll_at_ms)) {
+    if (msy_timer_expired(mesh, &space->roll_at_ms)) {
         msy_roll_due(mesh, space);
     }
-    if (msy_timer_rings(mesh, &space->digest_at_ms)) {
+    if (msy_timer_expired(mesh, &space->digest_at_ms)) {
         msy_digest_due(mesh, space);
     }
 }
@@ -293,16 +293,16 @@ static void sync_due(struct msy_mesh *mesh)
     if (mesh->spaces_at_ms <= mesh->now_ms) {
         sync_due_spaces(mesh);
     }
-    msy_mend_look(mesh);
-    if (msy_timer_rings(mesh, &mesh->fetch->mend_at_ms)) {
-        msy_mend_due(mesh);
+    msy_fetch_repair_check(mesh);
+    if (msy_timer_expired(mesh, &mesh->fetch->repair_at_ms)) {
+        msy_fetch_repair_due(mesh);
     }
-    msy_pace_round_look(mesh);
+    msy_pace_round_advance(mesh);
 }
 
 static uint64_t sync_next_ms(const struct msy_mesh *mesh)
 {
-    uint64_t next_ms = msy_min_u64(mesh->fetch->mend_at_ms, mesh->pace->round.at_ms);
+    uint64_t next_ms = msy_min_u64(mesh->fetch->repair_at_ms, mesh->pace->round.at_ms);
     return msy_min_u64(next_ms, mesh->spaces_at_ms);
 }
 
@@ -313,20 +313,20 @@ static meshsync_status sync_on_packed(struct msy_mesh *mesh, struct msy_mesh_lin
 {
     meshsync_bytes changes;
     meshsync_status status = msy_pack_open(mesh, link, content, &changes);
-    return status == MESHSYNC_OK && changes.len > 0 ? msy_intake_on_changes(mesh, link, changes)
+    return status == MESHSYNC_OK && changes.len > 0 ? msy_fetch_on_changes(mesh, link, changes)
                                                     : status;
 }
 
 /* --- handler table ---------------------------------------------------------------------------- */
 
-const struct msy_subject msy_sync_subject = {
+const struct msy_subsystem msy_sync_subsystem = {
     .open = sync_open,
     .end = sync_end,
     .event =
         {
             [MSY_MESH_COMMITTED] = msy_sync_committed,
             [MSY_MESH_VERIFIED] = msy_push_verified,
-            [MSY_MESH_RECEIVED] = msy_intake_received,
+            [MSY_MESH_RECEIVED] = msy_fetch_received,
             [MSY_MESH_MISSING] = msy_want_missing,
             [MSY_MESH_LATER] = msy_want_later,
             [MSY_MESH_METER] = msy_pace_round_on_meter,
@@ -346,17 +346,17 @@ const struct msy_subject msy_sync_subject = {
             [MSY_MESSAGE_WANT] = msy_serve_on_want,
             [MSY_MESSAGE_CREDIT] = msy_serve_on_credit,
             [MSY_MESSAGE_PRUNE] = msy_push_on_prune,
-            [MSY_MESSAGE_SHARE] = msy_serve_parts_on_share,
-            [MSY_MESSAGE_FETCH] = msy_serve_parts_on_fetch,
-            [MSY_MESSAGE_CHANGES] = msy_intake_on_changes,
+            [MSY_MESSAGE_SHARE] = msy_serve_parallel_on_share,
+            [MSY_MESSAGE_FETCH] = msy_serve_parallel_on_fetch,
+            [MSY_MESSAGE_CHANGES] = msy_fetch_on_changes,
             [MSY_MESSAGE_PACKED] = sync_on_packed,
             [MSY_MESSAGE_END] = msy_want_on_end,
-            [MSY_MESSAGE_PART] = msy_fetch_parts_on_part,
-            [MSY_MESSAGE_NAMES] = msy_intake_on_names,
+            [MSY_MESSAGE_PART] = msy_fetch_parallel_on_part,
+            [MSY_MESSAGE_NAMES] = msy_fetch_on_stubs,
             [MSY_MESSAGE_ROLL] = msy_serve_on_roll,
             [MSY_MESSAGE_LIVING] = msy_roll_on_answer,
-            [MSY_MESSAGE_MEND] = msy_mend_on_ask,
-            [MSY_MESSAGE_MENDED] = msy_mend_on_answer,
+            [MSY_MESSAGE_MEND] = msy_fetch_repair_on_request,
+            [MSY_MESSAGE_MENDED] = msy_fetch_repair_on_reply,
             [MSY_MESSAGE_TERMS] = msy_pace_round_on_terms,
         },
     .due = sync_due,

@@ -6,22 +6,22 @@
 #define MSY_SYNC_SYNC_H
 
 #include "peer/peer.h"
-#include "sync/compare_digest.h"
-#include "sync/compare_holds.h"
-#include "sync/compare_show.h"
+#include "sync/compare_acks.h"
+#include "sync/compare_advertise.h"
+#include "sync/compare_content.h"
 #include "sync/compare_since.h"
-#include "sync/compare_state.h"
+#include "sync/compare_vector_digest.h"
 #include "sync/fetch_live_set.h"
 #include "sync/fetch_want.h"
-#include "sync/pace_link.h"
+#include "sync/pace_batching.h"
 #include "sync/pace_metered.h"
 #include "sync/pace_round.h"
 #include "sync/progress.h"
+#include "sync/serve_compress.h"
 #include "sync/serve_introduction.h"
-#include "sync/serve_packed.h"
 #include "sync/serve_stream.h"
 
-extern const struct msy_subject msy_sync_subject;
+extern const struct msy_subsystem msy_sync_subsystem;
 
 /* These allocate and free the sync state of a space, a session and a channel. */
 meshsync_status msy_sync_open_space(struct msy_mesh *mesh, struct msy_mesh_space *space);

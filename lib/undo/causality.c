@@ -7,10 +7,10 @@
 
 enum { CAUSALITY_NONE = -1 };
 
-void msy_seen_fini(struct msy_seen *seen)
+void msy_causality_fini(struct msy_causality *seen)
 {
     struct msy_alloc *alloc = seen->alloc;
-    for (uint32_t i = 0; i < MSY_SEEN_LINES; i++) {
+    for (uint32_t i = 0; i < MSY_CAUSALITY_LINES; i++) {
         msy_free(alloc, seen->lines[i].seen, seen->count * sizeof *seen->lines[i].seen);
         seen->lines[i].seen = NULL;
     }
@@ -25,7 +25,7 @@ void msy_seen_fini(struct msy_seen *seen)
 }
 
 struct causality_read {
-    struct msy_seen *seen;
+    struct msy_causality *seen;
     struct msy_store_txn *txn;
     uint32_t space;
     struct msy_change_header *header; /* Owned: too large for a stack frame. */
@@ -36,7 +36,7 @@ struct causality_read {
 static meshsync_status causality_add_dependency(const struct causality_read *at,
                                                 const struct msy_tip *cause, int64_t *number)
 {
-    struct msy_seen *seen = at->seen;
+    struct msy_causality *seen = at->seen;
     uint64_t lsn = 0;
     *number = CAUSALITY_NONE;
     meshsync_status status =
@@ -56,7 +56,8 @@ static meshsync_status causality_add_dependency(const struct causality_read *at,
 
 /* Assigns a change to a line. It extends its predecessor's line unless another change already
  * has. */
-static meshsync_status causality_assign_line(struct msy_seen *seen, uint32_t number, int64_t before)
+static meshsync_status causality_assign_line(struct msy_causality *seen, uint32_t number,
+                                             int64_t before)
 {
     if (before != CAUSALITY_NONE && seen->tails[seen->line[before]] == (uint32_t)before) {
         seen->line[number] = seen->line[before];
@@ -101,8 +102,8 @@ static meshsync_status causality_change(const struct causality_read *at, uint32_
     return status == MESHSYNC_OK ? causality_assign_line(at->seen, number, before) : status;
 }
 
-meshsync_status msy_seen_init(struct msy_seen *seen, struct msy_alloc *alloc,
-                              struct msy_store_txn *txn, uint32_t space, uint64_t from)
+meshsync_status msy_causality_init(struct msy_causality *seen, struct msy_alloc *alloc,
+                                   struct msy_store_txn *txn, uint32_t space, uint64_t from)
 {
     struct causality_read at = {.seen = seen, .txn = txn, .space = space};
     uint64_t last = 0;
@@ -133,7 +134,7 @@ meshsync_status msy_seen_init(struct msy_seen *seen, struct msy_alloc *alloc,
 
 /* Computes the progress array of one line. Dependencies precede their dependents in the log, so one
  * pass is enough. */
-static void causality_pass(const struct msy_seen *seen, uint32_t line, uint32_t *numbers)
+static void causality_pass(const struct msy_causality *seen, uint32_t line, uint32_t *numbers)
 {
     for (uint32_t i = 0; i < seen->count; i++) {
         uint32_t most = 0;
@@ -145,14 +146,14 @@ static void causality_pass(const struct msy_seen *seen, uint32_t line, uint32_t 
     }
 }
 
-static const uint32_t *causality_line(struct msy_seen *seen, uint32_t line)
+static const uint32_t *causality_line(struct msy_causality *seen, uint32_t line)
 {
-    for (uint32_t i = 0; i < MSY_SEEN_LINES; i++) {
+    for (uint32_t i = 0; i < MSY_CAUSALITY_LINES; i++) {
         if (seen->lines[i].seen != NULL && seen->lines[i].line == line) {
             return seen->lines[i].seen;
         }
     }
-    struct msy_seen_line *place = &seen->lines[seen->next % MSY_SEEN_LINES];
+    struct msy_causality_line *place = &seen->lines[seen->next % MSY_CAUSALITY_LINES];
     if (place->seen == NULL) {
         place->seen = (uint32_t *)msy_new_array(seen->alloc, seen->count, sizeof *place->seen);
     }
@@ -165,8 +166,8 @@ static const uint32_t *causality_line(struct msy_seen *seen, uint32_t line)
     return place->seen;
 }
 
-meshsync_status msy_seen_follows(struct msy_seen *seen, uint64_t later, uint64_t earlier,
-                                 bool *follows)
+meshsync_status msy_causality_follows(struct msy_causality *seen, uint64_t later, uint64_t earlier,
+                                      bool *follows)
 {
     *follows = false;
     if (later <= earlier) {

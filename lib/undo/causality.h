@@ -12,16 +12,16 @@
 #include "log/log.h"
 #include "wire/change.h"
 
-enum { MSY_SEEN_LINES = 8 };
+enum { MSY_CAUSALITY_LINES = 8 };
 
 /* Cached result for one line. For each change, `seen` holds 1 + the number of the line's last
  * change that its author had seen, or 0 if there is none. */
-struct msy_seen_line {
+struct msy_causality_line {
     uint32_t line;
     uint32_t *seen; /* Owned; NULL if the cache slot is unused. */
 };
 
-struct msy_seen {
+struct msy_causality {
     struct msy_alloc *alloc;
     uint64_t from;
     uint32_t count;   /* Number of changes. A change's number is its LSN minus `from`. */
@@ -31,18 +31,18 @@ struct msy_seen {
     uint32_t causes_count, causes_cap;
     uint32_t *tails; /* Owned. The last change of each line. */
     uint32_t tails_count, tails_cap;
-    struct msy_seen_line lines[MSY_SEEN_LINES];
+    struct msy_causality_line lines[MSY_CAUSALITY_LINES];
     uint32_t next; /* Next cache slot to reuse. */
 };
 
-/* Reads the change headers from an LSN to the end of the log. After a failure, only msy_seen_fini()
- * may be called. */
-meshsync_status msy_seen_init(struct msy_seen *seen, struct msy_alloc *alloc,
-                              struct msy_store_txn *txn, uint32_t space, uint64_t from);
-void msy_seen_fini(struct msy_seen *seen);
+/* Reads the change headers from an LSN to the end of the log. After a failure, only
+ * msy_causality_fini() may be called. */
+meshsync_status msy_causality_init(struct msy_causality *seen, struct msy_alloc *alloc,
+                                   struct msy_store_txn *txn, uint32_t space, uint64_t from);
+void msy_causality_fini(struct msy_causality *seen);
 /* Sets *follows if the change at `earlier` happened before the change at `later`. Neither LSN may
  * precede `from`. */
-meshsync_status msy_seen_follows(struct msy_seen *seen, uint64_t later, uint64_t earlier,
-                                 bool *follows);
+meshsync_status msy_causality_follows(struct msy_causality *seen, uint64_t later, uint64_t earlier,
+                                      bool *follows);
 
 #endif

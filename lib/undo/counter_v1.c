@@ -188,10 +188,10 @@ static meshsync_status counter_spans(struct counter *counter, struct msy_undo_op
                                      bool then)
 {
     const struct msy_undo_dot self = {op->change->lsn, op->op->index};
-    for (uint32_t i = 0; i + 1 < op->said.kills_count; i += 2) {
+    for (uint32_t i = 0; i + 1 < op->decoded.kills_count; i += 2) {
         struct counter_span span = {.now = now, .then = then};
-        msy_back_kill(op->change, &op->said, &span.low, &span.low_index);
-        msy_back_kill(op->change, &op->said, &span.high, &span.high_index);
+        msy_pathlog_next_kill(op->change, &op->decoded, &span.low, &span.low_index);
+        msy_pathlog_next_kill(op->change, &op->decoded, &span.high, &span.high_index);
         const struct counter_actor *of = counter_known(counter, &span.low.actor);
         if (of != NULL && of->said_by.lsn == self.lsn && of->said_by.index == self.index) {
             span.now = of->said_now;
@@ -226,7 +226,7 @@ static meshsync_status counter_chosen_reset(struct counter *counter, const struc
 
 static meshsync_status counter_reset(struct counter *counter, struct msy_undo_op *op)
 {
-    const struct msy_ref ref = msy_back_ref(op->change);
+    const struct msy_ref ref = msy_pathlog_ref(op->change);
     const struct msy_undo_dot self = {op->change->lsn, op->op->index};
     struct msy_cursor cursor;
     uint32_t count = 0;
@@ -235,7 +235,7 @@ static meshsync_status counter_reset(struct counter *counter, struct msy_undo_op
     bool now_any = false;
     bool then_any = false;
     counter_chained(counter, &ref, self.index, &now, &then);
-    msy_cursor_init(&cursor, op->said.payload);
+    msy_cursor_init(&cursor, op->decoded.payload);
     bool good = msy_mp_array(&cursor, &count);
     for (uint32_t i = 0; i < count && good; i++) {
         struct msy_leaf_reset reset;
@@ -256,12 +256,12 @@ static meshsync_status counter_reset(struct counter *counter, struct msy_undo_op
         of->said_by = self;
         /* An undo's reset is in effect only if it is the greatest, or an effective reset extends
          * it. */
-        of->said_now = now || is_now || op->said.kills_count == 0;
+        of->said_now = now || is_now || op->decoded.kills_count == 0;
         of->said_then =
-            !op->chosen && (then || of->said_now || counter_reset_equal(&reset, &of->then));
+            !op->omitted && (then || of->said_now || counter_reset_equal(&reset, &of->then));
         now_any = now_any || of->said_now;
         then_any = then_any || of->said_then;
-        if (op->said.kills_count == 0) { /* An ordinary reset covers all its author saw. */
+        if (op->decoded.kills_count == 0) { /* An ordinary reset covers all its author saw. */
             const bool own = reset.seq == ref.seq && msy_actor_equal(&reset.actor, &ref.actor);
             const struct counter_end end = {reset.seq, own ? self.index : UINT32_MAX};
             of->now_end = of->said_now && !counter_up_to(&of->now_end, end.seq, end.index)
@@ -272,7 +272,7 @@ static meshsync_status counter_reset(struct counter *counter, struct msy_undo_op
                                : of->then_end;
         }
     }
-    if (op->chosen) {
+    if (op->omitted) {
         meshsync_status status = counter_chosen_reset(counter, &ref, &self);
         if (status != MESHSYNC_OK) {
             return status;
@@ -328,7 +328,7 @@ static meshsync_status counter_add_compensation(struct counter *counter, struct 
                                                 int64_t delta)
 {
     struct msy_alloc *alloc = counter->at->alloc;
-    const uint32_t kills = op->said.kills_count;
+    const uint32_t kills = op->decoded.kills_count;
     if (kills == 0) {
         return MESHSYNC_OK;
     }
@@ -342,7 +342,7 @@ static meshsync_status counter_add_compensation(struct counter *counter, struct 
         .actor = op->change->actor, .dot = {op->change->lsn, op->op->index}, .delta = delta};
     for (uint32_t i = 0; i < kills; i++) {
         struct counter_reset_ref *name = &counter->names[counter->names_count];
-        msy_back_kill(op->change, &op->said, &name->ref, &name->index);
+        msy_pathlog_next_kill(op->change, &op->decoded, &name->ref, &name->index);
         name->back = counter->backs_count;
         counter->names_count += 1;
     }
@@ -358,20 +358,20 @@ static meshsync_status counter_increment(struct counter *counter, struct msy_und
     int64_t delta = 0;
     bool now = false;
     bool then = false;
-    if (of == NULL && !op->chosen && op->said.kills_count == 0) {
+    if (of == NULL && !op->omitted && op->decoded.kills_count == 0) {
         return MESHSYNC_OK; /* No reset covers the increment, and it stays in effect. */
     }
     of = of != NULL ? of : counter_actor(counter, &op->change->actor);
     if (of == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    msy_cursor_init(&cursor, op->said.payload);
+    msy_cursor_init(&cursor, op->decoded.payload);
     if (!msy_mp_read(&cursor, &head)) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
     memcpy(&delta, &head.number, sizeof delta);
     counter_is_cancelled(counter, of, op, &now, &then);
-    if (!op->chosen) {
+    if (!op->omitted) {
         meshsync_status status = counter_end_run(counter, of);
         if (now && !then) {
             counter_sum(delta, &counter->plus, &counter->minus);
@@ -400,7 +400,7 @@ static meshsync_status counter_visit(void *user, struct msy_undo_op *op, bool *s
         *stop = true;
         return MESHSYNC_OK;
     }
-    switch (op->said.kind) {
+    switch (op->decoded.kind) {
     case MSY_OP_ADD: return counter_increment(counter, op);
     case MSY_OP_RESET: return counter_reset(counter, op);
     default: return MESHSYNC_OK;
@@ -547,16 +547,17 @@ static meshsync_status counter_run(struct counter *counter)
 
 meshsync_status msy_undo_counter(struct msy_undo_path *at)
 {
-    const bool existed = msy_undo_counts(&at->now);
+    const bool existed = msy_undo_has_counter(&at->now);
     const bool changed = at->effect.changed;
     struct counter counter = {.at = at, .exists = existed};
-    if (at->without.by_name) {
-        counter.exists = msy_undo_counts(&at->then);
+    if (at->rewind.undo_by_ref) {
+        counter.exists = msy_undo_has_counter(&at->then);
         counter.differs = msy_leaf_sum(&at->then) != msy_leaf_sum(&at->now);
     }
-    meshsync_status status = at->without.by_name
-                                 ? msy_undo_names(at, counter.differs || counter.exists != existed)
-                                 : counter_run(&counter);
+    meshsync_status status =
+        at->rewind.undo_by_ref
+            ? msy_undo_counter_v2(at, counter.differs || counter.exists != existed)
+            : counter_run(&counter);
     /* Some ops are only bookkeeping. The report counts only changes that reads can observe. */
     at->effect.changed =
         changed || (at->effect.changed && (counter.differs || counter.exists != existed));

@@ -61,7 +61,7 @@ static meshsync_status refs_end(struct refs *refs, struct refs_run *run)
 }
 
 /* Adds an op to its actor's run. The walk goes backwards, so the op becomes the run's first. */
-static meshsync_status refs_put(struct refs *refs, const struct msy_back_change *change,
+static meshsync_status refs_put(struct refs *refs, const struct msy_pathlog_change *change,
                                 uint32_t index)
 {
     const struct msy_undo_dot dot = {change->lsn, index};
@@ -80,8 +80,9 @@ static meshsync_status refs_put(struct refs *refs, const struct msy_back_change 
     return msy_store_forked(refs->at->txn) ? refs_end(refs, run) : MESHSYNC_OK;
 }
 
-static meshsync_status refs_add_v1_undone(struct refs *refs, const struct msy_back_change *change,
-                                          struct msy_back_said *said)
+static meshsync_status refs_add_v1_undone(struct refs *refs,
+                                          const struct msy_pathlog_change *change,
+                                          struct msy_pathlog_decoded *said)
 {
     const bool pairs = said->kind == MSY_OP_RESET;
     for (uint32_t i = pairs ? 1 : 0; i < said->kills_count; i += pairs ? 2 : 1) {
@@ -91,17 +92,17 @@ static meshsync_status refs_add_v1_undone(struct refs *refs, const struct msy_ba
         }
         struct refs_v1_undone *done = &refs->done[refs->done_count++];
         done->kind = pairs ? MSY_OP_ADD : MSY_OP_RESET;
-        msy_back_kill(change, said, &done->low, &done->low_index);
+        msy_pathlog_next_kill(change, said, &done->low, &done->low_index);
         done->high = done->low;
         done->high_index = done->low_index;
         if (pairs) {
-            msy_back_kill(change, said, &done->high, &done->high_index);
+            msy_pathlog_next_kill(change, said, &done->high, &done->high_index);
         }
     }
     return MESHSYNC_OK;
 }
 
-static bool refs_is_v1_undone(const struct refs *refs, const struct msy_back_change *change,
+static bool refs_is_v1_undone(const struct refs *refs, const struct msy_pathlog_change *change,
                               uint32_t index, uint32_t kind)
 {
     for (uint32_t i = 0; i < refs->done_count; i++) {
@@ -116,26 +117,26 @@ static bool refs_is_v1_undone(const struct refs *refs, const struct msy_back_cha
     return false;
 }
 
-static meshsync_status refs_op(struct refs *refs, const struct msy_back_change *change,
-                               const struct msy_back_op *op)
+static meshsync_status refs_op(struct refs *refs, const struct msy_pathlog_change *change,
+                               const struct msy_pathlog_op *op)
 {
     struct msy_undo_path *at = refs->at;
-    struct msy_back_said said;
+    struct msy_pathlog_decoded said;
     bool named = false;
     bool freed = false;
-    msy_back_read(change, op, &said);
+    msy_pathlog_read(change, op, &said);
     if (said.kind != MSY_OP_ADD && said.kind != MSY_OP_RESET) {
         return MESHSYNC_OK;
     }
     refs->switches = refs->switches || msy_undo_switches(at->undo, change->lsn);
     /* An undo that stays in effect may already revert this op. */
-    meshsync_status status = msy_without_named(&at->without, change, op->index, &named);
+    meshsync_status status = msy_rewind_is_undone(&at->rewind, change, op->index, &named);
     if (status == MESHSYNC_OK) {
-        status = msy_without_freed(&at->without, change, op->index, &freed);
+        status = msy_rewind_is_reenabled(&at->rewind, change, op->index, &freed);
     }
-    const bool in_effect = status == MESHSYNC_OK && !named && change->counts;
-    const bool undoes = msy_without_is_undo(said.kind, said.kills_count, said.payload);
-    if (!msy_undo_has(at->undo, change->lsn) ||
+    const bool in_effect = status == MESHSYNC_OK && !named && change->authorized;
+    const bool undoes = msy_rewind_is_undo(said.kind, said.kills_count, said.payload);
+    if (!msy_undo_omits(at->undo, change->lsn) ||
         refs_is_v1_undone(refs, change, op->index, said.kind)) {
         struct refs_run *run = refs_find(refs, &change->actor);
         refs->needed = refs->needed || freed;
@@ -158,13 +159,13 @@ static meshsync_status refs_check_older(struct refs *refs)
 {
     const struct msy_undo_path *at = refs->at;
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < at->without.runs_count && !refs->needed; i++) {
-        const struct msy_without_run *run = &at->without.runs[i];
+    for (uint32_t i = 0; i < at->rewind.runs_count && !refs->needed; i++) {
+        const struct msy_rewind_run *run = &at->rewind.runs[i];
         uint8_t prefix[8];
         uint64_t lsn = 0;
         if (!run->counts) {
             msy_put_be64(prefix, run->low.hash_prefix);
-            status = msy_history_find(at->txn, at->without.back.space, &run->low.actor,
+            status = msy_history_find(at->txn, at->rewind.pathlog.space, &run->low.actor,
                                       run->low.seq, prefix, &lsn);
             refs->needed = status != MESHSYNC_OK || lsn < at->undo->from;
         }
@@ -178,13 +179,13 @@ static meshsync_status refs_find_all(struct refs *refs)
     uint64_t lsn = at->now.last_lsn;
     meshsync_status status = MESHSYNC_OK;
     while (lsn >= at->undo->from && lsn != 0 && status == MESHSYNC_OK) {
-        struct msy_back_change *found = NULL;
-        const struct msy_back_op *ops = NULL;
+        struct msy_pathlog_change *found = NULL;
+        const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
-        status = msy_back_change(&at->without.back, lsn, &found);
+        status = msy_pathlog_change(&at->rewind.pathlog, lsn, &found);
         lsn = 0;
         if (status == MESHSYNC_OK) {
-            msy_back_ops(found, msy_key_name(at->schema.name), at->path, &ops, &count);
+            msy_pathlog_ops(found, msy_key_name(at->schema.name), at->path, &ops, &count);
         }
         for (uint32_t i = count; i > 0 && status == MESHSYNC_OK; i--) {
             lsn = ops[i - 1].before > lsn ? ops[i - 1].before : lsn;
@@ -197,7 +198,7 @@ static meshsync_status refs_find_all(struct refs *refs)
     return status;
 }
 
-meshsync_status msy_undo_names(struct msy_undo_path *at, bool differs)
+meshsync_status msy_undo_counter_v2(struct msy_undo_path *at, bool differs)
 {
     static const uint8_t nothing = 0x90; /* An empty array: the reset states no sums. */
     struct refs refs = {.at = at};

@@ -33,7 +33,7 @@ meshsync_status msy_undo_mark(struct msy_undo *undo, uint64_t lsn, uint8_t flags
     return MESHSYNC_OK;
 }
 
-bool msy_undo_has(const struct msy_undo *undo, uint64_t lsn)
+bool msy_undo_omits(const struct msy_undo *undo, uint64_t lsn)
 {
     const uint8_t flags = msy_undo_flags(undo, lsn);
     return (flags & (MSY_UNDO_OFF | MSY_UNDO_RECORDED)) != 0 &&
@@ -64,7 +64,7 @@ meshsync_status msy_undo_dot_add(struct msy_undo_path *at, struct msy_undo_dots 
     return msy_undo_dots_add(at->alloc, dots, lsn, index);
 }
 
-bool msy_undo_counts(const struct msy_leaf *leaf)
+bool msy_undo_has_counter(const struct msy_leaf *leaf)
 {
     struct msy_leaf counter = *leaf;
     counter.entries_count = 0;
@@ -77,13 +77,13 @@ static void undo_count_ref(struct msy_undo_path *at, uint64_t lsn)
     uint64_t *slot = &at->refs[lsn % MSY_UNDO_REF_SLOTS];
     at->refs_count += *slot == lsn ? 0 : 1;
     *slot = lsn;
-    at->names_count += 1;
+    at->dots_count += 1;
 }
 
 static bool undo_fits(const struct msy_undo_path *at)
 {
     const size_t bytes = at->request->bytes.len + (size_t)at->refs_count * UNDO_REF_BYTES +
-                         (size_t)at->names_count * UNDO_DOT_BYTES;
+                         (size_t)at->dots_count * UNDO_DOT_BYTES;
     const uint32_t ops = at->request->intents_count;
     /* Data ops must leave space for the step's undo record. */
     const bool spare =
@@ -91,7 +91,7 @@ static bool undo_fits(const struct msy_undo_path *at)
         (ops < MESHSYNC_TXN_OPS_MAX && at->collections_count < MSY_CHANGE_COLLECTIONS_MAX &&
          at->request->bytes.len + UNDO_RECORD_BYTES <= MESHSYNC_TXN_BYTES_MAX);
     return spare && at->refs_count <= MSY_CHANGE_REFS_MAX &&
-           at->names_count <= MSY_CHANGE_KILLS_MAX &&
+           at->dots_count <= MSY_CHANGE_KILLS_MAX &&
            (ops <= at->undo->ops_max || at->request_begun == 0) &&
            bytes <= MESHSYNC_TXN_BYTES_MAX + UNDO_SLACK_BYTES / 2;
 }
@@ -109,7 +109,7 @@ meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync
     const size_t start = msy_buf_begin(context);
     (void)msy_buf_append_varint(context, kind);
     /* Concurrent undo records do not conflict, so the record has no precondition. */
-    (void)msy_buf_append_varint(context, intent.collection.len > 0 ? at->looked_lsn : INT64_MAX);
+    (void)msy_buf_append_varint(context, intent.collection.len > 0 ? at->read_lsn : INT64_MAX);
     for (uint32_t i = 0; i < at->dots.count; i++) {
         (void)msy_buf_append_varint(context, at->dots.items[i].lsn);
         (void)msy_buf_append_varint(context, at->dots.items[i].index);
@@ -156,15 +156,15 @@ meshsync_status msy_undo_wrote(struct msy_undo_path *at, uint64_t lsn, bool *wro
 meshsync_status msy_undo_follows(struct msy_undo_path *at, uint64_t later, uint64_t earlier,
                                  bool *follows)
 {
-    if (!at->has_seen) {
-        at->has_seen = true;
+    if (!at->has_causality) {
+        at->has_causality = true;
         meshsync_status status =
-            msy_seen_init(&at->seen, at->alloc, at->txn, at->undo->space, at->undo->from);
+            msy_causality_init(&at->causality, at->alloc, at->txn, at->undo->space, at->undo->from);
         if (status != MESHSYNC_OK) {
             return status;
         }
     }
-    return msy_seen_follows(&at->seen, later, earlier, follows);
+    return msy_causality_follows(&at->causality, later, earlier, follows);
 }
 
 meshsync_status msy_undo_ops(struct msy_undo_path *at, meshsync_bytes path, uint64_t lsn,
@@ -174,21 +174,21 @@ meshsync_status msy_undo_ops(struct msy_undo_path *at, meshsync_bytes path, uint
     meshsync_status status = MESHSYNC_OK;
     bool stop = false;
     while (lsn != 0 && lsn >= down_to && !stop && status == MESHSYNC_OK) {
-        struct msy_back_change *found = NULL;
-        const struct msy_back_op *ops = NULL;
+        struct msy_pathlog_change *found = NULL;
+        const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
         uint64_t before = 0;
-        status = msy_back_change(&at->without.back, lsn, &found);
+        status = msy_pathlog_change(&at->rewind.pathlog, lsn, &found);
         if (status == MESHSYNC_OK) {
-            msy_back_ops(found, collection, path, &ops, &count);
+            msy_pathlog_ops(found, collection, path, &ops, &count);
         }
         for (uint32_t i = count; i > 0 && !stop && status == MESHSYNC_OK; i--) {
             struct msy_undo_op op = {
-                .change = found, .op = &ops[i - 1], .chosen = msy_undo_has(at->undo, lsn)};
-            msy_back_read(found, op.op, &op.said);
+                .change = found, .op = &ops[i - 1], .omitted = msy_undo_omits(at->undo, lsn)};
+            msy_pathlog_read(found, op.op, &op.decoded);
             before = op.op->before > before ? op.op->before : before;
             /* Skip excluded changes. */
-            status = found->counts ? visit(user, &op, &stop) : MESHSYNC_OK;
+            status = found->authorized ? visit(user, &op, &stop) : MESHSYNC_OK;
         }
         lsn = before;
     }
@@ -207,7 +207,7 @@ meshsync_status msy_undo_ops_at(struct msy_undo_path *at, meshsync_bytes key, ms
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     msy_leaf_init(&leaf, at->alloc);
-    status = msy_store_doubt_leaf(at->txn, key, msy_leaf_read(&leaf, key, value));
+    status = msy_store_flag_leaf(at->txn, key, msy_leaf_read(&leaf, key, value));
     const uint64_t last = leaf.last_lsn;
     msy_leaf_fini(&leaf);
     return status == MESHSYNC_OK ? msy_undo_ops(at, path, last, at->undo->from, visit, user)

@@ -24,10 +24,10 @@ struct msy_undo_path {
     struct msy_alloc *alloc;
     struct msy_store_txn *txn;
     struct msy_request *request;
-    uint64_t looked_lsn; /* Last LSN of the log when the step began. */
-    struct msy_without without;
-    struct msy_seen seen; /* Built on first use. */
-    bool has_seen;
+    uint64_t read_lsn; /* Last LSN of the log when the step began. */
+    struct msy_rewind rewind;
+    struct msy_causality causality; /* Built on first use. */
+    bool has_causality;
     uint32_t collection;       /* Number of the current collection. */
     struct msy_schema schema;  /* Schema of the current collection. */
     meshsync_bytes key, path;  /* The state key, and the path within it. */
@@ -45,7 +45,7 @@ struct msy_undo_path {
     struct msy_undo_dots later;
     struct msy_buf context, payload;
     uint64_t refs[MSY_UNDO_REF_SLOTS]; /* Hash table of the LSNs that the request references. */
-    uint32_t refs_count, names_count;
+    uint32_t refs_count, dots_count;
     uint32_t collections_count, collection_written; /* Number of collections in the request, and the
                                                        last one written. */
     struct msy_change_header *header;               /* Owned; too large for a stack frame. */
@@ -58,7 +58,7 @@ uint8_t msy_undo_flags(const struct msy_undo *undo, uint64_t lsn);
 /* Sets flags on a change, and lowers undo->from to its LSN if necessary. */
 meshsync_status msy_undo_mark(struct msy_undo *undo, uint64_t lsn, uint8_t flags);
 /* Returns true if the replay of the current path omits the change at an LSN. */
-bool msy_undo_has(const struct msy_undo *undo, uint64_t lsn);
+bool msy_undo_omits(const struct msy_undo *undo, uint64_t lsn);
 /* Returns true if this undo enables or disables the write at an LSN. */
 bool msy_undo_switches(const struct msy_undo *undo, uint64_t lsn);
 meshsync_status msy_undo_dots_add(struct msy_alloc *alloc, struct msy_undo_dots *dots, uint64_t lsn,
@@ -66,7 +66,7 @@ meshsync_status msy_undo_dots_add(struct msy_alloc *alloc, struct msy_undo_dots 
 
 /* Loads the earlier undos from undo->from on, and lowers undo->from to their oldest target
  * (record.c). */
-meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_back *back, uint64_t watermark);
+meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_pathlog *back, uint64_t watermark);
 /* Computes the MSY_UNDO_OFF and MSY_UNDO_WAS_OFF flags for the current path. */
 void msy_undo_resolve(struct msy_undo_path *at);
 /* Prepends this undo's record to the request. If complete is set, this is the last step and the
@@ -89,10 +89,10 @@ meshsync_status msy_undo_wrote(struct msy_undo_path *at, uint64_t lsn, bool *wro
 
 /* An op in the history of a path. */
 struct msy_undo_op {
-    const struct msy_back_change *change;
-    const struct msy_back_op *op;
-    struct msy_back_said said;
-    bool chosen; /* The replay omits this op. */
+    const struct msy_pathlog_change *change;
+    const struct msy_pathlog_op *op;
+    struct msy_pathlog_decoded decoded;
+    bool omitted; /* The replay omits this op. */
 };
 /* Visitor for the ops of a path. Setting *stop ends the walk. A visitor must not load other changes
  * through the cache of the rewind. */
@@ -110,11 +110,11 @@ meshsync_status msy_undo_ops_above(struct msy_undo_path *at, msy_undo_visit visi
 /* Writes the ops that undo values, set elements and markers at the current path (values.c). */
 meshsync_status msy_undo_values(struct msy_undo_path *at);
 /* Returns true if the leaf has a counter that is visible to reads. */
-bool msy_undo_counts(const struct msy_leaf *leaf);
+bool msy_undo_has_counter(const struct msy_leaf *leaf);
 /* Writes the ops that undo the counter at the current path (counter_v1.c). */
 meshsync_status msy_undo_counter(struct msy_undo_path *at);
 /* The part of msy_undo_counter() for version 2 spaces (counter_v2.c). differs is true if the
  * replayed counter reads differently from the current one. */
-meshsync_status msy_undo_names(struct msy_undo_path *at, bool differs);
+meshsync_status msy_undo_counter_v2(struct msy_undo_path *at, bool differs);
 
 #endif

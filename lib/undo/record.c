@@ -19,7 +19,7 @@ enum { RECORD_TOKEN_TIPS_MAX = 10 };
 
 struct record_read {
     struct msy_undo *undo;
-    struct msy_back *back;
+    struct msy_pathlog *back;
     struct msy_undo_record record;
     uint64_t oldest; /* LSN of the oldest target. */
 };
@@ -44,11 +44,12 @@ static meshsync_status record_target(struct record_read *at, const struct msy_ac
     return msy_undo_dots_add(undo->alloc, &undo->targets, lsn, 0);
 }
 
-static meshsync_status record_from_op(struct record_read *at, const struct msy_back_change *change,
-                                      const struct msy_back_op *op, size_t word_len)
+static meshsync_status record_from_op(struct record_read *at,
+                                      const struct msy_pathlog_change *change,
+                                      const struct msy_pathlog_op *op, size_t word_len)
 {
-    struct msy_back_said said;
-    msy_back_read(change, op, &said);
+    struct msy_pathlog_decoded said;
+    msy_pathlog_read(change, op, &said);
     const meshsync_bytes scope = {said.path.data + word_len, said.path.len - word_len};
     if (scope.len > 0) { /* Collection and key prefix. Lengths exclude the end marks. */
         const size_t len = msy_path_first_bytes(scope);
@@ -61,8 +62,8 @@ static meshsync_status record_from_op(struct record_read *at, const struct msy_b
         struct msy_ref high;
         uint32_t index = 0;
         uint8_t hash[8];
-        msy_back_kill(change, &said, &low, &index);
-        msy_back_kill(change, &said, &high, &index);
+        msy_pathlog_next_kill(change, &said, &low, &index);
+        msy_pathlog_next_kill(change, &said, &high, &index);
         msy_put_be64(hash, high.hash_prefix);
         for (; low.seq <= high.seq && status == MESHSYNC_OK; low.seq++) {
             status = record_target(at, &high.actor, low.seq, low.seq == high.seq ? hash : NULL);
@@ -95,7 +96,7 @@ static meshsync_status record_from_note(struct record_read *at, meshsync_bytes n
     return status;
 }
 
-static meshsync_status record_add(struct msy_undo *undo, struct msy_back *back, uint64_t lsn,
+static meshsync_status record_add(struct msy_undo *undo, struct msy_pathlog *back, uint64_t lsn,
                                   meshsync_bytes note, uint64_t watermark)
 {
     const meshsync_bytes word = msy_bytes(MSY_UNDO_NOTE "\0\1", sizeof MSY_UNDO_NOTE + 1);
@@ -105,14 +106,14 @@ static meshsync_status record_add(struct msy_undo *undo, struct msy_back *back, 
                                         .first = undo->targets.count,
                                         .scope_at = (uint32_t)undo->scopes.len},
                              .oldest = lsn};
-    struct msy_back_change *change = NULL;
-    const struct msy_back_op *ops = NULL;
+    struct msy_pathlog_change *change = NULL;
+    const struct msy_pathlog_op *ops = NULL;
     uint32_t count = 0;
-    meshsync_status status = msy_back_change(back, lsn, &change);
-    if (status != MESHSYNC_OK || !change->counts) {
+    meshsync_status status = msy_pathlog_change(back, lsn, &change);
+    if (status != MESHSYNC_OK || !change->authorized) {
         return status;
     }
-    msy_back_below(change, msy_key_name(""), word, &ops, &count);
+    msy_pathlog_below(change, msy_key_name(""), word, &ops, &count);
     status = count > 0 ? record_from_op(&at, change, ops, word.len) : record_from_note(&at, note);
     if (status != MESHSYNC_OK || at.oldest < watermark) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -142,7 +143,7 @@ static meshsync_status record_erasures(struct msy_undo *undo, struct msy_store_t
     return status;
 }
 
-meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_back *back, uint64_t watermark)
+meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_pathlog *back, uint64_t watermark)
 {
     struct msy_change_header *header =
         (struct msy_change_header *)msy_new(undo->alloc, sizeof *header);

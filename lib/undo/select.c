@@ -23,8 +23,8 @@ struct select_device {
 struct selector {
     struct msy_undo *undo;
     struct msy_store_txn *txn;
-    const struct msy_undo_choice *choice;
-    struct msy_floor watermark;
+    const struct msy_undo_filter *choice;
+    struct msy_watermark watermark;
     struct msy_change_header *header; /* Owned; too large for a stack frame. */
     struct select_device *devices;    /* Owned. Indexed by the last byte of the actor id. */
     uint8_t prefix[MSY_KEY_BYTES_MAX];
@@ -68,7 +68,7 @@ static meshsync_status select_put(struct msy_undo *undo, uint64_t lsn)
 
 static meshsync_status select_commits(struct selector *at, meshsync_error *error)
 {
-    const struct msy_undo_choice *choice = at->choice;
+    const struct msy_undo_filter *choice = at->choice;
     for (uint32_t i = 0; i < choice->commits_count; i++) {
         uint64_t lsn = 0;
         meshsync_status status =
@@ -111,7 +111,7 @@ static meshsync_status select_stub(struct selector *at, uint64_t lsn,
 {
     struct msy_tip name;
     bool is = true;
-    msy_record_name(record, &name);
+    msy_record_stub_tip(record, &name);
     at->header->actor = name.actor;
     if (lsn >= at->watermark.past) {
         return MESHSYNC_OK; /* A peer compacted the change; this node never had it. */
@@ -127,7 +127,7 @@ static meshsync_status select_stub(struct selector *at, uint64_t lsn,
 /* Selects the change at an LSN if it matches. Returns E_END if no earlier change can match. */
 static meshsync_status select_change(struct selector *at, uint64_t lsn)
 {
-    const struct msy_undo_choice *choice = at->choice;
+    const struct msy_undo_filter *choice = at->choice;
     struct msy_record record;
     bool is = true;
     meshsync_status status = msy_history_record_raw(at->txn, lsn, &record);
@@ -141,7 +141,7 @@ static meshsync_status select_change(struct selector *at, uint64_t lsn)
     if (record.space != at->undo->space) {
         return MESHSYNC_OK;
     }
-    if (msy_record_forgotten(&record)) {
+    if (msy_record_is_stub(&record)) {
         return select_stub(at, lsn, &record);
     }
     status = msy_store_suspect(at->txn, lsn, msy_control_header(&record, at->header));
@@ -200,7 +200,7 @@ static meshsync_status select_add_range(struct msy_undo *undo, meshsync_bytes ke
  * a value replaces the fields below it. The change has no op for entries that an earlier undo or
  * delete had already removed, but those entries may need to be restored. */
 static meshsync_status select_path(struct selector *at, const struct msy_schema *schema,
-                                   const struct msy_back_said *decoded)
+                                   const struct msy_pathlog_decoded *decoded)
 {
     struct msy_undo *undo = at->undo;
     const bool nested = schema->type == MESHSYNC_MAP && undo->records_count > 0;
@@ -221,7 +221,7 @@ static meshsync_status select_path(struct selector *at, const struct msy_schema 
 
 /* Lists the paths that one change touched. Sets *any if one of them matches the collection and
  * prefix. */
-static meshsync_status select_ops(struct selector *at, const struct msy_back_change *change,
+static meshsync_status select_ops(struct selector *at, const struct msy_pathlog_change *change,
                                   bool *any)
 {
     const meshsync_bytes only = at->choice->collection;
@@ -229,9 +229,9 @@ static meshsync_status select_ops(struct selector *at, const struct msy_back_cha
     struct msy_schema schema = {.collection = 0};
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
-        const struct msy_back_op *op = &change->ops[i];
+        const struct msy_pathlog_op *op = &change->ops[i];
         const meshsync_bytes name = change->collections[op->collection];
-        struct msy_back_said decoded;
+        struct msy_pathlog_decoded decoded;
         if (name.len == 0 || (only.len > 0 && !msy_bytes_equal(name, only))) {
             continue;
         }
@@ -241,7 +241,7 @@ static meshsync_status select_ops(struct selector *at, const struct msy_back_cha
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Not readable. */
             collection = op->collection;
         }
-        msy_back_read(change, op, &decoded);
+        msy_pathlog_read(change, op, &decoded);
         if (schema.collection != 0 && decoded.path.len >= at->prefix_len &&
             memcmp(decoded.path.data, at->prefix, at->prefix_len) == 0) {
             *any = true;
@@ -252,7 +252,7 @@ static meshsync_status select_ops(struct selector *at, const struct msy_back_cha
 }
 
 /* Adds a selected change to the runs that the undo record lists. */
-static meshsync_status select_extend(struct selector *at, const struct msy_back_change *change)
+static meshsync_status select_extend(struct selector *at, const struct msy_pathlog_change *change)
 {
     struct msy_undo_dots *runs = &at->undo->runs;
     struct select_device *device =
@@ -276,31 +276,31 @@ static meshsync_status select_extend(struct selector *at, const struct msy_back_
 static meshsync_status select_ranges(struct selector *at)
 {
     struct msy_undo *undo = at->undo;
-    struct msy_back back;
-    msy_back_init(&back, undo->alloc, at->txn, undo->space);
+    struct msy_pathlog back;
+    msy_pathlog_init(&back, undo->alloc, at->txn, undo->space);
     meshsync_status status = msy_undo_load(undo, &back, at->watermark.past);
     for (uint64_t lsn = undo->from; lsn <= undo->last && status == MESHSYNC_OK; lsn++) {
         const uint8_t flags = msy_undo_flags(undo, lsn);
-        struct msy_back_change *change = NULL;
+        struct msy_pathlog_change *change = NULL;
         bool any = (flags & MSY_UNDO_RECORDED) != 0 && at->choice->collection.len == 0 &&
                    at->prefix_len == 0;
         if ((flags & MSY_UNDO_AFFECTED) == 0) {
             continue;
         }
-        status = msy_back_change(&back, lsn, &change);
+        status = msy_pathlog_change(&back, lsn, &change);
         status = status == MESHSYNC_OK ? select_ops(at, change, &any) : status;
         if (status == MESHSYNC_OK && (flags & MSY_UNDO_SELECTED) != 0) {
-            undo->told.changes += any ? 1 : 0;
+            undo->report.changes += any ? 1 : 0;
             status = select_extend(at, change);
         }
     }
-    msy_back_fini(&back);
+    msy_pathlog_fini(&back);
     return status;
 }
 
 /* Builds the path of the undo record: "undo", followed by the collection and the prefix if either
  * is set. No record is written if the path or the list of runs is too long. */
-static void select_record(struct msy_undo *undo, const struct msy_undo_choice *choice)
+static void select_record(struct msy_undo *undo, const struct msy_undo_filter *choice)
 {
     const meshsync_bytes parts[] = {msy_key_name(MSY_UNDO_NOTE), choice->collection,
                                     choice->prefix};
@@ -397,7 +397,7 @@ static meshsync_status select_sort(struct msy_undo *undo)
 
 static meshsync_status select_run(struct selector *at, meshsync_error *error)
 {
-    const struct msy_undo_choice *choice = at->choice;
+    const struct msy_undo_filter *choice = at->choice;
     struct msy_schema schema;
     if (choice->collection.len > 0) {
         meshsync_status status =
@@ -415,7 +415,7 @@ static meshsync_status select_run(struct selector *at, meshsync_error *error)
                                 choice->prefix)) {
         return msy_fail(error, MESHSYNC_E_LIMIT, "the prefix is longer than any key");
     }
-    meshsync_status status = msy_floor_read(at->txn, at->undo->space, &at->watermark);
+    meshsync_status status = msy_watermark_read(at->txn, at->undo->space, &at->watermark);
     if (status == MESHSYNC_OK) {
         status = select_changes(at, error);
     }
@@ -423,7 +423,8 @@ static meshsync_status select_run(struct selector *at, meshsync_error *error)
         return status;
     }
     /* Reject changes before the watermark: the values that they replaced may be compacted. */
-    status = msy_since_check(at->txn, at->undo->space, MSY_FLOORS_ALL, at->undo->from, error);
+    status =
+        msy_horizon_check(at->txn, at->undo->space, MSY_WATERMARKS_HIGHEST, at->undo->from, error);
     if (status == MESHSYNC_OK) {
         status = select_ranges(at);
     }
@@ -434,8 +435,8 @@ static meshsync_status select_run(struct selector *at, meshsync_error *error)
     return status == MESHSYNC_OK ? select_sort(at->undo) : status;
 }
 
-meshsync_status msy_undo_choose(struct msy_undo *undo, struct msy_store_txn *txn,
-                                const struct msy_undo_choice *choice, meshsync_error *error)
+meshsync_status msy_undo_select(struct msy_undo *undo, struct msy_store_txn *txn,
+                                const struct msy_undo_filter *choice, meshsync_error *error)
 {
     struct selector at = {.undo = undo, .txn = txn, .choice = choice};
     at.header = (struct msy_change_header *)msy_new(undo->alloc, sizeof *at.header);

@@ -9,7 +9,7 @@
 
 static bool undo_includes(const void *user, uint64_t lsn, bool holds)
 {
-    return holds && !msy_undo_has((const struct msy_undo *)user, lsn);
+    return holds && !msy_undo_omits((const struct msy_undo *)user, lsn);
 }
 
 static meshsync_status undo_enter(struct msy_undo_path *at, meshsync_bytes key)
@@ -39,7 +39,7 @@ static meshsync_status undo_visit_replacing(void *user, struct msy_undo_op *op, 
 {
     struct msy_undo_path *at = (struct msy_undo_path *)user;
     (void)stop;
-    return !op->chosen && (op->said.kind == MSY_OP_VALUE || op->said.kind == MSY_OP_CLEAR)
+    return !op->omitted && (op->decoded.kind == MSY_OP_VALUE || op->decoded.kind == MSY_OP_CLEAR)
                ? msy_undo_dot_add(at, &at->later, op->change->lsn, 0)
                : MESHSYNC_OK;
 }
@@ -51,13 +51,13 @@ static meshsync_status undo_visit_kept(void *user, struct msy_undo_op *op, bool 
     struct msy_undo_path *at = (struct msy_undo_path *)user;
     const uint64_t lsn = op->change->lsn;
     const bool resets =
-        op->said.kind == MSY_OP_RESET ||
-        (op->said.kind == MSY_OP_ADD && (op->said.kills_count > 0 || at->killers.count > 0));
+        op->decoded.kind == MSY_OP_RESET ||
+        (op->decoded.kind == MSY_OP_ADD && (op->decoded.kills_count > 0 || at->killers.count > 0));
     meshsync_status status = MESHSYNC_OK;
     bool seen = false;
     (void)stop;
     for (uint32_t i = 0;
-         op->chosen && resets && i < at->later.count && !seen && status == MESHSYNC_OK; i++) {
+         op->omitted && resets && i < at->later.count && !seen && status == MESHSYNC_OK; i++) {
         status = msy_undo_follows(at, at->later.items[i].lsn, lsn, &seen);
     }
     return seen ? msy_undo_dot_add(at, &at->killers, lsn, 0) : status;
@@ -75,7 +75,7 @@ static void undo_toggle_kept(struct msy_undo_path *at, uint8_t flag)
 static meshsync_status undo_replay(struct msy_undo_path *at, meshsync_bytes value)
 {
     meshsync_status status = msy_leaf_read(&at->then, at->key, value);
-    return status == MESHSYNC_OK ? msy_without(&at->without, at->key, &at->then) : status;
+    return status == MESHSYNC_OK ? msy_rewind(&at->rewind, at->key, &at->then) : status;
 }
 
 static meshsync_status undo_counter(struct msy_undo_path *at, meshsync_bytes value)
@@ -92,7 +92,7 @@ static meshsync_status undo_counter(struct msy_undo_path *at, meshsync_bytes val
     if (status == MESHSYNC_OK && at->killers.count > 0) {
         status = undo_replay(at, value);
     }
-    at->effect.existed = at->effect.existed || msy_undo_counts(&at->now);
+    at->effect.existed = at->effect.existed || msy_undo_has_counter(&at->now);
     status = status == MESHSYNC_OK ? msy_undo_counter(at) : status;
     undo_toggle_kept(at, 0);
     return status;
@@ -103,11 +103,11 @@ static meshsync_status undo_counter(struct msy_undo_path *at, meshsync_bytes val
 /* The facts about the current path's history that the report needs. */
 struct undo_history {
     struct msy_undo *undo;
-    uint64_t selected; /* LSN of the newest selected op, or 0. */
-    uint64_t standing; /* LSN of the newest effective op that replaces the data, ignoring
-                          erasures. */
-    bool value;        /* That op wrote a value. */
-    uint64_t erasure;  /* LSN of the newest erasure. */
+    uint64_t selected;  /* LSN of the newest selected op, or 0. */
+    uint64_t effective; /* LSN of the newest effective op that replaces the data, ignoring
+                           erasures. */
+    bool value;         /* That op wrote a value. */
+    uint64_t erasure;   /* LSN of the newest erasure. */
 };
 
 static meshsync_status undo_visit_history(void *user, struct msy_undo_op *op, bool *stop)
@@ -117,15 +117,15 @@ static meshsync_status undo_visit_history(void *user, struct msy_undo_op *op, bo
     const uint64_t lsn = op->change->lsn;
     const uint8_t flags = msy_undo_flags(undo, lsn);
     undo->switches = undo->switches || msy_undo_switches(undo, lsn);
-    if ((flags & MSY_UNDO_SELECTED) != 0 && op->said.kind != MSY_OP_CLEAR &&
+    if ((flags & MSY_UNDO_SELECTED) != 0 && op->decoded.kind != MSY_OP_CLEAR &&
         history->selected == 0) {
         history->selected = lsn;
     }
     if ((flags & MSY_UNDO_ERASURE) != 0) {
         history->erasure = lsn > history->erasure ? lsn : history->erasure;
-    } else if (!op->chosen && op->said.kind != MSY_OP_ADD && history->standing == 0) {
-        history->standing = lsn;
-        history->value = op->op->blank || op->said.kind == MSY_OP_VALUE;
+    } else if (!op->omitted && op->decoded.kind != MSY_OP_ADD && history->effective == 0) {
+        history->effective = lsn;
+        history->value = op->op->redacted || op->decoded.kind == MSY_OP_VALUE;
     }
     *stop = lsn < undo->from;
     return MESHSYNC_OK;
@@ -150,7 +150,7 @@ static meshsync_status undo_count_removal(struct msy_undo_path *at)
     return msy_buf_append(removals, &removal, sizeof removal);
 }
 
-static meshsync_status undo_report(struct msy_undo_path *at, struct msy_undo_told *report)
+static meshsync_status undo_report(struct msy_undo_path *at, struct msy_undo_report *report)
 {
     const struct msy_undo_effect *effect = &at->effect;
     struct undo_history history = {.undo = at->undo};
@@ -160,7 +160,7 @@ static meshsync_status undo_report(struct msy_undo_path *at, struct msy_undo_tol
     if (status == MESHSYNC_OK && (!effect->changed || !effect->exists)) {
         status = msy_undo_ops_above(at, undo_visit_replacing, at);
     }
-    uint64_t newest = history.standing;
+    uint64_t newest = history.effective;
     for (uint32_t i = 0; i < at->later.count; i++) {
         const uint64_t lsn = at->later.items[i].lsn;
         uint64_t *max =
@@ -169,7 +169,7 @@ static meshsync_status undo_report(struct msy_undo_path *at, struct msy_undo_tol
     }
     /* True if a value would be restored but was erased, either by a selected erasure or by one that
      * follows the selection. */
-    const bool erased = history.value && newest == history.standing && history.erasure > newest &&
+    const bool erased = history.value && newest == history.effective && history.erasure > newest &&
                         ((msy_undo_flags(at->undo, history.erasure) & MSY_UNDO_SELECTED) != 0 ||
                          history.erasure > history.selected);
     const bool lost = effect->lost || (erased && !effect->exists);
@@ -196,7 +196,7 @@ static meshsync_status undo_report(struct msy_undo_path *at, struct msy_undo_tol
  * CLEAR that is not omitted is an erasure. */
 static bool undo_removed_above(const struct msy_undo_path *at)
 {
-    const struct msy_without_clears *removals = &at->without.removals;
+    const struct msy_rewind_clears *removals = &at->rewind.removals;
     bool removed = removals->undone;
     for (uint32_t i = 0; i < removals->count && !removed; i++) {
         removed = (msy_undo_flags(at->undo, removals->items[i].lsn) & MSY_UNDO_SELECTED) != 0;
@@ -205,7 +205,7 @@ static bool undo_removed_above(const struct msy_undo_path *at)
 }
 
 static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, meshsync_bytes value,
-                                 struct msy_undo_told *report)
+                                 struct msy_undo_report *report)
 {
     const size_t bytes = at->request->bytes.len;
     const uint32_t intents = at->request->intents_count;
@@ -214,7 +214,7 @@ static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, m
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* It has no schema. */
     }
-    status = msy_store_doubt_leaf(at->txn, key, msy_leaf_read(&at->now, key, value));
+    status = msy_store_flag_leaf(at->txn, key, msy_leaf_read(&at->now, key, value));
     if (status == MESHSYNC_OK && at->now.last_lsn < at->undo->from &&
         msy_path_first_bytes(at->path) == at->path.len) {
         return MESHSYNC_OK; /* The path is unchanged and has no ancestors. */
@@ -255,25 +255,25 @@ static meshsync_status undo_path_init(struct msy_undo_path *at, struct msy_undo 
                  (size_t)MSY_CHANGE_KILLS_MAX * 2 * MSY_VARINT_BYTES_MAX);
     msy_buf_init(&at->payload, undo->alloc, MESHSYNC_VALUE_BYTES_MAX);
     at->header = (struct msy_change_header *)msy_new(undo->alloc, sizeof *at->header);
-    meshsync_status status = msy_without_init(&at->without, undo->alloc, txn, undo->space);
-    at->without.from = undo->from;
-    at->without.counts = undo_includes;
-    at->without.user = undo;
+    meshsync_status status = msy_rewind_init(&at->rewind, undo->alloc, txn, undo->space);
+    at->rewind.from = undo->from;
+    at->rewind.counts = undo_includes;
+    at->rewind.user = undo;
     if (status != MESHSYNC_OK || at->header == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    if (undo->from < at->without.past) {
+    if (undo->from < at->rewind.horizon) {
         return MESHSYNC_E_FORGOTTEN; /* Compacted since the changes were selected. */
     }
-    return msy_history_last_lsn(txn, &at->looked_lsn);
+    return msy_history_last_lsn(txn, &at->read_lsn);
 }
 
 static void undo_path_free(struct msy_undo_path *at)
 {
     struct msy_alloc *alloc = at->alloc;
-    msy_without_fini(&at->without);
-    if (at->has_seen) {
-        msy_seen_fini(&at->seen);
+    msy_rewind_fini(&at->rewind);
+    if (at->has_causality) {
+        msy_causality_fini(&at->causality);
     }
     msy_leaf_fini(&at->now);
     msy_leaf_fini(&at->then);
@@ -345,7 +345,7 @@ static meshsync_status undo_finish_step(struct msy_undo *undo, struct msy_undo_p
         undo->finished = false;
     }
     at->refs_count = 0; /* Space for an empty record was reserved. */
-    at->names_count = 0;
+    at->dots_count = 0;
     return intents > 0 ? msy_undo_write_record(at, false) : MESHSYNC_OK;
 }
 
@@ -377,16 +377,16 @@ meshsync_status msy_undo_step(struct msy_undo *undo, struct msy_store_txn *txn,
 
 void msy_undo_done(struct msy_undo *undo)
 {
-    undo->told.changed += undo->step.changed;
-    undo->told.restored += undo->step.restored;
-    undo->told.left += undo->step.left;
-    undo->told.lost += undo->step.lost;
-    undo->told.added += undo->step.added;
+    undo->report.changed += undo->step.changed;
+    undo->report.restored += undo->step.restored;
+    undo->report.left += undo->step.left;
+    undo->report.lost += undo->step.lost;
+    undo->report.added += undo->step.added;
     undo->ops_max =
         undo->ops_max > MESHSYNC_TXN_OPS_MAX / 2 ? MESHSYNC_TXN_OPS_MAX : undo->ops_max * 2;
 }
 
-void msy_undo_again(struct msy_undo *undo)
+void msy_undo_retry(struct msy_undo *undo)
 {
     undo->finished = undo->was_finished;
     undo->place = undo->place_before;
@@ -395,9 +395,9 @@ void msy_undo_again(struct msy_undo *undo)
     undo->ops_max = undo->ops_max > 1 ? undo->ops_max / 2 : 1;
 }
 
-void msy_undo_rewind(struct msy_undo *undo)
+void msy_undo_restart(struct msy_undo *undo)
 {
-    undo->told = (struct msy_undo_told){.changes = undo->told.changes};
+    undo->report = (struct msy_undo_report){.changes = undo->report.changes};
     undo->finished = false;
     undo->place = 0;
     undo->next_len = 0;

@@ -17,7 +17,7 @@
 #include "state/undo_note.h"
 
 /* Selects the changes to undo. A change must match every filter that is set. */
-struct msy_undo_choice {
+struct msy_undo_filter {
     const struct msy_tip *commits; /* Only these commits; NULL for any. */
     uint32_t commits_count;
     const struct msy_cut *cut; /* Only changes outside this cut; NULL for any. */
@@ -30,7 +30,7 @@ struct msy_undo_choice {
 };
 
 /* `changes` counts changes; the other fields count paths. */
-struct msy_undo_told {
+struct msy_undo_report {
     uint64_t changes;  /* Selected changes with data in the collection and prefix. */
     uint64_t changed;  /* Paths where data was removed or restored. */
     uint64_t restored; /* Changed paths where data was restored. */
@@ -106,15 +106,15 @@ struct msy_undo {
     uint8_t before[MSY_KEY_BYTES_MAX + 1];
     size_t before_len;
     uint32_t ops_max; /* Maximum number of ops in one step. */
-    struct msy_undo_told told, step;
+    struct msy_undo_report report, step;
 };
 
 void msy_undo_init(struct msy_undo *undo, struct msy_alloc *alloc, uint32_t space);
 void msy_undo_fini(struct msy_undo *undo);
 /* Selects the changes and lists the paths that they touched. Returns E_NOT_FOUND if this node lacks
  * one of the commits or the collection does not exist. */
-meshsync_status msy_undo_choose(struct msy_undo *undo, struct msy_store_txn *txn,
-                                const struct msy_undo_choice *choice, meshsync_error *error);
+meshsync_status msy_undo_select(struct msy_undo *undo, struct msy_store_txn *txn,
+                                const struct msy_undo_filter *choice, meshsync_error *error);
 /* Appends the intents of the next step to an empty request. The request stays empty when the undo
  * is complete. */
 meshsync_status msy_undo_step(struct msy_undo *undo, struct msy_store_txn *txn,
@@ -124,8 +124,8 @@ meshsync_status msy_undo_step(struct msy_undo *undo, struct msy_store_txn *txn,
 void msy_undo_done(struct msy_undo *undo);
 /* Prepares a retry after a step failed with E_CONFLICT because of a concurrent write. The next step
  * starts at the same position and is smaller. */
-void msy_undo_again(struct msy_undo *undo);
+void msy_undo_retry(struct msy_undo *undo);
 /* Restarts at the first step, after a pass that only counted. */
-void msy_undo_rewind(struct msy_undo *undo);
+void msy_undo_restart(struct msy_undo *undo);
 
 #endif

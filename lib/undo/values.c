@@ -19,7 +19,7 @@
 #include "leaf/clear.h"
 #include "leaf/control.h"
 #include "leaf/order.h"
-#include "wire/timed.h"
+#include "wire/value_ttl.h"
 
 enum {
     UNDO_STEPS_MAX = 64,  /* Maximum chain of restored copies followed to the original. */
@@ -58,11 +58,11 @@ static meshsync_status values_read_first(void *user, struct msy_undo_op *op, boo
 {
     struct values_first *first = (struct values_first *)user;
     if (op->op->index == first->dot.index) {
-        first->payload = op->said.payload;
-        first->deletes_one = op->said.kind == MSY_OP_ERASE && op->said.kills_count == 1;
-        first->found = op->said.kills_count > 0;
+        first->payload = op->decoded.payload;
+        first->deletes_one = op->decoded.kind == MSY_OP_ERASE && op->decoded.kills_count == 1;
+        first->found = op->decoded.kills_count > 0;
         if (first->found) {
-            msy_back_kill(op->change, &op->said, &first->ref, &first->index);
+            msy_pathlog_next_kill(op->change, &op->decoded, &first->ref, &first->index);
         }
         *stop = true;
     }
@@ -130,17 +130,17 @@ static meshsync_status values_removes(struct values_check *check, struct msy_und
 {
     const struct msy_undo_path *at = check->at;
     *removes = false;
-    if (op->said.kind == MSY_OP_CLEAR) {
-        meshsync_status status = msy_past_read_clear(op->said.payload, &check->vector);
+    if (op->decoded.kind == MSY_OP_CLEAR) {
+        meshsync_status status = msy_clear_read_vector(op->decoded.payload, &check->vector);
         return status == MESHSYNC_OK
                    ? msy_history_includes(at->txn, at->undo->space, &check->vector,
                                           &check->ref.actor, check->ref.seq, removes)
                    : status;
     }
-    for (uint32_t i = 0; i < op->said.kills_count && !check->above && !*removes; i++) {
+    for (uint32_t i = 0; i < op->decoded.kills_count && !check->above && !*removes; i++) {
         struct msy_ref ref;
         uint32_t index = 0;
-        msy_back_kill(op->change, &op->said, &ref, &index);
+        msy_pathlog_next_kill(op->change, &op->decoded, &ref, &index);
         *removes = index == check->entry->index && ref.seq == check->ref.seq &&
                    ref.hash_prefix == check->ref.hash_prefix &&
                    msy_actor_equal(&ref.actor, &check->ref.actor);
@@ -154,15 +154,15 @@ static meshsync_status values_visit(void *user, struct msy_undo_op *op, bool *st
     struct values_check *check = (struct values_check *)user;
     struct msy_undo_path *at = check->at;
     const uint64_t lsn = op->change->lsn;
-    const bool writes = check->above ? op->said.kind == MSY_OP_VALUE
-                                     : op->said.kind != MSY_OP_RESET && lsn != check->entry->lsn;
+    const bool writes = check->above ? op->decoded.kind == MSY_OP_VALUE
+                                     : op->decoded.kind != MSY_OP_RESET && lsn != check->entry->lsn;
     bool removes = false;
     (void)stop;
     meshsync_status status = values_removes(check, op, &removes);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (op->chosen) {
+    if (op->omitted) {
         check->affected = check->affected ||
                           (removes && (msy_undo_flags(at->undo, lsn) & MSY_UNDO_SELECTED) != 0);
         return removes ? msy_undo_dot_add(at, &at->killers, lsn, 0) : MESHSYNC_OK;
@@ -176,9 +176,9 @@ static meshsync_status values_visit(void *user, struct msy_undo_op *op, bool *st
 static meshsync_status values_visit_field(void *user, struct msy_undo_op *op, bool *stop)
 {
     struct msy_undo_path *at = (struct msy_undo_path *)user;
-    const uint32_t kind = op->said.kind;
+    const uint32_t kind = op->decoded.kind;
     (void)stop;
-    return op->chosen || kind == MSY_OP_ERASE || kind == MSY_OP_RESET || kind == MSY_OP_CLEAR
+    return op->omitted || kind == MSY_OP_ERASE || kind == MSY_OP_RESET || kind == MSY_OP_CLEAR
                ? MESHSYNC_OK
                : msy_undo_dot_add(at, &at->later, op->change->lsn, op->op->index);
 }

@@ -8,7 +8,7 @@
 
 enum { COMPACTED_COUNTER = 0x80 }; /* Flag in a leaf's version byte (docs/internals/storage.md). */
 static const uint32_t compacted_part_count = UINT32_MAX; /* Part number of the row with the total
-                                                        count. */
+                                                            count. */
 
 /* A stored leaf, split into its version byte, last LSN and remaining bytes. */
 struct compacted_parts {
@@ -45,36 +45,36 @@ static meshsync_status compacted_lacks_ops(struct msy_store_txn *txn, uint32_t s
                                                                                 : status;
 }
 
-meshsync_status msy_spent_leaf(struct msy_store_txn *txn, meshsync_bytes key, meshsync_bytes value,
-                               bool *spent)
+meshsync_status msy_compacted_leaf(struct msy_store_txn *txn, meshsync_bytes key,
+                                   meshsync_bytes value, bool *spent)
 {
     struct compacted_parts parts;
     *spent = false;
-    if (!msy_store_forgot(txn) || !msy_leaf_intact(key, value) || !compacted_read(value, &parts) ||
-        !compacted_is_empty(&parts)) {
+    if (!msy_store_has_compacted(txn) || !msy_leaf_intact(key, value) ||
+        !compacted_read(value, &parts) || !compacted_is_empty(&parts)) {
         return MESHSYNC_OK;
     }
     return compacted_lacks_ops(txn, msy_get_be32(key.data), parts.last_lsn, spent);
 }
 
-meshsync_status msy_spent_same(struct msy_store_txn *txn, meshsync_bytes key, meshsync_bytes stored,
-                               meshsync_bytes replayed, bool *same)
+meshsync_status msy_compacted_same(struct msy_store_txn *txn, meshsync_bytes key,
+                                   meshsync_bytes stored, meshsync_bytes replayed, bool *same)
 {
     struct compacted_parts actual;
     struct compacted_parts expected;
-    struct msy_floor watermark;
+    struct msy_watermark watermark;
     *same = stored.len == replayed.len && msy_bytes_equal(stored, replayed);
-    if (*same || !msy_store_forgot(txn)) {
+    if (*same || !msy_store_has_compacted(txn)) {
         return MESHSYNC_OK;
     }
     if (replayed.len == 0) {
-        return msy_spent_leaf(txn, key, stored, same);
+        return msy_compacted_leaf(txn, key, stored, same);
     }
     if (!compacted_read(replayed, &expected)) {
         return MESHSYNC_E_INTERNAL; /* The replay itself encoded this leaf. */
     }
     if (stored.len == 0) {
-        meshsync_status status = msy_floor_read(txn, msy_get_be32(key.data), &watermark);
+        meshsync_status status = msy_watermark_read(txn, msy_get_be32(key.data), &watermark);
         *same = status == MESHSYNC_OK && compacted_is_empty(&expected) &&
                 expected.last_lsn < watermark.lsn;
         return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
@@ -93,7 +93,7 @@ meshsync_status msy_spent_same(struct msy_store_txn *txn, meshsync_bytes key, me
 struct compacted_marks {
     uint64_t lsn; /* 0 before the first row. */
     uint32_t count;
-    uint32_t said;
+    uint32_t stored_count;
     uint32_t index_max;
 };
 
@@ -109,7 +109,7 @@ static meshsync_status compacted_end(struct msy_store_txn *txn, uint32_t space,
     }
     meshsync_status status = msy_history_record(txn, marks->lsn, &record);
     bool good = status == MESHSYNC_OK && record.space == space && marks->count > 0 &&
-                marks->count == marks->said;
+                marks->count == marks->stored_count;
     if (good) { /* A stub fails to parse. */
         status = msy_change_parse(change, record.change, NULL);
         good = status == MESHSYNC_OK && marks->index_max < change->ops_count;
@@ -122,7 +122,7 @@ static void compacted_count_marks(struct compacted_marks *marks, uint32_t part,
                                   meshsync_bytes value)
 {
     if (part == compacted_part_count) {
-        marks->said = value.len == 4 ? msy_get_be32(value.data) : 0;
+        marks->stored_count = value.len == 4 ? msy_get_be32(value.data) : 0;
         return;
     }
     for (uint32_t bit = 0; value.len == MSY_DEAD_PART_BYTES && bit < MSY_DEAD_PART_OPS; bit++) {
@@ -164,15 +164,15 @@ static meshsync_status compacted_check_marks(struct msy_store_txn *txn, uint32_t
     return row.status == MESHSYNC_OK ? ended : row.status;
 }
 
-meshsync_status msy_spent_check(struct msy_store_txn *txn, uint32_t space,
-                                struct msy_change *change, uint64_t *damaged)
+meshsync_status msy_compacted_check(struct msy_store_txn *txn, uint32_t space,
+                                    struct msy_change *change, uint64_t *damaged)
 {
-    struct msy_floor watermark;
+    struct msy_watermark watermark;
     uint64_t all = 0;
-    if (!msy_store_forgot(txn)) {
+    if (!msy_store_has_compacted(txn)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_floor_read(txn, space, &watermark);
+    meshsync_status status = msy_watermark_read(txn, space, &watermark);
     if (status == MESHSYNC_OK) {
         status = compacted_check_marks(txn, space, change, &all, damaged);
         *damaged +=

@@ -19,10 +19,10 @@
  * lists are built at once. */
 enum { REPLAY_PASS_OPS = 200000, REPLAY_GROUP_PASSES = 64 };
 
-meshsync_status msy_verify_tell(struct msy_verify_watch *watch, uint32_t from, uint32_t to,
-                                uint64_t done, uint64_t all)
+meshsync_status msy_verify_progress(struct msy_verify_watch *watch, uint32_t from, uint32_t to,
+                                    uint64_t done, uint64_t all)
 {
-    if (watch == NULL || watch->tell == NULL || all == 0) {
+    if (watch == NULL || watch->callback == NULL || all == 0) {
         return MESHSYNC_OK;
     }
     uint32_t permille = from + (uint32_t)((double)(to - from) * (double)done / (double)all);
@@ -30,8 +30,8 @@ meshsync_status msy_verify_tell(struct msy_verify_watch *watch, uint32_t from, u
         return MESHSYNC_OK;
     }
     watch->permille = permille;
-    return msy_call_progress(watch->tell, watch->user, permille) == 0 ? MESHSYNC_OK
-                                                                      : MESHSYNC_E_CANCELLED;
+    return msy_call_progress(watch->callback, watch->user, permille) == 0 ? MESHSYNC_OK
+                                                                          : MESHSYNC_E_CANCELLED;
 }
 
 /* ---- Replaying the log ---- */
@@ -40,7 +40,7 @@ meshsync_status msy_verify_tell(struct msy_verify_watch *watch, uint32_t from, u
 static meshsync_status replay_numbers(struct msy_model *at)
 {
     struct msy_space_row_descriptor row;
-    meshsync_status status = msy_history_counts(at->txn, at->space, at->lsn, &at->counts);
+    meshsync_status status = msy_history_authorized(at->txn, at->space, at->lsn, &at->authorized);
     if (status == MESHSYNC_OK && at->version == 0) {
         status = msy_access_row(at->txn, at->space, &row);
         at->version = status == MESHSYNC_OK ? (int32_t)row.version : 0;
@@ -57,7 +57,7 @@ static meshsync_status replay_numbers(struct msy_model *at)
 static meshsync_status replay_some(struct msy_model *at, const struct msy_record *record,
                                    uint32_t count)
 {
-    const struct msy_op_place *places = at->route.places;
+    const struct msy_op_place *places = at->pass_ops.places;
     meshsync_status status = msy_change_parse_some(at->change, record->change, places, count);
     if (status != MESHSYNC_OK) { /* It parsed successfully before. */
         return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_E_STORE_CORRUPT;
@@ -80,7 +80,7 @@ static meshsync_status replay_some(struct msy_model *at, const struct msy_record
 static meshsync_status replay_change(struct msy_model *at, const struct msy_record *record)
 {
     uint8_t root[MSY_CHANGE_HASH_BYTES];
-    if (msy_record_forgotten(record)) {
+    if (msy_record_is_stub(record)) {
         at->change->ops_count = 0;
         return MESHSYNC_OK;
     }
@@ -123,10 +123,10 @@ static meshsync_status replay_assign_ops(struct msy_model *at, const struct msy_
         uint32_t pass = msy_model_pass_of(
             at, msy_key_state(bytes, at->space, at->numbers[op->collection], op->path));
         uint32_t from = op->kind == MSY_OP_CLEAR ? first : pass; /* A CLEAR affects every pass. */
-        uint32_t end = op->kind == MSY_OP_CLEAR ? first + at->route.lists_count : pass + 1;
-        for (; from < end && op->form != MSY_OP_GONE && status == MESHSYNC_OK; from++) {
-            if (from >= first && from - first < at->route.lists_count) {
-                status = msy_route_add(&at->route, from - first, at->lsn, place);
+        uint32_t end = op->kind == MSY_OP_CLEAR ? first + at->pass_ops.lists_count : pass + 1;
+        for (; from < end && op->form != MSY_OP_DROPPED && status == MESHSYNC_OK; from++) {
+            if (from >= first && from - first < at->pass_ops.lists_count) {
+                status = msy_passes_add(&at->pass_ops, from - first, at->lsn, place);
             }
         }
     }
@@ -137,15 +137,15 @@ static meshsync_status replay_assign_ops(struct msy_model *at, const struct msy_
 static meshsync_status replay_build_lists(struct msy_model *at, uint32_t first)
 {
     uint32_t left = at->passes - first;
-    msy_route_close(&at->route);
-    meshsync_status status = msy_route_open(
-        &at->route, at->alloc, left < REPLAY_GROUP_PASSES ? left : REPLAY_GROUP_PASSES);
+    msy_passes_close(&at->pass_ops);
+    meshsync_status status = msy_passes_open(
+        &at->pass_ops, at->alloc, left < REPLAY_GROUP_PASSES ? left : REPLAY_GROUP_PASSES);
     for (uint64_t lsn = 1; status == MESHSYNC_OK; lsn = at->lsn + 1) {
         struct msy_record record;
-        at->lsn = msy_trail_from(at->trail, at->space, lsn);
+        at->lsn = msy_log_index_from(at->log_index, at->space, lsn);
         status = at->lsn == UINT64_MAX ? MESHSYNC_E_END
                                        : msy_history_record_from(at->txn, &at->lsn, &record);
-        if (status == MESHSYNC_OK && record.space == at->space && !msy_record_forgotten(&record)) {
+        if (status == MESHSYNC_OK && record.space == at->space && !msy_record_is_stub(&record)) {
             status = replay_assign_ops(at, &record, first);
         }
     }
@@ -155,10 +155,10 @@ static meshsync_status replay_build_lists(struct msy_model *at, uint32_t first)
 static meshsync_status replay_listed(struct msy_model *at, struct msy_verify_watch *watch)
 {
     uint32_t list = at->pass % REPLAY_GROUP_PASSES;
-    uint64_t all = at->route.lists[list].bytes.len;
+    uint64_t all = at->pass_ops.lists[list].bytes.len;
     uint32_t count = 0;
-    msy_route_begin(&at->route, list);
-    meshsync_status status = msy_route_next(&at->route, &at->lsn, &count);
+    msy_passes_begin(&at->pass_ops, list);
+    meshsync_status status = msy_passes_next(&at->pass_ops, &at->lsn, &count);
     while (status == MESHSYNC_OK) {
         struct msy_record record;
         status = msy_history_record_raw(at->txn, at->lsn, &record);
@@ -166,12 +166,12 @@ static meshsync_status replay_listed(struct msy_model *at, struct msy_verify_wat
             status = replay_some(at, &record, count);
         }
         if (status == MESHSYNC_OK) {
-            uint64_t done = all - msy_cursor_left(&at->route.cursor);
-            status = msy_verify_tell(watch, MSY_VERIFY_LOG_PERMILLE, 1000, at->pass * all + done,
-                                     at->passes * all);
+            uint64_t done = all - msy_cursor_left(&at->pass_ops.cursor);
+            status = msy_verify_progress(watch, MSY_VERIFY_LOG_PERMILLE, 1000,
+                                         at->pass * all + done, at->passes * all);
         }
         if (status == MESHSYNC_OK) {
-            status = msy_route_next(&at->route, &at->lsn, &count);
+            status = msy_passes_next(&at->pass_ops, &at->lsn, &count);
         }
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
@@ -186,8 +186,8 @@ static meshsync_status replay_count_leaf(struct msy_model *at, meshsync_bytes ke
     meshsync_status status = msy_leaf_read(&at->leaf, key, value);
     for (uint32_t i = 0; i < at->leaf.entries_count && status == MESHSYNC_OK; i++) {
         const struct msy_leaf_entry *entry = &at->leaf.entries[i];
-        struct msy_model_name *name = NULL;
-        status = msy_model_named(at, entry->lsn, &name);
+        struct msy_model_author *name = NULL;
+        status = msy_model_author_of(at, entry->lsn, &name);
         if (status == MESHSYNC_OK) {
             status = msy_model_count_dot(at, msy_get_be32(key.data + 4), &name->actor, name->seq,
                                          entry->index, entry->op_hash);
@@ -206,15 +206,15 @@ static meshsync_status replay_compare_leaf(struct msy_model *at, meshsync_bytes 
     bool spent = false;
     meshsync_status got = msy_store_get(at->txn, MSY_TABLE_STATE, key, &stored);
     if (got == MESHSYNC_OK) {
-        got = msy_spent_leaf(at->txn, key, stored, &spent);
+        got = msy_compacted_leaf(at->txn, key, stored, &spent);
     }
     *known += got != MESHSYNC_E_NOT_FOUND && !spent ? 1 : 0;
     if (got == MESHSYNC_OK || got == MESHSYNC_E_NOT_FOUND) {
-        got = msy_spent_same(at->txn, key, stored, value, &same);
+        got = msy_compacted_same(at->txn, key, stored, value, &same);
     }
     if (got != MESHSYNC_OK || !same) {
         at->report->damaged_leaves += 1;
-        got = at->mode == MSY_VERIFY_MEND
+        got = at->mode == MSY_VERIFY_REPAIR
                   ? msy_store_put(at->txn, MSY_TABLE_STATE, key, value, MSY_PUT_ANY)
                   : got;
     }
@@ -253,7 +253,8 @@ static meshsync_status replay_drop_stored(struct msy_model *at)
     status = msy_store_seek(iter, msy_bytes(from, len), &key, &value);
     while (status == MESHSYNC_OK && memcmp(key.data, from, 4) == 0) {
         bool spent = !msy_model_has(at, key);
-        meshsync_status known = spent ? MESHSYNC_OK : msy_spent_leaf(at->txn, key, value, &spent);
+        meshsync_status known =
+            spent ? MESHSYNC_OK : msy_compacted_leaf(at->txn, key, value, &spent);
         if (known == MESHSYNC_OK && !spent) {
             known = msy_store_get(at->model, MSY_TABLE_STATE, key, &value);
         }
@@ -285,7 +286,7 @@ static meshsync_status replay_count_stored(struct msy_model *at)
     msy_put_be32(prefix, at->space);
     while (msy_store_each(&row)) {
         bool spent = false;
-        row.status = msy_spent_leaf(at->txn, row.key, row.value, &spent);
+        row.status = msy_compacted_leaf(at->txn, row.key, row.value, &spent);
         at->stored[msy_model_pass_of(at, row.key)] += spent ? 0 : 1;
     }
     return row.status;
@@ -306,7 +307,7 @@ static meshsync_status replay_pass(struct msy_model *at, struct msy_verify_watch
         }
         if (status == MESHSYNC_OK && at->stored[at->pass] > known) {
             at->report->damaged_leaves += at->stored[at->pass] - known;
-            status = at->mode == MSY_VERIFY_MEND ? replay_drop_stored(at) : status;
+            status = at->mode == MSY_VERIFY_REPAIR ? replay_drop_stored(at) : status;
         }
         msy_store_abort(at->model);
     }
@@ -348,7 +349,7 @@ static meshsync_status replay_compare_digests(struct msy_model *at)
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Treated as empty. */
         bool same = status == MESHSYNC_OK && entries == digest->entries &&
                     memcmp(&digest->stored, &digest->sum, sizeof digest->sum) == 0;
-        if (!same && at->mode == MSY_VERIFY_MEND) {
+        if (!same && at->mode == MSY_VERIFY_REPAIR) {
             status = replay_put_digest(at, digest);
         } else {
             at->report->damaged_indexes += same ? 0 : 1;
@@ -364,9 +365,9 @@ static meshsync_status replay_init(struct msy_model *at)
     msy_leaf_init(&at->leaf, at->alloc);
     at->change = (struct msy_change *)msy_new(at->alloc, sizeof *at->change);
     at->header = (struct msy_change_header *)msy_new(at->alloc, sizeof *at->header);
-    at->names =
-        (struct msy_model_name *)msy_new_array(at->alloc, MSY_MODEL_NAMES, sizeof *at->names);
-    if (at->change == NULL || at->header == NULL || at->names == NULL) {
+    at->authors =
+        (struct msy_model_author *)msy_new_array(at->alloc, MSY_MODEL_AUTHORS, sizeof *at->authors);
+    if (at->change == NULL || at->header == NULL || at->authors == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     msy_change_init(at->change, at->alloc);
@@ -382,10 +383,10 @@ static void replay_fini(struct msy_model *at)
         msy_free(at->alloc, at->digests[i], sizeof **at->digests);
     }
     msy_free(at->alloc, at->digests, at->digests_cap * sizeof(struct msy_model_digest *));
-    if (at->change != NULL && at->header != NULL && at->names != NULL) {
+    if (at->change != NULL && at->header != NULL && at->authors != NULL) {
         msy_change_fini(at->change);
     }
-    msy_free(at->alloc, at->names, MSY_MODEL_NAMES * sizeof *at->names);
+    msy_free(at->alloc, at->authors, MSY_MODEL_AUTHORS * sizeof *at->authors);
     msy_free(at->alloc, at->change, sizeof *at->change);
     msy_free(at->alloc, at->header, sizeof *at->header);
 }
@@ -396,7 +397,7 @@ meshsync_status msy_verify_state(const struct msy_verify_job *job)
                            .txn = job->txn,
                            .space = job->space,
                            .mode = job->mode,
-                           .trail = job->trail,
+                           .log_index = job->log_index,
                            .report = job->report};
     uint32_t pass_ops = job->pass_ops == 0 ? REPLAY_PASS_OPS : job->pass_ops;
     at.passes = (uint32_t)(job->report->ops / pass_ops) + 1;
@@ -413,7 +414,7 @@ meshsync_status msy_verify_state(const struct msy_verify_job *job)
     if (status == MESHSYNC_OK) {
         status = replay_compare_digests(&at);
     }
-    msy_route_close(&at.route);
+    msy_passes_close(&at.pass_ops);
     msy_free(at.alloc, at.stored, at.passes * sizeof *at.stored);
     replay_fini(&at);
     return status;

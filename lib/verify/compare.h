@@ -12,9 +12,9 @@
 #include "wire/change.h"
 
 enum msy_verify_mode {
-    MSY_VERIFY_LOOK = 0,
-    MSY_VERIFY_MEND = 1 /* Rewrite leaves and digests to match the log. Needs a write
-                           transaction. */
+    MSY_VERIFY_CHECK = 0,
+    MSY_VERIFY_REPAIR = 1 /* Rewrite leaves and digests to match the log. Needs a write
+                             transaction. */
 };
 
 /* Share of the progress, in thousandths, that the log check accounts for. The state check accounts
@@ -23,15 +23,15 @@ enum { MSY_VERIFY_LOG_PERMILLE = 300 };
 
 /* A progress callback and its state. */
 struct msy_verify_watch {
-    meshsync_progress_fn tell; /* May be NULL. */
+    meshsync_progress_fn callback; /* May be NULL. */
     void *user;
     uint32_t permille; /* Last value reported. */
 };
 
 /* Reports the fraction done / all of a phase that spans `from` to `to` thousandths of the whole
  * job. Returns E_CANCELLED if the callback cancels the job. */
-meshsync_status msy_verify_tell(struct msy_verify_watch *watch, uint32_t from, uint32_t to,
-                                uint64_t done, uint64_t all);
+meshsync_status msy_verify_progress(struct msy_verify_watch *watch, uint32_t from, uint32_t to,
+                                    uint64_t done, uint64_t all);
 
 /* Parameters of msy_verify_state(). All pointers are borrowed. */
 struct msy_verify_job {
@@ -39,7 +39,7 @@ struct msy_verify_job {
     struct msy_store_txn *txn;
     uint32_t space;
     enum msy_verify_mode mode;
-    const struct msy_trail *trail; /* Index of the log by space; may be NULL. */
+    const struct msy_log_index *log_index; /* Index of the log by space; may be NULL. */
     struct msy_verify_watch *watch;
     uint32_t pass_ops; /* Ops per pass; 0 selects the default. Tests use fewer. */
     meshsync_verify_report *report;

@@ -7,30 +7,30 @@
 #include "base/array.h"
 #include "log/log.h"
 
-static meshsync_status log_index_add(struct msy_trail *log_index, struct msy_alloc *alloc,
+static meshsync_status log_index_add(struct msy_log_index *log_index, struct msy_alloc *alloc,
                                      uint32_t space, uint64_t lsn)
 {
     if (!msy_array_grow(alloc, &log_index->steps, &log_index->cap, log_index->count + 1,
                         sizeof *log_index->steps)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    log_index->steps[log_index->count] = (struct msy_trail_step){.lsn = lsn, .space = space};
+    log_index->steps[log_index->count] = (struct msy_log_index_entry){.lsn = lsn, .space = space};
     log_index->count += 1;
     return MESHSYNC_OK;
 }
 
 static int log_index_compare(const void *a, const void *b)
 {
-    const struct msy_trail_step *left = (const struct msy_trail_step *)a;
-    const struct msy_trail_step *right = (const struct msy_trail_step *)b;
+    const struct msy_log_index_entry *left = (const struct msy_log_index_entry *)a;
+    const struct msy_log_index_entry *right = (const struct msy_log_index_entry *)b;
     if (left->space != right->space) {
         return left->space < right->space ? -1 : 1;
     }
     return left->lsn < right->lsn ? -1 : left->lsn > right->lsn;
 }
 
-meshsync_status msy_trail_read(struct msy_trail *log_index, struct msy_alloc *alloc,
-                               struct msy_store_txn *txn)
+meshsync_status msy_log_index_read(struct msy_log_index *log_index, struct msy_alloc *alloc,
+                                   struct msy_store_txn *txn)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint64_t lsn = 1; status == MESHSYNC_OK; lsn++) {
@@ -47,14 +47,14 @@ meshsync_status msy_trail_read(struct msy_trail *log_index, struct msy_alloc *al
     return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
-void msy_trail_fini(struct msy_trail *log_index, struct msy_alloc *alloc)
+void msy_log_index_fini(struct msy_log_index *log_index, struct msy_alloc *alloc)
 {
     msy_free(alloc, log_index->steps, log_index->cap * sizeof *log_index->steps);
 }
 
-uint64_t msy_trail_from(const struct msy_trail *log_index, uint32_t space, uint64_t lsn)
+uint64_t msy_log_index_from(const struct msy_log_index *log_index, uint32_t space, uint64_t lsn)
 {
-    const struct msy_trail_step sought = {.lsn = lsn, .space = space};
+    const struct msy_log_index_entry sought = {.lsn = lsn, .space = space};
     uint32_t at = 0;
     if (log_index == NULL || !log_index->known) {
         return lsn;

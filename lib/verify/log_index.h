@@ -6,24 +6,24 @@
 
 #include "store/store.h"
 
-struct msy_trail_step {
+struct msy_log_index_entry {
     uint64_t lsn;
     uint32_t space;
 };
 
-struct msy_trail {
-    struct msy_trail_step *steps; /* Owned; sorted by space, then LSN. */
+struct msy_log_index {
+    struct msy_log_index_entry *steps; /* Owned; sorted by space, then LSN. */
     uint32_t count, cap;
     bool known; /* The index is valid. If false, every record must be examined. */
 };
 
 /* Builds the index in one scan of the log. If a record is damaged, its space is unknown and the
  * index stays invalid. */
-meshsync_status msy_trail_read(struct msy_trail *log_index, struct msy_alloc *alloc,
-                               struct msy_store_txn *txn);
-void msy_trail_fini(struct msy_trail *log_index, struct msy_alloc *alloc);
+meshsync_status msy_log_index_read(struct msy_log_index *log_index, struct msy_alloc *alloc,
+                                   struct msy_store_txn *txn);
+void msy_log_index_fini(struct msy_log_index *log_index, struct msy_alloc *alloc);
 /* Returns the first LSN >= lsn that may belong to the space, or UINT64_MAX if there is none.
  * Returns lsn itself if the index is NULL or invalid. */
-uint64_t msy_trail_from(const struct msy_trail *log_index, uint32_t space, uint64_t lsn);
+uint64_t msy_log_index_from(const struct msy_log_index *log_index, uint32_t space, uint64_t lsn);
 
 #endif

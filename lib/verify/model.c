@@ -99,16 +99,17 @@ static meshsync_status model_header(struct msy_model *at, uint64_t lsn)
                                  : status;
 }
 
-meshsync_status msy_model_named(struct msy_model *at, uint64_t lsn, struct msy_model_name **name)
+meshsync_status msy_model_author_of(struct msy_model *at, uint64_t lsn,
+                                    struct msy_model_author **name)
 {
-    *name = &at->names[lsn & (MSY_MODEL_NAMES - 1)];
+    *name = &at->authors[lsn & (MSY_MODEL_AUTHORS - 1)];
     if ((*name)->lsn == lsn) {
         return MESHSYNC_OK;
     }
     meshsync_status status = model_header(at, lsn);
     if (status == MESHSYNC_OK) {
-        **name =
-            (struct msy_model_name){.lsn = lsn, .actor = at->header->actor, .seq = at->header->seq};
+        **name = (struct msy_model_author){
+            .lsn = lsn, .actor = at->header->actor, .seq = at->header->seq};
     }
     return status;
 }
@@ -270,20 +271,20 @@ static meshsync_status model_reset_covers(struct msy_model *at, meshsync_bytes k
                                           meshsync_bytes value, bool *knew)
 {
     struct msy_tip tip = {.seq = msy_get_be64(value.data + 16)};
-    struct msy_past past = {.txn = at->txn,
-                            .space = at->space,
-                            .header = &at->change->header,
-                            .lsn = at->lsn,
-                            .scratch = at->header};
+    struct msy_clear past = {.txn = at->txn,
+                             .space = at->space,
+                             .header = &at->change->header,
+                             .lsn = at->lsn,
+                             .scratch = at->header};
     memcpy(tip.actor.id, value.data, sizeof tip.actor.id);
     memcpy(tip.hash, value.data + 32, 8);
     *knew = msy_leaf_resets(&at->leaf, &tip.actor, tip.seq);
     if (!*knew || !msy_store_forked(at->txn)) {
         return MESHSYNC_OK;
     }
-    msy_past_init(&past, at->alloc);
-    meshsync_status status = msy_past_knew(&past, &tip, msy_get_be64(key.data + 8), knew);
-    msy_past_fini(&past);
+    msy_clear_init(&past, at->alloc);
+    meshsync_status status = msy_clear_has_ancestor(&past, &tip, msy_get_be64(key.data + 8), knew);
+    msy_clear_fini(&past);
     return status;
 }
 
@@ -375,7 +376,7 @@ static meshsync_status model_check_undo(struct msy_model *at, meshsync_bytes sta
         msy_store_get(at->model, MSY_TABLE_PEERS, model_undone_key(key, state), &found);
     *undone = status == MESHSYNC_OK;
     if (status == MESHSYNC_E_NOT_FOUND &&
-        msy_without_is_undo(op->kind, op->kills_count, op->payload)) {
+        msy_rewind_is_undo(op->kind, op->kills_count, op->payload)) {
         status = msy_store_put(at->model, MSY_TABLE_PEERS, model_undone_key(key, state),
                                msy_bytes(mark, 1), MSY_PUT_ANY);
         *undone = true;
@@ -391,13 +392,13 @@ static meshsync_status model_check_undo(struct msy_model *at, meshsync_bytes sta
 /* Rebuilds the counter from the history of its path, including the whole current change. */
 static meshsync_status model_counter(struct msy_model *at, meshsync_bytes state)
 {
-    struct msy_without rewind;
+    struct msy_rewind rewind;
     struct msy_leaf sums;
     msy_leaf_init(&sums, at->alloc);
     sums.last_lsn = at->lsn;
-    meshsync_status status = msy_without_init(&rewind, at->alloc, at->txn, at->space);
+    meshsync_status status = msy_rewind_init(&rewind, at->alloc, at->txn, at->space);
     if (status == MESHSYNC_OK) {
-        status = msy_without_counter(&rewind, state, &sums);
+        status = msy_rewind_counter(&rewind, state, &sums);
     }
     at->leaf.resets_count = 0;
     for (uint32_t i = 0; i < sums.resets_count && status == MESHSYNC_OK; i++) {
@@ -406,7 +407,7 @@ static meshsync_status model_counter(struct msy_model *at, meshsync_bytes state)
     at->leaf.plus = sums.plus;
     at->leaf.minus = sums.minus;
     at->leaf.has_counter = sums.has_counter;
-    msy_without_fini(&rewind);
+    msy_rewind_fini(&rewind);
     msy_leaf_fini(&sums);
     return status;
 }
@@ -414,7 +415,7 @@ static meshsync_status model_counter(struct msy_model *at, meshsync_bytes state)
 /* ---- CLEAR: all leaves of this pass at the path and its descendants ---- */
 
 static meshsync_status model_clear_leaf(struct msy_model *at, meshsync_bytes key,
-                                        const struct msy_vector *vector, struct msy_past *past)
+                                        const struct msy_vector *vector, struct msy_clear *past)
 {
     meshsync_status status = model_load(at, key);
     for (uint32_t i = at->leaf.entries_count; i > 0 && status == MESHSYNC_OK; i--) {
@@ -426,7 +427,7 @@ static meshsync_status model_clear_leaf(struct msy_model *at, meshsync_bytes key
         }
         status = model_tip(at, lsn, &tip);
         if (status == MESHSYNC_OK) {
-            status = msy_past_clears(past, vector, &tip, lsn, &covers);
+            status = msy_clear_covers(past, vector, &tip, lsn, &covers);
         }
         if (status == MESHSYNC_OK && covers) {
             msy_leaf_remove(&at->leaf, i - 1);
@@ -478,13 +479,13 @@ static meshsync_status model_clear(struct msy_model *at, meshsync_bytes prefix,
     uint8_t from[MSY_KEY_BYTES_MAX + 1];
     size_t from_len = prefix.len;
     struct msy_vector vector;
-    struct msy_past past = {.txn = at->txn,
-                            .space = at->space,
-                            .header = &at->change->header,
-                            .lsn = at->lsn,
-                            .scratch = at->header};
+    struct msy_clear past = {.txn = at->txn,
+                             .space = at->space,
+                             .header = &at->change->header,
+                             .lsn = at->lsn,
+                             .scratch = at->header};
     msy_vector_init(&vector, at->alloc);
-    msy_past_init(&past, at->alloc);
+    msy_clear_init(&past, at->alloc);
     memcpy(from, prefix.data, prefix.len);
     meshsync_status status = model_clear_vector(at, payload, &vector);
     while (status == MESHSYNC_OK) {
@@ -498,7 +499,7 @@ static meshsync_status model_clear(struct msy_model *at, meshsync_bytes prefix,
             from_len = found_len + 1;
         }
     }
-    msy_past_fini(&past);
+    msy_clear_fini(&past);
     msy_vector_fini(&vector);
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
@@ -575,12 +576,12 @@ meshsync_status msy_model_op(struct msy_model *at, uint32_t i, uint32_t index)
     const struct msy_op *op = &at->change->ops[i];
     const uint8_t *op_hash = at->hashes.data + (size_t)i * MSY_CHANGE_HASH_BYTES;
     uint8_t bytes[MSY_KEY_BYTES_MAX];
-    if (op->form == MSY_OP_GONE) {
+    if (op->form == MSY_OP_DROPPED) {
         return MESHSYNC_OK;
     }
     meshsync_bytes key = msy_key_state(bytes, at->space, at->numbers[op->collection], op->path);
     const bool counts =
-        at->counts || msy_control_always(at->change->collections[op->collection], op->path);
+        at->authorized || msy_control_is_exempt(at->change->collections[op->collection], op->path);
     if (msy_model_has(at, key)) {
         meshsync_status status =
             counts ? model_op(at, key, op, index, op_hash) : model_excluded_op(at, key, op, index);

@@ -10,11 +10,11 @@
 
 enum {
     MSY_MODEL_LEAF_BYTES_MAX = 64 << 20,
-    MSY_MODEL_NAMES = 4096 /* A power of two. */
+    MSY_MODEL_AUTHORS = 4096 /* A power of two. */
 };
 
 /* Cached actor and seq of the change at an LSN. */
-struct msy_model_name {
+struct msy_model_author {
     uint64_t lsn;
     struct msy_actor actor;
     uint64_t seq;
@@ -35,11 +35,11 @@ struct msy_model {
     bool totals;     /* Digests use counter totals instead of individual increments. */
     meshsync_verify_report *report;
     enum msy_verify_mode mode;
-    const struct msy_trail *trail; /* Borrowed; may be NULL. */
-    struct msy_route route;
+    const struct msy_log_index *log_index; /* Borrowed; may be NULL. */
+    struct msy_passes pass_ops;
     uint32_t pass, passes;
     uint64_t *stored;                             /* Owned. Number of stored leaves in each pass. */
-    struct msy_model_name *names;                 /* Owned. Cache with MSY_MODEL_NAMES slots. */
+    struct msy_model_author *authors;             /* Owned. Cache with MSY_MODEL_AUTHORS slots. */
     uint32_t numbers[MSY_CHANGE_COLLECTIONS_MAX]; /* Local numbers of the change's collections. */
     struct msy_store *memory;
     /* The model reuses three tables. STATE holds leaves. KILLS holds dots that were superseded
@@ -52,7 +52,7 @@ struct msy_model {
     struct msy_buf value;
     struct msy_leaf leaf;
     uint64_t lsn;
-    bool counts;                       /* The change at lsn is authorized. */
+    bool authorized;                   /* The change at lsn is authorized. */
     struct msy_model_digest **digests; /* Owned, including the digests; sorted by collection. */
     uint32_t digests_count, digests_cap;
     bool counted; /* The digests are frozen; further ops do not update them. */
@@ -73,7 +73,8 @@ meshsync_status msy_model_count_dot(struct msy_model *at, uint32_t collection,
 meshsync_status msy_model_count_totals(struct msy_model *at, meshsync_bytes key);
 /* Gets the actor and seq of the change at an LSN. The result is cached, because many leaves share
  * one large change. */
-meshsync_status msy_model_named(struct msy_model *at, uint64_t lsn, struct msy_model_name **name);
+meshsync_status msy_model_author_of(struct msy_model *at, uint64_t lsn,
+                                    struct msy_model_author **name);
 /* Applies at->change->ops[i]. index is the op's position in the full change, which differs from i
  * if only some ops were parsed. */
 meshsync_status msy_model_op(struct msy_model *at, uint32_t i, uint32_t index);

@@ -7,12 +7,12 @@
 /* Upper bound, larger than any pass needs. */
 enum { PASS_LIST_BYTES_MAX = 256 << 20 };
 
-meshsync_status msy_route_open(struct msy_route *passes, struct msy_alloc *alloc, uint32_t lists)
+meshsync_status msy_passes_open(struct msy_passes *passes, struct msy_alloc *alloc, uint32_t lists)
 {
     memset(passes, 0, sizeof *passes);
     passes->alloc = alloc;
     passes->lists =
-        (struct msy_route_list *)msy_new_array(alloc, lists, sizeof(struct msy_route_list));
+        (struct msy_passes_list *)msy_new_array(alloc, lists, sizeof(struct msy_passes_list));
     if (passes->lists == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -23,7 +23,7 @@ meshsync_status msy_route_open(struct msy_route *passes, struct msy_alloc *alloc
     return MESHSYNC_OK;
 }
 
-void msy_route_close(struct msy_route *passes)
+void msy_passes_close(struct msy_passes *passes)
 {
     for (uint32_t i = 0; i < passes->lists_count; i++) {
         msy_buf_fini(&passes->lists[i].bytes);
@@ -36,10 +36,10 @@ void msy_route_close(struct msy_route *passes)
     passes->places_cap = 0;
 }
 
-meshsync_status msy_route_add(struct msy_route *passes, uint32_t list, uint64_t lsn,
-                              struct msy_op_place place)
+meshsync_status msy_passes_add(struct msy_passes *passes, uint32_t list, uint64_t lsn,
+                               struct msy_op_place place)
 {
-    struct msy_route_list *to = &passes->lists[list];
+    struct msy_passes_list *to = &passes->lists[list];
     const struct msy_op_place none = {.index = 0};
     const struct msy_op_place before = lsn == to->lsn ? to->last : none;
     meshsync_status status = msy_buf_append_varint(&to->bytes, lsn - to->lsn);
@@ -54,7 +54,7 @@ meshsync_status msy_route_add(struct msy_route *passes, uint32_t list, uint64_t 
     return status;
 }
 
-void msy_route_begin(struct msy_route *passes, uint32_t list)
+void msy_passes_begin(struct msy_passes *passes, uint32_t list)
 {
     msy_cursor_init(&passes->cursor, msy_buf_bytes(&passes->lists[list].bytes));
     passes->lsn = 0;
@@ -64,7 +64,7 @@ void msy_route_begin(struct msy_route *passes, uint32_t list)
     }
 }
 
-meshsync_status msy_route_next(struct msy_route *passes, uint64_t *lsn, uint32_t *count)
+meshsync_status msy_passes_next(struct msy_passes *passes, uint64_t *lsn, uint32_t *count)
 {
     struct msy_op_place place = {.index = 0};
     *count = 0;

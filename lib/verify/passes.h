@@ -7,7 +7,7 @@
 #include "wire/change.h"
 
 /* The ops of one pass, in log order. */
-struct msy_route_list {
+struct msy_passes_list {
     /* Three varints per op: the LSN delta from the previous op, then the op's index and offset.
      * Index and offset are absolute for the first op of a change, and deltas otherwise. */
     struct msy_buf bytes;
@@ -15,9 +15,9 @@ struct msy_route_list {
     struct msy_op_place last;
 };
 
-struct msy_route {
+struct msy_passes {
     struct msy_alloc *alloc;
-    struct msy_route_list *lists; /* Owned. */
+    struct msy_passes_list *lists; /* Owned. */
     uint32_t lists_count;
     struct msy_cursor cursor; /* Position in the list being read. */
     uint64_t lsn;             /* Last LSN read from that list. */
@@ -26,14 +26,14 @@ struct msy_route {
     uint32_t places_cap;
 };
 
-meshsync_status msy_route_open(struct msy_route *passes, struct msy_alloc *alloc, uint32_t lists);
-void msy_route_close(struct msy_route *passes);
+meshsync_status msy_passes_open(struct msy_passes *passes, struct msy_alloc *alloc, uint32_t lists);
+void msy_passes_close(struct msy_passes *passes);
 /* Appends an op to a list. Ops must be added in ascending order of LSN and index. */
-meshsync_status msy_route_add(struct msy_route *passes, uint32_t list, uint64_t lsn,
-                              struct msy_op_place place);
-void msy_route_begin(struct msy_route *passes, uint32_t list);
+meshsync_status msy_passes_add(struct msy_passes *passes, uint32_t list, uint64_t lsn,
+                               struct msy_op_place place);
+void msy_passes_begin(struct msy_passes *passes, uint32_t list);
 /* Reads the list's next change, and stores the positions of its *count ops in passes->places.
  * Returns E_END after the last. */
-meshsync_status msy_route_next(struct msy_route *passes, uint64_t *lsn, uint32_t *count);
+meshsync_status msy_passes_next(struct msy_passes *passes, uint64_t *lsn, uint32_t *count);
 
 #endif

@@ -16,10 +16,10 @@ struct verify_log {
     uint8_t space_id[MESHSYNC_SPACE_ID_BYTES];
     meshsync_verify_report *report;
     enum msy_verify_mode mode;
-    const struct msy_trail *trail;  /* Borrowed; may be NULL. */
-    struct msy_verify_watch *watch; /* Borrowed; may be NULL. */
-    struct msy_verified *verified;  /* Borrowed; may be NULL. */
-    bool unsigned_too;              /* Skip signature checks. */
+    const struct msy_log_index *log_index; /* Borrowed; may be NULL. */
+    struct msy_verify_watch *watch;        /* Borrowed; may be NULL. */
+    struct msy_sig_cache *verified;        /* Borrowed; may be NULL. */
+    bool skip_signatures;                  /* Skip signature checks. */
     struct msy_change *change;
     struct msy_buf hashes;
     struct msy_buf message;
@@ -40,7 +40,7 @@ static meshsync_status verify_signature(struct verify_log *at, meshsync_bytes he
                                         const uint8_t *signature, const uint8_t device[32],
                                         bool *good)
 {
-    if (at->unsigned_too) {
+    if (at->skip_signatures) {
         *good = true;
         return MESHSYNC_OK;
     }
@@ -48,7 +48,7 @@ static meshsync_status verify_signature(struct verify_log *at, meshsync_bytes he
     at->report->signatures += 1;
     meshsync_status status = msy_change_signed_bytes(header_bytes, &at->message);
     *good = status == MESHSYNC_OK &&
-            msy_verify_once(at->verified, signature, msy_buf_bytes(&at->message), device);
+            msy_verify_cached(at->verified, signature, msy_buf_bytes(&at->message), device);
     return status;
 }
 
@@ -178,7 +178,7 @@ static meshsync_status verify_chain(struct verify_log *at, const struct msy_tip 
     if (!msy_store_forked(at->txn)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_history_name(at->txn, at->space, &named);
+    meshsync_status status = msy_history_resolve_tip(at->txn, at->space, &named);
     if (status == MESHSYNC_OK) {
         status = msy_history_find(at->txn, at->space, &named.actor, tip->seq, NULL, &found);
     }
@@ -189,7 +189,7 @@ static meshsync_status verify_chain(struct verify_log *at, const struct msy_tip 
         msy_change_fork_line_id(&msy_hasher_default, tip, &expected);
     } else if ((status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) && tip->seq > 1) {
         memcpy(before.hash, header->prev, sizeof before.hash);
-        status = msy_history_name(at->txn, at->space, &before);
+        status = msy_history_resolve_tip(at->txn, at->space, &before);
         expected = before.actor;
     }
     *good = *good && found == lsn && msy_actor_equal(&expected, &named.actor);
@@ -329,7 +329,7 @@ static meshsync_status verify_before(struct verify_log *at, uint64_t lsn, const 
     *good = false;
     meshsync_status status = msy_history_path(at->txn, at->space, tip, &path);
     if (status == MESHSYNC_OK) {
-        status = msy_history_name(at->txn, at->space, &named);
+        status = msy_history_resolve_tip(at->txn, at->space, &named);
     }
     if (status != MESHSYNC_OK) {
         return verify_finding(status);
@@ -361,7 +361,7 @@ static meshsync_status verify_stub(struct verify_log *at, uint64_t lsn,
     struct msy_tip tip;
     uint64_t indexed = 0;
     *good = false;
-    msy_record_name(record, &tip);
+    msy_record_stub_tip(record, &tip);
     if (tip.seq < 2 || tip.seq > MSY_SEQ_MAX) { /* A first change is never compacted. */
         return MESHSYNC_OK;
     }
@@ -459,7 +459,7 @@ static void verify_damaged(struct verify_log *at, uint64_t lsn)
 
 static meshsync_status verify_log(struct verify_log *at)
 {
-    uint64_t lsn = msy_trail_from(at->trail, at->space, 1);
+    uint64_t lsn = msy_log_index_from(at->log_index, at->space, 1);
     uint64_t last = 0;
     /* Bound the loop by the last LSN: if log pages are damaged, every read fails and none returns
      * E_END. */
@@ -473,8 +473,8 @@ static meshsync_status verify_log(struct verify_log *at)
             status = MESHSYNC_OK;
         } else if (status == MESHSYNC_OK && record.space == at->space) {
             at->report->changes += 1;
-            status = msy_record_forgotten(&record) ? verify_stub(at, lsn, &record, &good)
-                                                   : verify_record(at, lsn, &record, &good);
+            status = msy_record_is_stub(&record) ? verify_stub(at, lsn, &record, &good)
+                                                 : verify_record(at, lsn, &record, &good);
             if (status == MESHSYNC_E_STORE_CORRUPT) {
                 /* An earlier change that this one builds on is damaged, and was already counted. */
                 good = at->report->damaged_changes + at->report->damaged_indexes > 0;
@@ -485,9 +485,9 @@ static meshsync_status verify_log(struct verify_log *at)
             }
         }
         if (status == MESHSYNC_OK) {
-            status = msy_verify_tell(at->watch, 0, MSY_VERIFY_LOG_PERMILLE, lsn, last);
+            status = msy_verify_progress(at->watch, 0, MSY_VERIFY_LOG_PERMILLE, lsn, last);
         }
-        lsn = msy_trail_from(at->trail, at->space, lsn + 1);
+        lsn = msy_log_index_from(at->log_index, at->space, lsn + 1);
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_END ? verify_tables(at) : status;
 }
@@ -513,17 +513,18 @@ static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *t
     memcpy(at->space_id, row.id, sizeof at->space_id);
     status = verify_log(at);
     if (status == MESHSYNC_OK) {
-        status = msy_spent_check(txn, space, at->change, &bad_marks);
+        status = msy_compacted_check(txn, space, at->change, &bad_marks);
     }
     at->report->damaged_indexes += bad_marks;
     /* Repair the state only if the log is intact. */
-    enum msy_verify_mode mode =
-        at->report->damaged_changes + at->report->damaged_indexes == 0 ? at->mode : MSY_VERIFY_LOOK;
+    enum msy_verify_mode mode = at->report->damaged_changes + at->report->damaged_indexes == 0
+                                    ? at->mode
+                                    : MSY_VERIFY_CHECK;
     const struct msy_verify_job job = {.alloc = at->alloc,
                                        .txn = txn,
                                        .space = space,
                                        .mode = mode,
-                                       .trail = at->trail,
+                                       .log_index = at->log_index,
                                        .watch = at->watch,
                                        .report = at->report};
     if (status == MESHSYNC_OK && bad_marks == 0) { /* The replay needs intact dead marks. */
@@ -583,7 +584,7 @@ meshsync_status msy_verify_watched(struct msy_alloc *alloc, struct msy_store_txn
 }
 
 meshsync_status msy_verify_space_once(struct msy_alloc *alloc, struct msy_store_txn *txn,
-                                      uint32_t space, struct msy_verified *verified,
+                                      uint32_t space, struct msy_sig_cache *verified,
                                       meshsync_verify_report *report, meshsync_error *error)
 {
     struct verify_log at = {
@@ -592,7 +593,7 @@ meshsync_status msy_verify_space_once(struct msy_alloc *alloc, struct msy_store_
 }
 
 static meshsync_status verify_all(struct msy_alloc *alloc, struct msy_store_txn *txn,
-                                  const struct msy_trail *trail, uint64_t *repaired,
+                                  const struct msy_log_index *trail, uint64_t *repaired,
                                   meshsync_error *error)
 {
     struct msy_space_row_descriptor row;
@@ -604,9 +605,9 @@ static meshsync_status verify_all(struct msy_alloc *alloc, struct msy_store_txn 
                                 .txn = txn,
                                 .space = number,
                                 .report = &report,
-                                .mode = MSY_VERIFY_MEND,
-                                .trail = trail,
-                                .unsigned_too = true};
+                                .mode = MSY_VERIFY_REPAIR,
+                                .log_index = trail,
+                                .skip_signatures = true};
         status = verify_space(&at, error);
         if (status == MESHSYNC_E_STORE_CORRUPT &&
             report.damaged_changes + report.damaged_indexes == 0) {
@@ -625,11 +626,11 @@ static meshsync_status verify_all(struct msy_alloc *alloc, struct msy_store_txn 
 meshsync_status msy_verify_opening(struct msy_alloc *alloc, struct msy_store_txn *txn,
                                    uint64_t *repaired, meshsync_error *error)
 {
-    struct msy_trail trail = {.count = 0};
+    struct msy_log_index trail = {.count = 0};
     *repaired = 0;
-    meshsync_status status = msy_trail_read(&trail, alloc, txn);
+    meshsync_status status = msy_log_index_read(&trail, alloc, txn);
     status = status == MESHSYNC_OK ? verify_all(alloc, txn, &trail, repaired, error)
                                    : msy_fail(error, status, "the log cannot be read");
-    msy_trail_fini(&trail, alloc);
+    msy_log_index_fini(&trail, alloc);
     return status;
 }

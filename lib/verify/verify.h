@@ -8,7 +8,7 @@
 #include <meshsync/space.h>
 
 #include "log/log.h"
-#include "secure/verified.h"
+#include "secure/signature_cache.h"
 #include "verify/compare.h"
 
 /* Verifies one space. Returns E_STORE_CORRUPT if it finds damage, with the details in report. */
@@ -22,7 +22,7 @@ meshsync_status msy_verify_watched(struct msy_alloc *alloc, struct msy_store_txn
 /* Like msy_verify_space(), but does not recheck the signatures in the cache `verified`, which may
  * be NULL. */
 meshsync_status msy_verify_space_once(struct msy_alloc *alloc, struct msy_store_txn *txn,
-                                      uint32_t space, struct msy_verified *verified,
+                                      uint32_t space, struct msy_sig_cache *verified,
                                       meshsync_verify_report *report, meshsync_error *error);
 /*
  * Verifies all spaces of a store that was not closed cleanly. Signatures are skipped, because the

@@ -22,9 +22,9 @@ enum {
     MSY_CHANGE_SIGNATURE_BYTES = 64,
     MSY_CHANGE_DEVICE_BYTES = 32,
     MSY_CHANGE_TAG_BYTES = 8,
-    MSY_CHANGE_START_BYTES = 4 + MESHSYNC_SPACE_ID_BYTES, /* Length of the prefix that is common to
-                                                             a space's changes (see
-                                                             msy_change_start()). */
+    MSY_CHANGE_PREFIX_BYTES = 4 + MESHSYNC_SPACE_ID_BYTES, /* Length of the prefix that is common to
+                                                              a space's changes (see
+                                                              msy_change_prefix()). */
     MSY_HEAD_HASH_BYTES = 16,
     MSY_SALT_BYTES = 16,
     MSY_BODY_ELEMENTS = 6, /* A trimmed body has one more. */
@@ -47,16 +47,17 @@ enum msy_change_flag { MSY_CHANGE_EXPLICIT = 1 };
 /* How much of an op remains after trimming. An op that is not intact is parsed as MSY_OP_ERASE, so
  * it adds no dot. */
 enum msy_op_form {
-    MSY_OP_WHOLE = 0,
-    MSY_OP_BLANK = 1, /* Redacted: its value was erased, but its path and kill references remain. */
-    MSY_OP_GONE = 2   /* Dropped: only its collection is known, and its path is empty. */
+    MSY_OP_INTACT = 0,
+    MSY_OP_REDACTED =
+        1, /* Redacted: its value was erased, but its path and kill references remain. */
+    MSY_OP_DROPPED = 2 /* Dropped: only its collection is known, and its path is empty. */
 };
 
 /* How much of a change remains after trimming. The header and root are the same in every form. */
 enum msy_change_form {
     MSY_FORM_FULL = 0,
-    MSY_FORM_BLANKED = 1, /* Trimmed, but no op was dropped. */
-    MSY_FORM_PARTIAL = 2  /* Some ops were dropped, along with their kill references. */
+    MSY_FORM_REDACTED = 1, /* Trimmed, but no op was dropped. */
+    MSY_FORM_PARTIAL = 2   /* Some ops were dropped, along with their kill references. */
 };
 
 struct msy_hasher {
@@ -184,16 +185,16 @@ meshsync_status msy_change_parse_header(meshsync_bytes bytes, struct msy_change_
 
 /* Writes the prefix shared by all changes of a space that have header version 1: the msgpack array
  * header, the version and the space id. */
-void msy_change_start(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
-                      uint8_t start[MSY_CHANGE_START_BYTES]);
+void msy_change_prefix(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
+                       uint8_t start[MSY_CHANGE_PREFIX_BYTES]);
 
 /* True if a change has header version 1, and therefore begins with the prefix from
- * msy_change_start(). */
-bool msy_change_starts(meshsync_bytes change);
+ * msy_change_prefix(). */
+bool msy_change_has_prefix(meshsync_bytes change);
 
 /* Locates the collection names in a body. The caller reads *count names from *names with
  * msy_mp_str(). The rest of the body is not checked. */
-bool msy_change_names(meshsync_bytes body, struct msy_cursor *names, uint32_t *count);
+bool msy_change_collections(meshsync_bytes body, struct msy_cursor *names, uint32_t *count);
 /* The fields of a body that precede its commit boundaries. */
 struct msy_body_head {
     enum msy_change_form form;
@@ -203,7 +204,7 @@ struct msy_body_head {
 bool msy_change_read_head(struct msy_cursor *cursor, struct msy_body_head *head);
 /* True if the op at the cursor was dropped. A dropped op is encoded as its collection index instead
  * of an array. */
-static inline bool msy_change_at_gone(const struct msy_cursor *cursor)
+static inline bool msy_change_at_dropped(const struct msy_cursor *cursor)
 {
     return msy_cursor_left(cursor) > 0 && (cursor->at[0] <= 0x7f || cursor->at[0] == 0xcc);
 }

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "wire/change.h"
-#include "wire/change_tree.h"
+#include "wire/change_merkle.h"
 
 enum { SALT_BYTES = MSY_SALT_BYTES, SKELETON_FIXED = 13, KILL_BYTES = 36 };
 /* Ops are hashed in chunks, which can be shared with a helper thread. The chunk size is a power of
@@ -166,7 +166,7 @@ static size_t hash_skeleton(const struct msy_change *change, uint32_t i, uint32_
     meshsync_bytes name = change->collections[op->collection];
     uint8_t *at = out;
     msy_put_be32(at, index);
-    msy_put_be32(at + 4, op->form == MSY_OP_BLANK ? MSY_OP_VALUE : op->kind);
+    msy_put_be32(at + 4, op->form == MSY_OP_REDACTED ? MSY_OP_VALUE : op->kind);
     at[8] = (uint8_t)name.len;
     if (name.len > 0) {
         memcpy(at + 9, name.data, name.len);
@@ -207,7 +207,7 @@ static void hash_parts(const struct hash_job *job, struct hash_batch *batch, uin
     const meshsync_bytes path[] = {{salts, SALT_BYTES}, op->path};
     const meshsync_bytes payload[] = {{salts + SALT_BYTES, SALT_BYTES}, op->payload};
     batch_add(batch, path, 2, parts->path);
-    if (op->form == MSY_OP_BLANK) {
+    if (op->form == MSY_OP_REDACTED) {
         memcpy(parts->payload, salts + SALT_BYTES, sizeof parts->payload);
     } else {
         batch_add(batch, payload, 2, parts->payload);
@@ -235,14 +235,14 @@ static bool hash_some(const struct hash_job *job, uint32_t first, uint32_t end)
     struct hash_batch batch = {.hasher = job->hasher};
     bool all = true;
     for (uint32_t i = first; i < end; i++) {
-        if (job->change->ops[i].form != MSY_OP_GONE) {
+        if (job->change->ops[i].form != MSY_OP_DROPPED) {
             hash_parts(job, &batch, i, &parts[i - first]);
         }
     }
     batch_flush(&batch);
     for (uint32_t i = first; i < end; i++) {
         const struct msy_op *op = &job->change->ops[i];
-        if (op->kills_count > CHUNK_KILLS_MAX || op->form == MSY_OP_GONE) {
+        if (op->kills_count > CHUNK_KILLS_MAX || op->form == MSY_OP_DROPPED) {
             all = false;
             continue;
         }

@@ -334,7 +334,7 @@ static bool parse_dropped(const struct msy_change *change, struct msy_cursor *cu
                           struct msy_op *op, uint32_t *collections_seen)
 {
     static const uint8_t nil[1] = {0xc0};
-    op->form = MSY_OP_GONE;
+    op->form = MSY_OP_DROPPED;
     op->kind = MSY_OP_ERASE;
     op->path = msy_bytes(nil, 0);
     op->payload = msy_bytes(nil, sizeof nil);
@@ -353,7 +353,7 @@ static bool parse_salts(const struct msy_change *change, struct msy_cursor *curs
     }
     op->salts_at = (uint32_t)(salts.data - change->bytes.data);
     if (salts.len == MSY_SALT_BYTES + MSY_CHANGE_HASH_BYTES) {
-        op->form = MSY_OP_BLANK;
+        op->form = MSY_OP_REDACTED;
         return op->kind == MSY_OP_ERASE && parse_may_trim(change, op);
     }
     return salts.len == 2 * MSY_SALT_BYTES;
@@ -368,8 +368,8 @@ static meshsync_status parse_op(struct msy_change *change, struct msy_cursor *cu
     uint64_t kind = 0;
     op->at = (uint32_t)(cursor->at - change->bytes.data);
     op->salts_at = 0;
-    op->form = MSY_OP_WHOLE;
-    if (change->form == MSY_FORM_PARTIAL && msy_change_at_gone(cursor)) {
+    op->form = MSY_OP_INTACT;
+    if (change->form == MSY_FORM_PARTIAL && msy_change_at_dropped(cursor)) {
         return parse_dropped(change, cursor, op, collections_seen) ? MESHSYNC_OK
                                                                    : MESHSYNC_E_PROTOCOL;
     }
@@ -524,7 +524,7 @@ static bool pick_any(struct msy_cursor *cursor, meshsync_bytes *path)
     uint32_t parts = 0;
     uint64_t number = 0;
     meshsync_bytes raw;
-    if (msy_change_at_gone(cursor)) {
+    if (msy_change_at_dropped(cursor)) {
         *path = msy_bytes(NULL, 0);
         return msy_mp_uint(cursor, &number);
     }

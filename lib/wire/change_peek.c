@@ -4,20 +4,20 @@
 #include "wire/change.h"
 #include "wire/msgpack_check.h"
 
-void msy_change_start(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
-                      uint8_t start[MSY_CHANGE_START_BYTES])
+void msy_change_prefix(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
+                       uint8_t start[MSY_CHANGE_PREFIX_BYTES])
 {
     static const uint8_t heads[] = {0x9c, MSY_CHANGE_VERSION, 0xc4, MESHSYNC_SPACE_ID_BYTES};
     memcpy(start, heads, sizeof heads); /* Array of 12, version, header of a 16-byte bin. */
     memcpy(start + sizeof heads, space, MESHSYNC_SPACE_ID_BYTES);
 }
 
-bool msy_change_starts(meshsync_bytes change)
+bool msy_change_has_prefix(meshsync_bytes change)
 {
-    return change.len > MSY_CHANGE_START_BYTES && change.data[1] == MSY_CHANGE_VERSION;
+    return change.len > MSY_CHANGE_PREFIX_BYTES && change.data[1] == MSY_CHANGE_VERSION;
 }
 
-bool msy_change_names(meshsync_bytes body, struct msy_cursor *names, uint32_t *count)
+bool msy_change_collections(meshsync_bytes body, struct msy_cursor *names, uint32_t *count)
 {
     struct msy_body_head head;
     meshsync_bytes bounds;
@@ -51,7 +51,7 @@ bool msy_change_read_head(struct msy_cursor *cursor, struct msy_body_head *head)
             head->subtrees.len % MSY_CHANGE_HASH_BYTES != 0) {
             return false;
         }
-        head->form = head->subtrees.len > 0 ? MSY_FORM_PARTIAL : MSY_FORM_BLANKED;
+        head->form = head->subtrees.len > 0 ? MSY_FORM_PARTIAL : MSY_FORM_REDACTED;
     }
     return msy_mp_bin(cursor, &head->secret) &&
            (head->secret.len == MSY_CHANGE_SECRET_BYTES || (number == 1 && head->secret.len == 0));
@@ -66,6 +66,6 @@ bool msy_change_has_data(meshsync_bytes change)
     const uint8_t *signature = NULL;
     uint32_t count = 0;
     return msy_change_parse_header(change, &header, &bytes, &signature, &body) == MESHSYNC_OK &&
-           msy_change_names(body, &cursor, &count) && msy_mp_str(&cursor, &bytes) &&
+           msy_change_collections(body, &cursor, &count) && msy_mp_str(&cursor, &bytes) &&
            (count > 1 || bytes.len > 0);
 }

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "wire/change_tree.h"
+#include "wire/change_merkle.h"
 #include "wire/msgpack_check.h"
 
 enum { TRIM_SALTS_BYTES = 2 * MSY_SALT_BYTES };
@@ -39,7 +39,7 @@ static meshsync_status trim_subtrees(const struct trim *trim, struct msy_buf *su
         struct msy_tree_walk walk = {
             .change = trim->change, .hashes = trim->hashes, .subtrees = &before, .collection = i};
         while (msy_tree_next(&walk)) {
-            if (walk.index == UINT32_MAX || trim->forms[walk.index] == MSY_OP_GONE) {
+            if (walk.index == UINT32_MAX || trim->forms[walk.index] == MSY_OP_DROPPED) {
                 msy_tree_add(trim->hasher, &run, walk.node, walk.size);
             } else {
                 trim_run(&run, walk.leaves, subtrees);
@@ -57,7 +57,7 @@ static void trim_refs(const struct trim *trim)
     uint32_t count = 0;
     for (uint32_t i = 0; i < change->ops_count; i++) {
         const struct msy_op *op = &change->ops[i];
-        for (uint32_t k = 0; k < op->kills_count && trim->forms[i] != MSY_OP_GONE; k++) {
+        for (uint32_t k = 0; k < op->kills_count && trim->forms[i] != MSY_OP_DROPPED; k++) {
             trim->refs[change->kills[op->kills_first + k].ref] = 1;
         }
     }
@@ -87,7 +87,7 @@ static void trim_salts(const struct trim *trim, uint32_t index)
     if (trim->forms[index] == op->form) {
         (void)msy_mp_put_bin(
             trim->out,
-            msy_bytes(salts, op->form == MSY_OP_BLANK ? sizeof blank : TRIM_SALTS_BYTES));
+            msy_bytes(salts, op->form == MSY_OP_REDACTED ? sizeof blank : TRIM_SALTS_BYTES));
         return;
     }
     const meshsync_bytes payload[] = {{salts + MSY_SALT_BYTES, MSY_SALT_BYTES}, op->payload};
@@ -99,9 +99,9 @@ static void trim_salts(const struct trim *trim, uint32_t index)
 static void trim_op(const struct trim *trim, uint32_t index)
 {
     const struct msy_op *op = &trim->change->ops[index];
-    const bool blank = trim->forms[index] == MSY_OP_BLANK;
+    const bool blank = trim->forms[index] == MSY_OP_REDACTED;
     struct msy_buf *out = trim->out;
-    if (trim->forms[index] == MSY_OP_GONE) {
+    if (trim->forms[index] == MSY_OP_DROPPED) {
         (void)msy_mp_put_uint(out, op->collection);
         return;
     }
@@ -180,7 +180,7 @@ meshsync_status msy_change_trim(const struct msy_hasher *hasher, const struct ms
                               .change = change,
                               .forms = forms,
                               .salted = change->secret == NULL ||
-                                        memchr(forms, MSY_OP_BLANK, change->ops_count) != NULL,
+                                        memchr(forms, MSY_OP_REDACTED, change->ops_count) != NULL,
                               .refs = scratch,
                               .hashes = (uint8_t *)scratch + refs_bytes,
                               .salts = (uint8_t *)scratch + refs_bytes + hashes_bytes,

@@ -12,30 +12,30 @@ enum { UNIT_PLAIN = 0, UNIT_PACKED = 1, HASH_LOG_MAX = 14, SLACK_BYTES = 32 };
 
 /* Each struct is the header of one memory block. zstd's workspace follows it and must be 8-byte
  * aligned. */
-struct msy_press {
+struct msy_compressor {
     struct msy_alloc *alloc;
     ZSTD_CStream *stream; /* Points into the same memory block. */
     size_t bytes;         /* Size of the block. */
     size_t plain_bytes;   /* Input bytes in the current sample. */
     size_t packed_bytes;
-    size_t rest_bytes; /* Bytes to send uncompressed before the next sample. */
+    size_t bypass_bytes; /* Bytes to send uncompressed before the next sample. */
     bool broken;
 };
 
-struct msy_unpress {
+struct msy_decompressor {
     struct msy_alloc *alloc;
     ZSTD_DStream *stream; /* Points into the same memory block. */
     size_t bytes;
     bool broken;
 };
 
-_Static_assert(sizeof(struct msy_press) % 8 == 0, "zstd's memory begins aligned");
-_Static_assert(sizeof(struct msy_unpress) % 8 == 0, "zstd's memory begins aligned");
+_Static_assert(sizeof(struct msy_compressor) % 8 == 0, "zstd's memory begins aligned");
+_Static_assert(sizeof(struct msy_decompressor) % 8 == 0, "zstd's memory begins aligned");
 
 static ZSTD_compressionParameters compress_parameters(int level)
 {
     ZSTD_compressionParameters params = ZSTD_getCParams(level, 0, 0);
-    params.windowLog = MSY_PRESS_WINDOW_LOG;
+    params.windowLog = MSY_COMPRESS_WINDOW_LOG;
     params.hashLog = params.hashLog < HASH_LOG_MAX ? params.hashLog : HASH_LOG_MAX;
     params.chainLog = params.chainLog < HASH_LOG_MAX ? params.chainLog : HASH_LOG_MAX;
     return params;
@@ -43,21 +43,22 @@ static ZSTD_compressionParameters compress_parameters(int level)
 
 static bool compress_level_valid(int level)
 {
-    return level >= MSY_PRESS_LEVEL_MIN && level <= MSY_PRESS_LEVEL_MAX;
+    return level >= MSY_COMPRESS_LEVEL_MIN && level <= MSY_COMPRESS_LEVEL_MAX;
 }
 
-size_t msy_press_bytes(int level)
+size_t msy_compress_bytes(int level)
 {
     if (!compress_level_valid(level)) {
         return 0;
     }
-    return sizeof(struct msy_press) +
+    return sizeof(struct msy_compressor) +
            ZSTD_estimateCStreamSize_usingCParams(compress_parameters(level));
 }
 
-size_t msy_unpress_bytes(void)
+size_t msy_decompress_bytes(void)
 {
-    return sizeof(struct msy_unpress) + ZSTD_estimateDStreamSize((size_t)1 << MSY_PRESS_WINDOW_LOG);
+    return sizeof(struct msy_decompressor) +
+           ZSTD_estimateDStreamSize((size_t)1 << MSY_COMPRESS_WINDOW_LOG);
 }
 
 static bool compress_set(ZSTD_CStream *stream, ZSTD_cParameter name, unsigned value)
@@ -65,15 +66,15 @@ static bool compress_set(ZSTD_CStream *stream, ZSTD_cParameter name, unsigned va
     return !ZSTD_isError(ZSTD_CCtx_setParameter(stream, name, (int)value));
 }
 
-meshsync_status msy_press_new(struct msy_alloc *alloc, int level, struct msy_press **out)
+meshsync_status msy_compress_new(struct msy_alloc *alloc, int level, struct msy_compressor **out)
 {
     *out = NULL;
     if (!compress_level_valid(level)) {
         return MESHSYNC_E_INVALID;
     }
     ZSTD_compressionParameters params = compress_parameters(level);
-    size_t bytes = msy_press_bytes(level);
-    struct msy_press *compressor = msy_new(alloc, bytes);
+    size_t bytes = msy_compress_bytes(level);
+    struct msy_compressor *compressor = msy_new(alloc, bytes);
     if (compressor == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -89,14 +90,14 @@ meshsync_status msy_press_new(struct msy_alloc *alloc, int level, struct msy_pre
         !compress_set(compressor->stream, ZSTD_c_minMatch, params.minMatch) ||
         !compress_set(compressor->stream, ZSTD_c_targetLength, params.targetLength) ||
         !compress_set(compressor->stream, ZSTD_c_strategy, (unsigned)params.strategy)) {
-        msy_press_free(compressor);
+        msy_compress_free(compressor);
         return MESHSYNC_E_INTERNAL;
     }
     *out = compressor;
     return MESHSYNC_OK;
 }
 
-void msy_press_free(struct msy_press *compressor)
+void msy_compress_free(struct msy_compressor *compressor)
 {
     if (compressor != NULL) {
         msy_free(compressor->alloc, compressor, compressor->bytes);
@@ -105,39 +106,39 @@ void msy_press_free(struct msy_press *compressor)
 
 /* Ends the sample once it is large enough, and pauses compression if the data shrank by less than a
  * sixteenth. */
-static void compress_check_ratio(struct msy_press *compressor)
+static void compress_check_ratio(struct msy_compressor *compressor)
 {
-    if (compressor->plain_bytes < MSY_PRESS_TRIAL_BYTES) {
+    if (compressor->plain_bytes < MSY_COMPRESS_SAMPLE_BYTES) {
         return;
     }
     if (compressor->packed_bytes > compressor->plain_bytes - compressor->plain_bytes / 16) {
-        compressor->rest_bytes = MSY_PRESS_REST_BYTES;
+        compressor->bypass_bytes = MSY_COMPRESS_BYPASS_BYTES;
     }
     compressor->plain_bytes = 0;
     compressor->packed_bytes = 0;
 }
 
-static meshsync_status compress_bypass(struct msy_press *compressor, meshsync_bytes message,
+static meshsync_status compress_bypass(struct msy_compressor *compressor, meshsync_bytes message,
                                        struct msy_buf *unit)
 {
     meshsync_status status = msy_buf_reserve(unit, message.len + 1);
     if (status == MESHSYNC_OK) {
         (void)msy_buf_append_u8(unit, UNIT_PLAIN); /* Cannot fail: space is reserved. */
         (void)msy_buf_append(unit, message.data, message.len);
-        compressor->rest_bytes -=
-            compressor->rest_bytes < message.len ? compressor->rest_bytes : message.len;
+        compressor->bypass_bytes -=
+            compressor->bypass_bytes < message.len ? compressor->bypass_bytes : message.len;
     }
     return status;
 }
 
-meshsync_status msy_press_put(struct msy_press *compressor, meshsync_bytes message,
-                              struct msy_buf *unit)
+meshsync_status msy_compress_put(struct msy_compressor *compressor, meshsync_bytes message,
+                                 struct msy_buf *unit)
 {
     if (compressor->broken) {
         return MESHSYNC_E_INTERNAL;
     }
-    if (compressor->rest_bytes > 0 || message.len < MSY_PRESS_PLAIN_BYTES_MIN ||
-        message.len > MSY_PRESS_PLAIN_BYTES_MAX) {
+    if (compressor->bypass_bytes > 0 || message.len < MSY_COMPRESS_PLAIN_BYTES_MIN ||
+        message.len > MSY_COMPRESS_PLAIN_BYTES_MAX) {
         return compress_bypass(compressor, message, unit);
     }
     size_t capacity = ZSTD_compressBound(message.len) + SLACK_BYTES;
@@ -163,16 +164,16 @@ meshsync_status msy_press_put(struct msy_press *compressor, meshsync_bytes messa
     return MESHSYNC_OK;
 }
 
-bool msy_press_is_packed(const uint8_t *unit)
+bool msy_compress_is_packed(const uint8_t *unit)
 {
     return unit[0] == UNIT_PACKED;
 }
 
-meshsync_status msy_unpress_new(struct msy_alloc *alloc, struct msy_unpress **out)
+meshsync_status msy_decompress_new(struct msy_alloc *alloc, struct msy_decompressor **out)
 {
     *out = NULL;
-    size_t bytes = msy_unpress_bytes();
-    struct msy_unpress *decompressor = msy_new(alloc, bytes);
+    size_t bytes = msy_decompress_bytes();
+    struct msy_decompressor *decompressor = msy_new(alloc, bytes);
     if (decompressor == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -181,15 +182,15 @@ meshsync_status msy_unpress_new(struct msy_alloc *alloc, struct msy_unpress **ou
     decompressor->stream = ZSTD_initStaticDStream(decompressor + 1, bytes - sizeof *decompressor);
     if (decompressor->stream == NULL ||
         ZSTD_isError(ZSTD_DCtx_setParameter(decompressor->stream, ZSTD_d_windowLogMax,
-                                            MSY_PRESS_WINDOW_LOG))) {
-        msy_unpress_free(decompressor);
+                                            MSY_COMPRESS_WINDOW_LOG))) {
+        msy_decompress_free(decompressor);
         return MESHSYNC_E_INTERNAL;
     }
     *out = decompressor;
     return MESHSYNC_OK;
 }
 
-void msy_unpress_free(struct msy_unpress *decompressor)
+void msy_decompress_free(struct msy_decompressor *decompressor)
 {
     if (decompressor != NULL) {
         msy_free(decompressor->alloc, decompressor, decompressor->bytes);
@@ -198,7 +199,7 @@ void msy_unpress_free(struct msy_unpress *decompressor)
 
 /* zstd gets one byte more output space than the announced length, so that a stream that produces
  * too much is detected. */
-static bool decompress_stream(struct msy_unpress *decompressor, struct msy_cursor *cursor,
+static bool decompress_stream(struct msy_decompressor *decompressor, struct msy_cursor *cursor,
                               size_t announced, struct msy_buf *message)
 {
     ZSTD_inBuffer in = {cursor->at, msy_cursor_left(cursor), 0};
@@ -214,8 +215,8 @@ static bool decompress_stream(struct msy_unpress *decompressor, struct msy_curso
     return in.pos == in.size && out.pos == announced;
 }
 
-meshsync_status msy_unpress_take(struct msy_unpress *decompressor, meshsync_bytes unit,
-                                 struct msy_buf *message)
+meshsync_status msy_decompress_take(struct msy_decompressor *decompressor, meshsync_bytes unit,
+                                    struct msy_buf *message)
 {
     struct msy_cursor cursor;
     uint8_t kind = 0;
@@ -225,7 +226,7 @@ meshsync_status msy_unpress_take(struct msy_unpress *decompressor, meshsync_byte
         return msy_buf_append(message, cursor.at, msy_cursor_left(&cursor));
     }
     if (decompressor->broken || kind != UNIT_PACKED || !msy_cursor_varint(&cursor, &announced) ||
-        announced < MSY_PRESS_PLAIN_BYTES_MIN || announced > MSY_PRESS_PLAIN_BYTES_MAX) {
+        announced < MSY_COMPRESS_PLAIN_BYTES_MIN || announced > MSY_COMPRESS_PLAIN_BYTES_MAX) {
         decompressor->broken = true;
         return MESHSYNC_E_PROTOCOL;
     }

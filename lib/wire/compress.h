@@ -17,45 +17,45 @@
 
 enum {
     /* Allowed levels. Higher levels use match finders that have a known bug in zstd 1.5.4. */
-    MSY_PRESS_LEVEL_MIN = 1,
-    MSY_PRESS_LEVEL_MAX = 3,
+    MSY_COMPRESS_LEVEL_MIN = 1,
+    MSY_COMPRESS_LEVEL_MAX = 3,
     /* Base-2 logarithm of the window size in bytes. A peer may not require a larger window. */
-    MSY_PRESS_WINDOW_LOG = 16,
+    MSY_COMPRESS_WINDOW_LOG = 16,
     /* Size range of compressed messages. Smaller messages gain nothing. Without the maximum, a few
      * bytes from a peer could force a large allocation. */
-    MSY_PRESS_PLAIN_BYTES_MIN = 32,
-    MSY_PRESS_PLAIN_BYTES_MAX = 1 << 20,
-    /* Size of a sample. If a sample shrinks by less than a sixteenth, the next MSY_PRESS_REST_BYTES
-     * are sent uncompressed. */
-    MSY_PRESS_TRIAL_BYTES = 64 << 10,
-    MSY_PRESS_REST_BYTES = 1 << 20,
+    MSY_COMPRESS_PLAIN_BYTES_MIN = 32,
+    MSY_COMPRESS_PLAIN_BYTES_MAX = 1 << 20,
+    /* Size of a sample. If a sample shrinks by less than a sixteenth, the next
+     * MSY_COMPRESS_BYPASS_BYTES are sent uncompressed. */
+    MSY_COMPRESS_SAMPLE_BYTES = 64 << 10,
+    MSY_COMPRESS_BYPASS_BYTES = 1 << 20,
 };
 
-struct msy_press;   /* The sending side. */
-struct msy_unpress; /* The receiving side. */
+struct msy_compressor;   /* The sending side. */
+struct msy_decompressor; /* The receiving side. */
 
 /* These functions return the memory that one side allocates. The first returns 0 for an invalid
  * level. */
-size_t msy_press_bytes(int level);
-size_t msy_unpress_bytes(void);
+size_t msy_compress_bytes(int level);
+size_t msy_decompress_bytes(void);
 
 /* Creates a compressor. alloc must outlive *out. Fails with E_INVALID for a bad level or with
  * E_NO_MEMORY, and then sets *out to NULL. */
-meshsync_status msy_press_new(struct msy_alloc *alloc, int level, struct msy_press **out);
-void msy_press_free(struct msy_press *compressor);
+meshsync_status msy_compress_new(struct msy_alloc *alloc, int level, struct msy_compressor **out);
+void msy_compress_free(struct msy_compressor *compressor);
 /* Encodes one message and appends it to unit. E_NO_MEMORY and E_LIMIT change nothing. After
  * E_INTERNAL the stream is unusable and the caller must close the session. */
-meshsync_status msy_press_put(struct msy_press *compressor, meshsync_bytes message,
-                              struct msy_buf *unit);
+meshsync_status msy_compress_put(struct msy_compressor *compressor, meshsync_bytes message,
+                                 struct msy_buf *unit);
 /* True if the first byte of a unit marks it as compressed. */
-bool msy_press_is_packed(const uint8_t *unit);
+bool msy_compress_is_packed(const uint8_t *unit);
 
-meshsync_status msy_unpress_new(struct msy_alloc *alloc, struct msy_unpress **out);
-void msy_unpress_free(struct msy_unpress *decompressor);
+meshsync_status msy_decompress_new(struct msy_alloc *alloc, struct msy_decompressor **out);
+void msy_decompress_free(struct msy_decompressor *decompressor);
 /* Decompresses one unit and appends the result to message. Never allocates more than the limit of
- * `message` or MSY_PRESS_PLAIN_BYTES_MAX. E_NO_MEMORY and E_LIMIT change nothing. E_PROTOCOL means
- * that the unit is malformed: message is unchanged and the stream is unusable. */
-meshsync_status msy_unpress_take(struct msy_unpress *decompressor, meshsync_bytes unit,
-                                 struct msy_buf *message);
+ * `message` or MSY_COMPRESS_PLAIN_BYTES_MAX. E_NO_MEMORY and E_LIMIT change nothing. E_PROTOCOL
+ * means that the unit is malformed: message is unchanged and the stream is unusable. */
+meshsync_status msy_decompress_take(struct msy_decompressor *decompressor, meshsync_bytes unit,
+                                    struct msy_buf *message);
 
 #endif

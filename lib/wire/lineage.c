@@ -176,14 +176,14 @@ meshsync_status msy_lineage_write(const meshsync_lineage *lineage, struct msy_bu
 
 /* ---- Reading ---- */
 
-void msy_lineage_init(struct msy_lineage_room *storage, struct msy_alloc *alloc)
+void msy_lineage_init(struct msy_lineage_storage *storage, struct msy_alloc *alloc)
 {
     memset(storage, 0, sizeof *storage);
     storage->alloc = alloc;
     msy_buf_init(&storage->text, alloc, 2 * MSY_CHANGE_META_BYTES_MAX);
 }
 
-void msy_lineage_fini(struct msy_lineage_room *storage)
+void msy_lineage_fini(struct msy_lineage_storage *storage)
 {
     msy_buf_fini(&storage->text);
     msy_free(storage->alloc, storage->inputs, storage->inputs_cap * sizeof *storage->inputs);
@@ -196,7 +196,7 @@ void msy_lineage_fini(struct msy_lineage_room *storage)
 
 /* Stores a NUL-terminated copy of text. The reserved space suffices, because each string had a
  * header of at least one byte in the map. */
-static const char *lineage_copy(struct msy_lineage_room *storage, meshsync_bytes text)
+static const char *lineage_copy(struct msy_lineage_storage *storage, meshsync_bytes text)
 {
     uint8_t *at = storage->text.data + storage->text.len;
     memcpy(at, text.data, text.len);
@@ -205,7 +205,7 @@ static const char *lineage_copy(struct msy_lineage_room *storage, meshsync_bytes
     return (const char *)at;
 }
 
-static meshsync_status lineage_read_inputs(struct msy_lineage_room *storage,
+static meshsync_status lineage_read_inputs(struct msy_lineage_storage *storage,
                                            struct msy_cursor *value, meshsync_lineage *lineage)
 {
     uint32_t count = 0;
@@ -225,7 +225,7 @@ static meshsync_status lineage_read_inputs(struct msy_lineage_room *storage,
     return MESHSYNC_OK;
 }
 
-static meshsync_status lineage_read_pair(struct msy_lineage_room *storage, meshsync_bytes name,
+static meshsync_status lineage_read_pair(struct msy_lineage_storage *storage, meshsync_bytes name,
                                          meshsync_bytes raw, meshsync_lineage *lineage)
 {
     const char **const texts[] = {&lineage->why, &lineage->job, &lineage->run};
@@ -252,7 +252,7 @@ static meshsync_status lineage_read_pair(struct msy_lineage_room *storage, meshs
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_lineage_read(struct msy_lineage_room *storage, meshsync_bytes meta,
+meshsync_status msy_lineage_read(struct msy_lineage_storage *storage, meshsync_bytes meta,
                                  meshsync_lineage *lineage)
 {
     struct msy_cursor cursor;

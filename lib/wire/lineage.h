@@ -15,19 +15,19 @@ meshsync_status msy_lineage_write(const meshsync_lineage *lineage, struct msy_bu
                                   meshsync_error *error);
 
 /* Storage for the strings and arrays that a decoded lineage points to. */
-struct msy_lineage_room {
+struct msy_lineage_storage {
     struct msy_buf text;
     const char **inputs;
     meshsync_note *notes;
     uint32_t inputs_cap, notes_cap;
     struct msy_alloc *alloc;
 };
-void msy_lineage_init(struct msy_lineage_room *storage, struct msy_alloc *alloc);
-void msy_lineage_fini(struct msy_lineage_room *storage);
+void msy_lineage_init(struct msy_lineage_storage *storage, struct msy_alloc *alloc);
+void msy_lineage_fini(struct msy_lineage_storage *storage);
 /* Decodes the validated `meta` map of a header, which may be empty. Entries with unexpected types
  * are skipped. Sets every member of *lineage except `size`. The result borrows from `storage` until
  * the next call. */
-meshsync_status msy_lineage_read(struct msy_lineage_room *storage, meshsync_bytes meta,
+meshsync_status msy_lineage_read(struct msy_lineage_storage *storage, meshsync_bytes meta,
                                  meshsync_lineage *lineage);
 
 #endif

@@ -82,7 +82,7 @@ meshsync_status msy_message_put_open(struct msy_buf *out, const struct msy_open 
     size_t start = msy_message_begin(out, MSY_MESSAGE_OPEN, open->reason != 0 ? 6 : 5);
     (void)msy_mp_put_uint(out, open->channel);
     message_put_bin(out, open->id, MSY_BLIND_BYTES);
-    (void)msy_mp_put_uint(out, open->grant ? (open->objects ? 2 : 1) : 0);
+    (void)msy_mp_put_uint(out, open->grant ? (open->disputes ? 2 : 1) : 0);
     message_put_opt(out, open->invite, 32);
     message_put_opt(out, open->invite == NULL ? NULL : open->proof, 64);
     if (open->reason != 0) {
@@ -141,7 +141,7 @@ meshsync_status msy_message_begin_addresses(struct msy_buf *out, uint32_t count)
     return msy_message_finish(out, start);
 }
 
-meshsync_status msy_message_begin_near(struct msy_buf *out, const struct msy_neighbours_words *near)
+meshsync_status msy_message_begin_near(struct msy_buf *out, const struct msy_near_message *near)
 {
     const uint64_t numbers[3] = {near->kind, near->word, near->hops};
     size_t start = msy_message_begin(out, MSY_MESSAGE_NEAR, 4);
@@ -165,7 +165,7 @@ meshsync_status msy_message_put_address(struct msy_buf *out, const uint8_t devic
 meshsync_status msy_message_put_bye(struct msy_buf *out, meshsync_status reason, const char *text)
 {
     size_t len = strlen(text);
-    if (len > MSY_MESSAGE_WORDS_MAX) {
+    if (len > MSY_MESSAGE_TEXT_MAX) {
         len = 0;
     }
     size_t start = msy_message_begin(out, MSY_MESSAGE_BYE, 2);
@@ -314,7 +314,7 @@ bool msy_message_get_open(meshsync_bytes content, struct msy_open *open)
         return false;
     }
     open->grant = grant != 0;
-    open->objects = grant == 2;
+    open->disputes = grant == 2;
     if (msy_mp_nil(&cursor)) {
         if (!msy_mp_nil(&cursor)) {
             return false;
@@ -443,7 +443,7 @@ bool msy_message_get_addresses(meshsync_bytes content, struct msy_addresses *add
            message_close(&cursor, have - 1);
 }
 
-bool msy_message_get_near(meshsync_bytes content, struct msy_neighbours_words *near)
+bool msy_message_get_near(meshsync_bytes content, struct msy_near_message *near)
 {
     struct msy_cursor cursor;
     uint32_t have = 0;
@@ -470,7 +470,7 @@ bool msy_message_get_bye(meshsync_bytes content, meshsync_status *reason, meshsy
     uint32_t have = 0;
     if (!message_open(&cursor, content, 2, &have) || !msy_mp_uint(&cursor, &number) ||
         number > MESSAGE_REASON_MAX || !msy_mp_str(&cursor, text) ||
-        text->len > MSY_MESSAGE_WORDS_MAX) {
+        text->len > MSY_MESSAGE_TEXT_MAX) {
         return false;
     }
     *reason = -(meshsync_status)number;

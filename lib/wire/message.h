@@ -51,28 +51,28 @@ enum msy_message_type {
 
 /* Feature bits of a greeting. A session may use the features that both sides have. */
 enum msy_feature {
-    MSY_FEATURE_CLOCK = 1,      /* CLOCK and ASK. */
-    MSY_FEATURE_PACKED = 2,     /* PACKED. */
-    MSY_FEATURE_NEAR = 4,       /* NEAR and LEAN. */
-    MSY_FEATURE_MEMBERS = 8,    /* MEMBERS, SIGHT and TALLY. */
-    MSY_FEATURE_SKETCH = 16,    /* SEEK, SKETCH and SWAP. */
-    MSY_FEATURE_SINCE = 32,     /* SINCE, the ASK for SINCE, and WANT tips without a hash. */
-    MSY_FEATURE_MEND = 128,     /* MEND and MENDED. */
-    MSY_FEATURE_TERMS = 256,    /* TERMS. */
-    MSY_FEATURE_EARLY = 512,    /* CHANGES that are not yet durable at the sender. */
-    MSY_FEATURE_BRIEF = 1024,   /* The session omits HELLO. */
-    MSY_FEATURE_ALONE = 2048,   /* The sender has no other session. Valid for this greeting only. */
-    MSY_FEATURE_SHARE = 4096,   /* SHARE, PART and FETCH. */
-    MSY_FEATURE_SHORT = 8192,   /* Short greetings, and pushes that omit the space id. */
-    MSY_FEATURE_SECOND = 16384, /* Spaces of version 2. */
-    MSY_FEATURE_TOTALS = 65536, /* Spaces whose digests use counter totals. */
-    MSY_FEATURE_NAMES = 131072, /* NAMES, ROLL and LIVING, for compacted changes. */
+    MSY_FEATURE_CLOCK = 1,    /* CLOCK and ASK. */
+    MSY_FEATURE_PACKED = 2,   /* PACKED. */
+    MSY_FEATURE_NEAR = 4,     /* NEAR and LEAN. */
+    MSY_FEATURE_MEMBERS = 8,  /* MEMBERS, SIGHT and TALLY. */
+    MSY_FEATURE_SKETCH = 16,  /* SEEK, SKETCH and SWAP. */
+    MSY_FEATURE_SINCE = 32,   /* SINCE, the ASK for SINCE, and WANT tips without a hash. */
+    MSY_FEATURE_MEND = 128,   /* MEND and MENDED. */
+    MSY_FEATURE_TERMS = 256,  /* TERMS. */
+    MSY_FEATURE_EARLY = 512,  /* CHANGES that are not yet durable at the sender. */
+    MSY_FEATURE_BRIEF = 1024, /* The session omits HELLO. */
+    MSY_FEATURE_ALONE = 2048, /* The sender has no other session. Valid for this greeting only. */
+    MSY_FEATURE_SHARE = 4096, /* SHARE, PART and FETCH. */
+    MSY_FEATURE_SHORT = 8192, /* Short greetings, and pushes that omit the space id. */
+    MSY_FEATURE_SPACE_V2 = 16384, /* Spaces of version 2. */
+    MSY_FEATURE_TOTALS = 65536,   /* Spaces whose digests use counter totals. */
+    MSY_FEATURE_NAMES = 131072,   /* NAMES, ROLL and LIVING, for compacted changes. */
     MSY_FEATURE_TRIMMED = 262144, /* Trimmed changes. */
     MSY_FEATURE_REASONS = 4194304 /* OPEN carries an up-to-date reason for a refusal. */
 };
 
 /* The reply that an ASK requests: a full VECTOR or a SINCE. */
-enum msy_clock_rung { MSY_CLOCK_RUNG_VECTOR = 0, MSY_CLOCK_RUNG_SINCE = 1 };
+enum msy_ask_level { MSY_ASK_LEVEL_VECTOR = 0, MSY_ASK_LEVEL_SINCE = 1 };
 
 /* A receiver skips unknown message types from this number up. Unknown lower types are an error. */
 enum { MSY_MESSAGE_TYPE_OPTIONAL = 128 };
@@ -88,14 +88,14 @@ enum {
     MSY_CHANGES_HEAD_BYTES = 5,    /* u8 flags, be32 channel. */
     MSY_MESSAGE_TIPS_MAX = 8192,   /* Tips per message. */
     MSY_MESSAGE_ENTRIES_MAX = 256, /* Entries per ADDRESSES message. */
-    MSY_MESSAGE_WORDS_MAX = 128    /* Bytes of text in a BYE. */
+    MSY_MESSAGE_TEXT_MAX = 128     /* Bytes of text in a BYE. */
 };
 
 enum msy_changes_flag {
     MSY_CHANGES_STREAM = 1,       /* Answers a WANT, and counts against its credit. */
     MSY_CHANGES_DURABLE = 2,      /* The changes are durable at the sender. */
     MSY_CHANGES_INTRODUCTION = 4, /* The single change with which the sender joined. */
-    MSY_CHANGES_SHORT = 8, /* Each change omits its first MSY_CHANGE_START_BYTES, which the channel
+    MSY_CHANGES_SHORT = 8, /* Each change omits its first MSY_CHANGE_PREFIX_BYTES, which the channel
                               implies. */
     MSY_CHANGES_TRIMMED = 16 /* The changes may be trimmed. Valid only in a stream. */
 };
@@ -113,7 +113,7 @@ struct msy_greeting {
 struct msy_open {
     uint64_t channel;
     bool grant;            /* The sender accepts the receiver as a member. */
-    bool objects;          /* With grant: the sender knows of its revocation, but disputes it. */
+    bool disputes;         /* With grant: the sender knows of its revocation, but disputes it. */
     uint8_t reason;        /* Without grant: an enum meshsync_refusal_reason, or 0 for none. */
     const uint8_t *id;     /* MSY_BLIND_BYTES */
     const uint8_t *invite; /* Public invite key (32 bytes), or NULL. */
@@ -145,7 +145,7 @@ struct msy_addresses {
 
 /* A NEAR message, which maintains the neighbour views. It carries the addresses of the devices that
  * it mentions. */
-struct msy_neighbours_words {
+struct msy_near_message {
     uint64_t kind; /* enum msy_neighbours_message_type. */
     uint64_t word; /* enum msy_neighbours_word. */
     uint64_t hops;
@@ -182,8 +182,7 @@ meshsync_status msy_message_begin_addresses(struct msy_buf *out, uint32_t count)
 meshsync_status msy_message_put_address(struct msy_buf *out, const uint8_t device[MSY_DEVICE_BYTES],
                                         const char *text);
 /* Like msy_message_begin_addresses(), for a NEAR message with near->addresses.count entries. */
-meshsync_status msy_message_begin_near(struct msy_buf *out,
-                                       const struct msy_neighbours_words *near);
+meshsync_status msy_message_begin_near(struct msy_buf *out, const struct msy_near_message *near);
 /* Sets the length of the message that begins at start and ends at the end of out. */
 void msy_message_end(struct msy_buf *out, size_t start);
 meshsync_status msy_message_put_bye(struct msy_buf *out, meshsync_status reason, const char *text);
@@ -213,7 +212,7 @@ bool msy_message_get_clock(meshsync_bytes content, uint64_t *channel,
 bool msy_message_get_addresses(meshsync_bytes content, struct msy_addresses *addresses);
 bool msy_addresses_next(struct msy_addresses *addresses, const uint8_t **device,
                         meshsync_bytes *text);
-bool msy_message_get_near(meshsync_bytes content, struct msy_neighbours_words *near);
+bool msy_message_get_near(meshsync_bytes content, struct msy_near_message *near);
 bool msy_message_get_bye(meshsync_bytes content, meshsync_status *reason, meshsync_bytes *text);
 /* Sets *list to the changes, each preceded by its be32 length. On success there is at least one
  * change, and all are framed correctly. */

@@ -11,9 +11,9 @@ enum { UPDATE_ACCUSERS_SHIFT = 4, UPDATE_STATE_MASK = 15, UPDATE_BYTES_MAX = 80 
 
 /* --- encoding -------------------------------------------------------------------------------- */
 
-static size_t update_pack(uint8_t out[UPDATE_BYTES_MAX], const struct msy_word *update)
+static size_t update_pack(uint8_t out[UPDATE_BYTES_MAX], const struct msy_swim_update *update)
 {
-    size_t accusers = (size_t)update->accusers_count * MSY_WORD_ACCUSER_BYTES;
+    size_t accusers = (size_t)update->accusers_count * MSY_SWIM_ACCUSER_BYTES;
     size_t at = MSY_DEVICE_BYTES;
     memcpy(out, update->device, MSY_DEVICE_BYTES);
     out[at++] =
@@ -24,8 +24,8 @@ static size_t update_pack(uint8_t out[UPDATE_BYTES_MAX], const struct msy_word *
     return at + accusers;
 }
 
-meshsync_status msy_message_put_words(struct msy_buf *out, uint32_t patience_s,
-                                      const struct msy_word *updates, uint32_t count)
+meshsync_status msy_message_put_members(struct msy_buf *out, uint32_t patience_s,
+                                        const struct msy_swim_update *updates, uint32_t count)
 {
     uint8_t packed[UPDATE_BYTES_MAX];
     size_t start = msy_message_begin(out, MSY_MESSAGE_MEMBERS, 2);
@@ -82,7 +82,7 @@ static bool member_close(struct msy_cursor *cursor, uint32_t more)
     return !cursor->failed && msy_cursor_left(cursor) == 0;
 }
 
-static bool update_read(struct msy_cursor *cursor, struct msy_word *update)
+static bool update_read(struct msy_cursor *cursor, struct msy_swim_update *update)
 {
     struct msy_cursor at;
     meshsync_bytes packed;
@@ -101,27 +101,27 @@ static bool update_read(struct msy_cursor *cursor, struct msy_word *update)
     update->state = head & UPDATE_STATE_MASK;
     update->accusers_count = (uint8_t)(head >> UPDATE_ACCUSERS_SHIFT);
     update->age_s = (uint32_t)age_s;
-    return update->state >= MSY_WORD_ALIVE && update->state <= MSY_WORD_LEFT &&
-           update->accusers_count <= MSY_WORD_ACCUSERS_MAX && age_s <= UINT32_MAX &&
+    return update->state >= MSY_SWIM_ALIVE && update->state <= MSY_SWIM_LEFT &&
+           update->accusers_count <= MSY_SWIM_ACCUSERS_MAX && age_s <= UINT32_MAX &&
            update->incarnation >= 1 && update->incarnation <= MSY_SEQ_MAX &&
            msy_cursor_copy(&at, update->accusers,
-                           (size_t)update->accusers_count * MSY_WORD_ACCUSER_BYTES) &&
+                           (size_t)update->accusers_count * MSY_SWIM_ACCUSER_BYTES) &&
            msy_cursor_left(&at) == 0;
 }
 
-bool msy_message_get_words(meshsync_bytes content, struct msy_words *updates)
+bool msy_message_get_members(meshsync_bytes content, struct msy_swim_updates *updates)
 {
     struct msy_cursor cursor;
-    struct msy_word update;
+    struct msy_swim_update update;
     uint64_t patience_s = 0;
     uint32_t more = 0;
     memset(updates, 0, sizeof *updates);
     if (!member_open(&cursor, content, 2, &more) || !msy_mp_uint(&cursor, &patience_s) ||
         patience_s > UINT32_MAX || !msy_mp_array(&cursor, &updates->count) ||
-        updates->count > MSY_WORDS_MAX) {
+        updates->count > MSY_MESSAGE_UPDATES_MAX) {
         return false;
     }
-    updates->patience_s = (uint32_t)patience_s;
+    updates->grace_s = (uint32_t)patience_s;
     updates->at = cursor;
     for (uint32_t i = 0; i < updates->count; i++) {
         if (!update_read(&cursor, &update)) {
@@ -131,7 +131,7 @@ bool msy_message_get_words(meshsync_bytes content, struct msy_words *updates)
     return member_close(&cursor, more);
 }
 
-bool msy_words_next(struct msy_words *updates, struct msy_word *update)
+bool msy_swim_updates_next(struct msy_swim_updates *updates, struct msy_swim_update *update)
 {
     if (updates->count == 0) {
         return false;

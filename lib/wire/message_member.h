@@ -11,34 +11,34 @@
 #include "wire/message.h"
 
 enum {
-    MSY_WORDS_MAX = 64,        /* Updates per MEMBERS message. */
-    MSY_WORD_ACCUSERS_MAX = 3, /* Further accusers do not shorten the suspicion timeout. */
-    MSY_WORD_ACCUSER_BYTES = 8,
+    MSY_MESSAGE_UPDATES_MAX = 64, /* Updates per MEMBERS message. */
+    MSY_SWIM_ACCUSERS_MAX = 3,    /* Further accusers do not shorten the suspicion timeout. */
+    MSY_SWIM_ACCUSER_BYTES = 8,
     MSY_SIGHT_DEVICE_BYTES = 8,
     MSY_TALLY_BINS = 32,
     MSY_TALLY_BYTES = 4 * MSY_TALLY_BINS
 };
 
 /* Within one incarnation, the state with the higher number takes precedence. */
-enum msy_word_state {
-    MSY_WORD_ALIVE = 1,
-    MSY_WORD_SUSPECT = 2,
-    MSY_WORD_DEAD = 3,
-    MSY_WORD_LEFT = 4
+enum msy_swim_state {
+    MSY_SWIM_ALIVE = 1,
+    MSY_SWIM_SUSPECT = 2,
+    MSY_SWIM_DEAD = 3,
+    MSY_SWIM_LEFT = 4
 };
 
 /* A membership update: the state of one device in one incarnation. */
-struct msy_word {
+struct msy_swim_update {
     uint8_t device[MSY_DEVICE_BYTES];
     uint64_t incarnation; /* 1 to MSY_SEQ_MAX. */
     uint32_t age_s;       /* Time since the incarnation began. */
-    uint8_t state;        /* enum msy_word_state */
+    uint8_t state;        /* enum msy_swim_state */
     uint8_t accusers_count;
-    uint8_t accusers[MSY_WORD_ACCUSERS_MAX][MSY_WORD_ACCUSER_BYTES]; /* In order of arrival. */
+    uint8_t accusers[MSY_SWIM_ACCUSERS_MAX][MSY_SWIM_ACCUSER_BYTES]; /* In order of arrival. */
 };
 
-struct msy_words {
-    uint32_t patience_s; /* The sender's grace period: extra silence to tolerate. */
+struct msy_swim_updates {
+    uint32_t grace_s; /* The sender's grace period: extra silence to tolerate. */
     uint32_t count;
     struct msy_cursor at; /* The updates, already validated. */
 };
@@ -61,14 +61,14 @@ struct msy_tally {
 };
 
 /* Each encoder appends one complete message. On failure, out is unchanged. */
-meshsync_status msy_message_put_words(struct msy_buf *out, uint32_t patience_s,
-                                      const struct msy_word *updates, uint32_t count);
+meshsync_status msy_message_put_members(struct msy_buf *out, uint32_t patience_s,
+                                        const struct msy_swim_update *updates, uint32_t count);
 meshsync_status msy_message_put_sight(struct msy_buf *out, const struct msy_sight *sight);
 meshsync_status msy_message_put_tally(struct msy_buf *out, const struct msy_tally *tally);
 
 /* Each decoder reads the content of one message, and returns false if it is malformed. */
-bool msy_message_get_words(meshsync_bytes content, struct msy_words *updates);
-bool msy_words_next(struct msy_words *updates, struct msy_word *update);
+bool msy_message_get_members(meshsync_bytes content, struct msy_swim_updates *updates);
+bool msy_swim_updates_next(struct msy_swim_updates *updates, struct msy_swim_update *update);
 bool msy_message_get_sight(meshsync_bytes content, struct msy_sight *sight);
 bool msy_message_get_tally(meshsync_bytes content, struct msy_tally *tally);
 

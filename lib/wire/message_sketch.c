@@ -273,7 +273,7 @@ static bool since_split(struct msy_since *since)
     uint32_t count = 0;
     since->base = since->all.data;
     msy_cursor_init(&at, since->all);
-    (void)msy_cursor_take(&at, MSY_BASE_NAME_BYTES);
+    (void)msy_cursor_take(&at, MSY_BASE_ID_BYTES);
     const uint8_t *from = at.at;
     while (msy_cursor_left(&at) > 0 && *at.at != 0) {
         (void)msy_since_grown(&at, &numbers[0], &numbers[1]);
@@ -305,7 +305,7 @@ bool msy_message_get_since(meshsync_bytes content, struct msy_since *since)
     memset(since, 0, sizeof *since);
     if (!sketch_open(&cursor, content, 3, &more) || !msy_mp_uint(&cursor, &since->channel) ||
         !msy_mp_bin(&cursor, &digest) || digest.len != MSY_CLOCK_BYTES ||
-        !msy_mp_bin(&cursor, &since->all) || since->all.len < MSY_BASE_NAME_BYTES ||
+        !msy_mp_bin(&cursor, &since->all) || since->all.len < MSY_BASE_ID_BYTES ||
         !sketch_close(&cursor, more)) {
         return false;
     }

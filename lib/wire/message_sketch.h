@@ -11,7 +11,7 @@
 enum {
     MSY_SKETCH_SYMBOL_BYTES = 12,  /* be64 sum, 24-bit checksum, 8-bit count. */
     MSY_SKETCH_SYMBOLS_MAX = 4096, /* Maximum number of symbols in a sketch. */
-    MSY_BASE_NAME_BYTES = 8        /* Length of the per-session id of a common base vector. */
+    MSY_BASE_ID_BYTES = 8          /* Length of the per-session id of a common base vector. */
 };
 
 /* SKETCH: consecutive symbols of a vector's sketch, starting at index `first`, and the number of
@@ -42,7 +42,7 @@ struct msy_since {
     uint64_t channel;
     const uint8_t *digest; /* MSY_CLOCK_BYTES, as in CLOCK. */
     meshsync_bytes all;    /* base, grown and tips, with a zero byte before tips. */
-    const uint8_t *base;   /* Id of the base vector (MSY_BASE_NAME_BYTES). */
+    const uint8_t *base;   /* Id of the base vector (MSY_BASE_ID_BYTES). */
     meshsync_bytes grown;  /* Entries of the base vector that have changed. */
     meshsync_bytes tips;   /* New entries, if any. */
 };

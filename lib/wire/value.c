@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 #include "wire/array.h"
-#include "wire/timed.h"
+#include "wire/value_ttl.h"
 
 enum { EXT_JSON = 1, EXT_MSGPACK = 2, EXT_ARRAY = 5, EXT_ROW = 6 };
 
@@ -159,7 +159,7 @@ void msy_value_decode(meshsync_bytes payload, meshsync_value *value)
     value->bytes = (meshsync_bytes){NULL, 0};
 }
 
-uint64_t msy_value_show(meshsync_bytes payload, meshsync_value *value)
+uint64_t msy_value_decode_timed(meshsync_bytes payload, meshsync_value *value)
 {
     memset(value, 0, sizeof *value);
     if (msy_mp_short_bin(payload, &value->bytes)) { /* Most values have this form. */

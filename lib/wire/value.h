@@ -14,7 +14,7 @@ meshsync_status msy_value_encode(const meshsync_value *value, struct msy_buf *ou
 void msy_value_decode(meshsync_bytes payload, meshsync_value *value);
 /* Like msy_value_decode(), for the payload of a data op, which may be a timed value. Returns the
  * expiry time in Unix ms, or 0 if the value never expires. */
-uint64_t msy_value_show(meshsync_bytes payload, meshsync_value *value);
+uint64_t msy_value_decode_timed(meshsync_bytes payload, meshsync_value *value);
 
 /* msy_value_front() gets the stored form of an ARRAY, ROW or OPAQUE value in two parts. It writes
  * the first bytes to `front`, returns their count, and sets *rest to the remainder. */

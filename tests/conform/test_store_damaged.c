@@ -168,7 +168,7 @@ static void write_some(struct msy_store *store, struct msy_prng *prng)
         } else {
             msy_store_abort(txn);
         }
-        (void)msy_store_rest(store);
+        (void)msy_store_flush(store);
     }
 }
 
@@ -187,7 +187,7 @@ static void run_trial(struct fixture *fixture, unsigned trial)
         (void)put_key(txn, i, 'v');
     }
     (void)msy_store_commit(txn);
-    (void)msy_store_rest(fixture->store);
+    (void)msy_store_flush(fixture->store);
     damage(fixture->path, (enum damage)(trial % DAMAGE_COUNT), &prng);
     (void)snprintf(path, sizeof path, "%s/copy", fixture->path);
     int fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);

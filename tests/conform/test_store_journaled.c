@@ -382,7 +382,7 @@ static void it_is_one_store(void **state)
             check_stats(world);
         }
         if (round % 50 == 49) {
-            assert_int_equal(msy_store_rest(world->fixture->store), MESHSYNC_OK);
+            assert_int_equal(msy_store_flush(world->fixture->store), MESHSYNC_OK);
         }
         if (round % 200 == 150) {
             check_copy(world);
@@ -509,7 +509,7 @@ static void a_killed_writer_leaves_its_commits(void **state)
         assert_int_equal(stats.entries[MSY_TABLE_LOG], number);
         if (fixture->options.read_only) {
             assert_int_equal(msy_store_copy(fixture->store, -1, NULL), MESHSYNC_E_READ_ONLY);
-            assert_int_equal(msy_store_rest(fixture->store), MESHSYNC_OK);
+            assert_int_equal(msy_store_flush(fixture->store), MESHSYNC_OK);
         }
         fixture_close(fixture);
         fixture->options.read_only = false;
@@ -580,7 +580,7 @@ static void what_was_aborted_takes_no_memory(void **state)
         put_row(&world, txn, 1, LARGE_BYTES);
         assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
     }
-    assert_int_equal(msy_store_rest(fixture->store), MESHSYNC_OK);
+    assert_int_equal(msy_store_flush(fixture->store), MESHSYNC_OK);
     assert_true(fixture->alloc.bytes_used < before + LARGE_BYTES);
 }
 
@@ -606,7 +606,7 @@ static void what_is_gone_is_not_in_the_way_for_long(void **state)
         struct msy_store_iter *iter = NULL;
         meshsync_bytes key;
         meshsync_bytes value;
-        uint64_t before = store->gone_count;
+        uint64_t before = store->skips_count;
         uint8_t first[4];
         msy_put_be32(first, i);
         txn = fixture_begin(fixture, MSY_TXN_WRITE);
@@ -617,8 +617,8 @@ static void what_is_gone_is_not_in_the_way_for_long(void **state)
         assert_int_equal(msy_store_del(txn, MSY_TABLE_STATE, msy_bytes(first, sizeof first)),
                          MESHSYNC_OK);
         assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
-        forgotten += store->gone_count < before ? 1 : 0;
-        most = store->gone_count > most ? store->gone_count : most;
+        forgotten += store->skips_count < before ? 1 : 0;
+        most = store->skips_count > most ? store->skips_count : most;
     }
     assert_true(forgotten > 0);
     assert_true(most < 2 * (1 << 16));
@@ -700,7 +700,7 @@ static void rest_and_die(const struct fixture *fixture)
     }
     assert_int_equal(stat(path, &about), 0);
     assert_true(about.st_size > MSY_JOURNAL_BYTES_KEPT);
-    assert_int_equal(msy_store_rest(own.store), MESHSYNC_OK);
+    assert_int_equal(msy_store_flush(own.store), MESHSYNC_OK);
     assert_int_equal(stat(path, &about), 0);
     assert_int_equal(about.st_size, MSY_JOURNAL_BYTES_KEPT);
     for (uint32_t i = 0; i < 100; i++) {
@@ -952,7 +952,7 @@ static void after_a_root_that_got_lost_nothing_is_promised(void **state)
         fixture_put_one(fixture, "a", "1");
         root_landed = false;
         root_lost = i == 0 ? EIO : ENOSPC;
-        assert_int_equal(msy_store_rest(fixture->store), MESHSYNC_E_IO);
+        assert_int_equal(msy_store_flush(fixture->store), MESHSYNC_E_IO);
         fixture_expect_one(fixture, "a", "1"); /* LMDB gives up then, reading does not. */
         bool promised = msy_store_begin(fixture->store, MSY_TXN_WRITE, &txn) == MESHSYNC_OK &&
                         msy_store_put(txn, MSY_TABLE_STATE, fixture_text("a"), fixture_text("2"),

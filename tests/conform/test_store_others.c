@@ -42,7 +42,7 @@ static void write_round(struct fixture *fixture, unsigned round)
         memset(room, (int)round, ROW_BYTES);
     }
     assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
-    assert_int_equal(msy_store_rest(fixture->store), MESHSYNC_OK);
+    assert_int_equal(msy_store_flush(fixture->store), MESHSYNC_OK);
 }
 
 static off_t file_length(const struct fixture *fixture)

@@ -225,9 +225,9 @@ static void check_walk(struct world *world, struct msy_store_txn *txn,
 
 /* What stands beside a key that is not there. */
 static void check_beside(const struct model_table *model, size_t index, meshsync_bytes wanted,
-                         const struct msy_store_beside *beside)
+                         const struct msy_store_neighbours *beside)
 {
-    const struct msy_store_row *behind = &beside->behind;
+    const struct msy_store_row *behind = &beside->after;
     const struct msy_store_row *newer = &beside->newer;
     const struct msy_store_row *before = &beside->before;
     assert_true(before->key.data == NULL || msy_bytes_compare(before->key, wanted) < 0);
@@ -247,7 +247,7 @@ static void check_look(struct world *world, struct msy_store_txn *txn,
                        const struct model_table *model, enum msy_table table)
 {
     uint8_t bytes[KEY_BYTES_MAX];
-    struct msy_store_beside beside;
+    struct msy_store_neighbours beside;
     meshsync_bytes value;
     meshsync_bytes wanted = random_key(&world->prng, table, bytes);
     size_t index = model_lower(model, wanted);

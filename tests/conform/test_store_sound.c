@@ -58,7 +58,7 @@ static bool read_part(struct fixture *fixture, uint64_t lsn, uint32_t crc)
     msy_put_be64(key, lsn);
     assert_int_equal(msy_store_get(txn, MSY_TABLE_LOG, msy_bytes(key, sizeof key), &part.bytes),
                      MESHSYNC_OK);
-    bool sound = msy_store_is_sound(txn, &part);
+    bool sound = msy_store_checksum_ok(txn, &part);
     msy_store_abort(txn);
     return sound;
 }

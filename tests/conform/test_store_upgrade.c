@@ -164,7 +164,7 @@ static void test_upgrade(void **state)
         write_format(&fixture, format);
         if (format < 3) {
             reopen(&fixture, true);
-            assert_int_equal(fixture.store->sealed, format > 1);
+            assert_int_equal(fixture.store->checksummed, format > 1);
             check_rows(&fixture, format);
         } else {
             expect_refused(&fixture);
@@ -172,7 +172,7 @@ static void test_upgrade(void **state)
         reopen(&fixture, false);
         check_rows(&fixture, MSY_SCHEMA_VERSION);
         reopen(&fixture, true);
-        assert_true(fixture.store->sealed);
+        assert_true(fixture.store->checksummed);
         check_rows(&fixture, MSY_SCHEMA_VERSION);
         reopen(&fixture, false);
         fixture_put_one(&fixture, "new", "row");
@@ -262,7 +262,7 @@ static void test_wrong_bits(void **state)
         assert_int_equal(
             msy_store_put(txn, (enum msy_table)table, key, fixture_text("value"), MSY_PUT_ANY),
             MESHSYNC_OK);
-        txn->sealed = false;
+        txn->checksummed = false;
         assert_int_equal(msy_store_get(txn, (enum msy_table)table, key, &value), MESHSYNC_OK);
         assert_int_equal(value.len, 9);
         memcpy(raw, value.data, value.len);
@@ -273,7 +273,7 @@ static void test_wrong_bits(void **state)
         assert_int_equal(
             msy_store_put(txn, (enum msy_table)table, key, msy_bytes(raw, 9), MSY_PUT_ANY),
             MESHSYNC_OK);
-        txn->sealed = true;
+        txn->checksummed = true;
         assert_int_equal(msy_store_get(txn, (enum msy_table)table, key, &value),
                          MESHSYNC_E_STORE_CORRUPT);
         assert_int_equal(msy_store_get(txn, (enum msy_table)table, other, &value),

@@ -109,7 +109,7 @@ static meshsync_status fail_begin(struct msy_store *base, enum msy_txn_mode mode
         free(txn);
         return status;
     }
-    txn->inner->sealed = false; /* This store's callers get the checksums, once. */
+    txn->inner->checksummed = false; /* This store's callers get the checksums, once. */
     txn->plan = store->plan;
     *out = &txn->head;
     return MESHSYNC_OK;
@@ -144,7 +144,7 @@ static meshsync_status fail_get(struct msy_store_txn *base, enum msy_table table
 
 static meshsync_status fail_look(struct msy_store_txn *base, enum msy_table table,
                                  meshsync_bytes key, meshsync_bytes *value,
-                                 struct msy_store_beside *beside)
+                                 struct msy_store_neighbours *beside)
 {
     struct fail_txn *txn = fail_txn(base);
     meshsync_status status = fail_now(txn->plan, FAIL_GET, base->mode);
@@ -264,7 +264,7 @@ struct msy_store *fail_store_open(struct msy_store *inner, struct fail_plan *pla
     struct fail_store *store = calloc(1, sizeof *store);
     assert_non_null(store);
     store->head.ops = &fail_store_ops;
-    store->head.sealed = inner->sealed;
+    store->head.checksummed = inner->checksummed;
     store->inner = inner;
     store->plan = plan;
     return &store->head;

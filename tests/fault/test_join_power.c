@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 
 #include "fault/disk.h"
-#include "net/remember.h"
+#include "net/address_file.h"
 
 enum { JOIN_STATES = 200 };
 
@@ -45,10 +45,10 @@ static int join_lost(enum disk_lie lie, const char *ticket, uint64_t seed)
         api_folder(state);
         assert_true(disk_rebuild(disk, cut, &random, &fates, state));
         api_join(folder, state, "n");
-        struct msy_remember *remember = msy_remember_new(&alloc, folder, NULL);
+        struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL);
         assert_non_null(remember);
-        lost += msy_remember_peer_at(remember, 0, text) && strcmp(text, join_address) == 0 ? 0 : 1;
-        msy_remember_free(remember, &alloc);
+        lost += msy_addrfile_peer_at(remember, 0, text) && strcmp(text, join_address) == 0 ? 0 : 1;
+        msy_addrfile_free(remember, &alloc);
         api_remove(state);
     }
     disk_free(disk);
@@ -67,9 +67,10 @@ static void test_peers_are_known_after_a_cut(void **state)
     api_folder(folder);
     struct msy_alloc alloc;
     msy_alloc_init(&alloc, NULL, NULL, 0);
-    struct msy_remember *remember = msy_remember_new(&alloc, folder, NULL);
-    msy_remember_listen(remember, join_address, true); /* Tickets name where it listened last. */
-    msy_remember_free(remember, &alloc);
+    struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL);
+    msy_addrfile_add_listen(remember, join_address,
+                            true); /* Tickets name where it listened last. */
+    msy_addrfile_free(remember, &alloc);
     meshsync_node *node = api_open(folder);
     API_OK(meshsync_space_invite(api_space(node), 0, ticket, &error));
     assert_int_equal(join_lost(DISK_HONEST, ticket, seed), 0);

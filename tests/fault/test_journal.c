@@ -144,7 +144,7 @@ static void test_a_tree_that_takes_nothing(void **state)
     assert_int_equal(open_store(folder, false, &store), MESHSYNC_OK);
     change(store, "acknowledged", false);
     syncs_failing = 1;
-    assert_int_equal(msy_store_rest(store), MESHSYNC_E_IO);
+    assert_int_equal(msy_store_flush(store), MESHSYNC_E_IO);
     assert_int_equal(syncs_failing, 0);
     assert_int_equal(msy_store_begin(store, MSY_TXN_WRITE, &txn), MESHSYNC_E_IO);
     assert_true(has(store, "acknowledged"));
@@ -180,7 +180,7 @@ static void test_a_torn_record_after_nothing(void **state)
     assert_int_equal(open_store(folder, false, &store), MESHSYNC_OK);
     change(store, "fleeting", false);
     change(store, "fleeting", true);
-    assert_int_equal(msy_store_rest(store), MESHSYNC_OK);
+    assert_int_equal(msy_store_flush(store), MESHSYNC_OK);
     size_t len = load_journal(folder, O_RDONLY, before, &fd);
     assert_int_equal(close(fd), 0);
     change(store, "torn", false);

@@ -82,13 +82,13 @@ static meshsync_status say_siblings(struct msy_view *view, uint32_t count, struc
 
 /* ---- Views ---- */
 
-static meshsync_status walk_out(struct msy_walk *walk, struct msy_buf *out)
+static meshsync_status walk_out(struct msy_scanner *walk, struct msy_buf *out)
 {
     meshsync_entry entry;
     meshsync_error error = {0};
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK) {
-        status = msy_walk_next(walk, &entry, &error);
+        status = msy_scanner_next(walk, &entry, &error);
         if (status == MESHSYNC_OK) {
             say_entry(out, &entry);
             status = entry.kind == 0 ? say_siblings(walk->view, entry.siblings_count, out) : status;
@@ -105,11 +105,11 @@ static meshsync_status scan_all(struct msy_view *view, int32_t direction, int32_
         meshsync_scan_options options = {
             .size = sizeof options, .direction = direction, .deep = deep};
         meshsync_error error = {0};
-        struct msy_walk walk;
-        status = msy_walk_open(&walk, view, msy_key_name(lab_table[i].name), &options, &error);
+        struct msy_scanner walk;
+        status = msy_scanner_open(&walk, view, msy_key_name(lab_table[i].name), &options, &error);
         if (status == MESHSYNC_OK) {
             status = walk_out(&walk, out);
-            msy_walk_close(&walk);
+            msy_scanner_close(&walk);
         }
     }
     return status;
@@ -161,14 +161,14 @@ static meshsync_status read_conflicts(struct msy_store_txn *txn, uint32_t space,
                                       struct msy_buf *out)
 {
     struct msy_view view;
-    struct msy_walk walk;
+    struct msy_scanner walk;
     meshsync_error error = {0};
     meshsync_status status = open_view(&view, txn, space);
     if (status == MESHSYNC_OK) {
-        status = msy_walk_conflicts(&walk, &view, &error);
+        status = msy_scanner_conflicts(&walk, &view, &error);
         if (status == MESHSYNC_OK) {
             status = walk_out(&walk, out);
-            msy_walk_close(&walk);
+            msy_scanner_close(&walk);
         }
     }
     msy_view_fini(&view);
@@ -439,19 +439,19 @@ static void find_paths(struct lab_replica *replica)
     assert_int_equal(open_view(&view, txn, replica->space), MESHSYNC_OK);
     for (uint32_t i = 0; i < LAB_COLLECTIONS; i++) {
         meshsync_scan_options options = {.size = sizeof options, .deep = 1};
-        struct msy_walk walk;
+        struct msy_scanner walk;
         meshsync_entry entry;
         struct lab_op nothing;
         const char *part = "nobody wrote here";
         lab_path(&nothing, &part, 1);
         add_path(i, nothing.path, nothing.path_len);
         assert_int_equal(
-            msy_walk_open(&walk, &view, msy_key_name(lab_table[i].name), &options, NULL),
+            msy_scanner_open(&walk, &view, msy_key_name(lab_table[i].name), &options, NULL),
             MESHSYNC_OK);
-        while (msy_walk_next(&walk, &entry, NULL) == MESHSYNC_OK) {
+        while (msy_scanner_next(&walk, &entry, NULL) == MESHSYNC_OK) {
             add_path(i, entry.key.data, entry.key.len);
         }
-        msy_walk_close(&walk);
+        msy_scanner_close(&walk);
     }
     msy_view_fini(&view);
     msy_store_abort(txn);

@@ -13,7 +13,7 @@
 
 #include "fuzz/kit.h"
 #include "fuzz/place.h"
-#include "node/file.h"
+#include "node/sealed_file.h"
 
 enum {
     VALUES_COUNT = 8, /* Written one after the other, from 1. */
@@ -47,7 +47,7 @@ static void write_value(meshsync_space *space, int64_t number)
 
 static void read_file(const char *path, struct msy_buf *out)
 {
-    struct msy_file file = {.fd = -1, .what = "the file", .alloc = &fuzz.alloc};
+    struct msy_file file = {.fd = -1, .label = "the file", .alloc = &fuzz.alloc};
     uint64_t size = 0;
     msy_buf_init(out, &fuzz.alloc, FILE_BYTES_MAX);
     kit_must(msy_file_open(&file, path, NULL) == MESHSYNC_OK);
@@ -113,7 +113,7 @@ static void edit_one(struct kit_input *input, struct msy_buf *file)
 static void write_file(const char *path, bool fits, size_t header_bytes, size_t length_at)
 {
     struct msy_file file = {
-        .fd = -1, .what = "the file", .alloc = &fuzz.alloc, .header = fuzz.file.data};
+        .fd = -1, .label = "the file", .alloc = &fuzz.alloc, .header = fuzz.file.data};
     size_t len = fuzz.file.len;
     (void)unlink(path); /* Of the input before. */
     kit_must(msy_file_create(&file, path, NULL, NULL) == MESHSYNC_OK);

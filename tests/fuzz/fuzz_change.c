@@ -123,7 +123,7 @@ static size_t trim(uint8_t *data, size_t len, size_t max, unsigned seed)
     const bool parsed = msy_change_parse(&change, msy_bytes(data, len), NULL) == MESHSYNC_OK;
     for (uint32_t i = 0; parsed && i < change.ops_count; i++) {
         const uint32_t form = (seed >> (2 * i % 24)) % 3;
-        const bool fits = form == MSY_OP_GONE || change.ops[i].kind == MSY_OP_VALUE;
+        const bool fits = form == MSY_OP_DROPPED || change.ops[i].kind == MSY_OP_VALUE;
         forms[i] = (uint8_t)(fits && form > change.ops[i].form ? form : change.ops[i].form);
     }
     if (parsed && msy_change_trim(&change_hasher, &change, forms, &out) == MESHSYNC_OK) {

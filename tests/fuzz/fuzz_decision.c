@@ -78,7 +78,7 @@ static bool take(meshsync_bytes bytes, bool invite)
     }
     bool good = msy_decision_read(bytes, &decision);
     if (good) {
-        kit_must(!decision.out || decision.actions == 0);
+        kit_must(!decision.revokes || decision.actions == 0);
         tips(decision.from);
         parts(decision.parts);
         labels(decision.labels);

@@ -13,7 +13,7 @@
 #include "fuzz/place.h"
 #include "meshnode/escape.h"
 #include "meshnode/transfer/cells.h"
-#include "meshnode/transfer/inputs.h"
+#include "meshnode/transfer/readers.h"
 #include "meshnode/transfer/rows.h"
 
 enum { AGAIN_BYTES_MAX = 8 << 20, ROWS_MAX = 2000 };
@@ -58,7 +58,7 @@ static void cell(const struct text *field, char decimal)
     const struct cell_style style = {.decimal = decimal, .separator = ';'};
     const char *text = field->data != NULL ? field->data : "";
     char number[CELL_NUMBER_BYTES_MAX];
-    char words[CELL_WORDS_BYTES];
+    char words[CELL_MESSAGE_BYTES];
     double real = 0;
     int64_t integer = 0;
     bool truth = false;
@@ -240,7 +240,7 @@ static void row(json_t *item, uint32_t number)
     case 1: good = row_apply_op(txn, 0, item, &error); break;
     case 2: good = !json_is_object(item) || row_apply_keyed(&target, item, "key", &error); break;
     }
-    kit_must(good || (error.status != MESHSYNC_OK && error.words[0] != 0));
+    kit_must(good || (error.status != MESHSYNC_OK && error.message[0] != 0));
     meshsync_txn_abort(txn);
 }
 
@@ -274,9 +274,9 @@ static void lines(struct memory_io *memory, uint8_t first)
 {
     size_t left = (size_t)(memory->input.end - memory->input.at);
     meshsync_bytes text = kit_take(&memory->input, left);
-    struct json_wrong wrong;
+    struct json_syntax_error wrong;
     json_t *item = json_read((const char *)text.data, text.len, &wrong);
-    kit_must(item != NULL || (wrong.words[0] != 0 && wrong.at <= text.len));
+    kit_must(item != NULL || (wrong.message[0] != 0 && wrong.at <= text.len));
     if (item != NULL) {
         char *once = json_text(item, first % 8 < 4 ? JSON_ONE_LINE : JSON_INDENTED);
         json_t *again = json_read(once, strlen(once), &wrong);

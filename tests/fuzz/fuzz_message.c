@@ -114,7 +114,7 @@ static bool again_addresses(struct msy_buf *out, meshsync_bytes content)
 
 static bool again_near(struct msy_buf *out, meshsync_bytes content)
 {
-    struct msy_neighbours_words words;
+    struct msy_near_message words;
     const uint8_t *device = NULL;
     meshsync_bytes text;
     char copy[MSY_ADDRESS_BYTES_MAX];
@@ -137,11 +137,11 @@ static bool again_bye(struct msy_buf *out, meshsync_bytes content)
 {
     meshsync_status reason = MESHSYNC_OK;
     meshsync_bytes words;
-    char copy[MSY_MESSAGE_WORDS_MAX + 1];
+    char copy[MSY_MESSAGE_TEXT_MAX + 1];
     if (!msy_message_get_bye(content, &reason, &words)) {
         return false;
     }
-    must(words.len <= MSY_MESSAGE_WORDS_MAX);
+    must(words.len <= MSY_MESSAGE_TEXT_MAX);
     memcpy(copy, words.data, words.len);
     copy[words.len] = '\0';
     if (strlen(copy) != words.len) {
@@ -235,7 +235,7 @@ static bool again_since(struct msy_buf *out, meshsync_bytes content)
         return false;
     }
     msy_buf_init(&all, out->alloc, 16 << 20);
-    must(msy_buf_append(&all, since.base, MSY_BASE_NAME_BYTES) == MESHSYNC_OK);
+    must(msy_buf_append(&all, since.base, MSY_BASE_ID_BYTES) == MESHSYNC_OK);
     for (msy_cursor_init(&at, since.grown); msy_since_grown(&at, &step, &grown);) {
         must(msy_since_put_grown(&all, step, grown) == MESHSYNC_OK);
     }
@@ -270,21 +270,21 @@ static bool again_mended(struct msy_buf *out, meshsync_bytes content)
 
 static bool again_members(struct msy_buf *out, meshsync_bytes content)
 {
-    static struct msy_word read[MSY_WORDS_MAX];
-    struct msy_words words;
+    static struct msy_swim_update read[MSY_MESSAGE_UPDATES_MAX];
+    struct msy_swim_updates words;
     uint32_t count = 0;
-    if (!msy_message_get_words(content, &words)) {
+    if (!msy_message_get_members(content, &words)) {
         return false;
     }
-    must(words.count <= MSY_WORDS_MAX);
+    must(words.count <= MSY_MESSAGE_UPDATES_MAX);
     uint32_t told = words.count;
-    while (count < told && msy_words_next(&words, &read[count])) {
-        must(read[count].state >= MSY_WORD_ALIVE && read[count].state <= MSY_WORD_LEFT);
-        must(read[count].accusers_count <= MSY_WORD_ACCUSERS_MAX);
+    while (count < told && msy_swim_updates_next(&words, &read[count])) {
+        must(read[count].state >= MSY_SWIM_ALIVE && read[count].state <= MSY_SWIM_LEFT);
+        must(read[count].accusers_count <= MSY_SWIM_ACCUSERS_MAX);
         count += 1;
     }
     must(count == told);
-    must(msy_message_put_words(out, words.patience_s, read, count) == MESHSYNC_OK);
+    must(msy_message_put_members(out, words.grace_s, read, count) == MESHSYNC_OK);
     return true;
 }
 

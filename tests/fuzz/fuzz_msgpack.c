@@ -8,7 +8,7 @@
 #include <msgpack.h>
 
 #include "wire/array.h"
-#include "wire/msgpack_pack.h"
+#include "wire/msgpack_canonicalize.h"
 #include "wire/value.h"
 
 enum {

@@ -193,10 +193,10 @@ static void fuzz_perform(struct fuzz_side *side, const struct msy_mesh_effect *e
     case MSY_MESH_SYNCED:
     case MSY_MESH_REMEMBER:
     case MSY_MESH_ALARM:
-    case MSY_MESH_TOLD:
+    case MSY_MESH_SAVE_ADDRESS:
     case MSY_MESH_MEMBER:
     case MSY_MESH_BEACON_DUE:
-    case MSY_MESH_HELD: return;
+    case MSY_MESH_ACKED: return;
     case MSY_MESH_BEACON:
         msy_buf_reset(&side->beacon);
         fuzz_must(msy_buf_append(&side->beacon, effect->bytes.data, effect->bytes.len) ==
@@ -347,7 +347,7 @@ static void fuzz_say_change(struct msy_cursor *script, struct msy_buf *plain)
     fuzz_must(msy_store_begin(fuzz_sides[0].store, MSY_TXN_READ, &txn) == MESHSYNC_OK);
     if (msy_history_record(txn, 1u + head[0] % (FUZZ_CHANGES + 1u), &record) == MESHSYNC_OK &&
         msy_message_begin_changes(plain, head[1] & 1u, head[2] & 15u) == MESHSYNC_OK) {
-        uint32_t left_out = (head[2] & MSY_CHANGES_SHORT) != 0 ? MSY_CHANGE_START_BYTES : 0;
+        uint32_t left_out = (head[2] & MSY_CHANGES_SHORT) != 0 ? MSY_CHANGE_PREFIX_BYTES : 0;
         const meshsync_bytes change = {record.change.data + left_out, record.change.len - left_out};
         fuzz_must(msy_message_put_change(plain, start, change) == MESHSYNC_OK);
         for (uint32_t i = 0; i < head[3] % 4u; i++) {

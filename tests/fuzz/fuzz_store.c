@@ -197,7 +197,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     bool repair = (kit_u8(&input) & 1u) != 0;
     kit_must(msy_store_memory_clone(node->store, &store) == MESHSYNC_OK);
     kit_must(msy_store_begin(store, MSY_TXN_WRITE, &txn) == MESHSYNC_OK);
-    txn->sealed = false; /* Bytes as they lie there, checksums included. */
+    txn->checksummed = false; /* Bytes as they lie there, checksums included. */
     for (uint32_t i = 0; i < DAMAGES_MAX && input.at < input.end; i++) {
         damage_one(txn, &input, repair);
     }

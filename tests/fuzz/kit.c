@@ -173,21 +173,21 @@ static bool read_entry(struct msy_view *view, uint8_t collection, const meshsync
 
 static bool read_collection(struct msy_view *view, uint8_t index, struct msy_buf *out)
 {
-    struct msy_walk walk;
+    struct msy_scanner walk;
     meshsync_entry entry;
     meshsync_error error;
     bool good = true;
     const meshsync_scan_options options = {.size = sizeof options, .deep = 1};
     const char *name = kit_collections[index].name;
-    if (msy_walk_open(&walk, view, msy_key_name(name), &options, &error) != MESHSYNC_OK) {
+    if (msy_scanner_open(&walk, view, msy_key_name(name), &options, &error) != MESHSYNC_OK) {
         return false;
     }
-    meshsync_status status = msy_walk_next(&walk, &entry, &error);
+    meshsync_status status = msy_scanner_next(&walk, &entry, &error);
     while (status == MESHSYNC_OK) {
         good = read_entry(view, index, &entry, out) && good;
-        status = msy_walk_next(&walk, &entry, &error);
+        status = msy_scanner_next(&walk, &entry, &error);
     }
-    msy_walk_close(&walk);
+    msy_scanner_close(&walk);
     return good && status == MESHSYNC_E_END;
 }
 

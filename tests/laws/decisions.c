@@ -132,9 +132,9 @@ static struct world_set oracle_decided(struct oracle *oracle, int device, int at
 }
 
 /* What all decisions together say. */
-static struct msy_fold_answer oracle_all(const struct oracle *oracle, const struct world_set *of)
+static struct msy_rules_answer oracle_all(const struct oracle *oracle, const struct world_set *of)
 {
-    struct msy_fold_answer all = {.member = true, .actions = MSY_ACTIONS_ALL};
+    struct msy_rules_answer all = {.member = true, .actions = MSY_ACTIONS_ALL};
     for (int i = 0; i < oracle->world->count; i++) {
         const struct world_change *change = &oracle->world->changes[i];
         if (set_has(of, i)) {
@@ -143,7 +143,7 @@ static struct msy_fold_answer oracle_all(const struct oracle *oracle, const stru
             all.level = all.level > change->level ? all.level : change->level;
         }
     }
-    all.level = all.member ? all.level : MSY_FOLD_LEVEL_OTHERS;
+    all.level = all.member ? all.level : MSY_RULES_LEVEL_OTHERS;
     return all;
 }
 
@@ -154,32 +154,32 @@ static uint32_t oracle_level(struct oracle *oracle, int device, int at, uint32_t
     }
     struct world_set decided = oracle_decided(oracle, device, at, below);
     if (set_count(&decided) == 0) {
-        return device == WORLD_FOUNDER ? 1 : MSY_FOLD_LEVEL_OTHERS;
+        return device == WORLD_FOUNDER ? 1 : MSY_RULES_LEVEL_OTHERS;
     }
     return oracle_all(oracle, &decided).level;
 }
 
-struct msy_fold_answer oracle_may(struct oracle *oracle, int device, int at)
+struct msy_rules_answer oracle_may(struct oracle *oracle, int device, int at)
 {
-    struct world_set decided = oracle_decided(oracle, device, at, MSY_FOLD_LEVELS);
-    struct msy_fold_answer answer = oracle_all(oracle, &decided);
+    struct world_set decided = oracle_decided(oracle, device, at, MSY_RULES_LEVELS);
+    struct msy_rules_answer answer = oracle_all(oracle, &decided);
     if (set_count(&decided) == 0) {
         bool above = device == WORLD_FOUNDER || device == WORLD_RECOVERY;
         answer.member = above || oracle->let_in[device];
         answer.actions = above ? MSY_ACTIONS_ALL : oracle->joined[device];
     }
     answer.actions = answer.member ? answer.actions : 0;
-    answer.level = oracle_level(oracle, device, at, MSY_FOLD_LEVELS);
+    answer.level = oracle_level(oracle, device, at, MSY_RULES_LEVELS);
     return answer;
 }
 
 static void oracle_forces(struct oracle *oracle)
 {
-    for (uint32_t level = 0; level < MSY_FOLD_LEVELS; level++) {
+    for (uint32_t level = 0; level < MSY_RULES_LEVELS; level++) {
         for (int i = 0; i < oracle->world->count; i++) {
             const struct world_change *change = &oracle->world->changes[i];
             if (set_has(&oracle->set, i) && change->type == WORLD_DECISION &&
-                oracle->force[i] == MSY_FOLD_LEVELS && change->level > level &&
+                oracle->force[i] == MSY_RULES_LEVELS && change->level > level &&
                 oracle_level(oracle, change->device, i, level) == level) {
                 oracle->force[i] = level;
             }
@@ -198,7 +198,7 @@ static bool oracle_let_in(struct oracle *oracle, int device, uint32_t actions)
 
 static bool oracle_invites(struct oracle *oracle, int device, int at)
 {
-    struct msy_fold_answer answer = oracle_may(oracle, device, at);
+    struct msy_rules_answer answer = oracle_may(oracle, device, at);
     return answer.member && (answer.actions & MSY_ACTION_INVITE) != 0;
 }
 
@@ -218,8 +218,8 @@ static bool oracle_members(struct oracle *oracle, int invite)
             change->subject != invitation->subject) {
             continue;
         }
-        struct world_set decided = oracle_decided(oracle, change->device, i, MSY_FOLD_LEVELS);
-        struct world_set now = oracle_decided(oracle, change->device, WORLD_NOW, MSY_FOLD_LEVELS);
+        struct world_set decided = oracle_decided(oracle, change->device, i, MSY_RULES_LEVELS);
+        struct world_set now = oracle_decided(oracle, change->device, WORLD_NOW, MSY_RULES_LEVELS);
         const bool seen = set_count(&decided) == 0 && set_count(&now) > 0;
         if ((opens || seen) &&
             (oracle->without == WORLD_OUT_MAY_JOIN || oracle_all(oracle, &decided).member)) {
@@ -240,9 +240,10 @@ static bool oracle_joins(struct oracle *oracle)
         if (change->type == WORLD_INVITE) {
             more = oracle_members(oracle, i) || more;
         }
-        if (change->type == WORLD_DECISION && oracle->force[i] == MSY_FOLD_LEVELS && !change->out &&
-            change->level == MSY_FOLD_LEVEL_OTHERS && set_count(&change->from) == 0) {
-            struct msy_fold_answer author = oracle_may(oracle, change->device, i);
+        if (change->type == WORLD_DECISION && oracle->force[i] == MSY_RULES_LEVELS &&
+            !change->out && change->level == MSY_RULES_LEVEL_OTHERS &&
+            set_count(&change->from) == 0) {
+            struct msy_rules_answer author = oracle_may(oracle, change->device, i);
             if (author.member && (change->own || (author.actions & MSY_ACTION_INVITE) != 0)) {
                 more = oracle_let_in(oracle, change->subject, change->actions & author.actions) ||
                        more;
@@ -260,7 +261,7 @@ void oracle_make(struct oracle *oracle, const struct world *world, const struct 
     oracle->set = *set;
     oracle->without = without;
     for (int i = 0; i < WORLD_CHANGES_MAX; i++) {
-        oracle->force[i] = MSY_FOLD_LEVELS;
+        oracle->force[i] = MSY_RULES_LEVELS;
     }
     oracle_forces(oracle);
     /* Levels were looked up from the top down, so what was kept of them holds. */
@@ -276,9 +277,9 @@ static void fold_chains(struct world_fold *made, const struct world *world,
 {
     for (int i = 0; i < world->count; i++) {
         const struct world_change *change = &world->changes[i];
-        const struct msy_fold_place *prev = change->prev != WORLD_NONE && set_has(set, change->prev)
-                                                ? &made->places[change->prev]
-                                                : NULL;
+        const struct msy_rules_position *prev =
+            change->prev != WORLD_NONE && set_has(set, change->prev) ? &made->places[change->prev]
+                                                                     : NULL;
         bool goes_on = prev != NULL && i % 3 != 0;
         for (int k = 0; k < i && goes_on; k++) {
             goes_on = !set_has(set, k) || made->places[k].chain != prev->chain ||
@@ -288,13 +289,13 @@ static void fold_chains(struct world_fold *made, const struct world *world,
             continue;
         }
         if (goes_on) {
-            made->places[i] = (struct msy_fold_place){prev->chain, prev->seq + 1};
+            made->places[i] = (struct msy_rules_position){prev->chain, prev->seq + 1};
             continue;
         }
         uint32_t number = made->input.chains_count++;
-        made->places[i] = (struct msy_fold_place){number, 1};
+        made->places[i] = (struct msy_rules_position){number, 1};
         made->chains[number] =
-            (struct msy_fold_chain){.device = (uint32_t)change->device, .before = MSY_FOLD_NONE};
+            (struct msy_rules_chain){.device = (uint32_t)change->device, .before = MSY_RULES_NONE};
         if (prev != NULL) {
             made->chains[number].before = (int32_t)prev->chain;
             made->chains[number].before_seq = prev->seq;
@@ -304,14 +305,14 @@ static void fold_chains(struct world_fold *made, const struct world *world,
 
 static void fold_decision(struct world_fold *made, const struct world *world,
                           const struct world_set *set, const int *index,
-                          struct msy_fold_record *record, const struct world_change *change)
+                          struct msy_rules_record *record, const struct world_change *change)
 {
-    static const enum msy_fold_type types[] = {[WORLD_DECISION] = MSY_FOLD_DECISION,
-                                               [WORLD_INVITE] = MSY_FOLD_INVITATION,
-                                               [WORLD_MEMBER] = MSY_FOLD_MEMBER};
+    static const enum msy_rules_type types[] = {[WORLD_DECISION] = MSY_RULES_DECISION,
+                                                [WORLD_INVITE] = MSY_RULES_INVITATION,
+                                                [WORLD_MEMBER] = MSY_RULES_MEMBER};
     uint32_t from = 0;
     uint32_t kills = 0;
-    struct msy_fold_place *places = made->from;
+    struct msy_rules_position *places = made->from;
     uint32_t *killed = made->kills;
     for (uint32_t i = 0; i < made->input.records_count; i++) { /* Behind those of others. */
         places += made->records[i].from_count;
@@ -325,17 +326,17 @@ static void fold_decision(struct world_fold *made, const struct world *world,
             killed[kills++] = (uint32_t)index[i];
         }
     }
-    *record = (struct msy_fold_record){.type = types[change->type],
-                                       .subject = (uint32_t)change->subject,
-                                       .actions = change->type == WORLD_INVITE ? MSY_ACTIONS_ALL
-                                                                               : change->actions,
-                                       .level = change->level,
-                                       .out = change->out,
-                                       .own = change->own,
-                                       .from = places,
-                                       .from_count = from,
-                                       .kills = killed,
-                                       .kills_count = kills};
+    *record = (struct msy_rules_record){.type = types[change->type],
+                                        .subject = (uint32_t)change->subject,
+                                        .actions = change->type == WORLD_INVITE ? MSY_ACTIONS_ALL
+                                                                                : change->actions,
+                                        .level = change->level,
+                                        .revokes = change->out,
+                                        .own = change->own,
+                                        .from = places,
+                                        .from_count = from,
+                                        .kills = killed,
+                                        .kills_count = kills};
 }
 
 void world_fold_make(struct world_fold *made, struct msy_alloc *alloc, const struct world *world,
@@ -344,12 +345,12 @@ void world_fold_make(struct world_fold *made, struct msy_alloc *alloc, const str
     int index[WORLD_CHANGES_MAX]; /* Of the change's record. */
     int changes[WORLD_CHANGES_MAX];
     int count = 0;
-    made->input = (struct msy_fold_input){.chains = made->chains,
-                                          .records = made->records,
-                                          .devices_count = WORLD_DEVICES,
-                                          .keys_count = WORLD_KEYS,
-                                          .founder = WORLD_FOUNDER,
-                                          .recovery = WORLD_RECOVERY};
+    made->input = (struct msy_rules_input){.chains = made->chains,
+                                           .records = made->records,
+                                           .devices_count = WORLD_DEVICES,
+                                           .keys_count = WORLD_KEYS,
+                                           .founder = WORLD_FOUNDER,
+                                           .recovery = WORLD_RECOVERY};
     fold_chains(made, world, set);
     for (int i = 0; i < world->count; i++) {
         enum world_type type = world->changes[i].type;
@@ -368,12 +369,12 @@ void world_fold_make(struct world_fold *made, struct msy_alloc *alloc, const str
         made->records[k].at = made->places[changes[k]];
         made->input.records_count += 1;
     }
-    assert_int_equal(msy_fold_new(alloc, &made->input, &made->fold), MESHSYNC_OK);
+    assert_int_equal(msy_rules_new(alloc, &made->input, &made->fold), MESHSYNC_OK);
 }
 
-struct msy_fold_answer world_fold_may(struct world_fold *made, int device, int at)
+struct msy_rules_answer world_fold_may(struct world_fold *made, int device, int at)
 {
-    return msy_fold_may(made->fold, (uint32_t)device, at == WORLD_NOW ? NULL : &made->places[at]);
+    return msy_rules_may(made->fold, (uint32_t)device, at == WORLD_NOW ? NULL : &made->places[at]);
 }
 
 struct world_set world_accepted(struct world_fold *made, const struct world *world,
@@ -396,7 +397,7 @@ struct world_set world_state(struct world_fold *made, const struct world *world,
     for (int i = 0; i < world->count; i++) {
         const struct world_change *change = &world->changes[i];
         if (set_has(accepted, i) && change->type == WORLD_WRITE) {
-            struct msy_fold_answer answer = world_fold_may(made, change->device, i);
+            struct msy_rules_answer answer = world_fold_may(made, change->device, i);
             if (answer.member && (answer.actions & MSY_ACTION_WRITE) != 0) {
                 set_add(&counts, i);
                 set_join(&killed, &change->kills);

@@ -72,32 +72,32 @@ struct oracle {
     const struct world *world;
     enum world_rule without;
     struct world_set set;
-    uint32_t force[WORLD_CHANGES_MAX]; /* MSY_FOLD_LEVELS: none. */
+    uint32_t force[WORLD_CHANGES_MAX]; /* MSY_RULES_LEVELS: none. */
     bool let_in[WORLD_DEVICES];
     uint32_t joined[WORLD_DEVICES]; /* Actions. */
     /* decided(), once it is known. */
-    bool known[WORLD_DEVICES][WORLD_CHANGES_MAX + 1][MSY_FOLD_LEVELS + 1];
-    struct world_set decided[WORLD_DEVICES][WORLD_CHANGES_MAX + 1][MSY_FOLD_LEVELS + 1];
+    bool known[WORLD_DEVICES][WORLD_CHANGES_MAX + 1][MSY_RULES_LEVELS + 1];
+    struct world_set decided[WORLD_DEVICES][WORLD_CHANGES_MAX + 1][MSY_RULES_LEVELS + 1];
 };
 void oracle_make(struct oracle *oracle, const struct world *world, const struct world_set *set,
                  enum world_rule without);
 /* What a device may do at its change, or at WORLD_NOW. */
-struct msy_fold_answer oracle_may(struct oracle *oracle, int device, int at);
+struct msy_rules_answer oracle_may(struct oracle *oracle, int device, int at);
 
 /* The same set for the library's fold. */
 struct world_fold {
-    struct msy_fold_chain chains[WORLD_CHANGES_MAX];
-    struct msy_fold_record records[WORLD_CHANGES_MAX];
-    struct msy_fold_place places[WORLD_CHANGES_MAX]; /* Of each change. */
-    struct msy_fold_place from[WORLD_CHANGES_MAX * 16];
+    struct msy_rules_chain chains[WORLD_CHANGES_MAX];
+    struct msy_rules_record records[WORLD_CHANGES_MAX];
+    struct msy_rules_position places[WORLD_CHANGES_MAX]; /* Of each change. */
+    struct msy_rules_position from[WORLD_CHANGES_MAX * 16];
     uint32_t kills[WORLD_CHANGES_MAX * WORLD_CHANGES_MAX / 2];
-    struct msy_fold_input input;
-    struct msy_fold *fold;
+    struct msy_rules_input input;
+    struct msy_rules *fold;
 };
 /* order: in which the records are given; any must do. */
 void world_fold_make(struct world_fold *made, struct msy_alloc *alloc, const struct world *world,
                      const struct world_set *set, struct msy_prng *order);
-struct msy_fold_answer world_fold_may(struct world_fold *made, int device, int at);
+struct msy_rules_answer world_fold_may(struct world_fold *made, int device, int at);
 
 /* What a replica that holds the set accepts: what stands, and all that it follows from. */
 struct world_set world_accepted(struct world_fold *made, const struct world *world,

@@ -74,11 +74,11 @@ static const struct msy_replica_effect *answer_to(struct lab *lab, uint32_t at,
 /* ---- Forgetting ---- */
 
 struct stop {
-    struct msy_replica_brake brake; /* First. */
+    struct msy_replica_limiter brake; /* First. */
     uint64_t changes;
 };
 
-static bool stop_enough(struct msy_replica_brake *brake)
+static bool stop_enough(struct msy_replica_limiter *brake)
 {
     struct stop *stop = (struct stop *)brake;
     stop->changes -= 1;
@@ -92,14 +92,14 @@ static void forget_until(struct lab *lab, uint32_t at, uint32_t collection, bool
     must(lab, msy_history_last_lsn(txn, &last), "the last change");
     msy_store_abort(txn);
     struct stop stop = {{stop_enough}, all ? UINT64_MAX : 1 + msy_prng_below(&lab->prng, last)};
-    const struct msy_replica_event event = {.type = MSY_REPLICA_FORGET,
+    const struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
                                             .space = lab->replicas[at].space,
                                             .id = 79,
                                             .lsn = all ? last + 1
                                                        : 1 + msy_prng_below(&lab->prng, last),
                                             .ask_bytes = 1,
                                             .collection = collection,
-                                            .brake = &stop.brake};
+                                            .limiter = &stop.brake};
     for (bool more = true; more && stop.changes > 0;) {
         const struct msy_replica_effect *effect = answer_to(lab, at, &event);
         forget_reached.names_made += effect->accepted;
@@ -116,7 +116,7 @@ static uint32_t floors_of(struct lab *lab, uint32_t at, uint32_t floors[1 + LAB_
     struct msy_store_txn *txn = begin(lab, at, MSY_TXN_READ);
     struct msy_policy policy = {.name = ""};
     uint32_t count = 1;
-    floors[0] = MSY_FLOORS_OTHERS;
+    floors[0] = MSY_WATERMARKS_SHARED;
     while (count <= LAB_COLLECTIONS &&
            msy_policy_next_history(txn, lab->replicas[at].space, &policy, &floors[count]) ==
                MESHSYNC_OK) {
@@ -176,7 +176,7 @@ static void tell(struct lab *lab, struct msy_store_txn *txn, uint32_t space, str
     uint64_t seq = 0;
     size_t debts = 0;
     must(lab, msy_names_tips(txn, space, bytes), "tips");
-    while (msy_history_next_ground(txn, space, &actor, &seq) == MESHSYNC_OK) {
+    while (msy_history_next_stub_dep(txn, space, &actor, &seq) == MESHSYNC_OK) {
         debts += MSY_NAMES_HEAD_BYTES;
     }
     assert_true(debts <= bytes->len);
@@ -199,7 +199,7 @@ static uint32_t plan(struct lab *lab, uint32_t to, uint32_t from, struct msy_buf
         assert_true(index >= 0);
         if (!model_set_has(&lab->replicas[to].accepted, (uint32_t)index)) {
             items[count++] =
-                (struct item){(uint32_t)index, msy_record_forgotten(&record), record.flags, lsn};
+                (struct item){(uint32_t)index, msy_record_is_stub(&record), record.flags, lsn};
         }
     }
     msy_store_abort(txn);
@@ -215,7 +215,7 @@ static void give_name(struct lab *lab, uint32_t to, uint32_t index, struct msy_b
     must(lab, msy_buf_append(bytes, header->prev, sizeof header->prev), "pack");
     must(lab, msy_buf_append_be32(bytes, 1), "pack");
     must(lab, msy_buf_append(bytes, change->hash, sizeof change->hash), "pack");
-    step(lab, to, MSY_REPLICA_NAMES, bytes);
+    step(lab, to, MSY_REPLICA_STUBS, bytes);
     msy_buf_reset(bytes);
     forget_reached.names_taken += 1;
     lab_note(lab, "name of %u to %u", index, to);
@@ -239,10 +239,10 @@ static bool give_trimmed(struct lab *lab, uint32_t to, uint32_t from, const stru
     must(lab, msy_buf_append(&bytes, record.change.data, record.change.len), "pack");
     msy_store_abort(txn);
     for (uint32_t i = 0; i < change.ops_count; i++) {
-        blank = blank || change.ops[i].form == MSY_OP_BLANK;
+        blank = blank || change.ops[i].form == MSY_OP_REDACTED;
     }
     if (partial && tips->len > 0) {
-        step(lab, to, MSY_REPLICA_NAMES, tips);
+        step(lab, to, MSY_REPLICA_STUBS, tips);
         msy_buf_reset(tips);
     }
     lab_note(lab, "trimmed change %u to %u", item->index, to);
@@ -250,10 +250,10 @@ static bool give_trimmed(struct lab *lab, uint32_t to, uint32_t from, const stru
     step(lab, to, MSY_REPLICA_CHANGES, &bytes);
     if (partial && !forget_keeps(FORGET_PARTIAL)) {
         txn = begin(lab, to, MSY_TXN_WRITE);
-        must(
-            lab,
-            msy_floor_settle(txn, lab->replicas[to].space, &change.header.actor, change.header.seq),
-            "a debt");
+        must(lab,
+             msy_watermark_reconciled(txn, lab->replicas[to].space, &change.header.actor,
+                                      change.header.seq),
+             "a debt");
         must(lab, msy_store_commit(txn), "commit");
     }
     forget_reached.partial_taken += partial ? 1 : 0;
@@ -312,10 +312,10 @@ static bool ask(struct lab *lab, uint32_t at, uint32_t peer, struct msy_buf *ans
 static void bury(struct lab *lab, uint32_t at, struct msy_buf *dead)
 {
     lab_note(lab, "%zu bytes about dead values of %u", dead->len, at);
-    step(lab, at, MSY_REPLICA_DEAD, dead);
+    step(lab, at, MSY_REPLICA_SUPERSEDED, dead);
     if (!forget_keeps(FORGET_NOTES)) {
         struct msy_store_txn *txn = begin(lab, at, MSY_TXN_WRITE);
-        must(lab, msy_floor_drop_dead(txn, lab->replicas[at].space, msy_get_be64(dead->data)),
+        must(lab, msy_watermark_drop_dead(txn, lab->replicas[at].space, msy_get_be64(dead->data)),
              "the notes");
         must(lab, msy_store_commit(txn), "commit");
     }
@@ -354,7 +354,7 @@ bool forget_call(struct lab *lab, uint32_t at, uint32_t peer)
         lab_reopen(lab, at);
     }
     if (good && owed.len > 0) {
-        step(lab, at, MSY_REPLICA_SETTLED, &owed);
+        step(lab, at, MSY_REPLICA_RECONCILED, &owed);
         forget_reached.settled += 1;
     }
     forget_reached.calls += 1;
@@ -381,7 +381,7 @@ uint32_t forget_owes(struct lab *lab, uint32_t at)
     struct msy_actor actor = {{0}};
     uint64_t seq = 0;
     uint32_t count = 0;
-    while (msy_history_next_owed(txn, lab->replicas[at].space, &actor, &seq) == MESHSYNC_OK) {
+    while (msy_history_next_pending(txn, lab->replicas[at].space, &actor, &seq) == MESHSYNC_OK) {
         count += 1;
     }
     msy_store_abort(txn);
@@ -512,14 +512,14 @@ const char *forget_check_blank(struct lab *lab, uint32_t at, bool done, uint8_t 
     for (uint64_t lsn = 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn++) {
         const uint32_t index = (uint32_t)model_find_hash(&lab->model, record.hash);
         change.ops_count = 0;
-        if (!msy_record_forgotten(&record)) {
+        if (!msy_record_is_stub(&record)) {
             must(lab, msy_change_parse(&change, record.change, NULL), "a change");
         }
         for (uint32_t i = 0; i < change.ops_count; i++) {
             const enum msy_op_form form = change.ops[i].form;
-            if (form == MSY_OP_BLANK && !is_erased(lab, at, index, i)) {
+            if (form == MSY_OP_REDACTED && !is_erased(lab, at, index, i)) {
                 wrong = "a value is blank that nobody erased";
-            } else if (form == MSY_OP_WHOLE && done && is_erased(lab, at, index, i)) {
+            } else if (form == MSY_OP_INTACT && done && is_erased(lab, at, index, i)) {
                 wrong = "an erased value is still in the log";
             }
         }

@@ -233,7 +233,7 @@ static void lab_absorb(struct lab *lab, struct lab_replica *replica, uint64_t fi
     for (uint64_t lsn = first; lsn <= last; lsn++) {
         struct msy_record record;
         lab_must(lab, msy_history_record(txn, lsn, &record), "a committed record");
-        const bool named = msy_record_forgotten(&record);
+        const bool named = msy_record_is_stub(&record);
         int32_t index = named ? model_find_hash(&lab->model, record.hash)
                               : model_add(&lab->model, record.change);
         if (index < 0) {
@@ -245,7 +245,7 @@ static void lab_absorb(struct lab *lab, struct lab_replica *replica, uint64_t fi
         if (model_set_has(&replica->accepted, (uint32_t)index)) {
             lab_fail(lab, "change %d was accepted twice", index);
         }
-        if (!msy_store_forgot(txn) && !model_stamp_follows(&lab->model, (uint32_t)index)) {
+        if (!msy_store_has_compacted(txn) && !model_stamp_follows(&lab->model, (uint32_t)index)) {
             lab_fail(lab, "change %d is stamped before one of its causes", index);
         }
         const struct msy_change *change = &lab->model.changes[index].parsed;

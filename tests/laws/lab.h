@@ -122,7 +122,7 @@ struct lab {
     uint64_t memory_counted; /* Allocations of the schedule, in steps and openings. */
     bool memory_stays;
     struct msy_prng fail_prng;
-    struct msy_verified *verified; /* NULL, or signatures that need no second look. */
+    struct msy_sig_cache *verified; /* NULL, or signatures that need no second look. */
     bool loud;
     int32_t version;     /* Of the space; 0: 1, which stays so. Set before lab_open. */
     bool forks;          /* Some devices fork, which replicas tell. */

@@ -135,14 +135,14 @@ static void lab_check_scans(struct lab *lab, struct show *reader, uint32_t at)
         }
         for (int32_t direction = 0; direction < 2; direction++) {
             meshsync_scan_options options = {.size = sizeof options, .direction = direction};
-            struct msy_walk walk;
+            struct msy_scanner walk;
             meshsync_entry entry;
             uint32_t seen = 0;
-            if (msy_walk_open(&walk, &reader->view, msy_key_name(lab_table[i].name), &options,
-                              NULL) != MESHSYNC_OK) {
+            if (msy_scanner_open(&walk, &reader->view, msy_key_name(lab_table[i].name), &options,
+                                 NULL) != MESHSYNC_OK) {
                 lab_fail(lab, "scan of %s at replica %u", lab_table[i].name, at);
             }
-            while (msy_walk_next(&walk, &entry, NULL) == MESHSYNC_OK) {
+            while (msy_scanner_next(&walk, &entry, NULL) == MESHSYNC_OK) {
                 uint32_t want = direction == 0 ? seen : keys - 1 - seen;
                 if (seen >= keys || !msy_bytes_equal(entry.key, paths[want])) {
                     lab_fail(lab, "scan of %s, direction %d, step %u at replica %u",
@@ -150,7 +150,7 @@ static void lab_check_scans(struct lab *lab, struct show *reader, uint32_t at)
                 }
                 seen += 1;
             }
-            msy_walk_close(&walk);
+            msy_scanner_close(&walk);
             if (seen != keys) {
                 lab_fail(lab, "scan of %s, direction %d gave %u keys of %u at replica %u",
                          lab_table[i].name, direction, seen, keys, at);
@@ -164,7 +164,7 @@ static void lab_check_conflicts(struct lab *lab, struct show *reader, uint32_t a
 {
     uint32_t expected = 0;
     uint32_t found = 0;
-    struct msy_walk walk;
+    struct msy_scanner walk;
     meshsync_entry entry;
     for (uint32_t i = 0; i < lab->lives.count;) {
         const struct model_live *first = &lab->lives.items[i];
@@ -176,16 +176,16 @@ static void lab_check_conflicts(struct lab *lab, struct show *reader, uint32_t a
         }
         expected += values > 1 ? 1 : 0;
     }
-    if (msy_walk_conflicts(&walk, &reader->view, NULL) != MESHSYNC_OK) {
+    if (msy_scanner_conflicts(&walk, &reader->view, NULL) != MESHSYNC_OK) {
         lab_fail(lab, "the conflict walk of replica %u", at);
     }
-    while (msy_walk_next(&walk, &entry, NULL) == MESHSYNC_OK) {
+    while (msy_scanner_next(&walk, &entry, NULL) == MESHSYNC_OK) {
         found += 1;
         if (entry.siblings_count < 2) {
             lab_fail(lab, "the conflict walk of replica %u gave an entry without conflict", at);
         }
     }
-    msy_walk_close(&walk);
+    msy_scanner_close(&walk);
     if (found != expected) {
         lab_fail(lab, "replica %u lists %u conflicts of %u", at, found, expected);
     }
@@ -337,7 +337,7 @@ void lab_check_deep(struct lab *lab, uint32_t at)
     lab_check_gets(lab, &lab_reader, at);
     lab_check_scans(lab, &lab_reader, at);
     lab_check_conflicts(lab, &lab_reader, at);
-    const bool whole = !msy_store_forgot(lab_reader.txn);
+    const bool whole = !msy_store_has_compacted(lab_reader.txn);
     reader_close(lab);
     if (whole) { /* Of a log with names not every op is shown: laws/test_compacted.c. */
         lab_check_feed(lab, at);
@@ -393,21 +393,21 @@ static void lab_show_counting(struct lab *lab, uint32_t at, const struct model_s
 }
 
 /* What is read when some changes do not count, or are not there, against the model's lines. */
-static void lab_check_reads_without(struct lab *lab, uint32_t at, const struct msy_without *how,
+static void lab_check_reads_without(struct lab *lab, uint32_t at, const struct msy_rewind *how,
                                     const struct msy_cut *cut)
 {
-    struct msy_without without;
+    struct msy_rewind without;
     msy_buf_reset(&lab->theirs);
     reader_open(lab, at);
     assert_int_equal(
-        msy_without_init(&without, &lab->alloc, lab_reader.txn, lab->replicas[at].space),
+        msy_rewind_init(&without, &lab->alloc, lab_reader.txn, lab->replicas[at].space),
         MESHSYNC_OK);
     without.from = how->from;
     without.until = how->until;
     without.counts = how->counts;
     without.absent = how->absent;
     without.user = how->user;
-    lab_reader.view.without = &without;
+    lab_reader.view.rewind = &without;
     lab_reader.view.cut = cut;
     if (!show_all(&lab_reader, &lab->theirs)) {
         lab_fail(lab, "replica %u from %llu: %s", at, (unsigned long long)how->from,
@@ -417,17 +417,17 @@ static void lab_check_reads_without(struct lab *lab, uint32_t at, const struct m
     lab_check_gets(lab, &lab_reader, at);
     lab_check_scans(lab, &lab_reader, at);
     lab_check_conflicts(lab, &lab_reader, at);
-    msy_without_fini(&without);
+    msy_rewind_fini(&without);
     reader_close(lab);
 }
 
 void lab_check_without(struct lab *lab, uint32_t at, uint64_t last, uint32_t percent)
 {
     const struct lab_some some = {.salt = msy_prng_next(&lab->prng), .percent = percent};
-    const struct msy_without how = {.from = last + 1,
-                                    .until = percent == 0 ? last + 1 : UINT64_MAX,
-                                    .counts = lab_counts_some,
-                                    .user = &some};
+    const struct msy_rewind how = {.from = last + 1,
+                                   .until = percent == 0 ? last + 1 : UINT64_MAX,
+                                   .counts = lab_counts_some,
+                                   .user = &some};
     struct model_set set;
     lab_accepted_at(lab, at, last, &some, &set);
     lab_show_counting(lab, at, percent == 0 ? &set : &lab->replicas[at].accepted, &set);
@@ -441,15 +441,15 @@ bool lab_check_kept(struct lab *lab, uint32_t at, uint32_t collection)
     const uint32_t space = lab->replicas[at].space;
     const struct lab_some none = {.percent = 0};
     const uint64_t highest = lab_forgotten(lab, at);
-    struct msy_without without;
-    struct msy_floor floor;
+    struct msy_rewind without;
+    struct msy_watermark floor;
     struct model_set set;
     uint32_t number = 0;
     uint32_t count = 0;
     reader_open(lab, at);
     (void)msy_control_number(lab_reader.txn, space, msy_key_name(lab_table[collection].name),
                              &number);
-    assert_int_equal(msy_floors_read(lab_reader.txn, space, number, &floor), MESHSYNC_OK);
+    assert_int_equal(msy_watermarks_read(lab_reader.txn, space, number, &floor), MESHSYNC_OK);
     reader_close(lab);
     if (floor.past + 1 >= highest) {
         return false;
@@ -467,14 +467,14 @@ bool lab_check_kept(struct lab *lab, uint32_t at, uint32_t collection)
     msy_buf_reset(&lab->theirs);
     model_show(&lab->lives, lab_table, MODEL_FULL, &lab->ours);
     reader_open(lab, at);
-    assert_int_equal(msy_without_init(&without, &lab->alloc, lab_reader.txn, space), MESHSYNC_OK);
+    assert_int_equal(msy_rewind_init(&without, &lab->alloc, lab_reader.txn, space), MESHSYNC_OK);
     without.from = without.until = last + 1;
-    lab_reader.view.without = &without;
+    lab_reader.view.rewind = &without;
     if (!show_collection(&lab_reader, collection, &lab->theirs)) {
         lab_fail(lab, "replica %u at %llu: %s", at, (unsigned long long)last, lab_reader.words);
     }
     lab_compare(lab, at, "a scan before the floor of the space");
-    msy_without_fini(&without);
+    msy_rewind_fini(&without);
     reader_close(lab);
     return true;
 }
@@ -489,7 +489,7 @@ void lab_check_counting(struct lab *lab, uint32_t at, const struct model_set *co
     struct msy_store_txn *txn = NULL;
     struct msy_record record;
     struct model_set lsns; /* The log is as short as the universe. */
-    const struct msy_without how = {
+    const struct msy_rewind how = {
         .from = 1, .until = UINT64_MAX, .counts = lab_counts_lsn, .user = &lsns};
     model_set_clear(&lsns);
     assert_int_equal(msy_store_begin(lab->replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
@@ -508,9 +508,9 @@ void lab_check_counting(struct lab *lab, uint32_t at, const struct model_set *co
 uint64_t lab_forgotten(struct lab *lab, uint32_t at)
 {
     struct msy_store_txn *txn = NULL;
-    struct msy_floor floor;
+    struct msy_watermark floor;
     assert_int_equal(msy_store_begin(lab->replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_floor_read(txn, lab->replicas[at].space, &floor), MESHSYNC_OK);
+    assert_int_equal(msy_watermark_read(txn, lab->replicas[at].space, &floor), MESHSYNC_OK);
     msy_store_abort(txn);
     return floor.past;
 }
@@ -554,7 +554,7 @@ static meshsync_status lab_find_tag(struct lab *lab, uint32_t at, const struct m
     uint64_t missing = 0;
     uint64_t entries = 0;
     msy_cursor_init(&cursor, msy_buf_bytes(tips));
-    assert_true(msy_cut_take(&cursor, &list) && msy_cursor_left(&cursor) == 0);
+    assert_true(msy_cut_parse_tips(&cursor, &list) && msy_cursor_left(&cursor) == 0);
     assert_int_equal(msy_store_begin(replica->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
     meshsync_status status = msy_cut_find(cut, txn, replica->space, &list, &missing);
     if (status == MESHSYNC_OK) {
@@ -592,7 +592,7 @@ bool lab_check_tag(struct lab *lab, uint32_t maker, uint64_t last, uint32_t at)
     has = found == MESHSYNC_OK;
     if (has) {
         lab->reached.gaps += cut.gaps.len > 0 ? 1 : 0;
-        struct msy_without how;
+        struct msy_rewind how;
         msy_cut_apply(&cut, &how);
         lab_show_set(lab, &set);
         lab_check_reads_without(lab, at, &how, &cut);
@@ -612,7 +612,7 @@ void lab_check_verify(struct lab *lab, uint32_t at)
     meshsync_error error = {0};
     struct msy_store_txn *txn = NULL;
     assert_int_equal(msy_store_begin(replica->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    if (msy_store_forgot(txn)) {
+    if (msy_store_has_compacted(txn)) {
         msy_store_abort(txn);
         return;
     }

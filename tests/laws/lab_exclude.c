@@ -25,7 +25,7 @@ static uint32_t lab_marks(const struct lab *lab, const struct lab_replica *repli
         const bool hole = model_set_has(holes, (uint32_t)index);
         /* Now and then one that is marked so already. */
         if (hole != model_set_has(&replica->holes, (uint32_t)index) || lsn % 16 == 0) {
-            marks[count++] = (struct msy_exclusion){.lsn = lsn, .counts = !hole};
+            marks[count++] = (struct msy_exclusion){.lsn = lsn, .authorized = !hole};
         }
     }
     msy_store_abort(txn);
@@ -104,7 +104,7 @@ bool lab_passed_names(const struct lab *lab, const struct lab_replica *replica,
     plan->armed = false;
     plan->left = 0;
     assert_int_equal(msy_store_begin(replica->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    const bool forgot = msy_store_forgot(txn);
+    const bool forgot = msy_store_has_compacted(txn);
     msy_store_abort(txn);
     return forgot;
 }

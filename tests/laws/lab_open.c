@@ -166,13 +166,13 @@ void lab_open(struct lab *lab, const char *program)
 
 void lab_remember_signatures(struct lab *lab)
 {
-    lab->verified = msy_verified_new(&lab->alloc, LAB_VERIFIED_SLOTS);
+    lab->verified = msy_sig_cache_new(&lab->alloc, LAB_VERIFIED_SLOTS);
     assert_non_null(lab->verified);
 }
 
 void lab_close(struct lab *lab)
 {
-    msy_verified_free(lab->verified);
+    msy_sig_cache_free(lab->verified);
     for (uint32_t i = 0; i < LAB_REPLICAS_MAX; i++) {
         struct msy_identity *identity = NULL;
         msy_store_close(lab->base[i].store);

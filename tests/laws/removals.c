@@ -31,12 +31,12 @@ static bool reports_removal(struct lab *lab, uint32_t at)
     const struct msy_join_claim self = {.device = msy_identity_public(replica->identity)};
     meshsync_refusal refusal = {.size = sizeof refusal};
     struct msy_store_txn *txn = NULL;
-    struct msy_judges judges;
-    msy_judges_init(&judges, &lab->alloc, NULL);
+    struct msy_perms_cache judges;
+    msy_perms_cache_init(&judges, &lab->alloc, NULL);
     assert_int_equal(msy_store_begin(replica->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
     assert_int_equal(msy_refusal_own(&judges, txn, replica->space, &self, &refusal), MESHSYNC_OK);
     msy_store_abort(txn);
-    msy_judges_fini(&judges);
+    msy_perms_cache_fini(&judges);
     return refusal.reason == MESHSYNC_REFUSAL_REMOVED;
 }
 
@@ -47,7 +47,7 @@ static bool removal_is_pending(struct lab *lab, uint32_t replica, uint32_t level
     for (uint32_t i = 0; i < lab->model.count; i++) {
         if (model_set_has(&removals[device], i) &&
             !model_set_has(&lab->replicas[replica].accepted, i)) {
-            const struct msy_fold_answer signer =
+            const struct msy_rules_answer signer =
                 rules_now(rules_device(lab, lab->model.changes[i].device));
             if (signer.member && signer.level < level) {
                 return true;

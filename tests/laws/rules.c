@@ -21,18 +21,18 @@ static enum rule without;
 /* The fold of a set of changes. Each change is a chain of its own. */
 static struct {
     struct msy_alloc alloc;
-    struct msy_fold_chain chains[RULES_CHANGES_MAX];
-    struct msy_fold_record records[RECORDS_MAX];
+    struct msy_rules_chain chains[RULES_CHANGES_MAX];
+    struct msy_rules_record records[RECORDS_MAX];
     struct {
         uint32_t change, index;
     } dots[RECORDS_MAX];
     uint32_t records_count;
-    struct msy_fold_place from[TIPS_MAX];
+    struct msy_rules_position from[TIPS_MAX];
     uint32_t kills[TIPS_MAX];
     uint32_t from_count, kills_count;
     uint8_t keys[RECORDS_MAX][32]; /* Of invitations. */
     uint32_t keys_count;
-    struct msy_fold *fold;
+    struct msy_rules *fold;
 } rules;
 
 uint32_t rules_device(const struct lab *lab, const uint8_t key[32])
@@ -87,7 +87,7 @@ static bool record_array(meshsync_bytes payload, meshsync_bytes *array)
 }
 
 /* What a decision leaves as it was, and which earlier ones it names. */
-static void note_decision(struct msy_fold_record *record, const struct msy_decision *decision,
+static void note_decision(struct msy_rules_record *record, const struct msy_decision *decision,
                           const struct msy_change *change, const struct msy_op *op)
 {
     struct msy_decision_list from = decision->from;
@@ -98,7 +98,7 @@ static void note_decision(struct msy_fold_record *record, const struct msy_decis
         const int32_t at = model_find(&of->model, &tip.actor, tip.seq, tip.hash, 8);
         assert_true(at >= 0 && rules.from_count < TIPS_MAX);
         rules.from[rules.from_count++] =
-            (struct msy_fold_place){.chain = (uint32_t)at, .seq = tip.seq};
+            (struct msy_rules_position){.chain = (uint32_t)at, .seq = tip.seq};
         record->from_count += 1;
     }
     for (uint32_t i = 0; i < op->kills_count && without != NO_KILLS; i++) {
@@ -121,7 +121,7 @@ static void note_op(uint32_t at, uint32_t index)
 {
     const struct model_change *change = &of->model.changes[at];
     const struct msy_op *op = &change->parsed.ops[index];
-    struct msy_fold_record *record = &rules.records[rules.records_count];
+    struct msy_rules_record *record = &rules.records[rules.records_count];
     struct msy_decision decision;
     struct msy_cursor cursor;
     meshsync_bytes array;
@@ -135,22 +135,22 @@ static void note_op(uint32_t at, uint32_t index)
         return;
     }
     assert_true(rules.records_count + 1 < RECORDS_MAX);
-    *record = (struct msy_fold_record){.at = {.chain = at, .seq = change->parsed.header.seq},
-                                       .level = MSY_FOLD_LEVEL_OTHERS,
-                                       .actions = MSY_ACTIONS_ALL};
+    *record = (struct msy_rules_record){.at = {.chain = at, .seq = change->parsed.header.seq},
+                                        .level = MSY_RULES_LEVEL_OTHERS,
+                                        .actions = MSY_ACTIONS_ALL};
     if (strcmp(word, "access") == 0 && msy_decision_read(array, &decision)) {
-        record->type = MSY_FOLD_DECISION;
+        record->type = MSY_RULES_DECISION;
         record->subject = rules_device(of, key);
         record->actions = decision.actions;
         record->level = decision.level;
-        record->out = decision.out;
+        record->revokes = decision.revokes;
         record->own = decision.own;
         note_decision(record, &decision, &change->parsed, op);
     } else if (strcmp(word, "invite") == 0) {
-        record->type = MSY_FOLD_INVITATION;
+        record->type = MSY_RULES_INVITATION;
         record->subject = key_of(key);
     } else if (strcmp(word, "member") == 0 && memcmp(change->device, key, 32) == 0) {
-        record->type = MSY_FOLD_MEMBER;
+        record->type = MSY_RULES_MEMBER;
         record->time_ms = change->parsed.header.hlc >> 16;
         msy_cursor_init(&cursor, array); /* [1, role, invitation, proof ...], which were checked. */
         assert_true(msy_mp_array(&cursor, &count) && msy_mp_uint(&cursor, &number) &&
@@ -175,8 +175,8 @@ void rules_make(const struct lab *lab, const struct model_set *set, enum rule le
         const struct model_change *change = &of->model.changes[i];
         const struct msy_change_header *header = &change->parsed.header;
         const bool follows = header->seq > 1 || header->has_predecessor;
-        rules.chains[i] = (struct msy_fold_chain){.device = rules_device(of, change->device),
-                                                  .before = MSY_FOLD_NONE};
+        rules.chains[i] = (struct msy_rules_chain){.device = rules_device(of, change->device),
+                                                   .before = MSY_RULES_NONE};
         if (follows) { /* The first of its causes; older than itself in the universe. */
             const int32_t before = change->causes[0];
             assert_true(before >= 0 && before < (int32_t)i);
@@ -187,21 +187,21 @@ void rules_make(const struct lab *lab, const struct model_set *set, enum rule le
             note_op(i, k);
         }
     }
-    const struct msy_fold_input input = {.chains = rules.chains,
-                                         .chains_count = of->model.count,
-                                         .records = rules.records,
-                                         .records_count = rules.records_count,
-                                         .devices_count = LAB_REPLICAS_MAX,
-                                         .keys_count = rules.keys_count,
-                                         .founder = 0,
-                                         .recovery = MSY_FOLD_NONE};
+    const struct msy_rules_input input = {.chains = rules.chains,
+                                          .chains_count = of->model.count,
+                                          .records = rules.records,
+                                          .records_count = rules.records_count,
+                                          .devices_count = LAB_REPLICAS_MAX,
+                                          .keys_count = rules.keys_count,
+                                          .founder = 0,
+                                          .recovery = MSY_RULES_NONE};
     msy_alloc_init(&rules.alloc, NULL, NULL, 0);
-    assert_int_equal(msy_fold_new(&rules.alloc, &input, &rules.fold), MESHSYNC_OK);
+    assert_int_equal(msy_rules_new(&rules.alloc, &input, &rules.fold), MESHSYNC_OK);
 }
 
 void rules_end(void)
 {
-    msy_fold_free(rules.fold);
+    msy_rules_free(rules.fold);
     rules.fold = NULL;
 }
 
@@ -243,21 +243,21 @@ static uint32_t needs_of(uint32_t at)
 
 bool rules_count(uint32_t at)
 {
-    const struct msy_fold_place place = {.chain = at,
-                                         .seq = of->model.changes[at].parsed.header.seq};
+    const struct msy_rules_position place = {.chain = at,
+                                             .seq = of->model.changes[at].parsed.header.seq};
     const uint32_t needs = needs_of(at);
-    const struct msy_fold_answer answer =
-        msy_fold_may(rules.fold, rules_device(of, of->model.changes[at].device), &place);
+    const struct msy_rules_answer answer =
+        msy_rules_may(rules.fold, rules_device(of, of->model.changes[at].device), &place);
     if (needs == 0 || without == ALL_COUNT) {
         return true;
     }
     const bool erases =
-        answer.level < MSY_FOLD_LEVELS || (of->version != 2 && answer.actions == MSY_ACTIONS_ALL);
+        answer.level < MSY_RULES_LEVELS || (of->version != 2 && answer.actions == MSY_ACTIONS_ALL);
     const uint32_t may = answer.actions | (erases ? RULES_ERASES : 0U);
     return answer.member && (without == NO_RIGHTS || (may & needs) == needs);
 }
 
-struct msy_fold_answer rules_now(uint32_t device)
+struct msy_rules_answer rules_now(uint32_t device)
 {
-    return msy_fold_may(rules.fold, device, NULL);
+    return msy_rules_may(rules.fold, device, NULL);
 }

@@ -28,6 +28,6 @@ void rules_make(const struct lab *lab, const struct model_set *set, enum rule wi
 void rules_end(void);
 bool rules_count(uint32_t change);
 /* What a device may do now. */
-struct msy_fold_answer rules_now(uint32_t device);
+struct msy_rules_answer rules_now(uint32_t device);
 
 #endif

@@ -113,21 +113,21 @@ bool show_line(struct show *show, uint32_t collection, const meshsync_entry *ent
 bool show_collection(struct show *show, uint32_t at, struct msy_buf *out)
 {
     meshsync_scan_options options = {.size = sizeof options, .deep = 1};
-    struct msy_walk walk;
+    struct msy_scanner walk;
     meshsync_entry entry;
     bool good = true;
     meshsync_status status =
-        msy_walk_open(&walk, &show->view, msy_key_name(show->table[at].name), &options, NULL);
+        msy_scanner_open(&walk, &show->view, msy_key_name(show->table[at].name), &options, NULL);
     if (status == MESHSYNC_E_NOT_FOUND) {
         return true; /* Its schema is not here yet: there is nothing to show. */
     }
     if (status != MESHSYNC_OK) {
         return show_wrong(show, show->table[at].name, status);
     }
-    while (good && (status = msy_walk_next(&walk, &entry, NULL)) == MESHSYNC_OK) {
+    while (good && (status = msy_scanner_next(&walk, &entry, NULL)) == MESHSYNC_OK) {
         good = show_line(show, at, &entry, out);
     }
-    msy_walk_close(&walk);
+    msy_scanner_close(&walk);
     return good && (status == MESHSYNC_E_END || show_wrong(show, "a scan's step", status));
 }
 

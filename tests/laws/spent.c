@@ -110,7 +110,7 @@ static void spent_note(struct spent_work *at)
                 continue;
             }
             assert_int_equal(msy_history_record(at->txn, lsn, &record), MESHSYNC_OK);
-            if (msy_record_forgotten(&record)) {
+            if (msy_record_is_stub(&record)) {
                 continue;
             }
             assert_int_equal(msy_change_parse(&at->victim, record.change, NULL), MESHSYNC_OK);
@@ -118,7 +118,7 @@ static void spent_note(struct spent_work *at)
             if (kill->index < at->victim.ops_count && msy_bytes_equal(other->path, op->path) &&
                 msy_bytes_equal(at->victim.collections[other->collection],
                                 at->change.collections[op->collection])) {
-                assert_int_equal(msy_floor_note_dead(at->txn, at->job->space, lsn, kill->index),
+                assert_int_equal(msy_watermark_mark_dead(at->txn, at->job->space, lsn, kill->index),
                                  MESHSYNC_OK);
             }
         }
@@ -135,7 +135,7 @@ static void spent_drop_leaves(struct spent_work *at)
         spent_load(at, key);
         if (at->leaf.entries_count == 0 && at->leaf.last_lsn != 0 && spent_chance(at, 50)) {
             assert_int_equal(msy_history_record(at->txn, at->leaf.last_lsn, &record), MESHSYNC_OK);
-            if (msy_record_forgotten(&record)) {
+            if (msy_record_is_stub(&record)) {
                 assert_int_equal(msy_store_del(at->txn, MSY_TABLE_STATE, key), MESHSYNC_OK);
             }
         }
@@ -147,7 +147,7 @@ static bool spent_look(struct spent_work *at, struct msy_buf *copy)
     const uint32_t space = at->job->space;
     struct msy_record record;
     assert_int_equal(msy_history_record(at->txn, at->lsn, &record), MESHSYNC_OK);
-    if (record.space != space || msy_record_forgotten(&record)) {
+    if (record.space != space || msy_record_is_stub(&record)) {
         return false;
     }
     msy_buf_reset(copy); /* What the store lends ends with the first note. */
@@ -161,7 +161,7 @@ static bool spent_look(struct spent_work *at, struct msy_buf *copy)
         spent_note(at);
     }
     if (spent) {
-        assert_int_equal(msy_floor_put_name(at->txn, space, at->lsn, &at->name, at->flags),
+        assert_int_equal(msy_watermark_put_stub(at->txn, space, at->lsn, &at->name, at->flags),
                          MESHSYNC_OK);
         spent_drop_leaves(at);
     }
@@ -171,7 +171,7 @@ static bool spent_look(struct spent_work *at, struct msy_buf *copy)
 uint32_t spent_forget(const struct spent_job *job)
 {
     struct spent_work at = {.job = job};
-    struct msy_floor floor;
+    struct msy_watermark floor;
     struct msy_buf copy;
     uint64_t last = 0;
     uint32_t count = 0;
@@ -188,10 +188,10 @@ uint32_t spent_forget(const struct spent_job *job)
     for (at.lsn = 1; at.lsn < job->until && at.lsn <= last; at.lsn++) {
         count += spent_look(&at, &copy) ? 1 : 0;
     }
-    assert_int_equal(msy_floor_read(at.txn, job->space, &floor), MESHSYNC_OK);
+    assert_int_equal(msy_watermark_read(at.txn, job->space, &floor), MESHSYNC_OK);
     floor.lsn = floor.lsn > at.lsn ? floor.lsn : at.lsn;
     floor.past = floor.past > at.lsn ? floor.past : at.lsn;
-    assert_int_equal(msy_floor_write(at.txn, job->space, &floor), MESHSYNC_OK);
+    assert_int_equal(msy_watermark_write(at.txn, job->space, &floor), MESHSYNC_OK);
     assert_int_equal(msy_store_commit(at.txn), MESHSYNC_OK);
     msy_buf_fini(&copy);
     msy_leaf_fini(&at.leaf);

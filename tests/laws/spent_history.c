@@ -19,7 +19,7 @@ static uint32_t draw(uint32_t bound)
     return (uint32_t)msy_prng_below(&prng, bound);
 }
 
-static bool stop_enough(struct msy_replica_brake *brake)
+static bool stop_enough(struct msy_replica_limiter *brake)
 {
     (void)brake;
     return draw(10) == 0;
@@ -28,12 +28,12 @@ static bool stop_enough(struct msy_replica_brake *brake)
 /* As the library does it, in steps. */
 static uint32_t forget_in_steps(struct lab_replica *replica, uint64_t until)
 {
-    struct msy_replica_brake brake = {stop_enough};
-    const struct msy_replica_event event = {.type = MSY_REPLICA_FORGET,
+    struct msy_replica_limiter brake = {stop_enough};
+    const struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
                                             .space = replica->space,
                                             .id = 1,
                                             .lsn = until,
-                                            .brake = &brake};
+                                            .limiter = &brake};
     const struct msy_replica_effect *done = NULL;
     uint32_t count = 0;
     do {

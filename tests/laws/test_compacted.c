@@ -18,7 +18,7 @@ enum { SCHEDULES_DEFAULT = 2000, SEED_BASE = 90000, PLACES = 8 };
 
 static uint64_t names_count;
 
-static bool forget_enough(struct msy_replica_brake *brake)
+static bool forget_enough(struct msy_replica_limiter *brake)
 {
     (void)brake;
     return false;
@@ -27,9 +27,9 @@ static bool forget_enough(struct msy_replica_brake *brake)
 static uint64_t forget_until(struct lab *lab, uint32_t replica, uint64_t until)
 {
     struct lab_replica *at = &lab->replicas[replica];
-    struct msy_replica_brake brake = {forget_enough};
+    struct msy_replica_limiter brake = {forget_enough};
     const struct msy_replica_event event = {
-        .type = MSY_REPLICA_FORGET, .space = at->space, .lsn = until, .brake = &brake};
+        .type = MSY_REPLICA_COMPACT, .space = at->space, .lsn = until, .limiter = &brake};
     uint64_t count = 0;
     for (bool done = false; !done;) {
         assert_int_equal(

@@ -78,7 +78,7 @@ static struct world_set accepted(const struct world_set *log)
 {
     fold(&made, log);
     struct world_set all = world_accepted(&made, &run.world, log, run.without);
-    msy_fold_free(made.fold);
+    msy_rules_free(made.fold);
     return all;
 }
 
@@ -125,7 +125,7 @@ static struct world_set tips_of(const struct world_set *set, int device)
 /* Anything that can be signed. */
 static void lie(int device)
 {
-    static const uint32_t levels[] = {0, 1, 2, 3, 4, MSY_FOLD_LEVEL_OTHERS};
+    static const uint32_t levels[] = {0, 1, 2, 3, 4, MSY_RULES_LEVEL_OTHERS};
     static const uint32_t actions[] = {MSY_ACTIONS_ALL, MSY_ACTION_READ, 0};
     const struct world_set *log = &run.logs[run.home[device]];
     struct world_set all = accepted(log);
@@ -153,7 +153,7 @@ static void lie(int device)
         change.subject = draw(.7) && run.keys < WORLD_KEYS ? run.keys++ : below(WORLD_KEYS);
     } else if (kind < 7) {
         change.type = WORLD_DECISION;
-        change.level = MSY_FOLD_LEVEL_OTHERS;
+        change.level = MSY_RULES_LEVEL_OTHERS;
         change.actions = MSY_ACTIONS_ALL;
         change.own = draw(.3);
     } else if (kind < 8) {
@@ -174,10 +174,10 @@ static bool decide(struct world_change *change, const struct world_set *all, uin
     change->subject = below(WORLD_DEVICES);
     fold(&made, all);
     uint32_t theirs = world_fold_may(&made, change->subject, WORLD_NOW).level;
-    msy_fold_free(made.fold);
+    msy_rules_free(made.fold);
     change->out = draw(.5);
     change->level =
-        change->out || draw(.4) ? MSY_FOLD_LEVEL_OTHERS : level + 1 + (uint32_t)below(2);
+        change->out || draw(.4) ? MSY_RULES_LEVEL_OTHERS : level + 1 + (uint32_t)below(2);
     change->actions = MSY_ACTIONS_ALL;
     change->from = tips_of(all, change->subject);
     change->kills = records(all, WORLD_DECISION, change->subject);
@@ -191,9 +191,9 @@ static void act(int device)
     struct world_set all = accepted(log);
     struct world_change change = {.device = device, .prev = run.tip[device], .heads = all};
     fold(&made, log);
-    struct msy_fold_answer now = world_fold_may(&made, device, WORLD_NOW);
+    struct msy_rules_answer now = world_fold_may(&made, device, WORLD_NOW);
     struct world_set lives = world_state(&made, &run.world, &all);
-    msy_fold_free(made.fold);
+    msy_rules_free(made.fold);
     bool invites = now.member && (now.actions & MSY_ACTION_INVITE) != 0;
     int kind = below(100);
     if (!now.member) {
@@ -202,7 +202,7 @@ static void act(int device)
         if (run.keys == 0 || draw(.5)) {
             return;
         }
-    } else if (kind < 35 && now.level < MSY_FOLD_LEVELS) {
+    } else if (kind < 35 && now.level < MSY_RULES_LEVELS) {
         if (!decide(&change, &all, now.level)) {
             return;
         }
@@ -212,7 +212,7 @@ static void act(int device)
     } else if (kind < 55 && invites) {
         change.type = WORLD_DECISION;
         change.subject = below(WORLD_DEVICES);
-        change.level = MSY_FOLD_LEVEL_OTHERS;
+        change.level = MSY_RULES_LEVEL_OTHERS;
         change.actions = draw(.5) ? MSY_ACTIONS_ALL : MSY_ACTION_READ | MSY_ACTION_WRITE;
     } else if ((now.actions & MSY_ACTION_WRITE) != 0) {
         change.type = WORLD_WRITE;
@@ -276,7 +276,7 @@ static void begin(uint64_t seed, enum world_rule without)
         change.type = WORLD_DECISION;
         change.subject = device;
         change.actions = MSY_ACTIONS_ALL;
-        change.level = administers ? 2 + (uint32_t)below(2) : MSY_FOLD_LEVEL_OTHERS;
+        change.level = administers ? 2 + (uint32_t)below(2) : MSY_RULES_LEVEL_OTHERS;
         change.prev = world_add(&run.world, &change);
     }
     run.tip[WORLD_FOUNDER] = change.prev;
@@ -305,7 +305,7 @@ static void live(void)
 
 /* ---- What must hold ---- */
 
-static bool same(struct msy_fold_answer a, struct msy_fold_answer b)
+static bool same(struct msy_rules_answer a, struct msy_rules_answer b)
 {
     return a.member == b.member && a.actions == b.actions && a.level == b.level;
 }
@@ -328,8 +328,8 @@ static const char *check_strays(const struct world_set *log, const struct world_
             wrong = "a change that is not accepted matters to an earlier one";
         }
     }
-    msy_fold_free(made.fold);
-    msy_fold_free(other.fold);
+    msy_rules_free(made.fold);
+    msy_rules_free(other.fold);
     return wrong;
 }
 
@@ -347,7 +347,7 @@ static const char *check_rules(const struct world_set *set, enum world_rule with
             wrong = "an answer is not that of the rules";
         }
     }
-    msy_fold_free(made.fold);
+    msy_rules_free(made.fold);
     return wrong;
 }
 
@@ -381,14 +381,14 @@ static const char *check_seniors(const struct world_set *all)
     whole = run.world;
     oracle_make(&oracle, &whole, all, WORLD_ALL_RULES);
     for (int d = 0; d < WORLD_DEVICES && wrong == NULL; d++) {
-        struct msy_fold_answer now = oracle_may(&oracle, d, WORLD_NOW);
-        if (now.level == MSY_FOLD_LEVEL_OTHERS || liar_above(all, now.level)) {
+        struct msy_rules_answer now = oracle_may(&oracle, d, WORLD_NOW);
+        if (now.level == MSY_RULES_LEVEL_OTHERS || liar_above(all, now.level)) {
             continue; /* Somebody above who lies may do as he likes. */
         }
         forget(all, now.level);
         fold(&made, all);
         wrong = same(now, world_fold_may(&made, d, WORLD_NOW)) ? NULL : "a junior moved a senior";
-        msy_fold_free(made.fold);
+        msy_rules_free(made.fold);
         run.world = whole;
     }
     return wrong;
@@ -399,11 +399,11 @@ static void count(const struct world_set *all)
     oracle_make(&oracle, &run.world, all, WORLD_ALL_RULES);
     reached.dropped += set_count(all) < run.world.count ? 1 : 0;
     for (int i = 0; i < run.world.count; i++) {
-        reached.forced += run.world.changes[i].device >= LIAR && oracle.force[i] < MSY_FOLD_LEVELS;
+        reached.forced += run.world.changes[i].device >= LIAR && oracle.force[i] < MSY_RULES_LEVELS;
     }
     for (int d = 0; d < WORLD_DEVICES; d++) {
-        struct msy_fold_answer answer = oracle_may(&oracle, d, WORLD_NOW);
-        struct world_set decided = oracle.decided[d][WORLD_NOW][MSY_FOLD_LEVELS];
+        struct msy_rules_answer answer = oracle_may(&oracle, d, WORLD_NOW);
+        struct world_set decided = oracle.decided[d][WORLD_NOW][MSY_RULES_LEVELS];
         reached.out += d < LIAR && !answer.member;
         reached.crossing += set_count(&decided) > 1;
         reached.joined += set_count(&decided) == 0 && oracle.let_in[d];
@@ -421,7 +421,7 @@ static const char *world_of(uint64_t seed, enum world_rule without)
     struct world_set all = accepted(&run.logs[0]);
     fold(&made, &all);
     struct world_set state = world_state(&made, &run.world, &all);
-    msy_fold_free(made.fold);
+    msy_rules_free(made.fold);
     for (int i = 0; i < run.replicas; i++) {
         struct world_set theirs = accepted(&run.logs[i]);
         if (!set_equal(&all, &theirs)) {
@@ -433,7 +433,7 @@ static const char *world_of(uint64_t seed, enum world_rule without)
         }
         fold(&made, &run.logs[i]);
         theirs = world_state(&made, &run.world, &all);
-        msy_fold_free(made.fold);
+        msy_rules_free(made.fold);
         if (!set_equal(&state, &theirs)) {
             return "replicas have different states";
         }

@@ -69,31 +69,31 @@ static void scan_at(const struct lab_replica *replica, struct msy_store_txn *txn
 {
     const meshsync_scan_options deep = {.size = sizeof deep, .deep = 1};
     static struct msy_view view;
-    static struct msy_without without;
+    static struct msy_rewind without;
     assert_int_equal(msy_view_init(&view, &schedule_lab.alloc, txn, NULL, replica->space, NULL),
                      MESHSYNC_OK);
-    assert_int_equal(msy_without_init(&without, &schedule_lab.alloc, txn, replica->space),
+    assert_int_equal(msy_rewind_init(&without, &schedule_lab.alloc, txn, replica->space),
                      MESHSYNC_OK);
     msy_cut_apply(cut, &without);
-    view.without = &without;
+    view.rewind = &without;
     rows_count[side] = 0;
     for (uint32_t i = 0; i < LAB_COLLECTIONS; i++) {
-        struct msy_walk walk;
+        struct msy_scanner walk;
         meshsync_entry entry;
-        assert_int_equal(msy_walk_open(&walk, &view, msy_key_name(names[i]), &deep, NULL),
+        assert_int_equal(msy_scanner_open(&walk, &view, msy_key_name(names[i]), &deep, NULL),
                          MESHSYNC_OK);
-        while (msy_walk_next(&walk, &entry, NULL) == MESHSYNC_OK) {
+        while (msy_scanner_next(&walk, &entry, NULL) == MESHSYNC_OK) {
             assert_true(rows_count[side] < ROWS_MAX);
             rows[side][rows_count[side]++] = row_of(i, entry.key, &entry.value, entry.kind);
         }
-        msy_walk_close(&walk);
+        msy_scanner_close(&walk);
     }
-    msy_without_fini(&without);
+    msy_rewind_fini(&without);
     msy_view_fini(&view);
 }
 
 /* Is the path of the row among those that the diff is asked for? */
-static bool asked(const struct msy_diff_of *of, const struct row *row)
+static bool asked(const struct msy_diff_params *of, const struct row *row)
 {
     return (of->collection.len == 0 ||
             msy_bytes_equal(of->collection, msy_key_name(names[row->collection]))) &&
@@ -102,7 +102,8 @@ static bool asked(const struct msy_diff_of *of, const struct row *row)
 }
 
 /* The next difference of the two scans; NULL where one of them has nothing. */
-static bool next_expected(const struct msy_diff_of *of, uint32_t at[2], const struct row *both[2])
+static bool next_expected(const struct msy_diff_params *of, uint32_t at[2],
+                          const struct row *both[2])
 {
     for (;;) {
         both[0] = at[0] < rows_count[0] ? &rows[0][at[0]] : NULL;
@@ -144,7 +145,7 @@ static void compare(const meshsync_difference *got, const struct row *both[2])
 }
 
 static void check_pair(const struct lab_replica *replica, struct msy_store_txn *txn,
-                       const struct msy_diff_of *of, uint32_t paths_max)
+                       const struct msy_diff_params *of, uint32_t paths_max)
 {
     static struct msy_diff diff;
     meshsync_difference got;
@@ -202,7 +203,7 @@ static void check_replica(const struct lab_replica *replica)
     assert_int_equal(msy_store_begin(replica->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
     assert_int_equal(msy_history_last_lsn(txn, &last), MESHSYNC_OK);
     for (uint32_t i = 0; i < PAIRS; i++) {
-        struct msy_diff_of of = {.space = replica->space, .before = &before, .after = &after};
+        struct msy_diff_params of = {.space = replica->space, .before = &before, .after = &after};
         draw_cut(&before, msy_prng_below(prng, last + 1));
         draw_cut(&after, i % 2 == 0 ? last : msy_prng_below(prng, last + 1));
         uint32_t paths_max = (uint32_t)2 << msy_prng_below(prng, 8);

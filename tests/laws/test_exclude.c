@@ -27,17 +27,17 @@ static void check_history(uint32_t replica, uint32_t collection)
     const struct lab_replica *at = &schedule_lab.replicas[replica];
     const char *key = "a";
     struct msy_store_txn *txn = NULL;
-    struct msy_trace trace;
+    struct msy_keylog trace;
     meshsync_history_change change;
     struct lab_op op;
     lab_path(&op, &key, 1);
     assert_int_equal(msy_store_begin(at->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    const struct msy_trace_of of = {.txn = txn,
-                                    .space = at->space,
-                                    .collection = msy_key_name(lab_table[collection].name),
-                                    .path = msy_bytes(op.path, op.path_len)};
-    assert_int_equal(msy_trace_init(&trace, &schedule_lab.alloc, &of, NULL), MESHSYNC_OK);
-    while (msy_trace_next(&trace, txn, &change, NULL) == MESHSYNC_OK) {
+    const struct msy_keylog_query of = {.txn = txn,
+                                        .space = at->space,
+                                        .collection = msy_key_name(lab_table[collection].name),
+                                        .path = msy_bytes(op.path, op.path_len)};
+    assert_int_equal(msy_keylog_init(&trace, &schedule_lab.alloc, &of, NULL), MESHSYNC_OK);
+    while (msy_keylog_next(&trace, txn, &change, NULL) == MESHSYNC_OK) {
         struct msy_record record;
         assert_int_equal(msy_history_record(txn, change.lsn, &record), MESHSYNC_OK);
         int32_t index = model_find_hash(&schedule_lab.model, record.hash);
@@ -47,7 +47,7 @@ static void check_history(uint32_t replica, uint32_t collection)
         }
         excluded += change.excluded != 0 ? 1 : 0;
     }
-    msy_trace_fini(&trace);
+    msy_keylog_fini(&trace);
     msy_store_abort(txn);
 }
 

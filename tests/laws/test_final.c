@@ -25,7 +25,7 @@ enum {
     SEED_BASE = 60000,
     ACTIONS = 140,
     STARVED_HISTORIES = 3,
-    OTHERS = MSY_FOLD_LEVEL_OTHERS
+    OTHERS = MSY_RULES_LEVEL_OTHERS
 };
 
 enum final_rule {
@@ -55,7 +55,7 @@ static const uint8_t *key_of(uint32_t device)
 }
 
 /* What a device may do by the changes that a replica has. Notes which of these do not count. */
-static struct msy_fold_answer judge_at(uint32_t at, uint32_t device)
+static struct msy_rules_answer judge_at(uint32_t at, uint32_t device)
 {
     struct lab_replica *replica = &lab.replicas[at];
     model_set_clear(&replica->holes);
@@ -65,7 +65,7 @@ static struct msy_fold_answer judge_at(uint32_t at, uint32_t device)
             model_set_put(&replica->holes, i);
         }
     }
-    const struct msy_fold_answer answer = rules_now(device);
+    const struct msy_rules_answer answer = rules_now(device);
     rules_end();
     return answer;
 }
@@ -79,11 +79,11 @@ static uint32_t version_at(uint32_t at)
 
 static void write_some(uint32_t at)
 {
-    const struct msy_fold_answer may = judge_at(at, at);
-    if (may.level < MSY_FOLD_LEVELS && version_at(at) == 2 && draw(5) == 0) {
+    const struct msy_rules_answer may = judge_at(at, at);
+    if (may.level < MSY_RULES_LEVELS && version_at(at) == 2 && draw(5) == 0) {
         forget_erase(&lab, at);
     }
-    if (may.level < MSY_FOLD_LEVELS && lab.seed % 4 == 1 && draw(5) == 0) {
+    if (may.level < MSY_RULES_LEVELS && lab.seed % 4 == 1 && draw(5) == 0) {
         forget_divide(&lab, at);
     }
     for (uint32_t i = draw(5); i > 0 && may.member && (may.actions & MSY_ACTION_WRITE) != 0; i--) {
@@ -95,31 +95,31 @@ static void write_some(uint32_t at)
 static void decide(uint32_t at, uint32_t device, struct msy_decision decision)
 {
     struct msy_store_txn *txn = NULL;
-    struct msy_ruling ruling;
+    struct msy_query ruling;
     struct msy_buf items;
     struct msy_buf array;
-    msy_ruling_init(&ruling, &lab.alloc);
+    msy_query_init(&ruling, &lab.alloc);
     msy_buf_init(&items, &lab.alloc, 1 << 20);
     msy_buf_init(&array, &lab.alloc, 1 << 20);
     assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    struct msy_judge *judge = NULL;
-    assert_int_equal(msy_judge_new(&lab.alloc, txn, lab.replicas[at].space, NULL, NULL, &judge),
+    struct msy_perms *judge = NULL;
+    assert_int_equal(msy_perms_new(&lab.alloc, txn, lab.replicas[at].space, NULL, NULL, &judge),
                      MESHSYNC_OK);
-    assert_int_equal(msy_ruling_from(&ruling, txn, lab.replicas[at].space, judge, key_of(device)),
+    assert_int_equal(msy_query_cutoff(&ruling, txn, lab.replicas[at].space, judge, key_of(device)),
                      MESHSYNC_OK);
-    msy_judge_free(judge);
+    msy_perms_free(judge);
     msy_store_abort(txn);
     assert_int_equal(msy_decision_tips(ruling.from, ruling.from_count, &items, &decision.from),
                      MESHSYNC_OK);
     assert_int_equal(msy_decision_write(&decision, &array), MESHSYNC_OK);
-    lab_note(&lab, "%u decides about %u: %s, %u, level %u", at, device, decision.out ? "out" : "in",
-             decision.actions, decision.level);
+    lab_note(&lab, "%u decides about %u: %s, %u, level %u", at, device,
+             decision.revokes ? "out" : "in", decision.actions, decision.level);
     lab_control_put(&lab, &lab.replicas[at], "access", msy_bytes(key_of(device), 32), &array);
     was_admin[device] = was_admin[device] || decision.level != OTHERS;
     reached.decisions += 1;
     msy_buf_fini(&array);
     msy_buf_fini(&items);
-    msy_ruling_fini(&ruling);
+    msy_query_fini(&ruling);
 }
 
 /* Nobody is appointed twice: what it had decided in between would get force, which is a known
@@ -135,10 +135,11 @@ static void decide_some(uint32_t at, uint32_t device)
     const uint32_t level = judge_at(at, at).level;
     const uint32_t given = actions[draw(sizeof actions / sizeof *actions)];
     const bool appoints = given == MSY_ACTIONS_ALL && !was_admin[device];
-    if (version_at(at) == 2 && level < MSY_FOLD_LEVELS && judge_at(at, device).level > level) {
+    if (version_at(at) == 2 && level < MSY_RULES_LEVELS && judge_at(at, device).level > level) {
         decide(at, device,
-               (struct msy_decision){
-                   .out = given == 0, .actions = given, .level = appoints ? level + 1 : OTHERS});
+               (struct msy_decision){.revokes = given == 0,
+                                     .actions = given,
+                                     .level = appoints ? level + 1 : OTHERS});
     }
 }
 
@@ -151,13 +152,13 @@ static void trust_too_much(uint32_t at)
         msy_replica_space(lab.replicas[at].machine, lab.replicas[at].space);
     struct msy_checkpoints in = {.alloc = &lab.alloc, .space = space->number};
     assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &in.txn), MESHSYNC_OK);
-    space->final_lsn = lab.replicas[at].machine->lsn_last + 1;
+    space->stable_lsn = lab.replicas[at].machine->lsn_last + 1;
     for (uint32_t i = 0; i < LAB_REPLICAS_MAX && left_out == FINAL_DECISIONS; i++) {
         uint64_t until = UINT64_MAX;
-        if (judge_at(at, i).level < MSY_FOLD_LEVELS) {
-            assert_int_equal(msy_checkpoint_signed(&in, key_of(i), &until), MESHSYNC_OK);
+        if (judge_at(at, i).level < MSY_RULES_LEVELS) {
+            assert_int_equal(msy_checkpoint_acked(&in, key_of(i), &until), MESHSYNC_OK);
         }
-        space->final_lsn = until < space->final_lsn ? until : space->final_lsn;
+        space->stable_lsn = until < space->stable_lsn ? until : space->stable_lsn;
     }
     msy_store_abort(in.txn);
 }
@@ -170,10 +171,11 @@ static void look_at_debts(uint32_t at)
     uint64_t seq = 0;
     memset(whole.id, 0xff, sizeof whole.id);
     assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_WRITE, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_history_owed(txn, lab.replicas[at].space, &whole, &seq), MESHSYNC_OK);
+    assert_int_equal(msy_history_pending(txn, lab.replicas[at].space, &whole, &seq), MESHSYNC_OK);
     reached.again += seq != 0 ? 1 : 0;
     if (left_out == FINAL_AGAIN) {
-        assert_int_equal(msy_floor_settle(txn, lab.replicas[at].space, &whole, seq), MESHSYNC_OK);
+        assert_int_equal(msy_watermark_reconciled(txn, lab.replicas[at].space, &whole, seq),
+                         MESHSYNC_OK);
     }
     assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
 }
@@ -338,7 +340,7 @@ static void test_all_end_equal(void **state)
 
 enum { FOUNDER = 0, DEPUTY = 1, MEMBER = 2, THIEF = 3, LATE = 4, PEOPLE = 5 };
 
-static const struct msy_decision OUT = {.out = true, .level = OTHERS};
+static const struct msy_decision OUT = {.revokes = true, .level = OTHERS};
 static const struct msy_decision IN = {.actions = MSY_ACTIONS_ALL, .level = OTHERS};
 
 /* Puts a new value at each key of a list of letters, in one change. */
@@ -477,7 +479,8 @@ static meshsync_status kept_at(uint32_t at, struct msy_cut *cut, bool trusts)
     assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
     assert_int_equal(trusts ? msy_cut_trust(cut, txn, lab.replicas[at].space) : MESHSYNC_OK,
                      MESHSYNC_OK);
-    const meshsync_status status = msy_cut_kept(cut, txn, lab.replicas[at].space, MSY_FLOORS_ALL);
+    const meshsync_status status =
+        msy_cut_retained(cut, txn, lab.replicas[at].space, MSY_WATERMARKS_HIGHEST);
     msy_store_abort(txn);
     return status;
 }

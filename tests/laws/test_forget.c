@@ -164,9 +164,9 @@ static void damage(uint32_t at, uint32_t peer)
     forget_damaged = replica->store;
     (void)forget_call(&lab, peer, at);
     (void)forget_call(&lab, at, peer);
-    msy_store_doubt(replica->store, replica->space);
+    msy_store_flag_space(replica->store, replica->space);
     (void)forget_call(&lab, peer, at);
-    for (uint32_t i = 0; msy_store_doubted(replica->store) != 0; i++) {
+    for (uint32_t i = 0; msy_store_flagged_space(replica->store) != 0; i++) {
         assert_true(i < TICKS_MAX);
         lab_step(&lab, replica, &tick, 1, NULL, NULL);
     }

@@ -477,19 +477,19 @@ static void show_node(uint32_t node, const struct msy_cut *cut, struct msy_buf *
 {
     static struct show reader;
     const struct msy_sim_node *at = msy_sim_node(run.sim, node);
-    struct msy_without without;
+    struct msy_rewind without;
     if (!show_open(&reader, &run.sim->alloc, at->store, at->space, shown_collections,
                    sizeof shown_collections / sizeof *shown_collections)) {
         fail_msg("seed %" PRIu64 ": %s", run.seed, reader.words);
     }
-    must(msy_without_init(&without, &run.sim->alloc, reader.txn, at->space), "without");
+    must(msy_rewind_init(&without, &run.sim->alloc, reader.txn, at->space), "without");
     msy_cut_apply(cut, &without);
-    reader.view.without = &without;
+    reader.view.rewind = &without;
     reader.view.cut = cut;
     if (!show_all(&reader, out)) {
         fail_msg("seed %" PRIu64 ": %s", run.seed, reader.words);
     }
-    msy_without_fini(&without);
+    msy_rewind_fini(&without);
     show_close(&reader);
 }
 
@@ -551,7 +551,7 @@ static void check_tag(const struct moment *moment, uint32_t node)
     uint64_t missing = 0;
     msy_cut_init(&cut, &run.sim->alloc);
     msy_cursor_init(&cursor, msy_buf_bytes(&moment->tips));
-    assert_true(msy_cut_take(&cursor, &tips));
+    assert_true(msy_cut_parse_tips(&cursor, &tips));
     must(msy_store_begin(at->store, MSY_TXN_READ, &txn), "begin");
     must(msy_cut_find(&cut, txn, at->space, &tips, &missing), "a tag");
     msy_store_abort(txn);
@@ -598,7 +598,7 @@ static void mark_some(uint32_t node, uint64_t salt)
         struct msy_prng prng;
         msy_prng_init(&prng, salt ^ msy_get_be64(record.hash));
         marks[count].lsn = lsn;
-        marks[count].counts = lsn <= run.first_count || msy_prng_below(&prng, 3) != 0;
+        marks[count].authorized = lsn <= run.first_count || msy_prng_below(&prng, 3) != 0;
         count += 1;
     }
     msy_writeset_begin(&machine->set, machine->txn);

@@ -77,7 +77,7 @@ static bool learn_holes(uint32_t at)
         const int32_t change = model_find_hash(&lab.model, record.hash);
         bool counts = true;
         assert_true(change >= 0);
-        assert_int_equal(msy_history_counts(txn, replica->space, lsn, &counts), MESHSYNC_OK);
+        assert_int_equal(msy_history_authorized(txn, replica->space, lsn, &counts), MESHSYNC_OK);
         if (!counts) {
             model_set_put(&replica->holes, (uint32_t)change);
         }
@@ -103,7 +103,7 @@ static void check_answers(uint32_t at)
     assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
     for (uint32_t i = 0; i < DEVICES; i++) {
         struct msy_access access;
-        const struct msy_fold_answer answer = rules_now(i);
+        const struct msy_rules_answer answer = rules_now(i);
         assert_int_equal(msy_access_may(txn, lab.replicas[at].space,
                                         msy_identity_public(lab.base[i].identity), NULL, &access),
                          MESHSYNC_OK);
@@ -133,10 +133,10 @@ static uint32_t version_at(uint32_t at)
 }
 
 /* What the device of a replica may do there now. */
-static struct msy_fold_answer may_at(uint32_t replica)
+static struct msy_rules_answer may_at(uint32_t replica)
 {
     rules_make(&lab, &lab.replicas[replica].accepted, without);
-    struct msy_fold_answer answer = rules_now(device_at(replica));
+    struct msy_rules_answer answer = rules_now(device_at(replica));
     answer.member = answer.member && !removals_block(&lab, replica, answer.level);
     rules_end();
     return answer;
@@ -173,8 +173,9 @@ static void put_tips(uint32_t replica, uint32_t device, bool lies, struct msy_bu
 /* actions OUT: it is put out. */
 static void decide(uint32_t replica, uint32_t device, int actions, uint32_t level, bool lies)
 {
-    struct msy_decision decision = {
-        .out = actions == OUT, .actions = actions == OUT ? 0 : (uint32_t)actions, .level = level};
+    struct msy_decision decision = {.revokes = actions == OUT,
+                                    .actions = actions == OUT ? 0 : (uint32_t)actions,
+                                    .level = level};
     struct msy_buf items;
     struct msy_buf array;
     msy_buf_init(&items, &lab.alloc, 1 << 20);
@@ -203,16 +204,16 @@ static void act_decide(void)
     const uint32_t device = draw(DEVICES);
     const uint32_t level = may_at(replica).level;
     if (version_at(replica) == 1 || device == device_at(replica) ||
-        (flavour != DECISIONS && level >= MSY_FOLD_LEVELS)) {
+        (flavour != DECISIONS && level >= MSY_RULES_LEVELS)) {
         return;
     }
     if (flavour != DECISIONS) {
-        decide(replica, device, OUT, MSY_FOLD_LEVEL_OTHERS, false);
+        decide(replica, device, OUT, MSY_RULES_LEVEL_OTHERS, false);
         return;
     }
-    const uint32_t given = draw(3) == 0 ? 1 + draw(4) : MSY_FOLD_LEVEL_OTHERS;
+    const uint32_t given = draw(3) == 0 ? 1 + draw(4) : MSY_RULES_LEVEL_OTHERS;
     const int what = actions[draw(sizeof actions / sizeof *actions)];
-    decide(replica, device, what, what == OUT ? MSY_FOLD_LEVEL_OTHERS : given, draw(5) == 0);
+    decide(replica, device, what, what == OUT ? MSY_RULES_LEVEL_OTHERS : given, draw(5) == 0);
 }
 
 /* Every op takes away all that it finds. Where an actor may fork, none covers others by number. */
@@ -262,7 +263,7 @@ static void commit(uint32_t replica, struct lab_request *request)
 static void act_write(uint32_t replica)
 {
     static struct lab_request request;
-    const struct msy_fold_answer may = may_at(replica);
+    const struct msy_rules_answer may = may_at(replica);
     const uint32_t actions = may.member ? may.actions : 0;
     uint32_t needs = 0;
     memset(&request, 0, sizeof request);
@@ -343,7 +344,7 @@ static void act_clone(void)
     if (from == to || to == 0) {
         return;
     }
-    const struct msy_fold_answer may = may_at(from);
+    const struct msy_rules_answer may = may_at(from);
     const bool forks = draw(2) == 0 && may.member && may.actions == MSY_ACTIONS_ALL;
     lab_note(&lab, "%u becomes a copy of %u%s", to, from, forks ? ", in its name" : "");
     lab.replicas[to].prng = forks ? lab.replicas[from].prng : prng;
@@ -702,7 +703,7 @@ static void test_what_only_it_deleted_is_back_everywhere(void **state)
     write_key(BAD, MSY_INTENT_DELETE);
     tell(OTHER);
     lab_reopen(&lab, OTHER);
-    decide(FOUNDER, BAD, OUT, MSY_FOLD_LEVEL_OTHERS, false);
+    decide(FOUNDER, BAD, OUT, MSY_RULES_LEVEL_OTHERS, false);
     const uint32_t removal = lab.model.count - 1;
     lab_deliver(&lab, LATE, &removal, 1, LAB_SINGLY);
     assert_int_equal(lives_at_last(), 1);
@@ -721,7 +722,7 @@ static void test_what_somebody_deleted_after_it_stays_deleted(void **state)
     write_key(BAD, MSY_INTENT_PUT);
     tell(OTHER);
     write_key(OTHER, MSY_INTENT_DELETE);
-    decide(FOUNDER, BAD, OUT, MSY_FOLD_LEVEL_OTHERS, false);
+    decide(FOUNDER, BAD, OUT, MSY_RULES_LEVEL_OTHERS, false);
     assert_int_equal(lives_at_last(), 0);
     end();
 }
@@ -749,7 +750,7 @@ static void test_both_sides_of_a_removed_fork(void **state)
     lab_deliver(&lab, FOUNDER, &forked, 1, LAB_SINGLY);
     lab_deliver(&lab, OTHER, &second, 1, LAB_SINGLY);
     write_key(OTHER, MSY_INTENT_PUT);
-    decide(FOUNDER, BAD, OUT, MSY_FOLD_LEVEL_OTHERS, false);
+    decide(FOUNDER, BAD, OUT, MSY_RULES_LEVEL_OTHERS, false);
     write_key(FOUNDER, MSY_INTENT_PUT);
     assert_int_equal(lives_at_last(), 2); /* Of two who had not seen each other. */
     assert_true(model_set_has(&lab.replicas[ONE].holes, second));
@@ -787,7 +788,7 @@ static void test_a_kill_without_cause_does_not_count_either(void **state)
     write_key(ONE, MSY_INTENT_PUT);
     const uint32_t value = lab.model.count - 1;
     const uint32_t kill = (uint32_t)lie(value);
-    decide(FOUNDER, LATE, OUT, MSY_FOLD_LEVEL_OTHERS, false);
+    decide(FOUNDER, LATE, OUT, MSY_RULES_LEVEL_OTHERS, false);
     const uint32_t removal = lab.model.count - 1;
     const uint32_t orders[][3] = {
         {kill, value, removal}, {value, kill, removal}, {removal, kill, value}};
@@ -844,7 +845,7 @@ static void test_a_reset_by_number_before_a_fork_is_known(void **state)
     lab.forks = true;
     add_at(BAD, 1);
     tell_all();
-    decide(FOUNDER, BAD, OUT, MSY_FOLD_LEVEL_OTHERS, false);
+    decide(FOUNDER, BAD, OUT, MSY_RULES_LEVEL_OTHERS, false);
     const uint32_t removal = lab.model.count - 1;
     lab.replicas[LATE].prng = lab.replicas[BAD].prng;
     take_store(LATE, &lab.replicas[BAD]);
@@ -884,7 +885,7 @@ static void test_a_removal_of_a_restored_device(void **state)
     tell(OTHER);
     const uint32_t known[2] = {first, first + 3};
     lab_deliver(&lab, FOUNDER, known, 2, LAB_SINGLY);
-    decide(FOUNDER, BAD, OUT, MSY_FOLD_LEVEL_OTHERS, false);
+    decide(FOUNDER, BAD, OUT, MSY_RULES_LEVEL_OTHERS, false);
     tell(OTHER);
     for (uint32_t i = 0; i < 4; i++) {
         assert_int_equal(model_set_has(&lab.replicas[OTHER].holes, first + i), i == 1 || i == 2);
@@ -893,10 +894,10 @@ static void test_a_removal_of_a_restored_device(void **state)
     end();
 }
 
-static struct msy_fold_answer answer_at(uint32_t replica, uint32_t device)
+static struct msy_rules_answer answer_at(uint32_t replica, uint32_t device)
 {
     rules_make(&lab, &lab.replicas[replica].accepted, without);
-    const struct msy_fold_answer answer = rules_now(device);
+    const struct msy_rules_answer answer = rules_now(device);
     rules_end();
     check_answers(replica);
     return answer;
@@ -931,13 +932,13 @@ static void test_administrators_remove_each_other(void **state)
             tell(i);
         }
         changes[0] = lab.model.count;
-        decide(ONE, OTHER, OUT, MSY_FOLD_LEVEL_OTHERS, false);
-        decide(OTHER, ONE, OUT, MSY_FOLD_LEVEL_OTHERS, false);
-        decide(ONE, BAD, OUT, MSY_FOLD_LEVEL_OTHERS, false);
+        decide(ONE, OTHER, OUT, MSY_RULES_LEVEL_OTHERS, false);
+        decide(OTHER, ONE, OUT, MSY_RULES_LEVEL_OTHERS, false);
+        decide(ONE, BAD, OUT, MSY_RULES_LEVEL_OTHERS, false);
         tell(BAD);
         assert_true(answer_at(BAD, ONE).member && answer_at(BAD, OTHER).member);
         assert_false(answer_at(BAD, BAD).member);
-        decide(FOUNDER, ONE, OUT, MSY_FOLD_LEVEL_OTHERS, false);
+        decide(FOUNDER, ONE, OUT, MSY_RULES_LEVEL_OTHERS, false);
         const uint32_t count = lab.model.count - changes[0];
         assert_int_equal(count, 4);
         for (uint32_t i = 1; i < count; i++) {

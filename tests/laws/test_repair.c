@@ -168,10 +168,10 @@ static void repair(struct lab_replica *replica, uint32_t index, bool busy)
     const struct msy_replica_event tick = {.type = MSY_REPLICA_TICK};
     uint32_t *changes = schedule_lab.scratch;
     uint64_t ticks = 0;
-    replica->machine->repair_turn_max = 1 + draw(draw(2) == 0 ? 20 : 1000);
+    replica->machine->repair_slice_max = 1 + draw(draw(2) == 0 ? 20 : 1000);
     replica->machine->repair_pass_max = 1 + draw(60);
-    msy_store_doubt(replica->store, replica->space);
-    while (msy_store_doubted(replica->store) != 0) {
+    msy_store_flag_space(replica->store, replica->space);
+    while (msy_store_flagged_space(replica->store) != 0) {
         assert_int_equal(msy_replica_step(replica->machine, &tick, 1, schedule_lab.now_ms, NULL,
                                           NULL, &schedule_lab.effects),
                          MESHSYNC_OK);
@@ -257,17 +257,17 @@ static void test_forgetting_during_a_repair(void **state)
         const uint32_t index = draw(schedule_lab.count);
         struct lab_replica *replica = &schedule_lab.replicas[index];
         spent_write_over(&schedule_lab, index, &prng);
-        replica->machine->repair_turn_max = 1 + draw(40);
+        replica->machine->repair_slice_max = 1 + draw(40);
         replica->machine->repair_pass_max = 1 + draw(60);
-        msy_store_doubt(replica->store, replica->space);
-        for (uint32_t ticks = 0; msy_store_doubted(replica->store) != 0; ticks++) {
+        msy_store_flag_space(replica->store, replica->space);
+        for (uint32_t ticks = 0; msy_store_flagged_space(replica->store) != 0; ticks++) {
             assert_int_equal(msy_replica_step(replica->machine, &tick, 1, schedule_lab.now_ms, NULL,
                                               NULL, &schedule_lab.effects),
                              MESHSYNC_OK);
             assert_true(ticks < TICKS_MAX);
             forgotten += ticks < 100 && draw(10) == 0 ? forget(replica) : 0;
         }
-        assert_int_equal(replica->machine->stats.state_mended, 0);
+        assert_int_equal(replica->machine->stats.state_repaired, 0);
         lab_check(&schedule_lab, index);
         lab_check_verify(&schedule_lab, index);
         lab_end(&schedule_lab);

@@ -58,7 +58,7 @@ struct target {
 static struct msy_prng route_prng;
 static struct msy_replica_effects route_effects;
 static struct msy_buf route_bytes;
-static struct msy_verified *route_verified;
+static struct msy_sig_cache *route_verified;
 static struct show route_show;
 static uint32_t route_order[MODEL_CHANGES_MAX];
 static struct {
@@ -546,14 +546,14 @@ static int setup(void **state)
     lab_open(&schedule_lab, "MESHSYNC_ROUTES=1 build/tests/laws/test_routes");
     msy_replica_effects_init(&route_effects, &schedule_lab.alloc);
     msy_buf_init(&route_bytes, &schedule_lab.alloc, ROUTE_BYTES_MAX);
-    route_verified = msy_verified_new(&schedule_lab.alloc, ROUTE_VERIFIED_SLOTS);
+    route_verified = msy_sig_cache_new(&schedule_lab.alloc, ROUTE_VERIFIED_SLOTS);
     return route_verified != NULL ? 0 : -1;
 }
 
 static int teardown(void **state)
 {
     (void)state;
-    msy_verified_free(route_verified);
+    msy_sig_cache_free(route_verified);
     msy_buf_fini(&route_bytes);
     msy_replica_effects_fini(&route_effects);
     lab_close(&schedule_lab);

@@ -361,8 +361,8 @@ static struct msy_store_txn *read_at(uint32_t replica)
 }
 
 /* How many commits it took. */
-static uint32_t undo(uint32_t replica, const struct msy_undo_choice *choice, uint32_t ops_max,
-                     struct msy_undo_told *told)
+static uint32_t undo(uint32_t replica, const struct msy_undo_filter *choice, uint32_t ops_max,
+                     struct msy_undo_report *told)
 {
     struct msy_undo undo;
     struct msy_request request;
@@ -373,7 +373,7 @@ static uint32_t undo(uint32_t replica, const struct msy_undo_choice *choice, uin
     msy_undo_init(&undo, &schedule_lab.alloc, schedule_lab.replicas[replica].space);
     undo.ops_max = ops_max;
     struct msy_store_txn *txn = read_at(replica);
-    assert_int_equal(msy_undo_choose(&undo, txn, choice, NULL), MESHSYNC_OK);
+    assert_int_equal(msy_undo_select(&undo, txn, choice, NULL), MESHSYNC_OK);
     msy_store_abort(txn);
     msy_request_init(&request, &schedule_lab.alloc);
     while (more) {
@@ -392,7 +392,7 @@ static uint32_t undo(uint32_t replica, const struct msy_undo_choice *choice, uin
         msy_undo_done(&undo);
         undo.ops_max = ops_max;
     }
-    *told = undo.told;
+    *told = undo.report;
     msy_request_fini(&request);
     msy_undo_fini(&undo);
     msy_buf_fini(&meta);
@@ -402,7 +402,7 @@ static uint32_t undo(uint32_t replica, const struct msy_undo_choice *choice, uin
 /* ---- Drawing what to undo ---- */
 
 struct drawn {
-    struct msy_undo_choice choice;
+    struct msy_undo_filter choice;
     struct msy_cut cut; /* Without gaps: owns nothing. */
     struct msy_tip tip;
     uint8_t device[32];
@@ -468,10 +468,10 @@ static void check_undone_undo(uint32_t replica, uint64_t before, const struct ms
                               struct msy_buf *scratch)
 {
     struct msy_cut cut;
-    struct msy_undo_told told;
+    struct msy_undo_report told;
     msy_cut_init(&cut, &schedule_lab.alloc);
     msy_cut_until(&cut, before);
-    const struct msy_undo_choice undos = {.cut = &cut, .until_ms = UINT64_MAX};
+    const struct msy_undo_filter undos = {.cut = &cut, .until_ms = UINT64_MAX};
     (void)undo(replica, &undos, MESHSYNC_TXN_OPS_MAX, &told);
     lab_check(&schedule_lab, replica);
     show_now(replica, scratch);
@@ -495,7 +495,7 @@ static void check_meeting(uint32_t replica, const struct drawn *drawn, uint32_t 
     const uint32_t other = (replica + 1) % schedule_lab.count;
     struct model_set chosen = drawn->chosen;
     struct model_lives lives = {0};
-    struct msy_undo_told told;
+    struct msy_undo_report told;
     if (draw(2) == 0) {
         (void)undo(other, &drawn->choice, MESHSYNC_TXN_OPS_MAX, &told);
         reached.twice += 1;
@@ -537,7 +537,7 @@ static void check_undo(struct msy_buf *was, struct msy_buf *wanted, struct msy_b
     const uint32_t ops_max = draw(2) == 0 ? MESHSYNC_TXN_OPS_MAX : 1 + draw(4);
     const uint32_t first = schedule_lab.model.count;
     struct model_lives lives = {0};
-    struct msy_undo_told told;
+    struct msy_undo_report told;
     struct drawn drawn;
     draw_choice(replica, &drawn);
     show_now(replica, was);
@@ -600,7 +600,7 @@ static void test_undo_is_exact(void **state)
 static void undo_something(void)
 {
     const uint32_t replica = draw(schedule_lab.count);
-    struct msy_undo_told told;
+    struct msy_undo_report told;
     struct drawn drawn;
     if (model_set_count(&schedule_lab.replicas[replica].accepted) <= schedule_lab.base_count) {
         return;

@@ -163,7 +163,7 @@ uint32_t club_took_names(void)
         struct msy_actor actor = {{0}};
         uint64_t seq = 0;
         assert_int_equal(msy_store_begin(club->nodes[i]->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-        count += msy_history_next_ground(txn, club->nodes[i]->space, &actor, &seq) == MESHSYNC_OK;
+        count += msy_history_next_stub_dep(txn, club->nodes[i]->space, &actor, &seq) == MESHSYNC_OK;
         msy_store_abort(txn);
     }
     return count;
@@ -218,8 +218,9 @@ uint32_t club_tips_of(uint32_t node, uint32_t device, struct msy_tip tips[NODES]
 meshsync_status club_decide_from(uint32_t by, uint32_t about, int actions, uint32_t level,
                                  struct msy_tip *tips, uint32_t count)
 {
-    struct msy_decision decision = {
-        .out = actions == OUT, .actions = actions == OUT ? 0 : (uint32_t)actions, .level = level};
+    struct msy_decision decision = {.revokes = actions == OUT,
+                                    .actions = actions == OUT ? 0 : (uint32_t)actions,
+                                    .level = level};
     struct msy_buf items;
     struct msy_buf array;
     appointed |= level < OTHERS ? 1u << about : 0;

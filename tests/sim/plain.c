@@ -58,14 +58,14 @@ static void post(struct plain *all, uint32_t to, const struct plain_packet *pack
 /* --- what is said ---------------------------------------------------------------------------- */
 
 static void change(struct plain *all, uint32_t at, uint32_t about, uint32_t incarnation,
-                   enum msy_word_state state)
+                   enum msy_swim_state state)
 {
     struct plain_node *subject = &all->nodes[about];
     struct plain_view *view = &all->nodes[at].views[about];
     struct plain_node *node = &all->nodes[at];
     bool turns = view->state != state;
-    node->suspects += state == MSY_WORD_SUSPECT ? 1 : 0;
-    node->suspects -= view->state == MSY_WORD_SUSPECT ? 1 : 0;
+    node->suspects += state == MSY_SWIM_SUSPECT ? 1 : 0;
+    node->suspects -= view->state == MSY_SWIM_SUSPECT ? 1 : 0;
     node->news += RETRANSMIT_MULT * all->logs - view->transmits;
     view->incarnation = incarnation;
     view->state = (uint8_t)state;
@@ -74,8 +74,8 @@ static void change(struct plain *all, uint32_t at, uint32_t about, uint32_t inca
     if (!subject->alive || !turns) {
         return;
     }
-    all->figures.dead_views += state == MSY_WORD_DEAD ? 1 : 0;
-    if (state == MSY_WORD_SUSPECT) {
+    all->figures.dead_views += state == MSY_SWIM_DEAD ? 1 : 0;
+    if (state == MSY_SWIM_SUSPECT) {
         all->figures.suspect_views += 1;
         if (incarnation + 1 > subject->suspected) {
             subject->suspected = incarnation + 1;
@@ -89,13 +89,13 @@ static void hear(struct plain *all, uint32_t at, const struct plain_update *upda
     struct plain_node *node = &all->nodes[at];
     const struct plain_view *view = &node->views[update->about];
     if (update->about == at) {
-        if (update->state != MSY_WORD_ALIVE && update->incarnation >= node->incarnation) {
+        if (update->state != MSY_SWIM_ALIVE && update->incarnation >= node->incarnation) {
             node->incarnation = update->incarnation + 1;
-            change(all, at, at, node->incarnation, MSY_WORD_ALIVE);
+            change(all, at, at, node->incarnation, MSY_SWIM_ALIVE);
         }
     } else if (update->incarnation > view->incarnation ||
                (update->incarnation == view->incarnation && update->state > view->state)) {
-        change(all, at, update->about, update->incarnation, (enum msy_word_state)update->state);
+        change(all, at, update->about, update->incarnation, (enum msy_swim_state)update->state);
     }
 }
 
@@ -127,9 +127,9 @@ static void gossip(struct plain *all, uint32_t at)
         gossip_to(all, at, (uint32_t)msy_prng_below(&all->prng, all->count));
     }
     for (uint32_t i = 0; i < all->count && node->suspects > 0; i++) {
-        if (node->views[i].state == MSY_WORD_SUSPECT &&
+        if (node->views[i].state == MSY_SWIM_SUSPECT &&
             all->now_us >= node->views[i].suspect_us + refute_us) {
-            change(all, at, i, node->views[i].incarnation, MSY_WORD_DEAD);
+            change(all, at, i, node->views[i].incarnation, MSY_SWIM_DEAD);
         }
     }
     arrange(all, all->now_us + GOSSIP_US, MSY_SIM_SECOND, at, 0);
@@ -152,8 +152,8 @@ static void probe(struct plain *all, uint32_t at)
 {
     struct plain_node *node = &all->nodes[at];
     const struct plain_view *view = &node->views[node->target];
-    if (node->target != at && !node->acked && view->state == MSY_WORD_ALIVE) {
-        change(all, at, node->target, view->incarnation, MSY_WORD_SUSPECT);
+    if (node->target != at && !node->acked && view->state == MSY_SWIM_ALIVE) {
+        change(all, at, node->target, view->incarnation, MSY_SWIM_SUSPECT);
     }
     node->target = at;
     for (uint32_t i = 0; i < all->count && node->target == at; i++) {
@@ -161,7 +161,7 @@ static void probe(struct plain *all, uint32_t at)
             shuffle(all, node);
         }
         uint32_t next = node->ring[node->ring_at++];
-        node->target = node->views[next].state == MSY_WORD_DEAD ? at : next;
+        node->target = node->views[next].state == MSY_SWIM_DEAD ? at : next;
     }
     node->probe += 1;
     node->acked = false;
@@ -268,7 +268,7 @@ void plain_init(struct plain *all, uint32_t count, uint64_t seed)
         node->ring = msy_new_array(&all->alloc, count, sizeof *node->ring);
         assert_true(node->views != NULL && node->ring != NULL);
         for (uint32_t k = 0; k < count; k++) {
-            node->views[k].state = MSY_WORD_ALIVE;
+            node->views[k].state = MSY_SWIM_ALIVE;
             node->ring[k] = k;
         }
         shuffle(all, node);
@@ -308,7 +308,7 @@ void plain_crash(struct plain *all, uint32_t at)
     all->nodes[at].alive = false;
 }
 
-uint32_t plain_count(const struct plain *all, uint32_t node, enum msy_word_state state)
+uint32_t plain_count(const struct plain *all, uint32_t node, enum msy_swim_state state)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < all->count; i++) {

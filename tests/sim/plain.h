@@ -16,7 +16,7 @@ enum { PLAIN_UPDATES_MAX = 20 }; /* In one packet of 1,400 bytes. */
 
 struct plain_view {
     uint32_t incarnation;
-    uint8_t state;     /* enum msy_word_state */
+    uint8_t state;     /* enum msy_swim_state */
     uint8_t transmits; /* Left of the last news. */
     uint64_t suspect_us;
 };
@@ -53,6 +53,6 @@ void plain_fini(struct plain *all);
 void plain_starve(struct plain *all, uint32_t percent, const struct spells_model *model);
 void plain_crash(struct plain *all, uint32_t node);
 void plain_run(struct plain *all, uint64_t ms);
-uint32_t plain_count(const struct plain *all, uint32_t node, enum msy_word_state state);
+uint32_t plain_count(const struct plain *all, uint32_t node, enum msy_swim_state state);
 
 #endif

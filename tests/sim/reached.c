@@ -138,7 +138,7 @@ static void reached_meshes(const struct meshsync_sim *sim, struct msy_mesh_stats
         sum->clocks_swapped += one.clocks_swapped;
         sum->clocks_since += one.clocks_since;
         sum->changes_early += one.changes_early;
-        sum->lifts += one.lifts;
+        sum->priority_scans += one.priority_scans;
         sum->parts_in += one.parts_in;
     }
 }
@@ -161,7 +161,7 @@ static void reached_mesh(const struct swarm *swarm, const meshsync_sim_stats *st
         {"state: clock known by what differs", meshes.clocks_swapped},
         {"state: clock known by what changed since", meshes.clocks_since},
         {"state: change went on before its commit", meshes.changes_early},
-        {"state: what goes first looked for", meshes.lifts},
+        {"state: what goes first looked for", meshes.priority_scans},
         {"state: member known as dead", dead},
         {"state: part of a shared fetch", meshes.parts_in},
         {"work: changes taken from peers", stats->changes_in},

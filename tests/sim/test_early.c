@@ -15,8 +15,8 @@
 
 #include "sim/forge.h"
 #include "sync/compare.h"
-#include "sync/compare_early.h"
-#include "sync/compare_holds.h"
+#include "sync/compare_acks.h"
+#include "sync/compare_early_push.h"
 
 enum { SYNC_US_MAX = 2000000, CHAIN = 8, EARLY_MS_MAX = 200, LATE_MS = 10000, LINK_TRIES = 6 };
 
@@ -253,14 +253,14 @@ static void what_is_remembered_is_bounded(void **state)
         msy_early_add(&channel, &tip);
     }
     assert_int_equal(channel.compare->early.count, MSY_EARLY_TIPS_MAX);
-    assert_false(msy_early_room(&channel, &tip.actor));
-    assert_int_equal(msy_early_knows(&channel, &tip.actor), 0);
+    assert_false(msy_early_can_track(&channel, &tip.actor));
+    assert_int_equal(msy_early_peer_seq(&channel, &tip.actor), 0);
     tip = channel.compare->early.tips[3];
-    assert_true(msy_early_room(&channel, &tip.actor)); /* It has its place. */
-    assert_int_equal(msy_early_knows(&channel, &tip.actor), 7);
+    assert_true(msy_early_can_track(&channel, &tip.actor)); /* It has its place. */
+    assert_int_equal(msy_early_peer_seq(&channel, &tip.actor), 7);
     assert_int_equal(msy_vector_raise(&channel.durable, &tip), MESHSYNC_OK);
     const struct msy_tip other = tip_of(0xff, 1);
-    assert_true(msy_early_room(&channel, &other.actor));
+    assert_true(msy_early_can_track(&channel, &other.actor));
     assert_int_equal(channel.compare->early.count, MSY_EARLY_TIPS_MAX - 1);
     msy_vector_fini(&channel.durable);
     msy_vector_fini(&channel.sent);

@@ -53,7 +53,7 @@ static void mark(uint32_t node, const struct forged *change, bool counts)
 {
     struct msy_sim_node *at = sim->nodes[node];
     struct msy_replica *machine = at->replica;
-    struct msy_exclusion mark = {.counts = counts};
+    struct msy_exclusion mark = {.authorized = counts};
     assert_int_equal(msy_store_begin(at->store, MSY_TXN_WRITE, &machine->txn), MESHSYNC_OK);
     msy_writeset_begin(&machine->set, machine->txn);
     meshsync_status status = msy_history_find(machine->txn, at->space, &change->tip.actor,

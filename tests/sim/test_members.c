@@ -36,12 +36,12 @@ static void grow(uint32_t count)
     }
     watchers_run(&all, SETTLE_MS);
     for (uint32_t i = 0; i < count; i++) {
-        assert_int_equal(watchers_count(&all, i, MSY_WORD_ALIVE), count - 1);
+        assert_int_equal(watchers_count(&all, i, MSY_SWIM_ALIVE), count - 1);
     }
 }
 
 /* Until all who live take node for that; UINT64_MAX: not in time. */
-static uint64_t known_ms(uint32_t node, enum msy_word_state state, uint32_t viewers,
+static uint64_t known_ms(uint32_t node, enum msy_swim_state state, uint32_t viewers,
                          uint64_t ms_max)
 {
     for (uint64_t ms = 0; ms <= ms_max; ms += 50) {
@@ -80,12 +80,12 @@ static void test_a_death_is_known_in_time(void **state)
         uint32_t node = i * 7 % nodes_count;
         watchers_run(&all, 10000 + msy_prng_below(&all.prng, 2000));
         watchers_crash(&all, node, false);
-        uint64_t ms = known_ms(node, MSY_WORD_DEAD, nodes_count - 1, 2 * KNOWN_MS_MAX);
+        uint64_t ms = known_ms(node, MSY_SWIM_DEAD, nodes_count - 1, 2 * KNOWN_MS_MAX);
         assert_true(ms <= KNOWN_MS_MAX);
         worst_ms = ms > worst_ms ? ms : worst_ms;
         sum_ms += ms;
         watchers_start(&all, node);
-        assert_true(known_ms(node, MSY_WORD_ALIVE, nodes_count - 1, 5000) != UINT64_MAX);
+        assert_true(known_ms(node, MSY_SWIM_ALIVE, nodes_count - 1, 5000) != UINT64_MAX);
     }
     printf("%u nodes, 1 %% loss: a machine that is gone is dead to all after %.1f s (mean), %.1f s "
            "(worst)\n",
@@ -93,9 +93,9 @@ static void test_a_death_is_known_in_time(void **state)
     assert_int_equal(all.figures.dead_views, before.dead_views);
     /* Who leaves is not suspected. */
     watchers_leave(&all, 3);
-    assert_true(known_ms(3, MSY_WORD_LEFT, nodes_count - 1, 3000) != UINT64_MAX);
+    assert_true(known_ms(3, MSY_SWIM_LEFT, nodes_count - 1, 3000) != UINT64_MAX);
     watchers_run(&all, MINUTE_MS);
-    assert_int_equal(watchers_count(&all, 3, MSY_WORD_LEFT), nodes_count - 1);
+    assert_int_equal(watchers_count(&all, 3, MSY_SWIM_LEFT), nodes_count - 1);
     watchers_fini(&all);
 }
 
@@ -105,12 +105,12 @@ static void test_small_meshes(void **state)
     for (uint32_t count = 2; count <= 9; count++) {
         grow(count);
         watchers_crash(&all, 0, false);
-        assert_true(known_ms(0, MSY_WORD_DEAD, count - 1, KNOWN_MS_MAX) != UINT64_MAX);
+        assert_true(known_ms(0, MSY_SWIM_DEAD, count - 1, KNOWN_MS_MAX) != UINT64_MAX);
         watchers_start(&all, 0);
-        assert_true(known_ms(0, MSY_WORD_ALIVE, count - 1, 5000) != UINT64_MAX);
-        assert_int_equal(watchers_count(&all, 1, MSY_WORD_ALIVE), count - 1);
+        assert_true(known_ms(0, MSY_SWIM_ALIVE, count - 1, 5000) != UINT64_MAX);
+        assert_int_equal(watchers_count(&all, 1, MSY_SWIM_ALIVE), count - 1);
         watchers_crash(&all, 1, true);
-        assert_true(known_ms(1, MSY_WORD_DEAD, count - 1, KNOWN_MS_MAX) != UINT64_MAX);
+        assert_true(known_ms(1, MSY_SWIM_DEAD, count - 1, KNOWN_MS_MAX) != UINT64_MAX);
         watchers_fini(&all);
     }
 }
@@ -125,7 +125,7 @@ static void test_a_third_crashes_at_once(void **state)
         watchers_crash(&all, i * 3, false);
     }
     for (uint32_t i = 0; i < crashed; i++) {
-        uint64_t more_ms = known_ms(i * 3, MSY_WORD_DEAD, nodes_count - crashed, 20000);
+        uint64_t more_ms = known_ms(i * 3, MSY_SWIM_DEAD, nodes_count - crashed, 20000);
         assert_true(more_ms != UINT64_MAX);
         ms += more_ms;
     }
@@ -150,7 +150,7 @@ static void plain_death(void)
     for (uint32_t i = 0; i < CRASHES; i++) {
         plain_run(&plain, 10000);
         plain_crash(&plain, i);
-        while (plain_count(&plain, i, MSY_WORD_DEAD) < nodes_count - 1 - i) {
+        while (plain_count(&plain, i, MSY_SWIM_DEAD) < nodes_count - 1 - i) {
             plain_run(&plain, 50);
             sum_ms += 50;
         }

@@ -257,8 +257,9 @@ static uint32_t views_with(uint32_t node)
     assert_int_equal(meshsync_sim_node_id(sim, node, device.key), MESHSYNC_OK);
     for (uint32_t i = 0; i < sim->nodes_count; i++) {
         const struct msy_mesh *mesh = sim->nodes[i]->up ? sim->nodes[i]->mesh : NULL;
-        count +=
-            mesh != NULL && msy_neighbours_knows(&mesh->presence->neighbours.near, &device) ? 1 : 0;
+        count += mesh != NULL && msy_neighbours_knows(&mesh->presence->neighbours.views, &device)
+                     ? 1
+                     : 0;
     }
     return count;
 }

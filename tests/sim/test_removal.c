@@ -460,7 +460,7 @@ static void test_a_removed_inviter(void **state)
     assert_int_equal(club_access_at(F, C).why, MSY_ACCESS_CLOSED);
     assert_int_equal(club_decide_from(B, C, ALL, OTHERS, NULL, 0), MESHSYNC_OK);
     club_run(5 * MINUTE_MS);
-    assert_int_equal(club_access_at(F, C).why, MSY_ACCESS_LET_IN);
+    assert_int_equal(club_access_at(F, C).why, MSY_ACCESS_ADMITTED);
     assert_true(club_has(B, "guest"));
     club_put(C, "back");
     club_run(MINUTE_MS);
@@ -515,7 +515,7 @@ static void old_peer_hears_nothing(uint64_t lacks)
 static void test_old_peers_hear_nothing(void **state)
 {
     (void)state;
-    old_peer_hears_nothing(MSY_FEATURE_SECOND);
+    old_peer_hears_nothing(MSY_FEATURE_SPACE_V2);
     old_peer_hears_nothing(MSY_FEATURE_TOTALS); /* It would have other digests. */
 }
 

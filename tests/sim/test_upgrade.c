@@ -158,7 +158,7 @@ static void test_an_old_member_is_heard(void **state)
 {
     (void)state;
     begin();
-    install(D, MSY_FEATURE_SECOND);
+    install(D, MSY_FEATURE_SPACE_V2);
     club_run(MINUTE_MS);
     assert_int_equal(meshsync_space_upgrade(club_space(F), MESHSYNC_UPGRADE_IF_READY, &error),
                      MESHSYNC_E_STATE);
@@ -171,7 +171,7 @@ static void test_an_old_member_is_heard(void **state)
     club_put(D, "old");
     club_run(MINUTE_MS);
     club_all_show(BIT_ALL, "old", true);
-    install(D, MSY_FEATURE_SECOND);
+    install(D, MSY_FEATURE_SPACE_V2);
     club_put(D, "older");
     club_run(5 * MINUTE_MS);
     club_all_show(BIT_ALL, "older", true);
@@ -192,7 +192,7 @@ static void test_an_old_newcomer_is_heard(void **state)
     (void)state;
     begin();
     assert_int_equal(meshsync_sim_node_add(club, &made, &error), MESHSYNC_OK);
-    install(made, MSY_FEATURE_SECOND);
+    install(made, MSY_FEATURE_SPACE_V2);
     assert_int_equal(meshsync_sim_space_join(club, made, &error), MESHSYNC_OK);
     for (uint32_t i = 0; i < made; i++) {
         assert_int_equal(meshsync_sim_dial(club, (meshsync_sim_pair){made, i}), MESHSYNC_OK);

@@ -376,7 +376,7 @@ static void trouble_protocol(struct swarm *swarm, uint32_t node)
         protocol.unknown = world_draw(world, 2);
         /* An earlier one, which still gets the data. */
         const uint64_t needs =
-            world->sim->space_version == 2 ? MSY_FEATURE_SECOND | MSY_FEATURE_TOTALS : 0;
+            world->sim->space_version == 2 ? MSY_FEATURE_SPACE_V2 | MSY_FEATURE_TOTALS : 0;
         protocol.lacks = (protocol.features >> 31) != 0 ? ~needs : 0;
     } else if (world_chance(world, 80)) {
         protocol.version_min = 2;

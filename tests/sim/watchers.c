@@ -108,9 +108,9 @@ static void perform_send(struct watchers *all, uint32_t at, const struct msy_swi
     }
     msy_buf_init(&out, &all->alloc, 1 << 20);
     switch (send->type) {
-    case MSY_SWIM_SEND_WORDS:
-        status = msy_message_put_words(&out, send->patience_s,
-                                       &all->effects.words[send->words_first], send->words_count);
+    case MSY_SWIM_SEND_UPDATES:
+        status = msy_message_put_members(
+            &out, send->grace_s, &all->effects.updates[send->updates_first], send->updates_count);
         break;
     case MSY_SWIM_SEND_SIGHT: status = msy_message_put_sight(&out, &send->sight); break;
     case MSY_SWIM_SEND_TALLY: status = msy_message_put_tally(&out, &send->tally); break;
@@ -121,21 +121,22 @@ static void perform_send(struct watchers *all, uint32_t at, const struct msy_swi
     msy_buf_fini(&out);
 }
 
-static void count_turn(struct watchers *all, const struct msy_swim_turn *turn, uint32_t viewer)
+static void count_turn(struct watchers *all, const struct msy_swim_transition *turn,
+                       uint32_t viewer)
 {
     struct watcher *node = &all->nodes[node_of(turn->device)];
     const struct msy_swim_member *member = msy_swim_get(&all->nodes[viewer].swim, turn->device);
     if (!node->alive || member == NULL) {
         return;
     }
-    if (turn->state == MSY_WORD_SUSPECT) {
+    if (turn->state == MSY_SWIM_SUSPECT) {
         all->figures.suspect_views += 1;
-        if (member->word.incarnation > node->suspected) {
-            node->suspected = member->word.incarnation;
+        if (member->update.incarnation > node->suspected) {
+            node->suspected = member->update.incarnation;
             all->figures.accused += 1;
         }
     }
-    all->figures.dead_views += turn->state == MSY_WORD_DEAD ? 1 : 0;
+    all->figures.dead_views += turn->state == MSY_SWIM_DEAD ? 1 : 0;
 }
 
 static void step(struct watchers *all, uint32_t at, struct msy_swim_event *event)
@@ -145,8 +146,8 @@ static void step(struct watchers *all, uint32_t at, struct msy_swim_event *event
     event->now_ms = all->now_us / 1000;
     event->unix_ms = UNIX_MS + event->now_ms;
     assert_int_equal(msy_swim_step(&node->swim, event, &all->effects, &timer_ms), MESHSYNC_OK);
-    for (uint32_t i = 0; i < all->effects.turns_count; i++) {
-        count_turn(all, &all->effects.turns[i], at);
+    for (uint32_t i = 0; i < all->effects.transitions_count; i++) {
+        count_turn(all, &all->effects.transitions[i], at);
     }
     for (uint32_t i = 0; i < all->effects.sends_count; i++) {
         perform_send(all, at, &all->effects.sends[i]);
@@ -237,11 +238,11 @@ static void take_message(struct watchers *all, uint32_t at, struct watcher_slot 
                          meshsync_bytes content)
 {
     uint8_t device[MSY_DEVICE_BYTES];
-    struct msy_words words;
+    struct msy_swim_updates words;
     struct msy_sight sight;
     struct msy_tally tally;
     struct msy_swim_event event = {
-        .device = device, .words = &words, .sight = &sight, .tally = &tally};
+        .device = device, .updates = &words, .sight = &sight, .tally = &tally};
     device_of(slot->node, device);
     if (type == MSY_MESSAGE_PING) {
         struct msy_buf out;
@@ -250,8 +251,8 @@ static void take_message(struct watchers *all, uint32_t at, struct watcher_slot 
         post(all, at, slot, PACKET_MESSAGES, &out);
         msy_buf_fini(&out);
     } else if (type == MSY_MESSAGE_MEMBERS) {
-        event.type = MSY_SWIM_WORDS;
-        assert_true(msy_message_get_words(content, &words));
+        event.type = MSY_SWIM_UPDATES;
+        assert_true(msy_message_get_members(content, &words));
         step(all, at, &event);
     } else if (type == MSY_MESSAGE_SIGHT) {
         event.type = MSY_SWIM_SIGHT;
@@ -461,7 +462,7 @@ void watchers_starve(struct watchers *all, uint32_t percent, const struct spells
     }
 }
 
-uint32_t watchers_count(const struct watchers *all, uint32_t node, enum msy_word_state state)
+uint32_t watchers_count(const struct watchers *all, uint32_t node, enum msy_swim_state state)
 {
     uint8_t device[MSY_DEVICE_BYTES];
     uint32_t count = 0;
@@ -469,7 +470,7 @@ uint32_t watchers_count(const struct watchers *all, uint32_t node, enum msy_word
     for (uint32_t i = 0; i < all->count; i++) {
         const struct msy_swim_member *member =
             all->nodes[i].alive && i != node ? msy_swim_get(&all->nodes[i].swim, device) : NULL;
-        count += member != NULL && member->shown == state ? 1 : 0;
+        count += member != NULL && member->reported == state ? 1 : 0;
     }
     return count;
 }

@@ -65,6 +65,6 @@ void watchers_run(struct watchers *all, uint64_t ms);
 /* Every percent-th of a hundred nodes gets no processor in spells. */
 void watchers_starve(struct watchers *all, uint32_t percent, const struct spells_model *model);
 /* How many living nodes take node for what it is said to be. */
-uint32_t watchers_count(const struct watchers *all, uint32_t node, enum msy_word_state state);
+uint32_t watchers_count(const struct watchers *all, uint32_t node, enum msy_swim_state state);
 
 #endif

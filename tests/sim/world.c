@@ -88,7 +88,7 @@ static void world_follow_node(struct world *world, uint32_t node);
 static void world_alarm(void *user, uint32_t node, const char *words)
 {
     struct world *world = user;
-    if (world->damaged || strncmp(words, MSY_PEER_TIME_WORDS, strlen(MSY_PEER_TIME_WORDS)) == 0) {
+    if (world->damaged || strncmp(words, MSY_PEER_TIME_ALARM, strlen(MSY_PEER_TIME_ALARM)) == 0) {
         return;
     }
     world_fail(world, "alarm at node %u: %s", node, words);
@@ -277,7 +277,7 @@ static void world_take(struct world *world, uint32_t node, uint64_t lsn,
 {
     struct world_node *known = &world->nodes[node];
     uint32_t before = world->model.count;
-    const bool name = msy_record_forgotten(record); /* It was seen whole when it was new. */
+    const bool name = msy_record_is_stub(record); /* It was seen whole when it was new. */
     int32_t index = name ? model_find_hash(&world->model, record->hash)
                          : model_add(&world->model, record->change);
     world->counts.names += name ? 1 : 0;
@@ -402,7 +402,7 @@ bool world_owes(const struct world *world, uint32_t node)
         return false;
     }
     const bool owes =
-        msy_history_next_owed(txn, at->spaces[world->space], &actor, &seq) == MESHSYNC_OK;
+        msy_history_next_pending(txn, at->spaces[world->space], &actor, &seq) == MESHSYNC_OK;
     msy_store_abort(txn);
     return owes;
 }

@@ -381,7 +381,7 @@ void world_finish(struct world *world)
         i += 1;
     }
     /* Mostly a signature that was made or looked at before is known by all of its bytes. */
-    struct msy_verified *verified = world->sim->verified;
+    struct msy_sig_cache *verified = world->sim->verified;
     world->sim->verified = world->seed % WORLD_VERIFY_EVERY == 0 ? NULL : verified;
     meshsync_status status = meshsync_sim_verify(world->sim, one, &report, &error);
     world->sim->verified = verified;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'diff' command, which lists the differences between two versions of a space. */
 #include "commands.h"
-#include "commands/reading.h"
+#include "commands/read_snapshot.h"
 #include "lookup.h"
 #include "print.h"
 #include "values/values.h"

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "commands.h"
-#include "commands/ops.h"
+#include "commands/op_format.h"
 #include "lookup.h"
 #include "print.h"
 #include "values/values.h"

@@ -6,7 +6,7 @@
 
 #include "commands.h"
 #include "commands/columns.h"
-#include "commands/reading.h"
+#include "commands/read_snapshot.h"
 #include "lookup.h"
 #include "print.h"
 #include "values/values.h"

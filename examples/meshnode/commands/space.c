@@ -263,7 +263,7 @@ int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     char *text = NULL;
     size_t len = 0;
-    struct json_wrong problem;
+    struct json_syntax_error problem;
     int code = CLI_EXIT_DONE;
     if (strcmp(argv[0], "-") == 0) {
         code = read_text(ctx, SPACE_TICKET_FILE_BYTES_MAX, &text, &len);
@@ -271,7 +271,7 @@ int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         const char *given = text != NULL ? text : argv[0];
         json_t *json = json_read(given, strlen(given), &problem); /* Output of 'space invite
-                                                                   --json'. */
+                                                                     --json'. */
         const char *ticket = json_string_value(json_object_get(json, "ticket"));
         code = space_join_text(ctx, ticket != NULL ? ticket : given);
         json_decref(json);

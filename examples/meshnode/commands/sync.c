@@ -3,10 +3,10 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "admission_warnings.h"
 #include "alarms.h"
 #include "commands.h"
 #include "commit.h"
-#include "refusals.h"
 #include "values/values.h"
 
 enum { SYNC_MS_DEFAULT = 30000 };

@@ -138,16 +138,16 @@ static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_spac
         if (strspn(line, " \t") == len) {
             continue;
         }
-        struct json_wrong parse_error;
+        struct json_syntax_error parse_error;
         struct row_error error = {.status = MESHSYNC_OK};
         json_t *json = json_read(line, len, &parse_error);
         if (json == NULL) {
             code = cli_fail(ctx, MESHSYNC_E_INVALID,
                             "line %" PRIu64 ": invalid JSON: %s; nothing was written",
-                            reader.number, parse_error.words);
+                            reader.number, parse_error.message);
         } else if (!row_apply_op(txn, ttl_ms, json, &error)) {
             code = cli_fail(ctx, error.status, "line %" PRIu64 ": %s; nothing was written",
-                            reader.number, error.words);
+                            reader.number, error.message);
         } else {
             code = txn_check_members(ctx, json, reader.number, &tally);
             code = code == CLI_EXIT_DONE ? txn_check_line(ctx, json, reader.number, &tally) : code;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'wait' command, which blocks until a version has reached this node and enough peers. */
+#include "admission_warnings.h"
 #include "commands.h"
 #include "commit.h"
 #include "lookup.h"
 #include "print.h"
-#include "refusals.h"
 #include "values/values.h"
 
 int cmd_wait(struct cli_context *ctx, int argc, char **argv)

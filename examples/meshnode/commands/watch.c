@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "commands.h"
-#include "commands/ops.h"
+#include "commands/op_format.h"
 #include "commit.h"
 #include "lookup.h"
 #include "values/values.h"

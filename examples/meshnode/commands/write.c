@@ -144,13 +144,13 @@ static int write_value(struct cli_context *ctx, const char *text, struct owned_v
         out->value.type = msgpack ? MESHSYNC_VALUE_MSGPACK : out->value.type;
         return CLI_EXIT_DONE;
     }
-    struct json_wrong more;
+    struct json_syntax_error more;
     const char *problem =
         value_from_json_text(data != NULL ? (char *)data : text, len, type, out, &more);
     free(data);
     return problem == NULL ? CLI_EXIT_DONE
                            : cli_usage(ctx, "the value %s%s%s", problem,
-                                       more.words[0] != '\0' ? ": " : "", more.words);
+                                       more.message[0] != '\0' ? ": " : "", more.message);
 }
 
 static int write_put(struct write_run *run, const char *text)

@@ -47,8 +47,7 @@ enum {
     CONTROL_WORDS_MAX = 65536,
     CONTROL_CLIENTS_MAX = 256,
     CONTROL_LONG_RUNNING_MAX =
-        192, /* Limit for CLI_LONG_RUNNING commands, which leaves slots for short
-                                    ones. */
+        192, /* Limit for CLI_LONG_RUNNING commands, which leaves slots for short ones. */
     CONTROL_REQUEST_MS_MAX = 10000, /* Time for a client to send its request. */
     CONTROL_DRAIN_MS_MAX = 3000,    /* Time for a client to read its output at shutdown. */
     CONTROL_POLL_MS = 100

@@ -16,12 +16,12 @@
 #include <unistd.h>
 
 #include "commands.h"
-#include "creation.h"
 #include "daemon/control.h"
-#include "daemon/notify.h"
-#include "daemon/opening.h"
+#include "daemon/startup_monitor.h"
+#include "daemon/systemd_notify.h"
 #include "durations.h"
 #include "escape.h"
+#include "node_creation.h"
 #include "values/values.h"
 
 enum { RUN_SNAPSHOT_MS_MAX = 600 * 1000 }; /* Long enough for a slow export. */

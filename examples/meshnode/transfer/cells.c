@@ -117,16 +117,16 @@ bool cell_is_sum(const char *text, size_t len)
     return false;
 }
 
-static bool cell_refuse(char message[CELL_WORDS_BYTES], const char *text, size_t len,
+static bool cell_refuse(char message[CELL_MESSAGE_BYTES], const char *text, size_t len,
                         const char *why)
 {
     char shown[CELL_SHOWN_BYTES];
-    (void)snprintf(message, CELL_WORDS_BYTES, "the value '%s' %s", cell_show(text, len, shown),
+    (void)snprintf(message, CELL_MESSAGE_BYTES, "the value '%s' %s", cell_show(text, len, shown),
                    why);
     return false;
 }
 
-bool cell_bool(const char *text, size_t len, bool *value, char message[CELL_WORDS_BYTES])
+bool cell_bool(const char *text, size_t len, bool *value, char message[CELL_MESSAGE_BYTES])
 {
     for (size_t i = 0; i < sizeof cell_bools / sizeof cell_bools[0]; i++) {
         for (int k = 0; k < 2; k++) {
@@ -259,7 +259,7 @@ static enum number_form number_read(const char *text, size_t len, const struct c
 }
 
 static bool number_refuse(enum number_form form, const char *text, size_t len,
-                          char message[CELL_WORDS_BYTES])
+                          char message[CELL_MESSAGE_BYTES])
 {
     return cell_refuse(
         message, text, len,
@@ -269,7 +269,7 @@ static bool number_refuse(enum number_form form, const char *text, size_t len,
 }
 
 bool cell_float(const char *text, size_t len, const struct cell_style *style,
-                char number[CELL_NUMBER_BYTES_MAX], char message[CELL_WORDS_BYTES])
+                char number[CELL_NUMBER_BYTES_MAX], char message[CELL_MESSAGE_BYTES])
 {
     static const char *const others[] = {"nan", "inf", "-inf"};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
@@ -283,7 +283,7 @@ bool cell_float(const char *text, size_t len, const struct cell_style *style,
 }
 
 bool cell_int(const char *text, size_t len, const struct cell_style *style,
-              char number[CELL_NUMBER_BYTES_MAX], char message[CELL_WORDS_BYTES])
+              char number[CELL_NUMBER_BYTES_MAX], char message[CELL_MESSAGE_BYTES])
 {
     enum number_form form = number_read(text, len, style, number);
     if (form != NUMBER_GOOD) {

@@ -12,7 +12,7 @@ struct cell_style {
     char separator; /* Field separator. */
 };
 
-enum { CELL_WORDS_BYTES = 224, CELL_NUMBER_BYTES_MAX = 64, CELL_SHOWN_BYTES = 48 };
+enum { CELL_MESSAGE_BYTES = 224, CELL_NUMBER_BYTES_MAX = 64, CELL_SHOWN_BYTES = 48 };
 
 /* Trims surrounding spaces, including no-break spaces. Advances *text and returns the new
  * length. */
@@ -30,11 +30,11 @@ void cell_list(char *list, size_t list_size, const char *text, size_t len);
 bool cell_is_sum(const char *text, size_t len);
 
 /* The three parsers return false and write an error message if the cell is invalid. */
-bool cell_bool(const char *text, size_t len, bool *value, char message[CELL_WORDS_BYTES]);
+bool cell_bool(const char *text, size_t len, bool *value, char message[CELL_MESSAGE_BYTES]);
 /* Normalizes a number to C syntax, or to nan, inf or -inf. */
 bool cell_float(const char *text, size_t len, const struct cell_style *style,
-                char number[CELL_NUMBER_BYTES_MAX], char message[CELL_WORDS_BYTES]);
+                char number[CELL_NUMBER_BYTES_MAX], char message[CELL_MESSAGE_BYTES]);
 bool cell_int(const char *text, size_t len, const struct cell_style *style,
-              char number[CELL_NUMBER_BYTES_MAX], char message[CELL_WORDS_BYTES]);
+              char number[CELL_NUMBER_BYTES_MAX], char message[CELL_MESSAGE_BYTES]);
 
 #endif

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "transfer/input_budget.h"
-#include "transfer/inputs.h"
+#include "transfer/readers.h"
 
 const char csv_too_wide[] = "the record has more than 524,288 fields, which is the limit";
 static const char csv_too_long[] = "the field is longer than 32 MiB, or memory ran out";

@@ -9,11 +9,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "transfer/inputs.h"
+#include "transfer/readers.h"
 
 enum {
     LAYOUT_NEAR_ROWS = 8,    /* Weak evidence of a second header counts only within this many
-                             records. */
+                                records. */
     LAYOUT_SURE_ROWS = 40,   /* No better header is expected after this many records. */
     LAYOUT_TABLE_ROWS = 1000 /* This many consecutive records of equal width must be a table. */
 };

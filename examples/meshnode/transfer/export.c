@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "commands.h"
-#include "commands/reading.h"
+#include "commands/read_snapshot.h"
 #include "lookup.h"
-#include "transfer/inputs.h"
+#include "transfer/readers.h"
 #include "values/values.h"
 
 enum { EXPORT_DIGITS_MAX = 15 }; /* Spreadsheets round longer numbers. */

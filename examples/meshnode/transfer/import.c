@@ -147,7 +147,7 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
     bool good = import->key != NULL ? row_apply_keyed(&import->target, row, import->key, &error)
                                     : row_apply_exported(&import->target, row, &error);
     if (!good) {
-        return import_fail(import, error.status, error.words);
+        return import_fail(import, error.status, error.message);
     }
     if (import->target.repeated && !cli_given(&import->ctx->args, CLI_OPT_REPLACE)) {
         return import_repeated(import, row);
@@ -173,14 +173,14 @@ static int import_jsonl(struct import *import)
         if (strspn(line, " \t") == len) {
             continue;
         }
-        struct json_wrong parse_error;
+        struct json_syntax_error parse_error;
         json_t *row = json_read(line, len, &parse_error);
         import->line = reader.number;
         if (row == NULL) {
             char message[JSON_MESSAGE_BYTES + 96];
             bool first = import->rows + import->rows_pending == 0;
             (void)snprintf(
-                message, sizeof message, "invalid JSON: %s%s", parse_error.words,
+                message, sizeof message, "invalid JSON: %s%s", parse_error.message,
                 first ? " (use --format json for a multi-line array, or --format csv for a table)"
                       : "");
             code = import_fail(import, MESHSYNC_E_INVALID, message);

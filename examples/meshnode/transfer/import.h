@@ -5,7 +5,7 @@
 #define MESHNODE_TRANSFER_IMPORT_H
 
 #include "commit.h"
-#include "transfer/inputs.h"
+#include "transfer/readers.h"
 #include "transfer/rows.h"
 #include "values/values.h"
 
@@ -28,7 +28,7 @@ struct import {
     uint64_t commented_rows;        /* Number of imported rows that look like comments. */
     uint64_t header_like_line;      /* Line of a row that resembles a header, or 0. */
     uint64_t merged_line;           /* Line of the first quoted field whose lines look like rows, or
-                                  0. */
+                                       0. */
     bool list_unused;               /* The JSON is a top-level array, so --list had no effect. */
     bool marked;                    /* The encoding was detected from the input. */
     bool untyped;                   /* The table has no type column, so every field is text. */

@@ -36,7 +36,7 @@ struct table {
     bool quote_given; /* --quote was given. */
     bool literal;     /* Quotes are ordinary characters. */
     bool commented;   /* There are comments above the header. */
-    char message[2 * CELL_WORDS_BYTES + CSV_COLUMNS_BYTES]; /* Buffer for error messages. */
+    char message[2 * CELL_MESSAGE_BYTES + CSV_COLUMNS_BYTES]; /* Buffer for error messages. */
 };
 
 static void table_fini(struct table *table)
@@ -326,7 +326,7 @@ static json_t *table_field(const struct text *field)
 /* Parses an exported array or row value. The cell holds JSON, which may be base64url-encoded. */
 static json_t *table_json(struct table *table, const struct text *field)
 {
-    struct json_wrong problem;
+    struct json_syntax_error problem;
     struct owned_bytes text = {.memory = NULL};
     json_t *cell = table_cell(field);
     json_t *json = NULL;
@@ -334,7 +334,7 @@ static json_t *table_json(struct table *table, const struct text *field)
         json = json_read((const char *)text.bytes.data, text.bytes.len, &problem);
         if (json == NULL) {
             (void)snprintf(table->message, sizeof table->message, "the value is not valid JSON: %s",
-                           problem.words);
+                           problem.message);
         }
     }
     owned_bytes_fini(&text);

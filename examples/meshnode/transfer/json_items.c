@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Splits a large JSON array or object into items, so that only one item is in memory at a time.
  * json_read() parses and validates each item. */
-#include "transfer/inputs.h"
+#include "transfer/readers.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -78,7 +78,7 @@ static const char *items_parse(struct item_reader *reader, json_t **json)
     if (problem != NULL) {
         return problem;
     }
-    struct json_wrong error;
+    struct json_syntax_error error;
     *json = json_read(reader->text.data, reader->text.len, &error);
     if (*json != NULL) {
         return NULL;
@@ -87,7 +87,7 @@ static const char *items_parse(struct item_reader *reader, json_t **json)
         char byte = reader->text.data[i];
         reader->line += byte == '\n' || (byte == '\r' && reader->text.data[i + 1] != '\n') ? 1 : 0;
     }
-    (void)snprintf(reader->message, sizeof reader->message, "invalid JSON: %s", error.words);
+    (void)snprintf(reader->message, sizeof reader->message, "invalid JSON: %s", error.message);
     return reader->message;
 }
 

@@ -16,7 +16,7 @@ enum { ROW_MEMBERS_BYTES = 160 };
 bool row_fail(struct row_error *error, const char *member, const char *message)
 {
     error->status = MESHSYNC_E_INVALID;
-    (void)snprintf(error->words, sizeof error->words, "\"%.64s\" %s", member, message);
+    (void)snprintf(error->message, sizeof error->message, "\"%.64s\" %s", member, message);
     return false;
 }
 
@@ -26,7 +26,7 @@ bool row_check(struct row_error *error, meshsync_status status, const meshsync_e
         return true;
     }
     error->status = status;
-    (void)snprintf(error->words, sizeof error->words, "%s",
+    (void)snprintf(error->message, sizeof error->message, "%s",
                    from->status == status && from->message[0] != '\0' ? from->message
                                                                       : meshsync_strerror(status));
     return false;

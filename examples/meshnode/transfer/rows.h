@@ -9,7 +9,7 @@
 /* The reason why a row could not be written. */
 struct row_error {
     meshsync_status status;
-    char words[MESHSYNC_ERROR_MESSAGE_BYTES_MAX + 64];
+    char message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX + 64];
 };
 
 /* The transaction and collection to which rows are written. All pointers are borrowed. */

@@ -11,7 +11,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "transfer/inputs.h"
+#include "transfer/readers.h"
 
 enum {
     SHEET_PIECE_MAX = 255,    /* Excel's limit on the characters of a string in a formula. */
@@ -93,7 +93,7 @@ static bool sheet_digit(const char *text, size_t len)
  * objects are never read as numbers or dates. */
 static bool sheet_changes(const char *text, size_t len)
 {
-    char message[CELL_WORDS_BYTES];
+    char message[CELL_MESSAGE_BYTES];
     bool truth = false;
     bool digits = false;
     size_t letters = 0;

@@ -14,7 +14,7 @@
 struct json_in {
     const char *begin, *at, *end;
     int depth;
-    struct json_wrong *problem;
+    struct json_syntax_error *problem;
 };
 
 static json_t *read_error(struct json_in *in, const char *message)
@@ -31,7 +31,7 @@ static json_t *read_error(struct json_in *in, const char *message)
     }
     near[len] = '\0';
     in->problem->at = (size_t)(in->at - in->begin);
-    (void)snprintf(in->problem->words, sizeof in->problem->words, "%s%s%s%s", message,
+    (void)snprintf(in->problem->message, sizeof in->problem->message, "%s%s%s%s", message,
                    left == 0 ? " at the end"
                    : len > 0 ? " near '"
                              : "",
@@ -243,10 +243,10 @@ static json_t *read_value(struct json_in *in)
     return json;
 }
 
-json_t *json_read(const char *text, size_t len, struct json_wrong *problem)
+json_t *json_read(const char *text, size_t len, struct json_syntax_error *problem)
 {
     struct json_in in = {.begin = text, .at = text, .end = text + len, .problem = problem};
-    (void)snprintf(problem->words, sizeof problem->words, "out of memory");
+    (void)snprintf(problem->message, sizeof problem->message, "out of memory");
     problem->at = 0;
     if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) {
         in.at += 3; /* Concatenated files may have a byte order mark on any line. */

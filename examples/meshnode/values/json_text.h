@@ -16,13 +16,13 @@
 enum { JSON_MESSAGE_BYTES = 160, JSON_DEPTH_MAX = 2048 };
 
 /* Position and description of a syntax error. */
-struct json_wrong {
+struct json_syntax_error {
     size_t at; /* Offset in the text. */
-    char words[JSON_MESSAGE_BYTES];
+    char message[JSON_MESSAGE_BYTES];
 };
 
 /* Parses exactly one value. Returns a new reference, or NULL with *problem set. */
-json_t *json_read(const char *text, size_t len, struct json_wrong *problem);
+json_t *json_read(const char *text, size_t len, struct json_syntax_error *problem);
 
 /* Returns the zero-terminated text of a number that is stored as text, or NULL for any other value.
  * The text is borrowed from json. */

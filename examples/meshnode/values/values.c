@@ -289,7 +289,7 @@ const char *value_from_json(const json_t *json, const char *type, struct owned_v
 }
 
 const char *value_from_json_text(const char *text, size_t len, const char *type,
-                                 struct owned_value *out, struct json_wrong *problem)
+                                 struct owned_value *out, struct json_syntax_error *problem)
 {
     *out = (struct owned_value){.memory = NULL};
     json_t *json = json_read(text, len, problem);
@@ -299,7 +299,7 @@ const char *value_from_json_text(const char *text, size_t len, const char *type,
     const char *message = type != NULL           ? value_from_json(json, type, out)
                           : json_is_object(json) ? value_of_any_json(json, out)
                                                  : value_implied(json, out);
-    problem->words[0] = '\0';
+    problem->message[0] = '\0';
     json_decref(json);
     return message;
 }

@@ -78,7 +78,7 @@ meshsync_value value_from_text(const char *text, size_t len);
 /* Parses JSON text and converts it like value_from_json(). *problem receives the details of a
  * syntax error. `type` is a type name, or NULL. */
 const char *value_from_json_text(const char *text, size_t len, const char *type,
-                                 struct owned_value *out, struct json_wrong *problem);
+                                 struct owned_value *out, struct json_syntax_error *problem);
 const char *value_type_name(int32_t type);
 /* Returns -1 if the name is unknown. */
 int32_t value_type_by_name(const char *name);

@@ -97,7 +97,7 @@ meshsync_options api_options(const char *path)
 
 struct meshsync_node *api_own(const meshsync_node *node)
 {
-    struct meshsync_node *own = msy_handle_own(node, MSY_HANDLE_NODE);
+    struct meshsync_node *own = msy_handle_object(node, MSY_HANDLE_NODE);
     assert_non_null(own);
     return own;
 }

@@ -43,8 +43,8 @@ static void invite(int by, uint64_t uses, uint64_t rights, struct ticket *ticket
     struct msy_ticket decoded;
     API_OK(meshsync_invite_create(world.spaces[by], &wish, ticket->text, &error));
     API_OK(msy_ticket_decode(ticket->text, strlen(ticket->text), &decoded, &error));
-    assert_true(msy_ticket_made_by(decoded.invite_seed, world.ids[by]));
-    assert_false(msy_ticket_made_by(decoded.invite_seed, world.ids[(by + 1) % NODES]));
+    assert_true(msy_ticket_issued_by(decoded.invite_seed, world.ids[by]));
+    assert_false(msy_ticket_issued_by(decoded.invite_seed, world.ids[(by + 1) % NODES]));
     msy_sign_public(ticket->id, decoded.invite_seed);
 }
 
@@ -121,7 +121,7 @@ static void forge(int by, const char *word, const uint8_t key[32], struct msy_bu
 static void forge_admission(int by, int device, const struct ticket *ticket)
 {
     struct msy_decision decision = {
-        .has_invite = true, .actions = ALL, .level = MSY_FOLD_LEVEL_OTHERS};
+        .has_invite = true, .actions = ALL, .level = MSY_RULES_LEVEL_OTHERS};
     struct msy_buf array;
     memcpy(decision.invite, ticket->id, sizeof decision.invite);
     msy_buf_init(&array, &api_own(world.nodes[by])->alloc, 1024);

@@ -214,9 +214,9 @@ static void test_closing_wakes_up(void **state)
     bool inside = false;
     while (!inside) {
         api_let_on();
-        pthread_mutex_lock(&api_own(node)->news.lock);
-        inside = api_own(node)->news.inside > 0;
-        pthread_mutex_unlock(&api_own(node)->news.lock);
+        pthread_mutex_lock(&api_own(node)->progress.lock);
+        inside = api_own(node)->progress.calls > 0;
+        pthread_mutex_unlock(&api_own(node)->progress.lock);
     }
     API_OK(meshsync_node_close(node));
     assert_int_equal(uv_thread_join(&thread), 0);
@@ -287,7 +287,7 @@ static void remove_as_dead(meshsync_node *node, const meshsync_event *event)
     uint8_t key[MSY_KEY_BYTES_MAX];
     uint32_t collection = 0;
     assert_non_null(work);
-    work->event.type = MSY_REPLICA_DEAD;
+    work->event.type = MSY_REPLICA_SUPERSEDED;
     work->event.space = msy_get_be32(event->cursor.bytes + 8);
     assert_int_equal(msy_store_begin(own->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
     assert_int_equal(

@@ -31,7 +31,7 @@ static void test_defaults(void **state)
     assert_int_equal(options.size, sizeof options);
     for (size_t i = 0; i < count; i++) {
         if (table[i].kind != MSY_OPTION_TEXT) {
-            assert_int_equal(option_of(&options, &table[i]), table[i].preset);
+            assert_int_equal(option_of(&options, &table[i]), table[i].initial);
         }
     }
     assert_null(options.path);
@@ -58,7 +58,7 @@ static void test_ranges(void **state)
         if (option->kind == MSY_OPTION_TEXT) {
             continue;
         }
-        const uint64_t good[] = {option->min, option->max, option->preset};
+        const uint64_t good[] = {option->min, option->max, option->initial};
         for (size_t k = 0; k < 3; k++) {
             (void)snprintf(text, sizeof text, "%llu", (unsigned long long)good[k]);
             API_OK(meshsync_options_set(&options, option->name, text, &error));
@@ -70,7 +70,7 @@ static void test_ranges(void **state)
             API_FAILS(MESHSYNC_E_INVALID,
                       meshsync_options_set(&options, option->name, "0", &error));
         }
-        assert_int_equal(option_of(&options, option), option->preset);
+        assert_int_equal(option_of(&options, option), option->initial);
     }
     API_OK(msy_options_complete(&options, &full, &error));
     assert_int_equal(full.store_bytes_max, full.store_map_bytes);

@@ -7,7 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "node/admin.h"
+#include "node/space_admin.h"
 #include "state/state.h"
 
 /* Two nodes that meet only when the test carries a bundle. */
@@ -338,7 +338,7 @@ static void test_two_of_one_name_are_told(void **state)
 static void write_record(meshsync_space *space, const char *name, const struct msy_buf *array)
 {
     meshsync_error error = {0};
-    meshsync_space *own = msy_handle_own(space, MSY_HANDLE_SPACE);
+    meshsync_space *own = msy_handle_object(space, MSY_HANDLE_SPACE);
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     const struct msy_intent intent = {.type = MSY_INTENT_PUT,
                                       .condition = MESHSYNC_IF_ANY,

@@ -40,7 +40,7 @@ static void the_mesh_is_told_what_was_written_and_what_is_missing(void **state)
     assert_int_equal(told(MSY_REPLICA_COMMITTED, NULL), MSY_MESH_COMMITTED);
     assert_int_equal(told(MSY_REPLICA_SPACES, NULL), MSY_MESH_SPACES);
     assert_int_equal(told(MSY_REPLICA_MISSING, NULL), MSY_MESH_MISSING);
-    assert_int_equal(told(MSY_REPLICA_LATER, NULL), MSY_MESH_LATER);
+    assert_int_equal(told(MSY_REPLICA_HELD, NULL), MSY_MESH_LATER);
     assert_int_equal(told(MSY_REPLICA_RECEIVED, &changes), MSY_MESH_RECEIVED);
     assert_int_equal(told(MSY_REPLICA_VERIFIED, &changes), MSY_MESH_VERIFIED);
 }
@@ -69,7 +69,7 @@ static void the_replica_gets_changes_and_notes(void **state)
         assert_int_equal(msy_couple_to_replica(&effect, &event), mine);
         if (mine) {
             assert_int_equal(event.type,
-                             type == MSY_MESH_SUBMIT ? MSY_REPLICA_CHANGES : MSY_REPLICA_REMEMBER);
+                             type == MSY_MESH_SUBMIT ? MSY_REPLICA_CHANGES : MSY_REPLICA_SAVE_PEER);
             assert_int_equal(event.early, type == MSY_MESH_SUBMIT);
             assert_int_equal(event.space, 4);
             assert_int_equal(event.bytes.len, 2);
@@ -88,7 +88,7 @@ static void the_application_is_told_of_peers(void **state)
     assert_true(msy_couple_notice(&gone, &notice));
     assert_int_equal(notice.type, MESHSYNC_EVENT_PEER_DOWN);
     assert_int_equal(notice.device[0], 5);
-    assert_string_equal(notice.words, meshsync_strerror(MESHSYNC_E_UNREACHABLE));
+    assert_string_equal(notice.message, meshsync_strerror(MESHSYNC_E_UNREACHABLE));
     assert_true(msy_couple_notice(&synced, &notice));
     assert_int_equal(notice.type, MESHSYNC_EVENT_SYNCED);
     assert_int_equal(notice.space, 4);

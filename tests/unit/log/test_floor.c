@@ -56,8 +56,8 @@ static struct msy_actor actor(uint8_t first)
 
 static uint64_t dead_of_space(struct msy_store_txn *txn, uint32_t space)
 {
-    struct msy_floor floor;
-    assert_int_equal(msy_floor_read(txn, space, &floor), MESHSYNC_OK);
+    struct msy_watermark floor;
+    assert_int_equal(msy_watermark_read(txn, space, &floor), MESHSYNC_OK);
     return floor.dead;
 }
 
@@ -78,38 +78,39 @@ static bool dead(struct msy_store_txn *txn, uint64_t lsn, uint32_t index)
 static void test_new_store(void **state)
 {
     const struct world *world = (const struct world *)*state;
-    const struct msy_floor none = {0};
-    struct msy_floor floor = {.lsn = 1, .past = 1, .hlc = 1, .dead = 1};
+    const struct msy_watermark none = {0};
+    struct msy_watermark floor = {.lsn = 1, .past = 1, .hlc = 1, .dead = 1};
     struct msy_actor next = {{0}};
     uint64_t seq = 1;
-    assert_false(msy_store_forgot(world->txn));
-    assert_int_equal(msy_floor_read(world->txn, SPACE, &floor), MESHSYNC_OK);
+    assert_false(msy_store_has_compacted(world->txn));
+    assert_int_equal(msy_watermark_read(world->txn, SPACE, &floor), MESHSYNC_OK);
     assert_memory_equal(&floor, &none, sizeof floor);
     assert_false(dead(world->txn, 1, 0));
     assert_int_equal(dead_of_change(world->txn, 1), 0);
-    assert_int_equal(msy_history_owed(world->txn, SPACE, &next, &seq), MESHSYNC_OK);
+    assert_int_equal(msy_history_pending(world->txn, SPACE, &next, &seq), MESHSYNC_OK);
     assert_int_equal(seq, 0);
-    assert_int_equal(msy_history_next_owed(world->txn, SPACE, &next, &seq), MESHSYNC_E_END);
+    assert_int_equal(msy_history_next_pending(world->txn, SPACE, &next, &seq), MESHSYNC_E_END);
 }
 
 static void test_floor(void **state)
 {
     struct world *world = (struct world *)*state;
-    const struct msy_floor written = {.lsn = 7, .past = 9, .hlc = UINT64_C(5) << 40, .dead = 99};
-    struct msy_floor floor;
-    assert_int_equal(msy_floor_write(world->txn, SPACE, &written), MESHSYNC_OK);
+    const struct msy_watermark written = {
+        .lsn = 7, .past = 9, .hlc = UINT64_C(5) << 40, .dead = 99};
+    struct msy_watermark floor;
+    assert_int_equal(msy_watermark_write(world->txn, SPACE, &written), MESHSYNC_OK);
     assert_int_equal(msy_store_commit(world->txn), MESHSYNC_OK);
     assert_int_equal(msy_store_begin(world->store, MSY_TXN_WRITE, &world->txn), MESHSYNC_OK);
     uint32_t format = 0;
     assert_int_equal(msy_log_format(world->txn, &format), MESHSYNC_OK);
     assert_int_equal(format, FORMAT + 1); /* Earlier versions refuse the store from now on. */
-    assert_true(msy_store_forgot(world->txn));
-    assert_int_equal(msy_floor_read(world->txn, SPACE, &floor), MESHSYNC_OK);
+    assert_true(msy_store_has_compacted(world->txn));
+    assert_int_equal(msy_watermark_read(world->txn, SPACE, &floor), MESHSYNC_OK);
     assert_int_equal(floor.lsn, written.lsn);
     assert_int_equal(floor.past, written.past);
     assert_int_equal(floor.hlc, written.hlc);
     assert_int_equal(floor.dead, 0); /* That is counted, not written. */
-    assert_int_equal(msy_floor_read(world->txn, OTHER, &floor), MESHSYNC_OK);
+    assert_int_equal(msy_watermark_read(world->txn, OTHER, &floor), MESHSYNC_OK);
     assert_int_equal(floor.lsn, 0);
 }
 
@@ -120,7 +121,7 @@ static void test_dead(void **state)
     uint8_t bits[MSY_DEAD_PART_BYTES] = {0x0f};
     for (uint32_t round = 0; round < 2; round++) { /* The second has no effect. */
         for (uint32_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
-            assert_int_equal(msy_floor_note_dead(world->txn, SPACE, 5, ops[i]), MESHSYNC_OK);
+            assert_int_equal(msy_watermark_mark_dead(world->txn, SPACE, 5, ops[i]), MESHSYNC_OK);
         }
     }
     assert_int_equal(dead_of_change(world->txn, 5), 5);
@@ -130,18 +131,18 @@ static void test_dead(void **state)
     assert_false(dead(world->txn, 5, 2));
     assert_false(dead(world->txn, 5, 1025));
     assert_false(dead(world->txn, 4, 0));
-    assert_int_equal(msy_floor_note_part(world->txn, SPACE, 5, 0, bits), MESHSYNC_OK);
+    assert_int_equal(msy_watermark_mark_part(world->txn, SPACE, 5, 0, bits), MESHSYNC_OK);
     assert_true(dead(world->txn, 5, 3));
     assert_int_equal(dead_of_change(world->txn, 5), 7); /* 0 and 1 were dead. */
-    assert_int_equal(msy_floor_note_dead(world->txn, SPACE, 6, 0), MESHSYNC_OK);
+    assert_int_equal(msy_watermark_mark_dead(world->txn, SPACE, 6, 0), MESHSYNC_OK);
     assert_int_equal(dead_of_space(world->txn, SPACE), 8);
     assert_int_equal(dead_of_space(world->txn, OTHER), 0);
-    assert_int_equal(msy_floor_drop_dead(world->txn, SPACE, 5), MESHSYNC_OK);
+    assert_int_equal(msy_watermark_drop_dead(world->txn, SPACE, 5), MESHSYNC_OK);
     assert_int_equal(dead_of_change(world->txn, 5), 0);
     assert_false(dead(world->txn, 5, 65535));
     assert_true(dead(world->txn, 6, 0));
     assert_int_equal(dead_of_space(world->txn, SPACE), 1);
-    assert_int_equal(msy_floor_drop_dead(world->txn, SPACE, 5), MESHSYNC_OK);
+    assert_int_equal(msy_watermark_drop_dead(world->txn, SPACE, 5), MESHSYNC_OK);
     assert_int_equal(dead_of_space(world->txn, SPACE), 1);
 }
 
@@ -151,14 +152,15 @@ static void test_name(void **state)
     struct msy_tip tip = {.actor = actor(1), .seq = 77, .hash = {9, 8, 7}};
     struct msy_tip read;
     struct msy_record record;
-    assert_int_equal(msy_floor_put_name(world->txn, SPACE, 5, &tip, MSY_RECORD_LOCAL), MESHSYNC_OK);
+    assert_int_equal(msy_watermark_put_stub(world->txn, SPACE, 5, &tip, MSY_RECORD_LOCAL),
+                     MESHSYNC_OK);
     assert_int_equal(msy_history_record(world->txn, 5, &record), MESHSYNC_OK);
-    assert_true(msy_record_forgotten(&record));
+    assert_true(msy_record_is_stub(&record));
     assert_int_equal(record.space, SPACE);
     assert_int_equal(record.flags, MSY_RECORD_LOCAL);
     assert_int_equal(record.change.len, 0);
     assert_int_equal(record.trailer.len, 0);
-    msy_record_name(&record, &read);
+    msy_record_stub_tip(&record, &read);
     assert_memory_equal(&read.actor, &tip.actor, sizeof tip.actor);
     assert_memory_equal(read.hash, tip.hash, sizeof tip.hash);
     assert_int_equal(read.seq, tip.seq);
@@ -172,20 +174,21 @@ static void test_debts(void **state)
     const struct msy_actor second = actor(2);
     struct msy_actor next = {{0}};
     uint64_t seq = 0;
-    assert_int_equal(msy_floor_owe(world->txn, SPACE, &second, 4), MESHSYNC_OK);
-    assert_int_equal(msy_floor_owe(world->txn, SPACE, &first, 9), MESHSYNC_OK);
-    assert_int_equal(msy_floor_owe(world->txn, SPACE, &first, 5), MESHSYNC_OK); /* Known. */
-    assert_int_equal(msy_history_next_owed(world->txn, SPACE, &next, &seq), MESHSYNC_OK);
+    assert_int_equal(msy_watermark_set_pending(world->txn, SPACE, &second, 4), MESHSYNC_OK);
+    assert_int_equal(msy_watermark_set_pending(world->txn, SPACE, &first, 9), MESHSYNC_OK);
+    assert_int_equal(msy_watermark_set_pending(world->txn, SPACE, &first, 5),
+                     MESHSYNC_OK); /* Known. */
+    assert_int_equal(msy_history_next_pending(world->txn, SPACE, &next, &seq), MESHSYNC_OK);
     assert_memory_equal(&next, &first, sizeof next);
     assert_int_equal(seq, 9);
-    assert_int_equal(msy_history_next_owed(world->txn, SPACE, &next, &seq), MESHSYNC_OK);
+    assert_int_equal(msy_history_next_pending(world->txn, SPACE, &next, &seq), MESHSYNC_OK);
     assert_memory_equal(&next, &second, sizeof next);
-    assert_int_equal(msy_history_next_owed(world->txn, SPACE, &next, &seq), MESHSYNC_E_END);
-    assert_int_equal(msy_floor_settle(world->txn, SPACE, &first, 8), MESHSYNC_OK);
-    assert_int_equal(msy_history_owed(world->txn, SPACE, &first, &seq), MESHSYNC_OK);
+    assert_int_equal(msy_history_next_pending(world->txn, SPACE, &next, &seq), MESHSYNC_E_END);
+    assert_int_equal(msy_watermark_reconciled(world->txn, SPACE, &first, 8), MESHSYNC_OK);
+    assert_int_equal(msy_history_pending(world->txn, SPACE, &first, &seq), MESHSYNC_OK);
     assert_int_equal(seq, 9); /* Number 9 is still open. */
-    assert_int_equal(msy_floor_settle(world->txn, SPACE, &first, 9), MESHSYNC_OK);
-    assert_int_equal(msy_history_owed(world->txn, SPACE, &first, &seq), MESHSYNC_OK);
+    assert_int_equal(msy_watermark_reconciled(world->txn, SPACE, &first, 9), MESHSYNC_OK);
+    assert_int_equal(msy_history_pending(world->txn, SPACE, &first, &seq), MESHSYNC_OK);
     assert_int_equal(seq, 0);
 }
 

@@ -326,7 +326,7 @@ void rig_rest(struct rig *rig, uint32_t index)
 static void node_remember(struct rig_node *node, const struct msy_mesh_effect *effect)
 {
     struct msy_replica_event event = {
-        .type = MSY_REPLICA_REMEMBER, .space = effect->space, .bytes = effect->bytes};
+        .type = MSY_REPLICA_SAVE_PEER, .space = effect->space, .bytes = effect->bytes};
     node_commit(node, &event);
 }
 
@@ -345,9 +345,9 @@ static void node_perform(struct rig_node *node, const struct msy_mesh_effect *ef
         return;
     case MSY_MESH_SYNCED: node->synced += 1; return;
     case MSY_MESH_ALARM: node->alarms += 1; return;
-    case MSY_MESH_TOLD:
+    case MSY_MESH_SAVE_ADDRESS:
     case MSY_MESH_MEMBER:
-    case MSY_MESH_HELD: return;
+    case MSY_MESH_ACKED: return;
     case MSY_MESH_BEACON_DUE: node->beacons_due += 1; return;
     case MSY_MESH_BEACON:
         assert_true(effect->bytes.len <= sizeof node->beacon);
@@ -521,7 +521,7 @@ static void node_tell(struct rig_node *node, const struct msy_replica_effect *ef
 {
     struct msy_mesh_event event;
     node->alarms += effect->type == MSY_REPLICA_ALARM ? 1 : 0;
-    if (effect->type == MSY_REPLICA_LATER && node->hasty) {
+    if (effect->type == MSY_REPLICA_HELD && node->hasty) {
         return;
     }
     if (msy_couple_to_mesh(effect, cause, effect->id, &event)) {
@@ -727,7 +727,7 @@ void rig_delete(struct rig *rig, uint32_t node, const char *key)
 
 /* --- forgetting ------------------------------------------------------------------------------ */
 
-static bool node_goes_on(struct msy_replica_brake *brake)
+static bool node_goes_on(struct msy_replica_limiter *brake)
 {
     (void)brake;
     return false; /* A step has bounds of its own. */
@@ -736,20 +736,20 @@ static bool node_goes_on(struct msy_replica_brake *brake)
 void rig_forget(struct rig *rig, uint32_t index)
 {
     struct rig_node *node = &rig->nodes[index];
-    struct msy_replica_brake brake = {.enough = node_goes_on};
-    struct msy_floor floor = {.lsn = 0};
+    struct msy_replica_limiter brake = {.enough = node_goes_on};
+    struct msy_watermark floor = {.lsn = 0};
     uint64_t before = 0;
     do {
-        struct msy_replica_event event = {.type = MSY_REPLICA_FORGET,
+        struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
                                           .space = node->space,
                                           .id = 1,
                                           .lsn = UINT64_MAX,
-                                          .brake = &brake};
+                                          .limiter = &brake};
         struct msy_store_txn *txn = NULL;
         before = floor.lsn;
         node_commit(node, &event);
         assert_int_equal(msy_store_begin(node->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-        assert_int_equal(msy_floor_read(txn, node->space, &floor), MESHSYNC_OK);
+        assert_int_equal(msy_watermark_read(txn, node->space, &floor), MESHSYNC_OK);
         msy_store_abort(txn);
     } while (floor.lsn != before);
 }
@@ -771,7 +771,7 @@ static uint64_t rig_records(struct rig *rig, uint32_t node, uint64_t *names)
     assert_int_equal(msy_store_begin(rig->nodes[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
     for (uint64_t lsn = 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn++) {
         records += 1;
-        *names += msy_record_forgotten(&record) ? 1 : 0;
+        *names += msy_record_is_stub(&record) ? 1 : 0;
     }
     msy_store_abort(txn);
     return records;
@@ -790,7 +790,7 @@ bool rig_owes(struct rig *rig, uint32_t node)
     struct msy_actor actor = {{0}};
     uint64_t seq = 0;
     assert_int_equal(msy_store_begin(rig->nodes[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    meshsync_status status = msy_history_next_owed(txn, rig->nodes[node].space, &actor, &seq);
+    meshsync_status status = msy_history_next_pending(txn, rig->nodes[node].space, &actor, &seq);
     msy_store_abort(txn);
     assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_END);
     return status == MESHSYNC_OK;

@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "peer/machine.h"
-#include "peer/write.h"
+#include "peer/send.h"
 #include "sync/compare.h"
 #include "sync/fetch.h"
 #include "unit/mesh/rig.h"
@@ -303,8 +303,8 @@ static void say_short(uint32_t flags)
     assert_int_equal(msy_store_begin(rig.nodes[1].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
     assert_int_equal(msy_history_last_lsn(txn, &lsn), MESHSYNC_OK);
     assert_int_equal(msy_history_record(txn, lsn, &record), MESHSYNC_OK);
-    const meshsync_bytes rest = {record.change.data + MSY_CHANGE_START_BYTES,
-                                 record.change.len - MSY_CHANGE_START_BYTES};
+    const meshsync_bytes rest = {record.change.data + MSY_CHANGE_PREFIX_BYTES,
+                                 record.change.len - MSY_CHANGE_PREFIX_BYTES};
     assert_int_equal(msy_message_begin_changes(&buf, link_at(1)->channels[0]->ours, flags),
                      MESHSYNC_OK);
     assert_int_equal(msy_message_put_change(&buf, 0, rest), MESHSYNC_OK);

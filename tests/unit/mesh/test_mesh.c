@@ -12,7 +12,7 @@
 #include "peer/effect.h"
 #include "peer/machine.h"
 #include "sync/compare.h"
-#include "sync/compare_holds.h"
+#include "sync/compare_acks.h"
 #include "sync/fetch.h"
 #include "unit/mesh/rig.h"
 
@@ -702,7 +702,7 @@ static void causes_are_asked_for(void **state)
     struct msy_mesh_event missing = {
         .type = MSY_MESH_MISSING, .space = node->space, .tip = rig_tip(&rig, 0)};
     rig_event(&rig, 1, &missing);
-    assert_true(rig_settle(&rig, MSY_PUSH_LANDS_MS + 200));
+    assert_true(rig_settle(&rig, MSY_PUSH_DURABLE_MS + 200));
     assert_true(rig_same(&rig, 0, 1));
     rig_close(&rig);
 }
@@ -755,7 +755,7 @@ static void memory_of_peers_is_bounded(void **state)
     for (uint32_t i = 0; i < MSY_KNOWN_MAX + 10; i++) {
         msy_put_be32(link->device, i); /* As if others had been here. */
         mesh->now_ms += 1;
-        msy_holds_keep(mesh, link, link->channels[0]);
+        msy_acks_cache(mesh, link, link->channels[0]);
     }
     memcpy(link->device, device, sizeof device);
     assert_int_equal(mesh->compare->known_count, MSY_KNOWN_MAX);

@@ -114,7 +114,7 @@ static bool get_addresses(meshsync_bytes bytes)
 
 static bool get_near(meshsync_bytes bytes)
 {
-    struct msy_neighbours_words words;
+    struct msy_near_message words;
     const uint8_t *device = NULL;
     meshsync_bytes text;
     if (!msy_message_get_near(bytes, &words)) {
@@ -503,9 +503,8 @@ static void words_of_neighbours_come_back(void **state)
 {
     (void)state;
     uint8_t device[32];
-    struct msy_neighbours_words words = {
-        .kind = 2, .word = 1, .hops = 6, .addresses = {.count = 1}};
-    struct msy_neighbours_words back;
+    struct msy_near_message words = {.kind = 2, .word = 1, .hops = 6, .addresses = {.count = 1}};
+    struct msy_near_message back;
     const uint8_t *its = NULL;
     meshsync_bytes text;
     memset(device, 4, sizeof device);

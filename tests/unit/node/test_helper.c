@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/helper.h"
+#include "node/hash_thread.h"
 
 enum { CHUNKS_MAX = 300, JOBS = 3000 };
 

@@ -6,14 +6,14 @@
 
 #include <cmocka.h>
 
-#include "node/steps.h"
+#include "node/throttle.h"
 
 /* Lets a writer commit so many ops every so often, until the rest ends. */
-static struct msy_rest rest_beside(uint64_t step_us, uint64_t step_ops, uint64_t every_us,
-                                   uint64_t ops)
+static struct msy_pause rest_beside(uint64_t step_us, uint64_t step_ops, uint64_t every_us,
+                                    uint64_t ops)
 {
-    struct msy_rest rest = {.step_us = step_us, .step_ops = step_ops};
-    while (msy_rest_state(&rest) == MSY_REST_GOES_ON) {
+    struct msy_pause rest = {.step_us = step_us, .step_ops = step_ops};
+    while (msy_pause_state(&rest) == MSY_PAUSE_CONTINUE) {
         rest.us += 1000;
         rest.changes = rest.us / every_us;
         rest.ops = rest.changes * ops;
@@ -25,9 +25,9 @@ static void test_few_close_commits_meet_a_step(void **state)
 {
     (void)state;
     for (uint64_t every_us = 20; every_us <= 500; every_us += 20) {
-        const struct msy_rest rest = rest_beside(500, 4000, every_us, 1);
+        const struct msy_pause rest = rest_beside(500, 4000, every_us, 1);
         assert_in_range(rest.changes, 200, 500);
-        assert_int_equal(msy_rest_state(&rest), MSY_REST_OVER);
+        assert_int_equal(msy_pause_state(&rest), MSY_PAUSE_OVER);
     }
 }
 
@@ -42,18 +42,18 @@ static void test_forgetting_keeps_up(void **state)
 {
     (void)state;
     for (uint64_t ops = 1; ops <= 1000; ops *= 10) {
-        const struct msy_rest rest = rest_beside(5000, 200 * ops, 300 * ops, ops);
+        const struct msy_pause rest = rest_beside(5000, 200 * ops, 300 * ops, ops);
         assert_true(rest.ops < rest.step_ops);
     }
-    const struct msy_rest rest = rest_beside(500, 8, 300, 1);
-    assert_int_equal(msy_rest_state(&rest), MSY_REST_BEHIND);
+    const struct msy_pause rest = rest_beside(500, 8, 300, 1);
+    assert_int_equal(msy_pause_state(&rest), MSY_PAUSE_BEHIND);
 }
 
 static void test_other_work_is_never_behind(void **state)
 {
-    const struct msy_rest rest = rest_beside(500, 0, 300, 1000);
+    const struct msy_pause rest = rest_beside(500, 0, 300, 1000);
     (void)state;
-    assert_int_equal(msy_rest_state(&rest), MSY_REST_OVER);
+    assert_int_equal(msy_pause_state(&rest), MSY_PAUSE_OVER);
 }
 
 int main(void)

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "peer/machine.h"
-#include "presence/address.h"
+#include "presence/address_book.h"
 #include "presence/state.h"
 #include "unit/mesh/rig.h"
 
@@ -43,7 +43,7 @@ static void peers_learn_it_among_many(void **state)
     rig_join(&rig, 1);
     rig_dial(&rig, 1, 0);
     assert_true(rig_settle(&rig, 5000));
-    rig_run(&rig, 2 * MSY_TELL_MS);
+    rig_run(&rig, 2 * MSY_ADDRESS_ANNOUNCE_MS);
     assert_true(msy_mesh_address_known(rig.nodes[1].mesh, "203.0.113.5:7001"));
 
     /* Another one, told to those who are here already. */
@@ -68,7 +68,7 @@ static void it_is_told_while_it_is_good(void **state)
     rig_join(&rig, 1);
     rig_dial(&rig, 1, 0);
     assert_true(rig_settle(&rig, 5000));
-    rig_run(&rig, 2 * MSY_TELL_MS);
+    rig_run(&rig, 2 * MSY_ADDRESS_ANNOUNCE_MS);
     assert_false(msy_mesh_address_known(rig.nodes[1].mesh, "203.0.113.5:7001"));
     rig_close(&rig);
 }

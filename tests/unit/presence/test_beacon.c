@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "peer/machine.h"
-#include "presence/address.h"
+#include "presence/address_book.h"
 #include "presence/state.h"
 #include "unit/mesh/rig.h"
 

@@ -20,7 +20,7 @@ static void count(struct msy_peer_time *times, const int64_t *ahead_s, uint32_t 
     *times = (struct msy_peer_time){.ahead_ms_max = 60000};
     for (uint32_t i = 0; i < n; i++) {
         uint64_t shown = ahead_s[i] == INT64_MIN ? 0 : unix_ms + (uint64_t)(ahead_s[i] * 1000);
-        assert_true(msy_peer_time_hear(&votes[i], shown, unix_ms, now_ms, 10));
+        assert_true(msy_peer_time_sample(&votes[i], shown, unix_ms, now_ms, 10));
     }
     msy_peer_time_count(times, votes, n, unix_ms, now_ms);
 }
@@ -68,7 +68,7 @@ static void test_own_unset(void **state)
     struct msy_peer_time_vote vote = {0};
     struct msy_peer_time times = {.ahead_ms_max = 60000};
     (void)state;
-    assert_true(msy_peer_time_hear(&vote, unix_ms, 1000, now_ms, 10));
+    assert_true(msy_peer_time_sample(&vote, unix_ms, 1000, now_ms, 10));
     msy_peer_time_count(&times, &vote, 1, 1000, now_ms);
     struct msy_peer_time_range time = msy_peer_time_range(&times, 1000, now_ms);
     assert_int_equal(time.at_least_ms, unix_ms);
@@ -91,9 +91,9 @@ static void test_jump(void **state)
     assert_int_equal(msy_peer_time_range(&times, after_ms, now_ms).at_most_ms, 0);
     assert_int_equal(msy_peer_time_ahead_ms(&times, after_ms, now_ms), 0);
     for (uint32_t i = 0; i < 2; i++) {
-        assert_true(msy_peer_time_hear(&votes[i], unix_ms, unix_ms, now_ms, 10));
+        assert_true(msy_peer_time_sample(&votes[i], unix_ms, unix_ms, now_ms, 10));
     }
-    assert_true(msy_peer_time_hear(&votes[1], after_ms, after_ms, now_ms, 10));
+    assert_true(msy_peer_time_sample(&votes[1], after_ms, after_ms, now_ms, 10));
     msy_peer_time_count(&times, votes, 2, after_ms, now_ms);
     assert_int_equal(times.votes, 1);
     assert_false(msy_peer_time_jumped(&times, after_ms, now_ms));
@@ -103,12 +103,12 @@ static void test_absurd(void **state)
 {
     struct msy_peer_time_vote vote = {0};
     (void)state;
-    assert_false(msy_peer_time_hear(&vote, UINT64_MAX, unix_ms, now_ms, 10));
+    assert_false(msy_peer_time_sample(&vote, UINT64_MAX, unix_ms, now_ms, 10));
     assert_false(
-        msy_peer_time_hear(&vote, unix_ms, unix_ms, now_ms, 60000)); /* Too long on its way. */
+        msy_peer_time_sample(&vote, unix_ms, unix_ms, now_ms, 60000)); /* Too long on its way. */
     assert_false(vote.known);
-    assert_true(msy_peer_time_hear(&vote, unix_ms, UINT64_MAX, UINT64_MAX, 10));
-    assert_true(msy_peer_time_hear(&vote, 5, unix_ms, now_ms, 10));
+    assert_true(msy_peer_time_sample(&vote, unix_ms, UINT64_MAX, UINT64_MAX, 10));
+    assert_true(msy_peer_time_sample(&vote, 5, unix_ms, now_ms, 10));
     assert_false(vote.known);
 }
 

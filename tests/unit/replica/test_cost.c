@@ -101,11 +101,11 @@ static uint64_t rows_left(struct kit *kit, uint32_t space)
 
 /* Lets a step remove so many rows. */
 struct stop {
-    struct msy_replica_brake brake; /* First. */
+    struct msy_replica_limiter brake; /* First. */
     uint32_t rows;
 };
 
-static bool stop_enough(struct msy_replica_brake *brake)
+static bool stop_enough(struct msy_replica_limiter *brake)
 {
     struct stop *stop = (struct stop *)brake;
     stop->rows--;
@@ -141,7 +141,7 @@ static uint64_t erase(uint32_t count)
         struct stop stop = {{stop_enough}, 50};
         assert_true(plan.counted < 5000);
         counted += spent(&plan);
-        event = (struct msy_replica_event){.type = MSY_REPLICA_SWEEP, .brake = &stop.brake};
+        event = (struct msy_replica_event){.type = MSY_REPLICA_SWEEP, .limiter = &stop.brake};
         done = kit_step(&kit, &event);
         assert_true(stop.rows == 0 || done.space == 0);
     }
@@ -280,10 +280,10 @@ static void test_peers(void **state)
     open_counting(&kit, &plan);
     plan.looked = 0;
     for (uint8_t i = 0; i < 3; i++) {
-        struct msy_replica_event event = {.type = MSY_REPLICA_REMEMBER, .space = kit.space};
+        struct msy_replica_event event = {.type = MSY_REPLICA_SAVE_PEER, .space = kit.space};
         note[0] = (uint8_t)(i / 2 + 1); /* The second time it is known. */
         event.bytes = msy_bytes(note, sizeof note);
-        msy_replica_remember(kit.machine, &event);
+        msy_replica_save_peer(kit.machine, &event);
         fill(&kit, 1);
     }
     assert_int_equal(plan.looked, 0);

@@ -126,7 +126,7 @@ static void test_another_member_opens_after_a_while(void **state)
     assert_false(access_of(&kits[1], &kits[2]).member);
     tick(&kits[1], PATIENCE_MS);
     assert_true(access_of(&kits[1], &kits[2]).member);
-    assert_int_equal(access_of(&kits[1], &kits[2]).why, MSY_ACCESS_LET_IN);
+    assert_int_equal(access_of(&kits[1], &kits[2]).why, MSY_ACCESS_ADMITTED);
     /* The maker hears that the ticket is used up. */
     join(&kits[3], &ticket);
     assert_int_equal(kit_bring(&kits[0], &kits[1]).status, MESHSYNC_OK);
@@ -245,7 +245,8 @@ static void meet(struct kit *one, struct kit *other)
 static void test_a_used_ticket_stays_used(void **state)
 {
     const struct msy_decision_invite one = {.uses = 1, .actions = MSY_ACTIONS_ALL};
-    const struct msy_decision reader = {.actions = MSY_ACTION_READ, .level = MSY_FOLD_LEVEL_OTHERS};
+    const struct msy_decision reader = {.actions = MSY_ACTION_READ,
+                                        .level = MSY_RULES_LEVEL_OTHERS};
     struct msy_ticket ticket;
     (void)state;
     make_ticket(&kits[0], &one, &ticket);
@@ -264,7 +265,7 @@ static void test_a_used_ticket_stays_used(void **state)
 static void test_a_removed_device_is_not_let_in_again(void **state)
 {
     const struct msy_decision_invite some = {.uses = 5, .actions = MSY_ACTIONS_ALL};
-    const struct msy_decision out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
+    const struct msy_decision out = {.revokes = true, .level = MSY_RULES_LEVEL_OTHERS};
     struct msy_ticket ticket;
     (void)state;
     make_ticket(&kits[0], &some, &ticket);
@@ -288,8 +289,8 @@ static void test_nobody_claims_to_have_invited_a_device(void **state)
 {
     const struct msy_decision_invite all = {.actions = MSY_ACTIONS_ALL};
     struct msy_decision claim = {
-        .has_invite = true, .actions = MSY_ACTIONS_ALL, .level = MSY_FOLD_LEVEL_OTHERS};
-    struct msy_ruling_coming coming;
+        .has_invite = true, .actions = MSY_ACTIONS_ALL, .level = MSY_RULES_LEVEL_OTHERS};
+    struct msy_query_origin coming;
     struct msy_store_txn *txn = NULL;
     struct msy_ticket ticket;
     (void)state;
@@ -305,7 +306,7 @@ static void test_nobody_claims_to_have_invited_a_device(void **state)
     meet(&kits[0], &kits[2]);
     assert_int_equal(msy_store_begin(kits[0].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
     assert_int_equal(
-        msy_ruling_coming(txn, kits[0].space, msy_identity_public(kits[1].identity), &coming),
+        msy_query_origin(txn, kits[0].space, msy_identity_public(kits[1].identity), &coming),
         MESHSYNC_OK);
     msy_store_abort(txn);
     assert_memory_equal(coming.inviter, msy_identity_public(kits[0].identity), 32);

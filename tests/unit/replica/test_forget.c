@@ -26,11 +26,11 @@ static const uint8_t two[] = {2};
 
 /* Lets a step pass so many changes. */
 struct stop {
-    struct msy_replica_brake brake; /* First. */
+    struct msy_replica_limiter brake; /* First. */
     uint32_t changes;
 };
 
-static bool stop_enough(struct msy_replica_brake *brake)
+static bool stop_enough(struct msy_replica_limiter *brake)
 {
     struct stop *stop = (struct stop *)brake;
     stop->changes--;
@@ -41,7 +41,7 @@ static struct msy_replica_effect forget_step(struct kit *kit, uint64_t lsn, uint
 {
     struct stop stop = {{stop_enough}, changes};
     struct msy_replica_event event = {
-        .type = MSY_REPLICA_FORGET, .space = kit->space, .lsn = lsn, .brake = &stop.brake};
+        .type = MSY_REPLICA_COMPACT, .space = kit->space, .lsn = lsn, .limiter = &stop.brake};
     return kit_step(kit, &event);
 }
 
@@ -85,7 +85,7 @@ static const char *marks(struct kit *kit, uint64_t behind)
     for (uint64_t lsn = behind + 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK;
          lsn++) {
         assert_true(count + 1 < MARKS_MAX);
-        text[count++] = msy_record_forgotten(&record) ? 'n' : 'W';
+        text[count++] = msy_record_is_stub(&record) ? 'n' : 'W';
     }
     text[count] = 0;
     msy_store_abort(txn);

@@ -90,7 +90,7 @@ static void test_vouching(void **state)
     bool named = false;
     for (uint32_t i = 0; i < theirs.effects.count; i++) {
         const struct msy_replica_effect *effect = &theirs.effects.items[i];
-        named = named || (effect->type == MSY_REPLICA_LATER &&
+        named = named || (effect->type == MSY_REPLICA_HELD &&
                           strstr(effect->error.message, "are held until 20") != NULL);
     }
     assert_true(named);
@@ -103,7 +103,7 @@ static void test_vouching(void **state)
     msy_replica_set_time(ours.machine, 0, 0, true);
     assert_null(tick(&ours, 1000, MSY_REPLICA_AHEAD));
     assert_non_null(tick(&ours, 4000, MSY_REPLICA_AHEAD));
-    msy_replica_put_right(ours.machine);
+    msy_replica_recover_clock(ours.machine);
     assert_non_null(tick(&ours, 1000, MSY_REPLICA_ALARM));
     assert_null(tick(&ours, 1000, MSY_REPLICA_ALARM));
     kit_reopen(&ours); /* It stays so. */

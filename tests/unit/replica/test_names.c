@@ -78,7 +78,7 @@ static uint64_t owed(const struct kit *kit, const struct msy_actor *actor)
 {
     struct msy_store_txn *txn = reads(kit);
     uint64_t seq = 0;
-    assert_int_equal(msy_history_owed(txn, kit->space, actor, &seq), MESHSYNC_OK);
+    assert_int_equal(msy_history_pending(txn, kit->space, actor, &seq), MESHSYNC_OK);
     msy_store_abort(txn);
     return seq;
 }
@@ -105,7 +105,7 @@ static struct msy_replica_effect names(struct kit *kit, const struct msy_tip *be
         (void)msy_buf_append(&bytes, tips[i].hash, HASH_BYTES);
     }
     assert_int_equal(bytes.failed, MESHSYNC_OK);
-    const struct msy_replica_effect answer = say(kit, MSY_REPLICA_NAMES, msy_buf_bytes(&bytes));
+    const struct msy_replica_effect answer = say(kit, MSY_REPLICA_STUBS, msy_buf_bytes(&bytes));
     msy_buf_fini(&bytes);
     return answer;
 }
@@ -154,7 +154,7 @@ static uint64_t rests_on(struct kit *kit, const struct msy_actor *actor, struct 
     return seq;
 }
 
-static bool never_enough(struct msy_replica_brake *brake)
+static bool never_enough(struct msy_replica_limiter *brake)
 {
     (void)brake;
     return false;
@@ -164,7 +164,7 @@ static bool never_enough(struct msy_replica_brake *brake)
  * a change that killed nothing of them is not among these, wherever it lies in the sender's log. */
 static void test_names_rest_only_on_what_a_floor_has_passed(void **state)
 {
-    struct msy_replica_brake brake = {never_enough};
+    struct msy_replica_limiter brake = {never_enough};
     struct msy_buf tips;
     (void)state;
     msy_buf_init(&tips, &ours.alloc, BYTES_MAX);
@@ -174,12 +174,12 @@ static void test_names_rest_only_on_what_a_floor_has_passed(void **state)
     const struct msy_tip spent = put(&ours, "b");
     const struct msy_tip killer = put(&ours, "b");
     struct msy_replica_event forget = {
-        .type = MSY_REPLICA_FORGET, .space = ours.space, .lsn = UINT64_MAX, .brake = &brake};
+        .type = MSY_REPLICA_COMPACT, .space = ours.space, .lsn = UINT64_MAX, .limiter = &brake};
     assert_int_equal(kit_step(&ours, &forget).accepted, 1);
     (void)put(&ours, "at the floor");
     assert_int_equal(rests_on(&ours, &killer.actor, &tips), killer.seq);
 
-    assert_int_equal(say(&theirs, MSY_REPLICA_NAMES, msy_buf_bytes(&tips)).status, MESHSYNC_OK);
+    assert_int_equal(say(&theirs, MSY_REPLICA_STUBS, msy_buf_bytes(&tips)).status, MESHSYNC_OK);
     assert_int_equal(names(&theirs, &before, &spent, 1).accepted, 1);
     assert_int_equal(rests_on(&theirs, &killer.actor, &tips), killer.seq);
     assert_int_equal(rests_on(&theirs, &own.actor, &tips), 0);
@@ -274,29 +274,29 @@ static void test_malformed_events(void **state)
     memset(bytes, 0, sizeof bytes);
     memcpy(bytes, last.actor.id, 16);
     for (size_t len = 1; len < MSY_NAMES_HEAD_BYTES; len++) {
-        assert_int_equal(say(&ours, MSY_REPLICA_NAMES, msy_bytes(bytes, len)).status,
+        assert_int_equal(say(&ours, MSY_REPLICA_STUBS, msy_bytes(bytes, len)).status,
                          MESHSYNC_E_PROTOCOL);
     }
     bytes[23] = 1; /* The first change of an actor. */
     bytes[59] = 1;
-    assert_int_equal(say(&ours, MSY_REPLICA_NAMES, msy_bytes(bytes, 92)).status,
+    assert_int_equal(say(&ours, MSY_REPLICA_STUBS, msy_bytes(bytes, 92)).status,
                      MESHSYNC_E_PROTOCOL);
     bytes[23] = 2;
     memset(bytes + 56, 0xff, 4); /* More than there are. */
-    assert_int_equal(say(&ours, MSY_REPLICA_NAMES, msy_bytes(bytes, 92)).status,
+    assert_int_equal(say(&ours, MSY_REPLICA_STUBS, msy_bytes(bytes, 92)).status,
                      MESHSYNC_E_PROTOCOL);
     memset(bytes + 16, 0xff, 8); /* No number of a change. */
     memset(bytes + 56, 0, 4);
-    assert_int_equal(say(&ours, MSY_REPLICA_NAMES, msy_bytes(bytes, 60)).status,
+    assert_int_equal(say(&ours, MSY_REPLICA_STUBS, msy_bytes(bytes, 60)).status,
                      MESHSYNC_E_PROTOCOL);
     memset(bytes, 0, sizeof bytes);
     for (size_t len = 1; len < 30; len++) { /* No dot, and none of this space. */
-        assert_int_equal(say(&ours, MSY_REPLICA_DEAD, msy_bytes(bytes, len)).status,
+        assert_int_equal(say(&ours, MSY_REPLICA_SUPERSEDED, msy_bytes(bytes, len)).status,
                          MESHSYNC_E_PROTOCOL);
     }
-    assert_int_equal(say(&ours, MSY_REPLICA_SETTLED, msy_bytes(bytes, 23)).status,
+    assert_int_equal(say(&ours, MSY_REPLICA_RECONCILED, msy_bytes(bytes, 23)).status,
                      MESHSYNC_E_PROTOCOL);
-    assert_int_equal(say(&ours, MSY_REPLICA_SETTLED, msy_bytes(bytes, 48)).status, MESHSYNC_OK);
+    assert_int_equal(say(&ours, MSY_REPLICA_RECONCILED, msy_bytes(bytes, 48)).status, MESHSYNC_OK);
 }
 
 /* Whatever stands in an answer to a roll call, it is judged or refused. */
@@ -354,7 +354,8 @@ static void test_a_space_that_began_with_version_2_takes_none(void **state)
     const struct msy_tip founded = kit_create_second(&ours, msy_key_name("s"), NULL).tip;
     struct msy_tip made_up = {.actor = founded.actor, .seq = 2, .hash = {7}};
     assert_int_equal(names(&ours, &founded, &made_up, 1).status, MESHSYNC_E_PROTOCOL);
-    assert_int_equal(say(&ours, MSY_REPLICA_DEAD, msy_bytes(NULL, 0)).status, MESHSYNC_E_PROTOCOL);
+    assert_int_equal(say(&ours, MSY_REPLICA_SUPERSEDED, msy_bytes(NULL, 0)).status,
+                     MESHSYNC_E_PROTOCOL);
     kit_ticket(&ours, &ticket);
     struct msy_replica_event join = {.type = MSY_REPLICA_JOIN, .ticket = &ticket};
     const struct msy_replica_effect joined = kit_step(&theirs, &join);

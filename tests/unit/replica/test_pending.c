@@ -75,7 +75,7 @@ static void takes(uint64_t seq)
 
 static void test_causes(void **state)
 {
-    struct msy_pending_item item = item_of(MSY_PENDING_CAUSE, 1, 5);
+    struct msy_pending_item item = item_of(MSY_PENDING_DEPENDENCY, 1, 5);
     struct msy_actor actor = item.tip.actor;
     (void)state;
     add(&item);
@@ -92,7 +92,7 @@ static void test_causes(void **state)
 
 static void test_successors(void **state)
 {
-    struct msy_pending_item item = item_of(MSY_PENDING_CAUSE, 1, 5);
+    struct msy_pending_item item = item_of(MSY_PENDING_DEPENDENCY, 1, 5);
     struct msy_tip before = item.tip;
     (void)state;
     before.seq = 4;
@@ -109,7 +109,7 @@ static void test_successors(void **state)
     assert_null(msy_pending_successor(&pending, 2, &before));
     before.hash[0] = 3;
     assert_null(msy_pending_successor(&pending, 1, &before));
-    msy_pending_forget(&pending, 1);
+    msy_pending_drop_space(&pending, 1);
     assert_int_equal(pending.count, 0);
 }
 
@@ -151,7 +151,7 @@ static void test_members_and_time(void **state)
     msy_pending_members(&pending, 1);
     takes(5);
     takes(0);
-    msy_pending_forget(&pending, 1);
+    msy_pending_drop_space(&pending, 1);
     assert_int_equal(pending.count + pending.held + pending.bytes, 0);
 }
 
@@ -164,7 +164,7 @@ static void test_forgetting(void **state)
         item.until_ms = 10;
         add(&item);
     }
-    msy_pending_forget(&pending, 1);
+    msy_pending_drop_space(&pending, 1);
     assert_int_equal(pending.count, 20);
     assert_int_equal(pending.held, 5);
     msy_pending_members(&pending, 1);
@@ -175,7 +175,7 @@ static void test_forgetting(void **state)
         takes(5);
     }
     takes(0);
-    msy_pending_forget(&pending, 2);
+    msy_pending_drop_space(&pending, 2);
     assert_int_equal(pending.count + pending.bytes, 0);
 }
 
@@ -187,19 +187,19 @@ static void test_bounds(void **state)
     (void)state;
     assert_non_null(large);
     for (uint64_t seq = 2; seq < 2 * MSY_PENDING_ACTOR_BYTES_MAX / len; seq++) {
-        struct msy_pending_item item = item_of(MSY_PENDING_CAUSE, 1, seq);
+        struct msy_pending_item item = item_of(MSY_PENDING_DEPENDENCY, 1, seq);
         assert_int_equal(msy_pending_add(&pending, &item, (meshsync_bytes){large, len}),
                          MESHSYNC_OK);
     }
     assert_true(pending.bytes <= MSY_PENDING_ACTOR_BYTES_MAX);
     uint64_t dropped = pending.dropped;
     assert_true(dropped > 0);
-    struct msy_pending_item first = item_of(MSY_PENDING_CAUSE, 2, 2);
+    struct msy_pending_item first = item_of(MSY_PENDING_DEPENDENCY, 2, 2);
     assert_int_equal(msy_pending_add(&pending, &first, (meshsync_bytes){large, len}), MESHSYNC_OK);
     assert_int_equal(pending.dropped, dropped);
     for (uint8_t actor = 2; actor < ACTORS; actor++) {
         for (uint64_t seq = 3; seq < 7; seq++) {
-            struct msy_pending_item item = item_of(MSY_PENDING_CAUSE, actor, seq);
+            struct msy_pending_item item = item_of(MSY_PENDING_DEPENDENCY, actor, seq);
             assert_int_equal(msy_pending_add(&pending, &item, (meshsync_bytes){large, len}),
                              MESHSYNC_OK);
         }
@@ -207,7 +207,7 @@ static void test_bounds(void **state)
     assert_true(pending.bytes <= MSY_PENDING_BYTES_MAX);
     assert_true(pending.bytes + 2 * len > MSY_PENDING_BYTES_MAX);
     assert_true(pending.dropped > dropped);
-    msy_pending_forget(&pending, 1);
+    msy_pending_drop_space(&pending, 1);
     assert_int_equal(pending.bytes, 0);
     free(large);
 }
@@ -215,7 +215,7 @@ static void test_bounds(void **state)
 /* Without memory nothing is counted. */
 static void test_no_memory(void **state)
 {
-    struct msy_pending_item item = item_of(MSY_PENDING_CAUSE, 1, 5);
+    struct msy_pending_item item = item_of(MSY_PENDING_DEPENDENCY, 1, 5);
     (void)state;
     alloc.bytes_max = 1;
     assert_int_equal(msy_pending_add(&pending, &item, (meshsync_bytes){(const uint8_t *)"x", 1}),

@@ -72,13 +72,13 @@ static void check(const char *collection, const meshsync_scan_options *options)
     meshsync_bytes wanted[KEYS];
     uint32_t count = expect(options, wanted);
     uint32_t seen = 0;
-    struct msy_walk walk;
+    struct msy_scanner walk;
     meshsync_entry entry;
     meshsync_error error = {0};
-    assert_int_equal(msy_walk_open(&walk, &view, msy_key_name(collection), options, &error),
+    assert_int_equal(msy_scanner_open(&walk, &view, msy_key_name(collection), options, &error),
                      MESHSYNC_OK);
     meshsync_status status = MESHSYNC_OK;
-    while ((status = msy_walk_next(&walk, &entry, &error)) == MESHSYNC_OK) {
+    while ((status = msy_scanner_next(&walk, &entry, &error)) == MESHSYNC_OK) {
         uint8_t scratch[MSY_KEY_BYTES_MAX];
         meshsync_bytes rest = entry.key;
         meshsync_bytes part;
@@ -92,8 +92,8 @@ static void check(const char *collection, const meshsync_scan_options *options)
     }
     assert_int_equal(status, MESHSYNC_E_END);
     assert_int_equal(seen, count);
-    assert_int_equal(msy_walk_next(&walk, &entry, &error), MESHSYNC_E_END);
-    msy_walk_close(&walk);
+    assert_int_equal(msy_scanner_next(&walk, &entry, &error), MESHSYNC_E_END);
+    msy_scanner_close(&walk);
 }
 
 static void test_all_bounds(void **state)
@@ -124,7 +124,7 @@ static void test_all_bounds(void **state)
 static void test_long_bounds(void **state)
 {
     static char bytes[MSY_KEY_BYTES_MAX + 1];
-    struct msy_walk walk;
+    struct msy_scanner walk;
     (void)state;
     memset(bytes, 'x', sizeof bytes);
     const meshsync_bytes part = msy_bytes(bytes, sizeof bytes);
@@ -136,7 +136,7 @@ static void test_long_bounds(void **state)
             options.prefix = which == 1 ? part : options.prefix;
             options.from = which == 2 ? part : options.from;
             options.until = which == 3 ? part : options.until;
-            assert_int_equal(msy_walk_open(&walk, &view, msy_key_name("r"), &options, &error),
+            assert_int_equal(msy_scanner_open(&walk, &view, msy_key_name("r"), &options, &error),
                              MESHSYNC_E_LIMIT);
             assert_non_null(strstr(error.message, "too long"));
         }
@@ -146,14 +146,14 @@ static void test_long_bounds(void **state)
 /* A collection that was declared, but never written to, is empty; another is not there. */
 static void test_nothing_there(void **state)
 {
-    struct msy_walk walk;
+    struct msy_scanner walk;
     meshsync_entry entry;
     meshsync_error error = {0};
     (void)state;
-    assert_int_equal(msy_walk_open(&walk, &view, msy_key_name("e"), NULL, &error), MESHSYNC_OK);
-    assert_int_equal(msy_walk_next(&walk, &entry, &error), MESHSYNC_E_END);
-    msy_walk_close(&walk);
-    assert_int_equal(msy_walk_open(&walk, &view, msy_key_name("x"), NULL, &error),
+    assert_int_equal(msy_scanner_open(&walk, &view, msy_key_name("e"), NULL, &error), MESHSYNC_OK);
+    assert_int_equal(msy_scanner_next(&walk, &entry, &error), MESHSYNC_E_END);
+    msy_scanner_close(&walk);
+    assert_int_equal(msy_scanner_open(&walk, &view, msy_key_name("x"), NULL, &error),
                      MESHSYNC_E_NOT_FOUND);
     assert_true(error.message[0] != '\0');
 }

@@ -159,7 +159,7 @@ static void test_versions_of_changes(void **state)
     kit_close(&kit);
 }
 
-static bool never(struct msy_replica_brake *brake)
+static bool never(struct msy_replica_limiter *brake)
 {
     (void)brake;
     return false;
@@ -168,9 +168,9 @@ static bool never(struct msy_replica_brake *brake)
 /* How many changes a try to forget writes, if 64 KiB are worth a checkpoint. */
 static uint64_t asks(struct kit *kit)
 {
-    struct msy_replica_brake brake = {never};
+    struct msy_replica_limiter brake = {never};
     struct msy_replica_event event = {
-        .type = MSY_REPLICA_FORGET, .space = kit->space, .ask_bytes = 64 << 10, .brake = &brake};
+        .type = MSY_REPLICA_COMPACT, .space = kit->space, .ask_bytes = 64 << 10, .limiter = &brake};
     struct msy_store_txn *txn = NULL;
     uint64_t last[2] = {0};
     for (uint32_t i = 0; i < 2; i++) {

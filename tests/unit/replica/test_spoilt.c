@@ -17,7 +17,7 @@ enum { ROWS_MAX = 64, VALUE_BYTES_MAX = 4096, KEYS = 4, TICKS = 50 };
 
 static const char *const keys[KEYS] = {"a", "b", "c", "d"};
 
-static bool never_enough(struct msy_replica_brake *brake)
+static bool never_enough(struct msy_replica_limiter *brake)
 {
     (void)brake;
     return false;
@@ -33,9 +33,9 @@ static meshsync_status step(struct kit *kit, struct msy_replica_event *event)
 
 static struct msy_replica_effect forget(struct kit *kit)
 {
-    struct msy_replica_brake brake = {never_enough};
+    struct msy_replica_limiter brake = {never_enough};
     struct msy_replica_event event = {
-        .type = MSY_REPLICA_FORGET, .space = kit->space, .lsn = UINT64_MAX, .brake = &brake};
+        .type = MSY_REPLICA_COMPACT, .space = kit->space, .lsn = UINT64_MAX, .limiter = &brake};
     return kit_step(kit, &event);
 }
 
@@ -170,11 +170,11 @@ static void goes_on(struct kit *kit)
     const uint32_t before = living(kit);
     assert_int_equal(verify(kit, &error), MESHSYNC_E_STORE_CORRUPT);
     assert_non_null(strstr(error.message, "damage: "));
-    msy_store_doubt(kit->store, kit->space); /* Somebody found a leaf damaged, it seems. */
-    for (int i = 0; i < TICKS && msy_store_doubted(kit->store) != 0; i++) {
+    msy_store_flag_space(kit->store, kit->space); /* Somebody found a leaf damaged, it seems. */
+    for (int i = 0; i < TICKS && msy_store_flagged_space(kit->store) != 0; i++) {
         assert_int_equal(step(kit, &tick), MESHSYNC_OK);
     }
-    assert_int_equal(msy_store_doubted(kit->store), 0);
+    assert_int_equal(msy_store_flagged_space(kit->store), 0);
     assert_int_equal(living(kit), before);
     for (int i = 0; i < 2; i++) {
         const struct msy_replica_effect done = forget(kit);
@@ -195,10 +195,10 @@ static void test_damaged_rows(void **state)
     meshsync_error error = {0};
     (void)state;
     begin(&kit);
-    uint32_t count = add_rows(&kit, MSY_TABLE_NAMES, 0, MSY_NAME_ROW_CALLED, 0);
+    uint32_t count = add_rows(&kit, MSY_TABLE_NAMES, 0, MSY_NAME_ROW_STUBS, 0);
     assert_true(count > 0);
     count = add_rows(&kit, MSY_TABLE_NAMES, kit.space, MSY_NAME_ROW_DEAD, count);
-    count = add_rows(&kit, MSY_TABLE_SPACES, kit.space, MSY_SPACE_ROW_FLOOR, count);
+    count = add_rows(&kit, MSY_TABLE_SPACES, kit.space, MSY_SPACE_ROW_WATERMARK, count);
     count = add_rows(&kit, MSY_TABLE_SPACES, kit.space, MSY_SPACE_ROW_DEAD, count);
     assert_true(count >= 5);
     assert_int_equal(verify(&kit, &error), MESHSYNC_OK);
@@ -218,7 +218,7 @@ static void test_erased(void **state)
     (void)state;
     for (int damaged = 0; damaged < 2; damaged++) {
         begin(&kit);
-        const uint32_t count = add_rows(&kit, MSY_TABLE_NAMES, 0, MSY_NAME_ROW_CALLED, 0);
+        const uint32_t count = add_rows(&kit, MSY_TABLE_NAMES, 0, MSY_NAME_ROW_STUBS, 0);
         if (damaged != 0) {
             write_row(&kit, &rows[0], rows[0].len - 1);
         }

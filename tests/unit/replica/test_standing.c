@@ -86,8 +86,9 @@ static uint32_t delete (struct kit *kit, const char *key)
 /* The founder says what the member may do; up to `seen` all stays as it was. */
 static uint32_t appoint(int actions, uint32_t level, uint32_t seen)
 {
-    struct msy_decision decision = {
-        .out = actions == OUT, .actions = actions == OUT ? 0 : (uint32_t)actions, .level = level};
+    struct msy_decision decision = {.revokes = actions == OUT,
+                                    .actions = actions == OUT ? 0 : (uint32_t)actions,
+                                    .level = level};
     struct msy_buf items;
     struct msy_buf array;
     struct msy_buf payload;
@@ -111,7 +112,7 @@ static uint32_t appoint(int actions, uint32_t level, uint32_t seen)
 
 static uint32_t decide(int actions, uint32_t seen)
 {
-    return appoint(actions, MSY_FOLD_LEVEL_OTHERS, seen);
+    return appoint(actions, MSY_RULES_LEVEL_OTHERS, seen);
 }
 
 static struct msy_replica_effect deliver(struct kit *kit, uint32_t change)
@@ -165,7 +166,7 @@ static bool counts(struct kit *kit, uint32_t change)
     assert_int_equal(msy_history_find(txn, kit->space, &changes[change].tip.actor,
                                       changes[change].tip.seq, changes[change].tip.hash, &lsn),
                      MESHSYNC_OK);
-    assert_int_equal(msy_history_counts(txn, kit->space, lsn, &yes), MESHSYNC_OK);
+    assert_int_equal(msy_history_authorized(txn, kit->space, lsn, &yes), MESHSYNC_OK);
     msy_store_abort(txn);
     return yes;
 }

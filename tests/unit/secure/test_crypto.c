@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "secure/identity.h"
-#include "secure/verified.h"
+#include "secure/signature_cache.h"
 #include "unit/secure/secure_kit.h"
 
 static int start(void **state)
@@ -444,63 +444,63 @@ static void a_signature_is_verified_once(void **state)
     uint8_t signature[MSY_SIGN_BYTES];
     meshsync_bytes message = bytes_of("the message");
     msy_alloc_init(&alloc, NULL, NULL, 0);
-    struct msy_verified *verified = msy_verified_new(&alloc, 4);
+    struct msy_sig_cache *verified = msy_sig_cache_new(&alloc, 4);
     assert_non_null(verified);
     msy_sign_public(public_key, seed);
     msy_sign(signature, message, seed);
     seed[0] = 8;
     msy_sign_public(other_key, seed);
     for (uint32_t i = 0; i < 3; i++) {
-        assert_true(msy_verify_once(verified, signature, message, public_key));
-        assert_int_equal(msy_verified_hits(verified), i);
+        assert_true(msy_verify_cached(verified, signature, message, public_key));
+        assert_int_equal(msy_sig_cache_hits(verified), i);
     }
     for (uint32_t i = 0; i < 2; i++) { /* A refusal is not remembered as anything. */
-        assert_false(msy_verify_once(verified, signature, bytes_of("the messagf"), public_key));
-        assert_false(msy_verify_once(verified, signature, message, other_key));
+        assert_false(msy_verify_cached(verified, signature, bytes_of("the messagf"), public_key));
+        assert_false(msy_verify_cached(verified, signature, message, other_key));
         signature[40] ^= 1;
-        assert_false(msy_verify_once(verified, signature, message, public_key));
+        assert_false(msy_verify_cached(verified, signature, message, public_key));
         signature[40] ^= 1;
     }
-    assert_int_equal(msy_verified_hits(verified), 2);
+    assert_int_equal(msy_sig_cache_hits(verified), 2);
     for (uint8_t i = 0; i < 64; i++) { /* More than there are slots. */
         message = (meshsync_bytes){&i, 1};
         seed[0] = 7;
         msy_sign(signature, message, seed);
-        assert_true(msy_verify_once(verified, signature, message, public_key));
-        assert_true(msy_verify_once(verified, signature, message, public_key));
-        assert_true(msy_verify_once(NULL, signature, message, public_key));
+        assert_true(msy_verify_cached(verified, signature, message, public_key));
+        assert_true(msy_verify_cached(verified, signature, message, public_key));
+        assert_true(msy_verify_cached(NULL, signature, message, public_key));
     }
-    assert_int_equal(msy_verified_hits(verified), 66);
-    assert_int_equal(msy_verified_hits(NULL), 0);
+    assert_int_equal(msy_sig_cache_hits(verified), 66);
+    assert_int_equal(msy_sig_cache_hits(NULL), 0);
     struct msy_identity *identity = NULL;
     uint8_t form[MSY_DH_BYTES];
     uint8_t secret[MSY_DH_BYTES];
     assert_int_equal(msy_identity_new(seed, &identity, NULL), MESHSYNC_OK);
     msy_identity_dh(identity, form, secret);
     for (uint32_t i = 0; i < 2; i++) {
-        assert_true(msy_dh_public_once(verified, public_key, form));
-        assert_true(msy_dh_public_once(NULL, public_key, form));
-        assert_int_equal(msy_verified_hits(verified), 66 + i);
-        assert_false(msy_dh_public_once(verified, other_key, form));
-        assert_false(msy_dh_public_once(verified, public_key, secret));
+        assert_true(msy_dh_public_cached(verified, public_key, form));
+        assert_true(msy_dh_public_cached(NULL, public_key, form));
+        assert_int_equal(msy_sig_cache_hits(verified), 66 + i);
+        assert_false(msy_dh_public_cached(verified, other_key, form));
+        assert_false(msy_dh_public_cached(verified, public_key, secret));
     }
     /* What was just signed needs no look; what differs in a bit does, and is refused. */
     message = bytes_of("own");
     msy_sign(signature, message, seed);
-    msy_verified_note(verified, signature, message, public_key);
-    msy_verified_note(NULL, signature, message, public_key);
-    assert_true(msy_verify_once(verified, signature, message, public_key));
-    assert_int_equal(msy_verified_hits(verified), 68);
+    msy_sig_cache_note(verified, signature, message, public_key);
+    msy_sig_cache_note(NULL, signature, message, public_key);
+    assert_true(msy_verify_cached(verified, signature, message, public_key));
+    assert_int_equal(msy_sig_cache_hits(verified), 68);
     signature[40] ^= 1;
-    assert_false(msy_verify_once(verified, signature, message, public_key));
+    assert_false(msy_verify_cached(verified, signature, message, public_key));
     msy_identity_free(identity);
-    msy_verified_free(verified);
-    msy_verified_free(NULL);
+    msy_sig_cache_free(verified);
+    msy_sig_cache_free(NULL);
     assert_int_equal(alloc.bytes_used, 0);
     alloc.fail_at = 1;
-    assert_null(msy_verified_new(&alloc, 4));
+    assert_null(msy_sig_cache_new(&alloc, 4));
     alloc.fail_at = 2;
-    assert_null(msy_verified_new(&alloc, 4));
+    assert_null(msy_sig_cache_new(&alloc, 4));
     assert_int_equal(alloc.bytes_used, 0);
 }
 

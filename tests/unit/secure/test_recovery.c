@@ -10,7 +10,7 @@
 #include <ctype.h>
 #include <string.h>
 
-#include "secure/recovery.h"
+#include "secure/recovery_key.h"
 
 static uint8_t seed[MSY_SIGN_SEED_BYTES];
 static char text[MSY_RECOVERY_TEXT_BYTES];

@@ -81,7 +81,7 @@ static void test_a_decision(void **state)
     assert_true(msy_decision_read(array_of(decision, DECISION, -1, none), &read));
     assert_int_equal(read.actions, MSY_ACTIONS_ALL);
     assert_int_equal(read.level, 3);
-    assert_true(!read.out && read.own && read.has_invite && read.invite[31] == 'i');
+    assert_true(!read.revokes && read.own && read.has_invite && read.invite[31] == 'i');
     assert_int_equal(read.until_ms, 7);
     assert_int_equal(read.day_bytes, 9);
     assert_memory_equal(read.name.data, "phone", read.name.len);
@@ -101,7 +101,7 @@ static void test_a_decision(void **state)
     assert_false(msy_decision_next_part(&read.parts, &part));
     const struct element out = ELEMENT("\xc0");
     assert_true(msy_decision_read(array_of(decision, DECISION, 1, out), &read));
-    assert_true(read.out && read.actions == 0);
+    assert_true(read.revokes && read.actions == 0);
     assert_true(msy_decision_read(array_of(decision, DECISION, 8, out), &read));
     assert_false(read.has_invite);
 }
@@ -198,7 +198,7 @@ static void test_the_tips_of_a_cut(void **state)
     struct msy_buf array;
     struct msy_tip tip;
     struct msy_decision read;
-    struct msy_decision cut = {.out = true, .level = 255};
+    struct msy_decision cut = {.revokes = true, .level = 255};
     (void)state;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_buf_init(&items, &alloc, 4096);

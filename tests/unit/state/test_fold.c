@@ -13,7 +13,7 @@
 #include "laws/decisions.h"
 
 enum { F = WORLD_FOUNDER, A = 1, B = 2, C = 3, M = 4, N = 5, J = 6, R = WORLD_RECOVERY };
-enum { OTHERS = MSY_FOLD_LEVEL_OTHERS, ALL = MSY_ACTIONS_ALL, OUT = -1, NONE = WORLD_NONE };
+enum { OTHERS = MSY_RULES_LEVEL_OTHERS, ALL = MSY_ACTIONS_ALL, OUT = -1, NONE = WORLD_NONE };
 
 static struct msy_alloc alloc;
 static struct world world;
@@ -69,20 +69,20 @@ static int record(struct world_change change, enum world_type type, int key)
 
 /* What a device may do now, or at a change, where these are known with all that they follow from.
  * */
-static struct msy_fold_answer may(struct world_set known, int device, int at)
+static struct msy_rules_answer may(struct world_set known, int device, int at)
 {
     struct msy_prng prng;
     msy_prng_init(&prng, 1);
     known = world_closure(&world, &known, WORLD_ALL_RULES);
     world_fold_make(&made, &alloc, &world, &known, &prng);
-    struct msy_fold_answer answer = world_fold_may(&made, device, at);
-    msy_fold_free(made.fold);
+    struct msy_rules_answer answer = world_fold_may(&made, device, at);
+    msy_rules_free(made.fold);
     return answer;
 }
 
 static void is_in(struct world_set known, int device, uint32_t level)
 {
-    struct msy_fold_answer answer = may(known, device, WORLD_NOW);
+    struct msy_rules_answer answer = may(known, device, WORLD_NOW);
     assert_true(answer.member);
     assert_int_equal(answer.level, level);
 }
@@ -190,7 +190,7 @@ static void test_recovery(void **state)
 
 /* ---- What goes wrong without a rule ---- */
 
-static bool same(struct msy_fold_answer a, struct msy_fold_answer b)
+static bool same(struct msy_rules_answer a, struct msy_rules_answer b)
 {
     return a.member == b.member && a.actions == b.actions && a.level == b.level;
 }
@@ -275,44 +275,44 @@ static void test_who_was_put_out_does_not_let_itself_in(void **state)
 
 static void test_an_invitation_that_ends(void **state)
 {
-    const struct msy_fold_chain chains[] = {{.device = 0, .before = MSY_FOLD_NONE},
-                                            {.device = 1, .before = MSY_FOLD_NONE},
-                                            {.device = 2, .before = MSY_FOLD_NONE}};
-    const struct msy_fold_record records[] = {
-        {.type = MSY_FOLD_MEMBER, .at = {1, 1}, .time_ms = 10},
-        {.type = MSY_FOLD_MEMBER, .at = {2, 1}, .time_ms = 11},
-        {.type = MSY_FOLD_INVITATION, .at = {0, 1}, .actions = ALL, .time_ms = 10}};
-    const struct msy_fold_input input = {.chains = chains,
-                                         .chains_count = 3,
-                                         .records = records,
-                                         .records_count = 3,
-                                         .devices_count = 3,
-                                         .keys_count = 1,
-                                         .recovery = MSY_FOLD_NONE};
-    struct msy_fold *fold = NULL;
+    const struct msy_rules_chain chains[] = {{.device = 0, .before = MSY_RULES_NONE},
+                                             {.device = 1, .before = MSY_RULES_NONE},
+                                             {.device = 2, .before = MSY_RULES_NONE}};
+    const struct msy_rules_record records[] = {
+        {.type = MSY_RULES_MEMBER, .at = {1, 1}, .time_ms = 10},
+        {.type = MSY_RULES_MEMBER, .at = {2, 1}, .time_ms = 11},
+        {.type = MSY_RULES_INVITATION, .at = {0, 1}, .actions = ALL, .time_ms = 10}};
+    const struct msy_rules_input input = {.chains = chains,
+                                          .chains_count = 3,
+                                          .records = records,
+                                          .records_count = 3,
+                                          .devices_count = 3,
+                                          .keys_count = 1,
+                                          .recovery = MSY_RULES_NONE};
+    struct msy_rules *fold = NULL;
     (void)state;
-    assert_int_equal(msy_fold_new(&alloc, &input, &fold), MESHSYNC_OK);
-    assert_true(msy_fold_may(fold, 1, NULL).member);
-    assert_false(msy_fold_may(fold, 2, NULL).member);
-    msy_fold_free(fold);
+    assert_int_equal(msy_rules_new(&alloc, &input, &fold), MESHSYNC_OK);
+    assert_true(msy_rules_may(fold, 1, NULL).member);
+    assert_false(msy_rules_may(fold, 2, NULL).member);
+    msy_rules_free(fold);
 }
 
 static void test_indexes_out_of_range(void **state)
 {
-    const struct msy_fold_place nowhere = {.chain = 9, .seq = 1};
+    const struct msy_rules_position nowhere = {.chain = 9, .seq = 1};
     const uint32_t nothing = 9;
     (void)state;
     for (int i = 0; i < 11; i++) {
-        struct msy_fold *fold = NULL;
-        struct msy_fold_chain chains[] = {{.device = 0, .before = MSY_FOLD_NONE},
-                                          {.device = 0, .before = 0, .before_seq = 1}};
-        struct msy_fold_record record = {.type = MSY_FOLD_DECISION, .subject = 1, .level = 255};
-        struct msy_fold_input input = {.chains = chains,
-                                       .chains_count = 2,
-                                       .records = &record,
-                                       .records_count = 1,
-                                       .devices_count = 2,
-                                       .recovery = MSY_FOLD_NONE};
+        struct msy_rules *fold = NULL;
+        struct msy_rules_chain chains[] = {{.device = 0, .before = MSY_RULES_NONE},
+                                           {.device = 0, .before = 0, .before_seq = 1}};
+        struct msy_rules_record record = {.type = MSY_RULES_DECISION, .subject = 1, .level = 255};
+        struct msy_rules_input input = {.chains = chains,
+                                        .chains_count = 2,
+                                        .records = &record,
+                                        .records_count = 1,
+                                        .devices_count = 2,
+                                        .recovery = MSY_RULES_NONE};
         switch (i) {
         case 0: input.founder = 2; break;
         case 1: input.recovery = 2; break;
@@ -321,33 +321,33 @@ static void test_indexes_out_of_range(void **state)
         case 10: chains[1].device = 1; break; /* Two devices have no history in common. */
         case 4: record.at = nowhere; break;
         case 5: record.subject = 2; break;
-        case 6: record.type = MSY_FOLD_MEMBER; break;
+        case 6: record.type = MSY_RULES_MEMBER; break;
         case 7: record.from = &nowhere, record.from_count = 1; break;
         case 8: record.kills = &nothing, record.kills_count = 1; break;
         default: break;
         }
-        assert_int_equal(msy_fold_new(&alloc, &input, &fold),
+        assert_int_equal(msy_rules_new(&alloc, &input, &fold),
                          i == 9 ? MESHSYNC_OK : MESHSYNC_E_INVALID);
-        msy_fold_free(fold);
+        msy_rules_free(fold);
     }
 }
 
 static void test_no_memory(void **state)
 {
-    const struct msy_fold_chain chain = {.device = 0, .before = MSY_FOLD_NONE};
-    const struct msy_fold_input input = {
-        .chains = &chain, .chains_count = 1, .devices_count = 1, .recovery = MSY_FOLD_NONE};
+    const struct msy_rules_chain chain = {.device = 0, .before = MSY_RULES_NONE};
+    const struct msy_rules_input input = {
+        .chains = &chain, .chains_count = 1, .devices_count = 1, .recovery = MSY_RULES_NONE};
     meshsync_status status = MESHSYNC_E_NO_MEMORY;
     size_t bytes = 0;
     (void)state;
     while (status == MESHSYNC_E_NO_MEMORY) { /* Each of its allocations fails once. */
         struct msy_alloc little;
-        struct msy_fold *fold = NULL;
+        struct msy_rules *fold = NULL;
         bytes += 8;
         msy_alloc_init(&little, NULL, NULL, bytes);
-        status = msy_fold_new(&little, &input, &fold);
+        status = msy_rules_new(&little, &input, &fold);
         assert_true((status == MESHSYNC_OK) == (fold != NULL));
-        msy_fold_free(fold);
+        msy_rules_free(fold);
         assert_int_equal(little.bytes_used, 0);
     }
     assert_int_equal(status, MESHSYNC_OK);

@@ -19,7 +19,7 @@
 #include "unit/replica/replica_kit.h"
 #include "wire/msgpack_check.h"
 
-enum { F = 0, A = 1, B = 2, R = 3, KITS = 4, OTHERS = MSY_FOLD_LEVEL_OTHERS, OUT = -1 };
+enum { F = 0, A = 1, B = 2, R = 3, KITS = 4, OTHERS = MSY_RULES_LEVEL_OTHERS, OUT = -1 };
 
 static struct kit kits[KITS];
 static struct msy_ticket ticket;
@@ -80,8 +80,9 @@ static void put_array(struct kit *kit, const char *word, const uint8_t name[32],
 static void decide(int by, int about, int actions, uint32_t level, bool keeps)
 {
     struct kit *kit = &kits[by];
-    struct msy_decision decision = {
-        .out = actions == OUT, .actions = actions == OUT ? 0 : (uint32_t)actions, .level = level};
+    struct msy_decision decision = {.revokes = actions == OUT,
+                                    .actions = actions == OUT ? 0 : (uint32_t)actions,
+                                    .level = level};
     struct msy_store_txn *txn = NULL;
     struct msy_vector vector;
     struct msy_tip tips[KITS];
@@ -129,12 +130,12 @@ static struct msy_tip last_of(int device)
     return tip;
 }
 
-static struct msy_judge *judge_of(int node)
+static struct msy_perms *judge_of(int node)
 {
-    struct msy_judge *judge = NULL;
+    struct msy_perms *judge = NULL;
     struct msy_store_txn *txn = NULL;
     assert_int_equal(msy_store_begin(kits[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_judge_new(&kits[node].alloc, txn, kits[node].space, NULL, NULL, &judge),
+    assert_int_equal(msy_perms_new(&kits[node].alloc, txn, kits[node].space, NULL, NULL, &judge),
                      MESHSYNC_OK);
     msy_store_abort(txn);
     return judge;
@@ -164,9 +165,9 @@ static void all_say(int device, bool member, enum msy_access_why why)
 
 static bool counted(int node, int device, struct msy_tip tip)
 {
-    struct msy_judge *judge = judge_of(node);
-    bool member = msy_judge_at(judge, key(device), &tip.actor, tip.seq).member;
-    msy_judge_free(judge);
+    struct msy_perms *judge = judge_of(node);
+    bool member = msy_perms_at(judge, key(device), &tip.actor, tip.seq).member;
+    msy_perms_free(judge);
     return member;
 }
 
@@ -301,7 +302,7 @@ static void test_a_removed_inviter(void **state)
 {
     struct msy_ticket theirs;
     struct msy_store_txn *txn = NULL;
-    struct msy_judges judges;
+    struct msy_perms_cache judges;
     struct kit late;
     uint8_t proof[64];
     uint8_t invite[32];
@@ -316,11 +317,11 @@ static void test_a_removed_inviter(void **state)
                                          .invite = invite,
                                          .proof = proof,
                                          .at_ms = kits[F].now_ms};
-    msy_judges_init(&judges, &kits[F].alloc, NULL);
+    msy_perms_cache_init(&judges, &kits[F].alloc, NULL);
     for (int removed = 0; removed <= 1; removed++) {
         bool may = false;
         assert_int_equal(msy_store_begin(kits[F].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-        assert_int_equal(msy_judges_may_join(&judges, txn, kits[F].space, &claim, &may),
+        assert_int_equal(msy_perms_cache_may_join(&judges, txn, kits[F].space, &claim, &may),
                          MESHSYNC_OK);
         assert_int_equal(may, removed == 0);
         msy_store_abort(txn);
@@ -331,12 +332,12 @@ static void test_a_removed_inviter(void **state)
     assert_int_equal(kit_bring(&kits[F], &late).accepted, 1);
     struct msy_access access;
     assert_int_equal(msy_store_begin(kits[F].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_judges_may(&judges, txn, kits[F].space, claim.device, &access),
+    assert_int_equal(msy_perms_cache_may(&judges, txn, kits[F].space, claim.device, &access),
                      MESHSYNC_OK);
     msy_store_abort(txn);
     assert_false(access.member);
     assert_int_equal(access.why, MSY_ACCESS_CLOSED);
-    msy_judges_fini(&judges);
+    msy_perms_cache_fini(&judges);
     kit_close(&late);
     end();
 }
@@ -364,11 +365,11 @@ static void test_invitations_of_version_2(void **state)
         struct msy_replica_event event = {.type = MSY_REPLICA_JOIN, .ticket = &theirs};
         reader.space = kit_step(&reader, &event).space;
         assert_int_equal(kit_bring(&kits[F], &reader).accepted, late == 0);
-        struct msy_judge *judge = judge_of(F);
-        struct msy_fold_answer answer = msy_judge_now(judge, msy_identity_public(reader.identity));
+        struct msy_perms *judge = judge_of(F);
+        struct msy_rules_answer answer = msy_perms_now(judge, msy_identity_public(reader.identity));
         assert_int_equal(answer.member, late == 0);
         assert_int_equal(answer.actions, late == 0 ? MSY_ACTION_READ : 0);
-        msy_judge_free(judge);
+        msy_perms_free(judge);
         kit_close(&reader);
     }
     end();
@@ -378,33 +379,33 @@ static void test_invitations_of_version_2(void **state)
 static void test_a_later_judge_checks_no_proof_again(void **state)
 {
     struct msy_store_txn *txn = NULL;
-    struct msy_judge *later = NULL;
-    struct msy_judge *fresh = NULL;
+    struct msy_perms *later = NULL;
+    struct msy_perms *fresh = NULL;
     (void)state;
     begin();
     struct kit *kit = &kits[F];
-    struct msy_judge *earlier = judge_of(F);
-    struct msy_verified *verified = msy_verified_new(&kit->alloc, 1024);
+    struct msy_perms *earlier = judge_of(F);
+    struct msy_sig_cache *verified = msy_sig_cache_new(&kit->alloc, 1024);
     decide(F, A, OUT, OTHERS, true);
     assert_int_equal(msy_store_begin(kit->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_judge_new(&kit->alloc, txn, kit->space, verified, NULL, &fresh),
+    assert_int_equal(msy_perms_new(&kit->alloc, txn, kit->space, verified, NULL, &fresh),
                      MESHSYNC_OK);
-    assert_int_equal(msy_judge_new(&kit->alloc, txn, kit->space, verified, earlier, &later),
+    assert_int_equal(msy_perms_new(&kit->alloc, txn, kit->space, verified, earlier, &later),
                      MESHSYNC_OK);
-    assert_int_equal(msy_verified_hits(verified), 0);
+    assert_int_equal(msy_sig_cache_hits(verified), 0);
     for (int i = 0; i < KITS; i++) {
-        assert_true(msy_judge_same(later, fresh, key(i)));
-        assert_int_equal(msy_judge_now(later, key(i)).member, i != A);
+        assert_true(msy_perms_same(later, fresh, key(i)));
+        assert_int_equal(msy_perms_now(later, key(i)).member, i != A);
     }
-    msy_judge_free(fresh);
-    assert_int_equal(msy_judge_new(&kit->alloc, txn, kit->space, verified, NULL, &fresh),
+    msy_perms_free(fresh);
+    assert_int_equal(msy_perms_new(&kit->alloc, txn, kit->space, verified, NULL, &fresh),
                      MESHSYNC_OK);
-    assert_true(msy_verified_hits(verified) > 0);
+    assert_true(msy_sig_cache_hits(verified) > 0);
     msy_store_abort(txn);
-    msy_judge_free(fresh);
-    msy_judge_free(later);
-    msy_judge_free(earlier);
-    msy_verified_free(verified);
+    msy_perms_free(fresh);
+    msy_perms_free(later);
+    msy_perms_free(earlier);
+    msy_sig_cache_free(verified);
     end();
 }
 
@@ -413,7 +414,7 @@ static void test_a_later_judge_checks_no_proof_again(void **state)
 static void test_a_judge_is_of_its_own_transaction(void **state)
 {
     struct msy_store_txn *old = NULL;
-    struct msy_judge *judge = NULL;
+    struct msy_perms *judge = NULL;
     (void)state;
     begin();
     struct kit *kit = &kits[F];
@@ -421,15 +422,15 @@ static void test_a_judge_is_of_its_own_transaction(void **state)
     decide(F, A, MSY_ACTION_READ, OTHERS, true);
     assert_int_equal(msy_store_memory_clone(kit->store, &copy), MESHSYNC_OK);
     decide(F, A, OUT, OTHERS, true);
-    struct msy_judge *newer = judge_of(F);
-    assert_false(msy_judge_now(newer, key(A)).member);
+    struct msy_perms *newer = judge_of(F);
+    assert_false(msy_perms_now(newer, key(A)).member);
     assert_int_equal(msy_store_begin(copy, MSY_TXN_READ, &old), MESHSYNC_OK);
-    assert_int_equal(msy_judge_new(&kit->alloc, old, kit->space, NULL, newer, &judge), MESHSYNC_OK);
-    assert_int_equal(msy_judge_now(judge, key(A)).actions, MSY_ACTION_READ);
+    assert_int_equal(msy_perms_new(&kit->alloc, old, kit->space, NULL, newer, &judge), MESHSYNC_OK);
+    assert_int_equal(msy_perms_now(judge, key(A)).actions, MSY_ACTION_READ);
     msy_store_abort(old);
     msy_store_close(copy);
-    msy_judge_free(judge);
-    msy_judge_free(newer);
+    msy_perms_free(judge);
+    msy_perms_free(newer);
     end();
 }
 

@@ -217,7 +217,7 @@ static void snapshots_are_what_was_there(void **state)
             begin_anew(world);
         }
     }
-    msy_memtable_give(world->memtable);
+    msy_memtable_release(world->memtable);
     assert_int_equal(world->alloc.bytes_used, 0);
     free(world);
 }
@@ -250,14 +250,14 @@ static void memory_is_kept_given_back_and_missed(void **state)
     struct msy_memtable *share = msy_memtable_share(memtable);
     assert_false(msy_memtable_reset(memtable, memtable));
     assert_true(msy_memtable_get(share, msy_memtable_committed(share), row.table, row.key, &found));
-    msy_memtable_give(share);
+    msy_memtable_release(share);
     assert_true(msy_memtable_reset(memtable, memtable));
     assert_int_equal(alloc.bytes_used, full); /* For those that come next. */
     assert_false(msy_memtable_get(memtable, MSY_MEMTABLE_NEWEST, row.table, row.key, &found));
     msy_memtable_trim(memtable);
     assert_int_equal(alloc.bytes_used, empty);
-    msy_memtable_give(memtable);
-    msy_memtable_give(NULL);
+    msy_memtable_release(memtable);
+    msy_memtable_release(NULL);
     assert_int_equal(alloc.bytes_used, 0);
 }
 
@@ -357,7 +357,7 @@ static void readers_see_whole_transactions(void **state)
         assert_int_equal(readers[i].last, COMMITS_COUNT);
     }
     assert_true(good);
-    msy_memtable_give(memtable);
+    msy_memtable_release(memtable);
     assert_int_equal(alloc.bytes_used, 0);
 }
 

@@ -12,7 +12,7 @@
 #include "peer/channel.h"
 #include "peer/machine.h"
 #include "sync/compare.h"
-#include "sync/compare_holds.h"
+#include "sync/compare_acks.h"
 #include "unit/mesh/rig.h"
 
 static struct rig rig;
@@ -98,7 +98,7 @@ static void equal_replicas_need_a_digest(void **state)
         assert_int_equal(stats.clocks_equal, 1);
         assert_int_equal(stats.clocks_asked, 0);
         assert_true(stats.clock_bytes_out > 0 && stats.clock_bytes_out <= CLOCK_TARGET_BYTES);
-        assert_true(channel_of(i)->told);
+        assert_true(channel_of(i)->vector_known);
     }
     assert_true(rig_settle(&rig, 1000));
 
@@ -143,7 +143,7 @@ static void another_change_of_the_same_number_is_another_digest(void **state)
     for (uint32_t i = 0; i < 2; i++) {
         assert_int_equal(stats_of(i).clocks_equal, 0);
         assert_int_equal(stats_of(i).clocks_swapped, 1);
-        assert_true(channel_of(i)->told);
+        assert_true(channel_of(i)->vector_known);
     }
     rig_close(&rig);
 }
@@ -198,7 +198,7 @@ static void notes_may_come_before_the_vector(void **state)
     assert_true(channel->compare->learn.state == MSY_LEARN_ASKED && channel->durable.count == 1);
     assert_int_equal(channel->durable.tips[0].seq, tip.seq);
     rig_run(&rig, 30);
-    assert_true(channel->told && channel->durable.count == 2);
+    assert_true(channel->vector_known && channel->durable.count == 2);
     assert_true(rig_settle(&rig, 10000));
     assert_true(rig_same(&rig, 0, 1));
     assert_int_equal(rig.nodes[0].alarms + rig.nodes[1].alarms, 0);
@@ -217,7 +217,7 @@ static void nodes_without_digests_are_told_as_before(void **state)
         assert_true(rig_settle(&rig, 5000));
         for (uint32_t i = 0; i < 2; i++) {
             assert_int_equal(stats_of(i).clocks_equal + stats_of(i).clocks_asked, 0);
-            assert_true(channel_of(i)->told);
+            assert_true(channel_of(i)->vector_known);
         }
         rig_put(&rig, 0, "c", "2");
         rig_put(&rig, 1, "d", "3");
@@ -262,7 +262,7 @@ static void who_asks_again_is_not_answered_again(void **state)
     open_two();
     meet_again();
     msy_buf_init(&buf, &rig.alloc, 1 << 20);
-    const uint64_t ask[2] = {channel_of(1)->ours, MSY_CLOCK_RUNG_VECTOR};
+    const uint64_t ask[2] = {channel_of(1)->ours, MSY_ASK_LEVEL_VECTOR};
     for (uint32_t i = 0; i < 1000; i++) {
         assert_int_equal(msy_message_put_numbers(&buf, MSY_MESSAGE_ASK, ask, 2), MESHSYNC_OK);
     }
@@ -293,7 +293,7 @@ static void digests_after_the_first_are_skipped(void **state)
     uint64_t before = stats_of(0).clock_bytes_out;
     say(1, &buf);
     assert_int_equal(stats_of(0).clock_bytes_out, before);
-    assert_true(channel_of(0)->told);
+    assert_true(channel_of(0)->vector_known);
     assert_int_equal(rig_sessions(&rig, 0), 1);
     msy_buf_fini(&buf);
     rig_close(&rig);
@@ -309,7 +309,7 @@ static void digests_are_for_who_offered_them(void **state)
         open_two();
         rig.nodes[1].lacks = MSY_FEATURE_CLOCK;
         meet_again();
-        const uint64_t ask[2] = {channel_of(1)->ours, MSY_CLOCK_RUNG_VECTOR};
+        const uint64_t ask[2] = {channel_of(1)->ours, MSY_ASK_LEVEL_VECTOR};
         msy_buf_init(&buf, &rig.alloc, 1 << 20);
         assert_int_equal(which == 0 ? msy_message_put_clock(&buf, channel_of(1)->ours, digest)
                                     : msy_message_put_numbers(&buf, MSY_MESSAGE_ASK, ask, 2),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Shows what leads from each state of learning what a peer holds to each other one, as drawn in
- * lib/sync/compare_moves.c. Each row of the table is an arrow; an arrow without a row, or a row
+ * lib/sync/compare_states.c. Each row of the table is an arrow; an arrow without a row, or a row
  * that no arrow allows, fails. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -86,7 +86,7 @@ static void shows_another_of_few(uint32_t peer)
 static void speaks_of_no_vector(uint32_t peer)
 {
     static const uint8_t digest[MSY_CLOCK_BYTES] = {9};
-    static const uint8_t all[MSY_BASE_NAME_BYTES] = {0};
+    static const uint8_t all[MSY_BASE_ID_BYTES] = {0};
     const struct msy_since since = {
         .channel = channel_of(peer)->ours, .digest = digest, .all = {all, sizeof all}};
     assert_int_equal(msy_message_put_since(&link_of(peer)->plain, &since), MESHSYNC_OK);
@@ -114,14 +114,14 @@ static void sends_symbols_after_a_part(uint32_t peer)
 {
     msy_learn_move(channel_of(1 - peer), MSY_LEARN_NEW);
     sends_symbols_in_vain(peer);
-    msy_learn_move(channel_of(1 - peer), MSY_LEARN_COMES);
+    msy_learn_move(channel_of(1 - peer), MSY_LEARN_PARTIAL);
 }
 
 /* Nothing: time passes. */
 static void is_silent(uint32_t peer)
 {
     channel_of(1 - peer)->compare->learn.waiting_ms = 0;
-    link_of(1 - peer)->beat_at_ms = 0;
+    link_of(1 - peer)->heartbeat_at_ms = 0;
     rig.nodes[1 - peer].mesh->links_at_ms = 0;
 }
 
@@ -159,30 +159,30 @@ static const struct arrow {
     {MSY_LEARN_NEW, MSY_LEARN_WAITS, shows_another_digest, DIALLED},
     {MSY_LEARN_NEW, MSY_LEARN_SEEKS, speaks_of_no_vector, ACCEPTED},
     {MSY_LEARN_NEW, MSY_LEARN_ASKED, shows_another_of_few, ACCEPTED},
-    {MSY_LEARN_NEW, MSY_LEARN_COMES, tells_a_part, ACCEPTED},
+    {MSY_LEARN_NEW, MSY_LEARN_PARTIAL, tells_a_part, ACCEPTED},
     {MSY_LEARN_NEW, MSY_LEARN_KNOWN, shows_our_digest, ACCEPTED},
     {MSY_LEARN_SINCE, MSY_LEARN_NEW, leaves_the_space, ACCEPTED},
     {MSY_LEARN_SINCE, MSY_LEARN_WAITS, shows_another_digest, DIALLED},
     {MSY_LEARN_SINCE, MSY_LEARN_SEEKS, shows_another_digest, ACCEPTED},
     {MSY_LEARN_SINCE, MSY_LEARN_ASKED, shows_another_of_few, ACCEPTED},
-    {MSY_LEARN_SINCE, MSY_LEARN_COMES, tells_a_part, ACCEPTED},
+    {MSY_LEARN_SINCE, MSY_LEARN_PARTIAL, tells_a_part, ACCEPTED},
     {MSY_LEARN_SINCE, MSY_LEARN_KNOWN, tells_its_vector, ACCEPTED},
     {MSY_LEARN_WAITS, MSY_LEARN_NEW, leaves_the_space, DIALLED},
     {MSY_LEARN_WAITS, MSY_LEARN_SINCE, shows_another_digest, DIALLED},
     {MSY_LEARN_WAITS, MSY_LEARN_SEEKS, speaks_of_no_vector, ACCEPTED},
     {MSY_LEARN_WAITS, MSY_LEARN_ASKED, is_silent, DIALLED},
-    {MSY_LEARN_WAITS, MSY_LEARN_COMES, tells_a_part, DIALLED},
+    {MSY_LEARN_WAITS, MSY_LEARN_PARTIAL, tells_a_part, DIALLED},
     {MSY_LEARN_WAITS, MSY_LEARN_KNOWN, shows_our_digest, DIALLED},
     {MSY_LEARN_SEEKS, MSY_LEARN_NEW, leaves_the_space, ACCEPTED},
     {MSY_LEARN_SEEKS, MSY_LEARN_ASKED, sends_symbols_in_vain, ACCEPTED},
-    {MSY_LEARN_SEEKS, MSY_LEARN_COMES, tells_a_part, ACCEPTED},
+    {MSY_LEARN_SEEKS, MSY_LEARN_PARTIAL, tells_a_part, ACCEPTED},
     {MSY_LEARN_SEEKS, MSY_LEARN_KNOWN, tells_its_vector, ACCEPTED},
     {MSY_LEARN_ASKED, MSY_LEARN_NEW, leaves_the_space, ACCEPTED},
-    {MSY_LEARN_ASKED, MSY_LEARN_COMES, tells_a_part, ACCEPTED},
+    {MSY_LEARN_ASKED, MSY_LEARN_PARTIAL, tells_a_part, ACCEPTED},
     {MSY_LEARN_ASKED, MSY_LEARN_KNOWN, tells_its_vector, ACCEPTED},
-    {MSY_LEARN_COMES, MSY_LEARN_NEW, leaves_the_space, ACCEPTED},
-    {MSY_LEARN_COMES, MSY_LEARN_ASKED, sends_symbols_after_a_part, ACCEPTED},
-    {MSY_LEARN_COMES, MSY_LEARN_KNOWN, tells_its_vector, ACCEPTED},
+    {MSY_LEARN_PARTIAL, MSY_LEARN_NEW, leaves_the_space, ACCEPTED},
+    {MSY_LEARN_PARTIAL, MSY_LEARN_ASKED, sends_symbols_after_a_part, ACCEPTED},
+    {MSY_LEARN_PARTIAL, MSY_LEARN_KNOWN, tells_its_vector, ACCEPTED},
     {MSY_LEARN_KNOWN, MSY_LEARN_NEW, leaves_the_space, ACCEPTED},
     {MSY_LEARN_KNOWN, MSY_LEARN_ASKED, has_another_vector, ACCEPTED},
 };
@@ -287,7 +287,7 @@ static void every_state_ends_in_knowing(void **state)
         }
         assert_true(rig_settle(&rig, 10000));
         assert_true(rig_same(&rig, 0, 1));
-        assert_true(channel_of(ACCEPTED)->told && channel_of(DIALLED)->told);
+        assert_true(channel_of(ACCEPTED)->vector_known && channel_of(DIALLED)->vector_known);
         rig_close(&rig);
     }
 }

@@ -16,7 +16,7 @@
 #include "peer/space.h"
 #include "presence/state.h"
 #include "sync/compare.h"
-#include "sync/compare_holds.h"
+#include "sync/compare_acks.h"
 #include "sync/compare_since.h"
 #include "sync/fetch.h"
 #include "tries.h"
@@ -123,7 +123,7 @@ static void check_known(void)
         struct msy_mesh_space *space =
             msy_space_find(rig.nodes[1 - i].mesh, rig.nodes[1 - i].space);
         assert_int_equal(msy_space_vector(rig.nodes[1 - i].mesh, NULL, space), MESHSYNC_OK);
-        assert_true(channel->told);
+        assert_true(channel->vector_known);
         assert_int_equal(channel->compare->learn.state, MSY_LEARN_KNOWN);
         assert_int_equal(channel->durable.count, space->vector.count);
         for (uint32_t t = 0; t < space->vector.count; t++) {
@@ -131,7 +131,7 @@ static void check_known(void)
             const struct msy_tip *true_one = &space->vector.tips[t];
             assert_true(msy_actor_equal(&told->actor, &true_one->actor));
             assert_int_equal(told->seq, true_one->seq);
-            assert_true(msy_tip_nameless(told) ||
+            assert_true(msy_tip_lacks_hash(told) ||
                         memcmp(told->hash, true_one->hash, MSY_TIP_PREFIX_BYTES) == 0);
         }
     }
@@ -303,7 +303,7 @@ static void another_change_of_that_number_is_found(void **state)
     memset(channel_of(1)->durable.tips[0].hash, 0, sizeof tip->hash);
     write_for(0, 1);
     rig_run(&rig, REST_MS);
-    assert_true(channel->told && !channel->compare->learn.assumed);
+    assert_true(channel->vector_known && !channel->compare->learn.assumed);
     assert_int_equal(channel->durable.tips[0].hash[0], 0x77);
     assert_int_equal(rig_sessions(&rig, 0), 1);
     rig_close(&rig);
@@ -372,15 +372,15 @@ static void nonsense_leads_to_the_next_rung(void **state)
     static const uint8_t digest[MSY_CLOCK_BYTES] = {9};
     (void)state;
     for (uint32_t lie = 0; lie < 4; lie++) {
-        uint8_t all[MSY_BASE_NAME_BYTES + 8] = {0};
+        uint8_t all[MSY_BASE_ID_BYTES + 8] = {0};
         open_writers(1);
         rig.nodes[1].lacks = lie == 3 ? MSY_FEATURE_SINCE : 0;
         put_tips(3);
         struct msy_channel *channel = channel_of(0);
         struct msy_since since = {
-            .channel = channel_of(1)->ours, .digest = digest, .all = {all, MSY_BASE_NAME_BYTES}};
+            .channel = channel_of(1)->ours, .digest = digest, .all = {all, MSY_BASE_ID_BYTES}};
         if (lie == 1) { /* An entry without its growth. */
-            all[MSY_BASE_NAME_BYTES] = 1;
+            all[MSY_BASE_ID_BYTES] = 1;
             since.all.len += 1;
         }
         if (lie == 2) { /* A new entry that ends too soon. */
@@ -390,7 +390,7 @@ static void nonsense_leads_to_the_next_rung(void **state)
         say_since(1, &since);
         rig_run(&rig, 10);
         if (lie == 0) { /* No vector that we know: it is asked for, and told. */
-            assert_true(channel->told);
+            assert_true(channel->vector_known);
             assert_int_equal(stats_of(0).clocks_asked, 1);
             check_known();
         } else {
@@ -509,8 +509,8 @@ static void only_what_the_other_cannot_know_is_said(void **state)
     print_message("nothing new: %llu bytes of a session\n", (unsigned long long)bytes[2]);
     assert_int_equal(bytes[0], bytes[2] + 2 * SAVED);
     assert_int_equal(bytes[1], bytes[2] + 2 * SAVED);
-    assert_int_equal(pushed[0], pushed[2] + MSY_CHANGE_START_BYTES);
-    assert_int_equal(pushed[1], pushed[2] + MSY_CHANGE_START_BYTES);
+    assert_int_equal(pushed[0], pushed[2] + MSY_CHANGE_PREFIX_BYTES);
+    assert_int_equal(pushed[1], pushed[2] + MSY_CHANGE_PREFIX_BYTES);
 }
 
 /* Who has two peers gets what it lacks from one of them. */

@@ -76,7 +76,7 @@ static uint64_t mended(uint32_t node)
 {
     struct msy_replica_stats stats;
     msy_replica_get_stats(rig.nodes[node].replica, &stats);
-    return stats.records_mended;
+    return stats.records_repaired;
 }
 
 static bool is_same(const struct copy *a, const struct copy *b)
@@ -221,7 +221,7 @@ static void an_earlier_version_is_not_asked(void **state)
     rig_run(&rig, WAIT_MS);
     assert_int_equal(read_record(0, 5), MESHSYNC_E_STORE_CORRUPT);
     msy_mesh_get_stats(rig.nodes[0].mesh, &stats);
-    assert_int_equal(stats.mends_asked, 0);
+    assert_int_equal(stats.repairs_requested, 0);
     assert_int_equal(rig_sessions(&rig, 0), 1);
     rig.nodes[1].lacks = 0;
     rig_restart(&rig, 1);
@@ -271,12 +271,12 @@ static void who_breaks_the_rules_is_sent_away(void **state)
             MESHSYNC_OK);
         uint32_t went = rig.nodes[0].went;
         if (which == 0) { /* The answer must have been asked for, too. */
-            rig.nodes[1].mesh->links[0]->fetch->mending = true;
+            rig.nodes[1].mesh->links[0]->fetch->repairing = true;
         }
         say(1, &buf);
         assert_int_equal(rig.nodes[0].went, which == 0 ? went : went + 1);
         if (which == 0) {
-            assert_false(rig.nodes[1].mesh->links[0]->fetch->mending);
+            assert_false(rig.nodes[1].mesh->links[0]->fetch->repairing);
         } else {
             assert_int_equal(rig.nodes[0].went_status, MESHSYNC_E_PROTOCOL);
         }
@@ -300,7 +300,7 @@ static void another_change_is_a_breach(void **state)
     rig.latency_ms = 500; /* So that this answer overtakes the true one. */
     (void)read_record(0, 7);
     struct msy_mesh_stats stats = {0};
-    while (stats.mends_asked == 0) {
+    while (stats.repairs_requested == 0) {
         rig_run(&rig, 10);
         msy_mesh_get_stats(rig.nodes[0].mesh, &stats);
     }
@@ -383,7 +383,7 @@ static void only_the_very_change_is_written(void **state)
 /* Cuts the first row of names. */
 static void spoil_names(uint32_t node)
 {
-    uint8_t prefix[5] = {0, 0, 0, 0, MSY_NAME_ROW_CALLED};
+    uint8_t prefix[5] = {0, 0, 0, 0, MSY_NAME_ROW_STUBS};
     uint8_t key[MSY_KEY_BYTES_MAX];
     size_t key_len = 0;
     struct copy copy = {.len = 0};

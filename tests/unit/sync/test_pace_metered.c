@@ -14,7 +14,7 @@
 
 #include "peer/machine.h"
 #include "sync/pace.h"
-#include "sync/pace_link.h"
+#include "sync/pace_batching.h"
 #include "sync/pace_metered.h"
 #include "sync/pace_round.h"
 #include "unit/mesh/rig.h"

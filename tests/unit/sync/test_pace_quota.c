@@ -42,7 +42,7 @@ static void hours_open_and_close(void **state)
         }
     }
     assert_int_equal(msy_quota_wait_ms(&quota, 23 * HOUR_MS - 1), 1);
-    assert_int_equal(msy_quota_wait_ms(&quota, 12 * HOUR_MS), MSY_QUOTA_LOOK_MS);
+    assert_int_equal(msy_quota_wait_ms(&quota, 12 * HOUR_MS), MSY_QUOTA_CHECK_MS);
 }
 
 static void a_day_has_its_bytes(void **state)
@@ -59,9 +59,9 @@ static void a_day_has_its_bytes(void **state)
     /* The clock is set back: the day was spent, and stays so. */
     assert_int_equal(msy_quota_state(&quota, 9 * DAY_MS), MESHSYNC_PAUSED_DAY);
     /* What was packed to less counts as less. */
-    msy_quota_give_back(&quota, 5500);
+    msy_quota_refund(&quota, 5500);
     assert_int_equal(msy_quota_state(&quota, 10 * DAY_MS), MESHSYNC_PAUSED_NOT);
-    msy_quota_give_back(&quota, UINT64_MAX);
+    msy_quota_refund(&quota, UINT64_MAX);
     assert_int_equal(quota.spent_bytes, 0);
     msy_quota_spend(&quota, 1000, 12 * DAY_MS);
     assert_int_equal(msy_quota_state(&quota, 12 * DAY_MS), MESHSYNC_PAUSED_DAY);
@@ -114,7 +114,7 @@ static void nothing_goes_outside_of_the_hours(void **state)
     assert_true(rig_settle(&rig, HOUR_MS / 2));
     assert_true(rig_same(&rig, 0, 1));
     assert_int_equal(stats_of(0).paused, MESHSYNC_PAUSED_NOT);
-    assert_in_range(rig.now_ms, opens_ms, opens_ms + MSY_QUOTA_LOOK_MS + 10000);
+    assert_in_range(rig.now_ms, opens_ms, opens_ms + MSY_QUOTA_CHECK_MS + 10000);
     /* What is new goes at once while it may; afterwards it is noted only. */
     rig_put(&rig, 0, "a", "in time");
     assert_true(rig_settle(&rig, 5000));

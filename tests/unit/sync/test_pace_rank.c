@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "peer/machine.h"
-#include "sync/pace_rank.h"
+#include "sync/pace_priority.h"
 #include "sync/serve.h"
 #include "unit/mesh/rig.h"
 
@@ -115,7 +115,7 @@ static uint64_t urgent_behind_bulk(bool ranked)
     (void)printf("urgent after %llu ms, then %llu changes were missing\n",
                  (unsigned long long)waited_ms, (unsigned long long)lacks);
     assert_true(ranked ? lacks > VALUES / 2 : lacks < VALUES / 10);
-    assert_int_equal(stats_of(0).lifts > 0, ranked);
+    assert_int_equal(stats_of(0).priority_scans > 0, ranked);
     for (uint32_t i = 0; i < SETTLE_MS / 100 && !rig_same(&rig, 0, 3); i++) {
         rig_run(&rig, 100);
     }

@@ -47,13 +47,13 @@ static void debt_is_paid_back(void **state)
     msy_rate_spend(&rate, 800); /* 300 more than there were. */
     assert_false(msy_rate_may(&rate, MSY_RATE_BULK, 0));
     assert_true(msy_rate_may(&rate, MSY_RATE_LIVE, 0));
-    assert_int_equal(msy_rate_at_ms(&rate, 0), 300 + MSY_RATE_REST_MS);
+    assert_int_equal(msy_rate_at_ms(&rate, 0), 300 + MSY_RATE_BATCH_MS);
     assert_false(msy_rate_may(&rate, MSY_RATE_BULK, 300));
     assert_true(msy_rate_may(&rate, MSY_RATE_BULK, 301));
     msy_rate_spend(&rate, 501);
     assert_false(msy_rate_may(&rate, MSY_RATE_LIVE, 301));
     assert_true(msy_rate_may(&rate, MSY_RATE_LIVE, 302));
-    msy_rate_give_back(&rate, 10000); /* Never more than a burst. */
+    msy_rate_refund(&rate, 10000); /* Never more than a burst. */
     msy_rate_spend(&rate, 500);
     assert_false(msy_rate_may(&rate, MSY_RATE_BULK, 302));
     assert_true(msy_rate_may(&rate, MSY_RATE_BULK, UINT64_MAX));

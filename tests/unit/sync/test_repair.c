@@ -45,7 +45,7 @@ static uint64_t mended(uint32_t node)
 {
     struct msy_replica_stats stats;
     msy_replica_get_stats(rig.nodes[node].replica, &stats);
-    return stats.state_mended;
+    return stats.state_repaired;
 }
 
 /* The last leaf goes, or the last digest is another, and no checksum tells. */

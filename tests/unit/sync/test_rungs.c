@@ -123,7 +123,7 @@ static void check_known(void)
         struct msy_mesh_space *space =
             msy_space_find(rig.nodes[1 - i].mesh, rig.nodes[1 - i].space);
         assert_int_equal(msy_space_vector(rig.nodes[1 - i].mesh, NULL, space), MESHSYNC_OK);
-        assert_true(channel->told);
+        assert_true(channel->vector_known);
         assert_int_equal(channel->compare->learn.state, MSY_LEARN_KNOWN);
         assert_null(channel->compare->learn.seeking);
         assert_null(channel->compare->show.sketching);
@@ -422,10 +422,10 @@ static void what_is_noted_meanwhile_is_kept(void **state)
         const struct msy_channel *reader = channel_of(1 - writer);
         const struct msy_tip *noted = msy_vector_get(&reader->durable, &tip.actor);
         assert_true(noted != NULL && noted->seq == tip.seq);
-        for (uint32_t i = 0; i < 20 && !reader->told; i++) {
+        for (uint32_t i = 0; i < 20 && !reader->vector_known; i++) {
             rig_run(&rig, 20); /* A sketch may take another round trip. */
         }
-        assert_true(reader->told);
+        assert_true(reader->vector_known);
         noted = msy_vector_get(&reader->durable, &tip.actor);
         assert_true(noted != NULL && noted->seq == tip.seq);
         assert_true(rig_settle(&rig, 10000));
@@ -512,7 +512,7 @@ static void one_comparison_may_follow_another(void **state)
     say_seek(1, 0, 8);
     say(1);
     rig_run(&rig, 10);
-    msy_show_move(channel_of(0), MSY_SHOW_DIGEST);
+    msy_advertise_move(channel_of(0), MSY_SHOW_DIGEST);
     say_seek(1, 8, 8);
     say(1);
     rig_run(&rig, 10);
@@ -609,7 +609,7 @@ static void lies_are_not_taken_for_a_vector(void **state)
         assert_int_equal(msy_message_put_swap(&said, &swap), MESHSYNC_OK);
         say(0);
         rig_run(&rig, 21);
-        assert_false(channel_of(1)->told);
+        assert_false(channel_of(1)->vector_known);
         assert_int_equal(channel_of(1)->compare->learn.state, MSY_LEARN_ASKED);
         assert_int_equal(stats_of(1).clocks_asked, 1);
         rig_run(&rig, 200);
@@ -666,7 +666,7 @@ static void nobody_waits_for_ever(void **state)
     for (uint32_t i = 0; i < 10; i++) {
         rig_run(&rig, 1000);
     }
-    assert_true(channel_of(1)->told);
+    assert_true(channel_of(1)->vector_known);
     assert_int_equal(stats_of(1).clocks_asked, 1);
     close_said();
 }

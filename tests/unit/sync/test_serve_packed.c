@@ -12,7 +12,7 @@
 #include "peer/channel.h"
 #include "peer/machine.h"
 #include "sync/serve.h"
-#include "sync/serve_packed.h"
+#include "sync/serve_compress.h"
 #include "sync/sync.h"
 #include "unit/mesh/rig.h"
 
@@ -85,16 +85,16 @@ static void streams_are_given_back(void **state)
 {
     (void)state;
     (void)catch_up(0);
-    assert_non_null(channel_of(0)->serve->press);
-    assert_non_null(channel_of(1)->serve->unpress);
-    assert_int_equal(link_of(0)->serve->presses_count, 1);
+    assert_non_null(channel_of(0)->serve->compressor);
+    assert_non_null(channel_of(1)->serve->decompressor);
+    assert_int_equal(link_of(0)->serve->compressors_count, 1);
     rig_put(&rig, 0, "small", "change"); /* The same stream. */
     assert_true(rig_settle(&rig, SETTLE_MS));
     rig_run(&rig, REST_MS);
-    assert_null(channel_of(0)->serve->press);
-    assert_null(channel_of(1)->serve->unpress);
-    assert_int_equal(link_of(0)->serve->presses_count, 0);
-    assert_int_equal(link_of(1)->serve->unpresses_count, 0);
+    assert_null(channel_of(0)->serve->compressor);
+    assert_null(channel_of(1)->serve->decompressor);
+    assert_int_equal(link_of(0)->serve->compressors_count, 0);
+    assert_int_equal(link_of(1)->serve->decompressors_count, 0);
     uint64_t before = stats_of(0).packed_bytes_in;
     rig_put_large(&rig, 0, "again", VALUE_BYTES);
     assert_true(rig_settle(&rig, SETTLE_MS));
@@ -107,27 +107,27 @@ static void streams_are_given_back(void **state)
 
 static meshsync_status give(const uint8_t *content, size_t len)
 {
-    return msy_sync_subject.message[MSY_MESSAGE_PACKED](rig.nodes[1].mesh, link_of(1),
-                                                        (meshsync_bytes){content, len});
+    return msy_sync_subsystem.message[MSY_MESSAGE_PACKED](rig.nodes[1].mesh, link_of(1),
+                                                          (meshsync_bytes){content, len});
 }
 
 /* The unit of a message of so many bytes, behind the number of a channel. */
 static size_t unit_of(uint8_t flags, uint32_t inner, size_t len, uint8_t *out, size_t room)
 {
     static uint8_t message[1 << 16];
-    struct msy_press *press = NULL;
+    struct msy_compressor *press = NULL;
     struct msy_buf unit;
     assert_true(len <= sizeof message);
     memset(message, 0, sizeof message);
     message[0] = flags;
     msy_put_be32(message + 1, inner);
     msy_buf_init(&unit, &rig.alloc, room);
-    assert_int_equal(msy_press_new(&rig.alloc, 1, &press), MESHSYNC_OK);
-    assert_int_equal(msy_press_put(press, (meshsync_bytes){message, len}, &unit), MESHSYNC_OK);
+    assert_int_equal(msy_compress_new(&rig.alloc, 1, &press), MESHSYNC_OK);
+    assert_int_equal(msy_compress_put(press, (meshsync_bytes){message, len}, &unit), MESHSYNC_OK);
     msy_put_be32(out, channel_of(1)->theirs);
     memcpy(out + 4, unit.data, unit.len);
     size_t n = unit.len + 4;
-    msy_press_free(press);
+    msy_compress_free(press);
     msy_buf_fini(&unit);
     return n;
 }
@@ -154,21 +154,21 @@ static void hostile_units_are_refused(void **state)
     assert_int_equal(give(bytes, 10), MESHSYNC_E_PROTOCOL);
     size_t n = unit_of(0, number + 1, 1000, bytes, sizeof bytes - 4);
     assert_int_equal(give(bytes, n), MESHSYNC_E_PROTOCOL);
-    msy_pack_forget(link_of(1), channel_of(1));
+    msy_pack_free(link_of(1), channel_of(1));
     n = unit_of(MSY_CHANGES_INTRODUCTION, number, 1000, bytes, sizeof bytes - 4);
     assert_int_equal(give(bytes, n), MESHSYNC_E_PROTOCOL);
-    msy_pack_forget(link_of(1), channel_of(1));
+    msy_pack_free(link_of(1), channel_of(1));
     n = unit_of(0, number, 1000, bytes, sizeof bytes - 4);
     assert_int_equal(give(bytes, n - 1), MESHSYNC_E_PROTOCOL); /* Cut. */
     assert_int_equal(give(bytes, n), MESHSYNC_E_PROTOCOL);     /* Its stream is broken. */
-    msy_pack_forget(link_of(1), channel_of(1));
+    msy_pack_free(link_of(1), channel_of(1));
     bytes[5] ^= 0x40; /* It says another length. */
     assert_int_equal(give(bytes, n), MESHSYNC_E_PROTOCOL);
-    msy_pack_forget(link_of(1), channel_of(1));
-    link_of(1)->serve->unpresses_count = MSY_PACK_STREAMS_MAX;
+    msy_pack_free(link_of(1), channel_of(1));
+    link_of(1)->serve->decompressors_count = MSY_PACK_STREAMS_MAX;
     n = unit_of(0, number, 1000, bytes, sizeof bytes - 4);
     assert_int_equal(give(bytes, n), MESHSYNC_E_PROTOCOL);
-    link_of(1)->serve->unpresses_count = 0;
+    link_of(1)->serve->decompressors_count = 0;
     rig_close(&rig);
 }
 

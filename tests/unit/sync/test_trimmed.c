@@ -80,8 +80,8 @@ static uint64_t find(uint32_t node, const char *text)
 static uint64_t past_of(uint32_t node)
 {
     struct msy_store_txn *txn = begin(node, MSY_TXN_READ);
-    struct msy_floor floor;
-    assert_int_equal(msy_floor_read(txn, rig.nodes[node].space, &floor), MESHSYNC_OK);
+    struct msy_watermark floor;
+    assert_int_equal(msy_watermark_read(txn, rig.nodes[node].space, &floor), MESHSYNC_OK);
     msy_store_abort(txn);
     return floor.past;
 }
@@ -227,7 +227,7 @@ static void replace(uint32_t node, uint64_t lsn, struct msy_buf *value, bool sea
 {
     uint8_t key[8];
     struct msy_store_txn *txn = begin(node, MSY_TXN_WRITE);
-    assert_int_equal(msy_record_seal(value, sealed ? lsn : 0), MESHSYNC_OK);
+    assert_int_equal(msy_record_add_checksum(value, sealed ? lsn : 0), MESHSYNC_OK);
     assert_int_equal(
         msy_store_put(txn, MSY_TABLE_LOG, msy_key_log(key, lsn), msy_buf_bytes(value), MSY_PUT_ANY),
         MESHSYNC_OK);
@@ -238,7 +238,7 @@ static void replace(uint32_t node, uint64_t lsn, struct msy_buf *value, bool sea
 /* A member with a changed program blanks a value that nobody erased. flags: of its record. */
 static void withhold(uint8_t flags)
 {
-    const uint8_t forms[KEYS] = {[3] = MSY_OP_BLANK};
+    const uint8_t forms[KEYS] = {[3] = MSY_OP_REDACTED};
     struct msy_change change;
     struct msy_record record;
     struct msy_buf value;
@@ -341,7 +341,7 @@ static void take_k3_for_dead(uint32_t node)
     len = msy_key_state(bytes + 14, space, collection, msy_bytes(path, len)).len;
     bytes[12] = 0;
     bytes[13] = (uint8_t)len;
-    struct msy_replica_event event = {.type = MSY_REPLICA_DEAD, .bytes = {bytes, 14 + len}};
+    struct msy_replica_event event = {.type = MSY_REPLICA_SUPERSEDED, .bytes = {bytes, 14 + len}};
     rig_tell(&rig, node, &event);
 }
 
@@ -384,9 +384,8 @@ static void spoil(uint32_t node, const char *text)
     struct msy_buf value;
     msy_buf_init(&value, &rig.alloc, RECORD_BYTES_MAX);
     assert_int_equal(msy_history_record(txn, lsn, &record), MESHSYNC_OK);
-    assert_int_equal(
-        msy_buf_append(&value, record.all.data, record.all.len - MSY_RECORD_SEAL_BYTES),
-        MESHSYNC_OK);
+    assert_int_equal(msy_buf_append(&value, record.all.data, record.all.len - MSY_RECORD_CRC_BYTES),
+                     MESHSYNC_OK);
     msy_store_abort(txn);
     replace(node, lsn, &value, false);
     txn = begin(node, MSY_TXN_READ);

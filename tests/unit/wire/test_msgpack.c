@@ -15,7 +15,7 @@
 #include "base/entropy.h"
 #include "base/limits.h"
 #include "unit/vectors_folder.h"
-#include "wire/msgpack_pack.h"
+#include "wire/msgpack_canonicalize.h"
 
 enum { BYTES_MAX = 4096, ROUNDS = 200000 };
 

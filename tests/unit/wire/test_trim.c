@@ -80,7 +80,7 @@ static void build(uint32_t count, const char *const *names, uint32_t names_count
     msy_buf_reset(&hashes);
     assert_int_equal(msy_builder_finish(&builder, &header, &seal, &built, NULL), MESHSYNC_OK);
     assert_int_equal(msy_change_parse(&trimmed, full.bytes, NULL), MESHSYNC_OK);
-    memset(forms, MSY_OP_WHOLE, count);
+    memset(forms, MSY_OP_INTACT, count);
 }
 
 /* Trims what is left once more, as forms says. */
@@ -110,9 +110,9 @@ static void check_ops(void)
         const size_t at = (size_t)i * MSY_CHANGE_HASH_BYTES;
         assert_int_equal(op->form, forms[i]);
         assert_int_equal(op->collection, full.ops[i].collection);
-        assert_int_equal(holds(trimmed.bytes, full.ops[i].payload), forms[i] == MSY_OP_WHOLE);
-        assert_int_equal(op->kind, forms[i] == MSY_OP_WHOLE ? MSY_OP_VALUE : MSY_OP_ERASE);
-        if (forms[i] != MSY_OP_GONE) {
+        assert_int_equal(holds(trimmed.bytes, full.ops[i].payload), forms[i] == MSY_OP_INTACT);
+        assert_int_equal(op->kind, forms[i] == MSY_OP_INTACT ? MSY_OP_VALUE : MSY_OP_ERASE);
+        if (forms[i] != MSY_OP_DROPPED) {
             assert_memory_equal(again.data + at, hashes.data + at, MSY_CHANGE_HASH_BYTES);
             assert_true(msy_bytes_equal(op->path, full.ops[i].path));
         }
@@ -122,9 +122,9 @@ static void check_ops(void)
 static void draw_forms(uint32_t blank_percent, uint32_t gone_percent)
 {
     for (uint32_t i = 0; i < full.ops_count; i++) {
-        const uint8_t form = draw(100) < gone_percent    ? MSY_OP_GONE
-                             : draw(100) < blank_percent ? MSY_OP_BLANK
-                                                         : MSY_OP_WHOLE;
+        const uint8_t form = draw(100) < gone_percent    ? MSY_OP_DROPPED
+                             : draw(100) < blank_percent ? MSY_OP_REDACTED
+                                                         : MSY_OP_INTACT;
         forms[i] = form > forms[i] ? form : forms[i];
     }
 }
@@ -138,13 +138,14 @@ static void test_the_root_stays(void **state)
         build(1 + draw(1 + draw(OPS_DRAWN_MAX)), names, 1 + draw(2) * draw(3), 0);
         for (uint32_t step = 0; step < 3; step++) {
             draw_forms(draw(2) * draw(20), draw(3) == 0 ? draw(2) : draw(101));
-            erased = erased || memchr(forms, MSY_OP_BLANK, full.ops_count) != NULL;
+            erased = erased || memchr(forms, MSY_OP_REDACTED, full.ops_count) != NULL;
             assert_true(is_it(msy_buf_bytes(trim())));
             assert_int_equal(msy_msgpack_check(trimmed.body_bytes), trimmed.body_bytes.len);
             assert_int_equal(holds(trimmed.bytes, msy_bytes(secret, sizeof secret)), !erased);
             assert_int_equal(msy_change_form_of(trimmed.body_bytes),
-                             memchr(forms, MSY_OP_GONE, full.ops_count) != NULL ? MSY_FORM_PARTIAL
-                                                                                : MSY_FORM_BLANKED);
+                             memchr(forms, MSY_OP_DROPPED, full.ops_count) != NULL
+                                 ? MSY_FORM_PARTIAL
+                                 : MSY_FORM_REDACTED);
             check_ops();
         }
     }
@@ -156,8 +157,8 @@ static void test_one_op_of_many_is_small(void **state)
     static const char *const names[] = {"a"};
     (void)state;
     build(1024, names, 1, 100);
-    memset(forms, MSY_OP_GONE, full.ops_count);
-    forms[700] = MSY_OP_WHOLE;
+    memset(forms, MSY_OP_DROPPED, full.ops_count);
+    forms[700] = MSY_OP_INTACT;
     assert_true(is_it(msy_buf_bytes(trim())));
     assert_int_equal(trimmed.subtrees.len, 10 * MSY_CHANGE_HASH_BYTES);
     assert_in_range(trimmed.bytes.len, 1024, 1024 + 800);
@@ -168,7 +169,7 @@ static void test_the_largest_change_can_be_erased_in(void **state)
     static const char *const names[] = {"a"};
     (void)state;
     build(MSY_CHANGE_OPS_MAX, names, 1, 110);
-    forms[5] = MSY_OP_BLANK;
+    forms[5] = MSY_OP_REDACTED;
     assert_true(is_it(msy_buf_bytes(trim())));
     assert_true(trimmed.bytes.len > MSY_CHANGE_FULL_BYTES_MAX);
 }
@@ -177,7 +178,7 @@ static void test_control_records_are_never_trimmed(void **state)
 {
     static const char *const names[] = {""};
     (void)state;
-    for (uint8_t form = MSY_OP_BLANK; form <= MSY_OP_GONE; form++) {
+    for (uint8_t form = MSY_OP_REDACTED; form <= MSY_OP_DROPPED; form++) {
         build(2, names, 1, 0);
         forms[1] = form;
         assert_false(is_it(msy_buf_bytes(trim())));

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Adds the reason why this device is not admitted to a space to warnings and timeout errors. */
+#include "admission_warnings.h"
+
+#include <stdio.h>
+
+#include "commands.h"
+
+void warn_if_not_admitted(struct cli_context *ctx, meshsync_space *space)
+{
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    if (meshsync_space_refusal(space, &refusal, NULL) == MESHSYNC_OK &&
+        refusal.reason != MESHSYNC_REFUSAL_NONE) {
+        cli_warn(ctx, "%s", refusal.message);
+    }
+}
+
+void warn_if_write_stays_local(struct cli_context *ctx)
+{
+    const struct cli_args *args = &ctx->args;
+    const cli_handler handler = ctx->command->handler;
+    const bool local = handler == cmd_space_leave || handler == cmd_space_compact;
+    const bool reads = (ctx->command->flags & CLI_WRITES) == 0 ||
+                       cli_given(args, CLI_OPT_DRY_RUN) || cli_given(args, CLI_OPT_INVITES) ||
+                       (handler == cmd_tag && cmd_tag_reads(args)) ||
+                       (handler == cmd_erase && args->argc == 1);
+    if (ctx->space != NULL && !local && !reads) {
+        warn_if_not_admitted(ctx, ctx->space);
+    }
+}
+
+const char *explain_timeout(meshsync_space *space, const char *text,
+                            char message[TIMEOUT_MESSAGE_BYTES])
+{
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    const bool known = meshsync_space_refusal(space, &refusal, NULL) == MESHSYNC_OK &&
+                       refusal.reason != MESHSYNC_REFUSAL_NONE;
+    (void)snprintf(message, TIMEOUT_MESSAGE_BYTES, "%s%s%s", text, known ? "; " : "",
+                   known ? refusal.message : "");
+    return message;
+}

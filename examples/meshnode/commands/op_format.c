@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Converts log operations to the operation names and JSON members that 'txn' accepts. */
+#include "commands/op_format.h"
+
+const char *op_name(const struct shown_op *op)
+{
+    uint8_t part[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    const bool fields = meshsync_entry_part(op->key, 1, part, &len) == MESHSYNC_OK;
+    switch (op->event) {
+    case MESHSYNC_EVENT_PUT: return op->type == MESHSYNC_MAP ? "mset" : "put";
+    case MESHSYNC_EVENT_ADD: return "incr";
+    case MESHSYNC_EVENT_SET_ADD: return "add";
+    case MESHSYNC_EVENT_TOUCH: return "touch";
+    case MESHSYNC_EVENT_ERASED: return "erased";
+    case MESHSYNC_EVENT_DELETE:
+    case MESHSYNC_EVENT_CLEAR:
+        if (!fields) {
+            return "del";
+        }
+        return op->type == MESHSYNC_SET ? "remove" : "mdel";
+    case MESHSYNC_EVENT_RESET: return "del";
+    }
+    return "other";
+}
+
+static bool op_set_content(json_t *line, const struct shown_op *op)
+{
+    bool element = op->event == MESHSYNC_EVENT_SET_ADD || op->type == MESHSYNC_SET;
+    json_t *parts = json_of_parts(op->key, 1);
+    bool good = parts != NULL;
+    if (good && json_array_size(parts) > 0) {
+        good = element ? json_object_set(line, "value", json_array_get(parts, 0)) == 0
+                       : json_object_set(line, "field", parts) == 0;
+    }
+    json_decref(parts);
+    if (op->event == MESHSYNC_EVENT_PUT) {
+        return good && json_set_value(line, op->value);
+    }
+    if (op->event == MESHSYNC_EVENT_ADD) {
+        return good && json_put(line, "delta", json_of_i64(op->value->integer));
+    }
+    return good;
+}
+
+bool op_set(json_t *line, const struct shown_op *op)
+{
+    return json_put(line, "op", json_string(op_name(op))) &&
+           json_put(line, "key", json_of_part(op->key, 0)) && op_set_content(line, op);
+}

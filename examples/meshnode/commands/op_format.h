@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Formats log operations for 'watch' and 'history', using the operation names of 'txn'. */
+#ifndef MESHNODE_COMMANDS_OP_FORMAT_H
+#define MESHNODE_COMMANDS_OP_FORMAT_H
+
+#include "values/values.h"
+
+/* An operation to print. All pointers are borrowed. */
+struct shown_op {
+    meshsync_bytes key; /* Encoded path. */
+    const meshsync_value *value;
+    int32_t event; /* enum meshsync_event_type. */
+    int32_t type;  /* enum meshsync_collection_type, or 0 if unknown. */
+};
+/* Returns the operation's name, such as "put" or "incr". */
+const char *op_name(const struct shown_op *op);
+/* Adds "op", "key" and the operation's other members to line. Returns false if out of memory. */
+bool op_set(json_t *line, const struct shown_op *op);
+
+#endif

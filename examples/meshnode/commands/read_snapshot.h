@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Snapshot access and output formatting shared by the read commands and 'export'. */
+#ifndef MESHNODE_COMMANDS_READ_SNAPSHOT_H
+#define MESHNODE_COMMANDS_READ_SNAPSHOT_H
+
+#include "values/values.h"
+
+/* Values of meshsync_entry.kind. */
+enum entry_kind { ENTRY_VALUE = 0, ENTRY_COUNTER = 1, ENTRY_ELEMENT = 2, ENTRY_CONTAINER = 3 };
+
+/* An open snapshot of a space. */
+struct reading {
+    struct cli_context *ctx;
+    meshsync_space *space;
+    meshsync_snapshot *snapshot; /* Owned. */
+    meshsync_error error;
+};
+/* Looks up the space and opens a snapshot of its current state, or of the version given by --at.
+ * Call reading_close() even after a failure. */
+int reading_open(struct reading *reading, struct cli_context *ctx, const char *space);
+void reading_close(struct reading *reading);
+/* Reports a failed library call and returns the exit code. */
+int reading_fail(struct reading *reading, meshsync_status status);
+
+/* Returns the expiry time of the last value read in Unix milliseconds, or 0 if it does not
+ * expire. */
+uint64_t reading_expiry(struct reading *reading);
+/* Adds "due_ms" to line if the last value read expires. Returns false if out of memory. */
+bool reading_set_expiry(struct reading *reading, json_t *line);
+/* Returns the siblings of the last entry read as a JSON array. On failure, returns NULL and sets
+ * *status. */
+json_t *reading_siblings(struct reading *reading, uint32_t count, meshsync_status *status);
+/* Adds "value", "conflict", "siblings" and "context" to line. On failure, returns false and sets
+ * *status. */
+bool reading_set_entry(struct reading *reading, json_t *line, const meshsync_entry *entry,
+                       meshsync_status *status);
+/* Prints the siblings as text, one per line. */
+meshsync_status reading_print_siblings(struct reading *reading, uint32_t count);
+
+/* Returns all fields under a path as nested objects. If a field has both a value and nested fields
+ * because of concurrent writes, the value appears under the empty name. Sets *conflicts to the
+ * number of leaves with several values. On failure, returns NULL and sets *status. */
+json_t *reading_nested(struct reading *reading, const char *collection, const meshsync_path *path,
+                       uint64_t *conflicts, meshsync_status *status);
+
+#endif

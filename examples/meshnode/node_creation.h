@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Rolls back the creation of a node if the command that created it fails. */
+#ifndef MESHNODE_NODE_CREATION_H
+#define MESHNODE_NODE_CREATION_H
+
+#include "cli.h"
+
+/* Opens ctx->node with options that allow creating it, and records which files are new. */
+meshsync_status creation_open(struct cli_context *ctx, const meshsync_options *options,
+                              meshsync_error *error);
+/* Removes the files that creation_open() created, unless the node has a space by now. Call this
+ * after closing ctx->node. */
+void creation_undo(const struct cli_context *ctx);
+
+#endif

@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Rules for combining options. An option that cannot apply is rejected if ignoring it would give a
+ * wrong result, and causes a warning otherwise. These rules look only at the command line; handlers
+ * perform the checks that depend on stored data. */
+#include <string.h>
+
+#include "admission_warnings.h"
+#include "commands.h"
+#include "streams.h"
+
+#define OPT(name) CLI_BIT(CLI_OPT_##name)
+#define TICKET_OPTIONS (OPT(EXPIRES) | OPT(ROLE) | OPT(USES) | OPT(MINE))
+
+enum rule_verdict { RULE_REFUSE, RULE_WARN, RULE_QUIET /* Ignored without a warning. */ };
+
+/* A rule is violated if one of its `options` is given and all of its other conditions hold. */
+struct rule {
+    enum rule_verdict verdict;
+    cli_options options;
+    cli_options with;    /* Condition: one of these is given. 0 disables the condition. */
+    cli_options without; /* Condition: none of these is given. */
+    bool (*when)(const struct cli_context *ctx, const char *text); /* Optional condition. */
+    const char *message; /* Printed after the option's name. */
+};
+
+static bool rule_has(const struct cli_context *ctx, enum cli_option option, const char *value)
+{
+    const char *text = cli_text(&ctx->args, option);
+    return text != NULL && strcmp(text, value) == 0;
+}
+
+static bool rule_empty(const struct cli_context *ctx, const char *text)
+{
+    (void)ctx;
+    return text[0] == '\0';
+}
+
+static bool rule_zero(const struct cli_context *ctx, const char *text)
+{
+    uint64_t bytes = 0;
+    (void)ctx;
+    return parse_bytes(text, &bytes) && bytes == 0;
+}
+
+/* Only a client of the control socket can send -d to a running node. */
+static bool rule_other_node(const struct cli_context *ctx, const char *text)
+{
+    return ctx->running && !cli_same_file(text, ctx->dir);
+}
+
+static bool rule_demo(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return ctx->command->handler == cmd_demo;
+}
+
+static bool rule_import(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return ctx->command->handler == cmd_import;
+}
+
+static bool rule_not_strict(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return !rule_has(ctx, CLI_OPT_SPACE_VERSION, "2");
+}
+
+/* Programs written for releases 0.1 and 0.2 rely on a silent '--json --ack queued --timeout'. */
+static bool rule_no_peers_awaited(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return (ctx->command->options & OPT(ACK)) != 0 &&
+           (!cli_given(&ctx->args, CLI_OPT_ACK) || rule_has(ctx, CLI_OPT_ACK, "durable") ||
+            (rule_has(ctx, CLI_OPT_ACK, "queued") && !ctx->json));
+}
+
+static bool rule_queued(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return rule_has(ctx, CLI_OPT_ACK, "queued");
+}
+
+static const struct rule rules[] = {
+    {RULE_REFUSE, OPT(DIR), 0, 0, rule_empty, "is empty: specify the data directory"},
+    {RULE_REFUSE, OPT(DIR), 0, 0, rule_other_node,
+     "is not the data directory of this node: use the control socket in that directory"},
+    {RULE_WARN, OPT(DIR), 0, 0, rule_demo, "has no effect: the demo uses a temporary directory"},
+
+    {RULE_REFUSE, OPT(ROUTER), 0, OPT(MAP_PORTS), NULL, "needs --map-ports"},
+    {RULE_REFUSE, OPT(LAN_GROUP), 0, OPT(LAN), NULL, "needs --lan"},
+    {RULE_WARN, OPT(MAP_PORTS), 0, OPT(LISTEN), NULL, "has no port to map without --listen"},
+    {RULE_WARN, OPT(BURST), 0, OPT(RATE) | OPT(PEER_RATE), NULL,
+     "has no effect without --rate or --peer-rate"},
+    {RULE_WARN, OPT(RATE) | OPT(PEER_RATE) | OPT(BURST) | OPT(DAY_BYTES), 0, 0, rule_zero,
+     "0 has no effect: it is the same as omitting the option"},
+
+    {RULE_WARN, OPT(COMPACTABLE), 0, 0, rule_not_strict,
+     "has no effect without --version 2: every other space is compactable"},
+    {RULE_WARN, OPT(UPGRADE_ANYWAY) | OPT(WHY), OPT(DRY_RUN), 0, NULL,
+     "has no effect in a dry run"},
+    {RULE_REFUSE, TICKET_OPTIONS, OPT(INVITES) | OPT(WITHDRAW), 0, NULL,
+     "applies only to a new ticket: omit it with --list and --withdraw"},
+    {RULE_REFUSE, OPT(WITHDRAW), OPT(INVITES), 0, NULL,
+     "cannot be combined with --list: run two commands"},
+
+    {RULE_REFUSE, OPT(PEERS), OPT(AGREED), 0, rule_zero,
+     "0 cannot be combined with --agreed: give 1 or more, or omit --agreed"},
+    {RULE_WARN, OPT(VERSION), 0, 0, rule_empty, "is empty: there is no version to wait for"},
+
+    {RULE_REFUSE, OPT(IF_ABSENT), OPT(CONTEXT) | OPT(IF_CONTEXT), 0, NULL,
+     "cannot be combined with --context or --if-context: give one condition"},
+    {RULE_REFUSE, OPT(CONTEXT), OPT(IF_CONTEXT), 0, NULL,
+     "cannot be combined with --if-context: give one condition"},
+    {RULE_REFUSE, OPT(MSGPACK), OPT(JSON_VALUE), 0, NULL,
+     "cannot be combined with --json-value: give one format"},
+    {RULE_REFUSE, OPT(MSGPACK), 0, OPT(FILE), NULL, "needs --file"},
+    {RULE_REFUSE, OPT(VALUE_TYPE), 0, OPT(JSON_VALUE), NULL, "needs --json-value"},
+    {RULE_WARN, OPT(MASS), 0, 0, rule_import, "has no effect: no guard refuses an import"},
+    {RULE_WARN, OPT(TIMEOUT), 0, 0, rule_no_peers_awaited,
+     "has no effect without --ack K: only the wait for peers has a time limit"},
+    {RULE_QUIET, OPT(TIMEOUT), 0, 0, rule_queued, NULL},
+};
+
+static cli_options rules_given(const struct cli_args *args)
+{
+    cli_options given = 0;
+    for (int i = 0; i < args->given_count; i++) {
+        given |= CLI_BIT(args->given[i].option);
+    }
+    return given;
+}
+
+static bool rule_broken(const struct cli_context *ctx, const struct rule *rule,
+                        enum cli_option option, const char *text)
+{
+    const cli_options given = rules_given(&ctx->args);
+    return (rule->options & CLI_BIT(option)) != 0 &&
+           (rule->with == 0 || (given & rule->with) != 0) && (given & rule->without) == 0 &&
+           (rule->when == NULL || rule->when(ctx, text));
+}
+
+/* Reports the violated rules that have this verdict. Returns an exit code. */
+static int rules_apply(struct cli_context *ctx, enum rule_verdict verdict)
+{
+    for (size_t r = 0; r < sizeof rules / sizeof rules[0]; r++) {
+        const struct rule *rule = &rules[r];
+        for (int i = 0; rule->verdict == verdict && i < ctx->args.given_count; i++) {
+            const struct cli_use *use = &ctx->args.given[i];
+            if (!rule_broken(ctx, rule, use->option, use->text)) {
+                continue;
+            }
+            if (verdict == RULE_REFUSE) {
+                return cli_usage(ctx, "--%s %s", cli_option_name(use->option), rule->message);
+            }
+            cli_warn(ctx, "--%s %s", cli_option_name(use->option), rule->message);
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
+/* Returns true if neither of an option's two values has an effect, so that the conflict is
+ * harmless. */
+static bool rules_both_ignored(const struct cli_context *ctx, const struct cli_use *use)
+{
+    for (size_t r = 0; use->option != CLI_OPT_DIR && r < sizeof rules / sizeof rules[0]; r++) {
+        if (rules[r].verdict != RULE_REFUSE &&
+            rule_broken(ctx, &rules[r], use->option, use->text) &&
+            rule_broken(ctx, &rules[r], use->option, use->other)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int cli_check(struct cli_context *ctx)
+{
+    for (int i = 0; i < ctx->args.given_count; i++) {
+        const struct cli_use *use = &ctx->args.given[i];
+        if (use->other != NULL && !rules_both_ignored(ctx, use)) {
+            return cli_usage(ctx,
+                             "--%s was given twice, as '%.64s' and as '%.64s': give only one value",
+                             cli_option_name(use->option), use->other, use->text);
+        }
+    }
+    return rules_apply(ctx, RULE_REFUSE);
+}
+
+static void rules_warn_of_repeat(struct cli_context *ctx, enum cli_option option)
+{
+    if (cli_option_is_single(option)) {
+        cli_warn(ctx, "--%s is repeated: only '%.64s' is used", cli_option_name(option),
+                 streams_name(cli_text(&ctx->args, option)));
+    } else {
+        cli_warn(ctx, "--%s is repeated, which has no further effect", cli_option_name(option));
+    }
+}
+
+int cli_execute(struct cli_context *ctx)
+{
+    /* A direct client of the control socket bypasses main(), so handle --help and check the options
+     * again. */
+    if (cli_given(&ctx->args, CLI_OPT_HELP)) {
+        cli_help(ctx->command, &ctx->io);
+        return CLI_EXIT_DONE;
+    }
+    int code = cli_check(ctx);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    for (int i = 0; i < CLI_OPT_COUNT; i++) {
+        if ((ctx->args.repeated & CLI_BIT(i)) != 0) {
+            rules_warn_of_repeat(ctx, (enum cli_option)i);
+        }
+    }
+    (void)rules_apply(ctx, RULE_WARN); /* Warnings never fail. */
+    code = ctx->command->handler(ctx, ctx->args.argc, ctx->args.argv);
+    /* An erasure that awaits an administrator exits with CLI_EXIT_NEGATIVE, but was written. */
+    if (code == CLI_EXIT_DONE || (code == CLI_EXIT_NEGATIVE && ctx->io.buffer_len > 0)) {
+        warn_if_write_stays_local(ctx);
+    }
+    cli_warn_end(ctx, code);
+    return code;
+}

@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Streaming readers for the formats that 'import' accepts, and the CSV writers. The readers handle
+ * inputs of any length, one row at a time. */
+#ifndef MESHNODE_TRANSFER_READERS_H
+#define MESHNODE_TRANSFER_READERS_H
+
+#include "transfer/cells.h"
+#include "transfer/encoding.h"
+#include "values/values.h"
+
+/* Reads decoded text byte by byte and tracks the line number. */
+struct byte_reader {
+    struct source source;
+    uint8_t *chunk;      /* Owned. */
+    size_t len, at, cap; /* Length, read offset and capacity of chunk. */
+    uint64_t bytes;      /* Number of bytes consumed. */
+    uint64_t line;       /* Line of the next byte, starting at 1. */
+    int last;            /* The last byte consumed. */
+    bool ended;
+};
+enum { BYTES_END = -1, BYTES_CHUNK = 64 * 1024 };
+/* See source_init() for the meaning of encoding. Returns false if out of memory. */
+bool byte_reader_init(struct byte_reader *reader, struct io *io, const char *encoding);
+void byte_reader_fini(struct byte_reader *reader);
+/* Returns the next byte without consuming it, or BYTES_END. */
+int byte_peek(struct byte_reader *reader);
+int byte_take(struct byte_reader *reader);
+/* Returns the error that ended the input early, once all bytes before it are consumed. Otherwise
+ * returns NULL. */
+const char *byte_error(const struct byte_reader *reader);
+/* Reads ahead until about `want` bytes are buffered or the input ends, without consuming any.
+ * Returns false if out of memory. */
+bool byte_buffer(struct byte_reader *reader, size_t want);
+/* Returns a second reader over the buffered bytes, for lookahead. It owns nothing, and is valid
+ * until the next call on the original reader. */
+struct byte_reader byte_ahead(const struct byte_reader *reader);
+/* Returns true if the next bytes equal text, without consuming them. */
+bool byte_starts(struct byte_reader *reader, const char *text);
+/* Consumes the rest of the line, including its LF, CR or CRLF. */
+void byte_skip_line(struct byte_reader *reader);
+
+/* A growable string. */
+struct text {
+    char *data; /* Owned; zero-terminated when not NULL. */
+    size_t len, cap;
+};
+enum { TEXT_BYTES_MAX = 32 << 20 };
+/* Returns false if out of memory or if the string would exceed TEXT_BYTES_MAX. */
+bool text_push(struct text *text, char byte);
+void text_fini(struct text *text);
+
+/* CSV reader (csv.c). Beyond RFC 4180, it accepts other separators and line endings, spaces around
+ * quotes, and quotes in unquoted fields. */
+struct csv_reader {
+    struct byte_reader *in;
+    char separator;
+    bool spaced;                 /* A space after a separator is part of the separator. */
+    bool literal;                /* Quotes are ordinary characters. */
+    const char *const *comments; /* NULL-terminated prefixes of lines to skip, or NULL. */
+    struct text *fields;         /* Owned. The first fields_count entries are the current record. */
+    size_t fields_count, fields_cap;
+    uint64_t line;  /* First line of the current record. */
+    bool multiline; /* A quoted field of the record contains a line break. */
+};
+/* A value of MESHSYNC_VALUE_BYTES_MAX bytes cannot hold more than CSV_FIELDS_MAX columns. */
+enum { CSV_FIELDS_MAX = 512 * 1024, CSV_COLUMNS_BYTES = 256 };
+/* The error message for a record that exceeds CSV_FIELDS_MAX. Callers may compare it by address. */
+extern const char csv_too_wide[];
+void csv_reader_init(struct csv_reader *reader, struct byte_reader *in, char separator);
+void csv_reader_fini(struct csv_reader *reader);
+/* Returns 1 for a record, 0 at the end of the input, or -1 with a message in *problem. Skips empty
+ * lines and comments. */
+int csv_reader_next(struct csv_reader *reader, const char **problem);
+/* Returns true if the next line starts with one of reader->comments. */
+bool csv_at_comment(const struct csv_reader *reader);
+/* Returns true if all fields from index `from` onward are blank. */
+bool csv_blank(const struct csv_reader *reader, size_t from);
+/* Appends empty fields until the record has `count` fields. Returns false if out of memory. */
+bool csv_pad(struct csv_reader *reader, size_t count);
+/* Writes one field in quotes. */
+void csv_write_quoted(struct io *io, const char *data, size_t len);
+/* Writes one field, and quotes it if necessary. */
+void csv_write_field(struct io *io, const char *data, size_t len, char separator);
+
+/* ---- CSV for spreadsheets (spreadsheet.c) ---- */
+/* Returns true if a spreadsheet would evaluate the text as a formula. */
+bool sheet_runs(const char *text, size_t len);
+/* State of the row being written. */
+struct sheet_row {
+    char separator;
+    bool first;   /* The next field is the first of its line. */
+    bool formula; /* The first field was written as a formula. */
+};
+/* Writes valid UTF-8 so that a spreadsheet displays exactly this text. No part of it runs as a
+ * formula, even if the spreadsheet splits on the wrong separator. Returns false, without writing,
+ * if the text is too long to protect. */
+bool sheet_write_field(struct io *io, struct sheet_row *row, const char *text, size_t len);
+/* Decodes a formula written by sheet_write_field() in place. Other fields are not changed. */
+void sheet_read_field(struct text *field);
+
+/* Input for the detection of the header and separator (csv_layout.c). */
+struct csv_wanted {
+    const char *names[2];        /* Required column names; the second may be NULL. */
+    const char *const *comments; /* See struct csv_reader. */
+    char separator;              /* The separator to use, or 0 to detect it. */
+    bool tabs;                   /* The file name suggests tabs rather than commas. */
+    bool literal;                /* See struct csv_reader. */
+    bool pinned;                 /* The first record is the header if it names the required
+                                    columns. */
+};
+enum csv_header {
+    CSV_HEADER_FOUND,     /* If other_line is not 0, that row resembles a header. */
+    CSV_HEADER_MISSING,   /* `line` and `columns` describe the most likely header. */
+    CSV_HEADER_AMBIGUOUS, /* `line` names the columns, but may be a row under other_line. */
+    CSV_HEADER_CONTESTED, /* `line` names the columns, but may be a title above other_line. */
+    CSV_HEADER_TOO_WIDE,  /* The most likely header, at `line`, exceeds CSV_FIELDS_MAX. */
+    CSV_HEADER_TOO_FAR,   /* No header was found within CSV_TITLES_BYTES_MAX. */
+    CSV_HEADER_COMMENTED, /* Only `line` names the columns, and it matches --comment. */
+    CSV_HEADER_NO_MEMORY
+};
+struct csv_layout {
+    enum csv_header header;
+    char separator;
+    bool spaced;                     /* See struct csv_reader. */
+    bool commented;                  /* A line above the header looks like a comment. */
+    uint64_t line, other_line;       /* First lines of the records; see enum csv_header. */
+    uint64_t above;                  /* Number of titles above the header, excluding empty lines and
+                                        --comment lines. */
+    char columns[CSV_COLUMNS_BYTES]; /* Column names for an error message. */
+};
+/* Maximum input searched for the header. Lines skipped by --skip-lines do not count. */
+enum { CSV_TITLES_BYTES_MAX = 16 << 20 };
+/* Detects the header and separator by looking ahead, without consuming input. */
+struct csv_layout csv_layout_find(struct byte_reader *in, const struct csv_wanted *wanted);
+/* Returns the prefix, such as "#", that makes a text look like a comment, or NULL if there is
+ * none. */
+const char *csv_comment_mark(const char *text, size_t len);
+/* Parses --separator and --decimal. Returns an exit code. */
+int csv_style_read(struct cli_context *ctx, struct cell_style *style);
+/* Returns the index of the named column, or -1. An exact match is preferred; otherwise case and
+ * surrounding spaces are ignored. */
+int csv_column(const struct text *names, size_t count, const char *name);
+
+/* Position of the streaming JSON reader (json_items.c), which yields the elements of a large array
+ * or the members of a large object. */
+enum item_place {
+    ITEMS_START,
+    ITEMS_ARRAY,
+    ITEMS_OBJECT,
+    ITEMS_INNER_ARRAY,
+    ITEMS_SKIPPED, /* In a member array that is being skipped. */
+    ITEMS_DONE
+};
+struct item_reader {
+    struct byte_reader *in;
+    struct text text; /* Text of the current item. */
+    const char *list; /* Name of the member array with the items, or NULL to use the only one. */
+    bool inner;       /* The items are in an array within the top-level object. */
+    bool first;       /* No item of the current array or object has been read yet. */
+    bool list_found;  /* The array with the items was found. */
+    size_t lists_count;
+    char lists[CSV_COLUMNS_BYTES]; /* Names of the arrays of objects, for an error message. */
+    enum item_place place;
+    uint64_t line;                         /* First line of the current item. */
+    char message[CSV_COLUMNS_BYTES + 128]; /* Buffer for error messages. */
+};
+/* If `inner` is true, a top-level object is searched for an array of rows. `list` names that array
+ * and implies `inner`; it may be NULL. */
+void item_reader_init(struct item_reader *reader, struct byte_reader *in, bool inner,
+                      const char *list);
+void item_reader_fini(struct item_reader *reader);
+/* Returns 1 with a new reference in *item, 0 at the end of the input, or -1 with a message in
+ * *problem. A member of an object is returned as {"key","value"}. */
+int item_reader_next(struct item_reader *reader, json_t **item, const char **problem);
+
+#endif

@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Public functions that read the past: snapshots of earlier versions, and the change history of a
+ * path. */
+#include <meshsync/version.h>
+
+#include <string.h>
+
+#include "api/check.h"
+
+/* ---- Snapshots ---- */
+
+static meshsync_status version_find(meshsync_space *space, const char *version, struct msy_cut *cut,
+                                    meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_error inner;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_resolve_version(txn, space->number, version, cut, msy_check_inner(&inner));
+        status = msy_check_forward(status, &inner, "finding the version", error);
+        msy_node_end_read(txn);
+    }
+    return status;
+}
+
+static meshsync_status version_open(meshsync_space *space, const char *version, struct msy_cut *cut,
+                                    meshsync_snapshot **made, meshsync_error *error)
+{
+    meshsync_status status = version_find(space, version, cut, error);
+    if (status == MESHSYNC_OK) {
+        /* The snapshot is opened after the lookup, so its log contains the cut. */
+        status = msy_snapshot_new(space, NULL, made, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_snapshot_rewind(*made, cut, error);
+    if (status != MESHSYNC_OK) {
+        msy_snapshot_free(*made);
+    }
+    return status;
+}
+
+meshsync_status meshsync_snapshot_open_at(meshsync_space *space, const char *version,
+                                          meshsync_snapshot **snapshot, meshsync_error *error)
+{
+    meshsync_snapshot *made = NULL;
+    struct msy_cut cut;
+    meshsync_status status = msy_check_given(snapshot, "snapshot", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *snapshot = NULL;
+    status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(version, "version", error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_cut_init(&cut, &space->node->alloc);
+    status = version_open(space, version, &cut, &made, error);
+    msy_cut_fini(&cut);
+    if (status == MESHSYNC_OK) {
+        *snapshot = (meshsync_snapshot *)made->handle;
+    }
+    return status;
+}
+
+/* ---- Histories ---- */
+
+struct meshsync_history {
+    struct msy_owned owned; /* Must be the first member. */
+    void *handle;           /* The application's handle. */
+    meshsync_space *space;
+    struct msy_exclusive exclusive;
+    struct msy_keylog trace;
+};
+
+static void history_release(struct msy_owned *owned)
+{
+    meshsync_history *history = (meshsync_history *)(void *)owned;
+    struct msy_alloc *alloc = &history->space->node->alloc;
+    msy_handle_end(history->handle, history->space->node->finishing);
+    msy_keylog_fini(&history->trace);
+    msy_free(alloc, history, sizeof *history);
+}
+
+static meshsync_status history_start(meshsync_history *history, const char *collection,
+                                     meshsync_bytes path, meshsync_error *error)
+{
+    meshsync_space *space = history->space;
+    const meshsync_bytes name = {(const uint8_t *)collection, strlen(collection)};
+    struct msy_store_txn *txn = NULL;
+    meshsync_error inner;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const struct msy_keylog_query of = {
+        .txn = txn, .space = space->number, .collection = name, .path = path};
+    status = msy_keylog_init(&history->trace, &space->node->alloc, &of, msy_check_inner(&inner));
+    msy_node_end_read(txn);
+    if (status != MESHSYNC_OK) {
+        msy_keylog_fini(&history->trace);
+    }
+    return msy_check_forward(status, &inner, "opening the history", error);
+}
+
+meshsync_status meshsync_history_open(meshsync_space *space, const char *collection,
+                                      const meshsync_path *path, meshsync_history **history,
+                                      meshsync_error *error)
+{
+    uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes at;
+    meshsync_status status = msy_check_given(history, "history", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *history = NULL;
+    status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_name(collection, "collection name", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_path(path, encoded, &at, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    meshsync_history *made = (meshsync_history *)msy_new(&space->node->alloc, sizeof *made);
+    if (made == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    made->space = space;
+    made->owned.release = history_release;
+    made->handle = msy_handle_new(MSY_HANDLE_HISTORY, made);
+    status = made->handle != NULL ? history_start(made, collection, at, error)
+                                  : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    if (status != MESHSYNC_OK) {
+        msy_handle_end(made->handle, false);
+        msy_free(&space->node->alloc, made, sizeof *made);
+        return status;
+    }
+    msy_node_own(space->node, &made->owned);
+    *history = (meshsync_history *)made->handle;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status history_step(meshsync_history *history, meshsync_history_change *change,
+                                    meshsync_error *error)
+{
+    meshsync_node *node = history->space->node;
+    struct msy_store_txn *txn = NULL;
+    meshsync_history_change full;
+    meshsync_error inner;
+    meshsync_status status = msy_node_begin_read(node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_keylog_next(&history->trace, txn, &full, msy_check_inner(&inner));
+    msy_node_end_read(txn); /* The change points into history->trace, not into the store. */
+    return status == MESHSYNC_OK
+               ? msy_check_write_sized(change, &full, sizeof full, "change", error)
+               : msy_check_forward(status, &inner, "history", error);
+}
+
+meshsync_status meshsync_history_next(meshsync_history *history, meshsync_history_change *change,
+                                      meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    history = (meshsync_history *)msy_handle_get(history, MSY_HANDLE_HISTORY, &status, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_check_space_here(history->space, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_check_given(change, "change", error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_result(change, "change", error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_exclusive_acquire(&history->exclusive, "history", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = history_step(history, change, error);
+    msy_exclusive_release(&history->exclusive);
+    return status;
+}
+
+void meshsync_history_close(meshsync_history *history)
+{
+    meshsync_status status = MESHSYNC_OK;
+    history = (meshsync_history *)msy_handle_get(history, MSY_HANDLE_HISTORY, &status, NULL);
+    /* A history that another call still uses stays until the node closes. */
+    if (history != NULL && msy_node_check(history->space->node, NULL) == MESHSYNC_OK &&
+        msy_exclusive_acquire(&history->exclusive, "history", NULL) == MESHSYNC_OK) {
+        msy_node_disown(history->space->node, &history->owned);
+        history_release(&history->owned);
+    }
+}

@@ -1,0 +1,235 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Record framing: splits the incoming bytes of a link into records, and encrypts its outgoing
+ * messages into records (docs/internals/protocol.md, sections 1 and 2). */
+#include "mesh/framing.h"
+
+#include <string.h>
+
+#include "base/error.h"
+#include "mesh/handshake.h"
+#include "mesh/session.h"
+#include "mesh/teardown.h"
+#include "peer/peer.h"
+#include "presence/presence.h"
+#include "sync/sync.h"
+
+enum { LINK_PREAMBLE_BYTES = 4 };
+
+static const uint8_t link_preamble[LINK_PREAMBLE_BYTES] = {'m', 's', 'y', 1};
+
+void msy_mesh_link_free(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    msy_channels_free(mesh, link);
+    msy_sync_close_link(mesh, link);
+    msy_presence_close_link(mesh, link);
+    msy_noise_fini(&link->noise);
+    msy_noise_cipher_wipe(&link->sending);
+    msy_noise_cipher_wipe(&link->receiving);
+    msy_buf_fini(&link->in);
+    msy_buf_fini(&link->message);
+    msy_buf_fini(&link->plain);
+    msy_buf_fini(&link->out);
+    msy_free(mesh->alloc, link->expected, link->expected_cap * sizeof *link->expected);
+    msy_wipe(link->pad_key, sizeof link->pad_key);
+    msy_free(mesh->alloc, link, sizeof *link);
+}
+
+/* --- input ------------------------------------------------------------------------------------ */
+
+/* Asks the host to close a connection, without sending anything on it. */
+static void link_emit_close(struct msy_mesh *mesh, uint32_t number)
+{
+    struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_CLOSE);
+    if (effect != NULL) {
+        effect->link = number;
+    }
+}
+
+void msy_mesh_link_up(struct msy_mesh *mesh, const struct msy_mesh_event *event)
+{
+    struct msy_mesh_link *link = msy_mesh_link_find(mesh, event->link);
+    const char *remote = event->text != NULL ? event->text : "";
+    if (event->accepted != 0 && link == NULL && !mesh->stopping) {
+        link = msy_mesh_link_new(mesh, event->link, true);
+    } else if (event->accepted != 0 || (link != NULL && link->state != MSY_LINK_DIALING)) {
+        link = NULL;
+    }
+    if (link == NULL) {
+        link_emit_close(mesh, event->link);
+        return;
+    }
+    msy_mesh_link_move(link, MSY_LINK_GREETING);
+    link->heard_ms = mesh->now_ms;
+    size_t n = strlen(remote);
+    if (n < sizeof link->remote) {
+        memcpy(link->remote, remote, n + 1);
+    }
+    link->greet_by_ms = mesh->now_ms + MSY_HANDSHAKE_MS_MAX;
+    msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, link->greet_by_ms);
+    meshsync_status status = msy_buf_append(&link->out, link_preamble, sizeof link_preamble);
+    if (status != MESHSYNC_OK) {
+        msy_mesh_link_close(mesh, link, status, "out of memory");
+        return;
+    }
+    msy_handshake_start(mesh, link);
+    msy_handshake_limit(mesh);
+}
+
+/* Returns the size that link->in must reach next: the preamble, a length prefix or a whole record.
+ * Returns 0 if the record length is invalid. */
+static size_t link_need(const struct msy_mesh_link *link)
+{
+    if (!link->greeted) {
+        return LINK_PREAMBLE_BYTES;
+    }
+    if (link->in.len < MSY_LINK_LENGTH_BYTES) {
+        return MSY_LINK_LENGTH_BYTES;
+    }
+    size_t len = msy_get_be16(link->in.data);
+    size_t len_max =
+        link->state == MSY_LINK_LIVE ? MSY_NOISE_MESSAGE_BYTES_MAX : MSY_GREETING_BYTES_MAX;
+    if (len < MSY_NOISE_TAG_BYTES || len > len_max) {
+        return 0;
+    }
+    return MSY_LINK_LENGTH_BYTES + len;
+}
+
+/* Processes the complete preamble or record in link->in. */
+static void link_unit(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    if (!link->greeted) {
+        link->greeted = true;
+        if (memcmp(link->in.data, link_preamble, 3) != 0) {
+            msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "not a meshsync peer");
+        } else if (link->in.data[3] != link_preamble[3]) {
+            msy_mesh_link_close(mesh, link, MESHSYNC_E_UNSUPPORTED, "unsupported protocol version");
+        }
+        msy_buf_reset(&link->in);
+        return;
+    }
+    meshsync_bytes record = {link->in.data + MSY_LINK_LENGTH_BYTES,
+                             link->in.len - MSY_LINK_LENGTH_BYTES};
+    if (link->state == MSY_LINK_LIVE) {
+        msy_session_record(mesh, link, record);
+    } else {
+        msy_handshake_record(mesh, link, record);
+    }
+    msy_buf_reset(&link->in);
+}
+
+void msy_mesh_link_bytes(struct msy_mesh *mesh, struct msy_mesh_link *link, meshsync_bytes bytes)
+{
+    mesh->stats.bytes_in += bytes.len;
+    link->bytes_in += bytes.len;
+    msy_flow_count(&link->flow_in, bytes.len, mesh->now_ms);
+    link->heard_ms = mesh->now_ms;
+    link->heard_unix_ms = mesh->unix_ms;
+    while (bytes.len > 0 && (link->state == MSY_LINK_GREETING || link->state == MSY_LINK_LIVE)) {
+        size_t need = link_need(link);
+        if (need == 0) {
+            msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "invalid record length");
+            return;
+        }
+        size_t n = need - link->in.len;
+        n = n < bytes.len ? n : bytes.len;
+        meshsync_status status = msy_buf_append(&link->in, bytes.data, n);
+        if (status != MESHSYNC_OK) {
+            msy_mesh_link_close(mesh, link, status, "out of memory");
+            return;
+        }
+        bytes.data += n;
+        bytes.len -= n;
+        /* After a length prefix, loop again to read the record that follows it. */
+        if (link->in.len == need && need != MSY_LINK_LENGTH_BYTES) {
+            link_unit(mesh, link);
+        }
+    }
+}
+
+/* --- output ----------------------------------------------------------------------------------- */
+
+meshsync_status msy_mesh_link_put_record(struct msy_mesh_link *link, meshsync_bytes sealed)
+{
+    meshsync_status status = msy_buf_append_be16(&link->out, (uint16_t)sealed.len);
+    return status == MESHSYNC_OK ? msy_buf_append(&link->out, sealed.data, sealed.len) : status;
+}
+
+/* Encrypts the messages of this step and appends the records to link->out. */
+static meshsync_status link_encrypt(struct msy_mesh_link *link)
+{
+    size_t at = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (at < link->plain.len && status == MESHSYNC_OK) {
+        size_t n = link->plain.len - at;
+        n = n < MSY_RECORD_PLAIN_BYTES_MAX ? n : MSY_RECORD_PLAIN_BYTES_MAX;
+        status = msy_buf_append_be16(&link->out, (uint16_t)(n + MSY_NOISE_TAG_BYTES));
+        if (status == MESHSYNC_OK) {
+            status = msy_noise_seal(&link->sending, (meshsync_bytes){link->plain.data + at, n},
+                                    &link->out);
+        }
+        at += n;
+    }
+    msy_buf_reset(&link->plain);
+    link->changes_start = 0;
+    link->changes_end = 0;
+    return status;
+}
+
+static void link_flush(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    meshsync_status status = msy_pack_link(mesh, link);
+    if (status == MESHSYNC_OK) {
+        status = link_encrypt(link);
+    }
+    size_t n = link->out.len;
+    uint8_t *copy = status == MESHSYNC_OK && n > 0 ? msy_effect_alloc(mesh, n) : NULL;
+    struct msy_mesh_effect *effect = copy != NULL ? msy_effect_add(mesh, MSY_MESH_SEND) : NULL;
+    if (effect != NULL) {
+        memcpy(copy, link->out.data, n);
+        effect->link = link->number;
+        effect->bytes = (meshsync_bytes){copy, n};
+        if (link->out_bytes == 0) {
+            msy_flow_begin(&link->flow_out, mesh->now_ms);
+        }
+        link->out_bytes += n;
+        link->bytes_out += n;
+        link->sent_ms = mesh->now_ms;
+        mesh->stats.bytes_out += n;
+    } else if (n > 0 || status != MESHSYNC_OK) {
+        /* The cipher and compressor have advanced, so the peer cannot decode later output without
+         * these bytes. */
+        msy_mesh_fail(mesh, MESHSYNC_E_NO_MEMORY);
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "out of memory");
+        msy_buf_reset(&link->plain);
+    }
+    msy_buf_reset(&link->out);
+    msy_buf_trim(&link->plain);
+    msy_buf_trim(&link->out);
+    msy_buf_trim(&link->message);
+    msy_sync_flushed(mesh);
+}
+
+void msy_mesh_links_flush(struct msy_mesh *mesh)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        struct msy_mesh_link *link = mesh->links[i];
+        if (!link->lost && (link->plain.len > 0 || link->out.len > 0)) {
+            link_flush(mesh, link);
+        }
+    }
+    msy_links_notify_closed(mesh);
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        struct msy_mesh_link *link = mesh->links[i];
+        if (link->state != MSY_LINK_GONE) {
+            mesh->links[kept++] = link;
+            continue;
+        }
+        if (!link->lost) {
+            link_emit_close(mesh, link->number);
+        }
+        msy_digest_session_end(mesh, link);
+        msy_mesh_link_free(mesh, link);
+    }
+    mesh->links_count = kept;
+}

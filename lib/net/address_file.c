@@ -1,0 +1,495 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and atomically rewrites addresses.txt, and maintains its lists of addresses in memory. */
+#include "net/address_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/buf.h"
+#include "base/error.h"
+#include "base/owner.h"
+#include "net/address.h"
+
+#define TEMP_NAME MSY_ADDRFILE_NAME ".new"
+
+static const char peer_keyword[] = "peer ";
+static const char listen_keyword[] = "listen ";
+static const char advertised_keyword[] = "told ";
+
+typedef char address_text[MESHSYNC_ADDRESS_BYTES_MAX];
+
+static bool address_valid(const char *text)
+{
+    struct msy_address address;
+    return msy_address_parse(text, &address, NULL) == MESHSYNC_OK;
+}
+
+static uint32_t list_find(address_text *texts, uint32_t count, const char *text)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (strcmp(texts[i], text) == 0) {
+            return i;
+        }
+    }
+    return count;
+}
+
+static void list_append(address_text *texts, uint32_t *count, uint32_t max, const char *text)
+{
+    if (*count < max && address_valid(text) && list_find(texts, *count, text) == *count) {
+        memcpy(texts[*count], text, strlen(text) + 1); /* Every valid address fits. */
+        *count += 1;
+    }
+}
+
+static uint32_t advertised_find(const struct msy_addrfile *saved, const char *text)
+{
+    uint32_t at = 0;
+    while (at < saved->advertised_count && strcmp(saved->advertised[at].text, text) != 0) {
+        at++;
+    }
+    return at;
+}
+
+static void advertised_remove(struct msy_addrfile *saved, uint32_t at)
+{
+    if (at < saved->advertised_count) {
+        saved->advertised_count -= 1;
+        memmove(&saved->advertised[at], &saved->advertised[at + 1],
+                (saved->advertised_count - at) * sizeof saved->advertised[0]);
+        saved->changed = true;
+    }
+}
+
+/* Parses the rest of a "told" line: a device key in 43 base64url characters, a space, and an
+ * address. */
+static void file_parse_advertised(struct msy_addrfile *saved, const char *line)
+{
+    struct msy_advertised_address *entry = &saved->advertised[saved->advertised_count];
+    size_t len = 0;
+    const char *text = strchr(line, ' ');
+    if (saved->advertised_count < MSY_ADDRFILE_ADVERTISED_MAX && text != NULL &&
+        address_valid(text + 1) &&
+        msy_base64url_decode(line, (size_t)(text - line), entry->device, sizeof entry->device,
+                             &len) &&
+        len == sizeof entry->device) {
+        (void)snprintf(entry->text, sizeof entry->text, "%s", text + 1);
+        saved->advertised_count += 1;
+    }
+}
+
+static void file_parse_line(struct msy_addrfile *saved, const char *line)
+{
+    if (strncmp(line, peer_keyword, sizeof peer_keyword - 1) == 0) {
+        list_append(saved->peers, &saved->peers_count, MSY_ADDRFILE_PEERS_MAX,
+                    line + sizeof peer_keyword - 1);
+    } else if (strncmp(line, listen_keyword, sizeof listen_keyword - 1) == 0) {
+        list_append(saved->listens, &saved->listens_count, MSY_ADDRFILE_LISTENS_MAX,
+                    line + sizeof listen_keyword - 1);
+    } else if (strncmp(line, advertised_keyword, sizeof advertised_keyword - 1) == 0) {
+        file_parse_advertised(saved, line + sizeof advertised_keyword - 1);
+    }
+}
+
+/* Converts an errno to a status and an error message. `doing` is "read" or "written". */
+static meshsync_status file_fail(const struct msy_addrfile *saved, int errno_value,
+                                 const char *doing, meshsync_error *error)
+{
+    meshsync_status status = errno_value == ENOSPC || errno_value == EDQUOT || errno_value == EFBIG
+                                 ? MESHSYNC_E_DISK_FULL
+                             : errno_value == EACCES || errno_value == EPERM ? MESHSYNC_E_PERMISSION
+                                                                             : MESHSYNC_E_IO;
+    return msy_fail_errno(error, status, errno_value, "%.160s/" MSY_ADDRFILE_NAME " cannot be %s",
+                          saved->folder, doing);
+}
+
+static int file_open_folder(const struct msy_addrfile *saved)
+{
+    return open(saved->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
+static void file_read(struct msy_addrfile *saved)
+{
+    char line[MESHSYNC_ADDRESS_BYTES_MAX + 96];
+    uint32_t lines_left = 4 * MSY_ADDRFILE_PEERS_MAX;
+    int folder = file_open_folder(saved);
+    int fd = folder < 0 ? -1 : openat(folder, MSY_ADDRFILE_NAME, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    FILE *file = fd < 0 ? NULL : fdopen(fd, "re");
+    int failure = file == NULL && errno != ENOENT ? errno : 0;
+    if (folder >= 0) {
+        (void)close(folder); /* Nothing was written through it. */
+    }
+    while (file != NULL && lines_left > 0 && fgets(line, sizeof line, file) != NULL) {
+        line[strcspn(line, "\r\n")] = '\0';
+        file_parse_line(saved, line);
+        lines_left -= 1;
+    }
+    if (file != NULL) {
+        (void)fclose(file); /* Nothing was written. */
+    } else if (fd >= 0) {
+        (void)close(fd);
+    }
+    if (failure != 0) {
+        meshsync_error error = {0};
+        saved->unreadable = failure;
+        (void)file_fail(saved, failure, "read", &error);
+        msy_log_write(saved->log, MSY_LOG_WARN, "node",
+                      "%s: peer addresses will not be loaded or saved", error.message);
+    }
+}
+
+struct msy_addrfile *msy_addrfile_new(struct msy_alloc *alloc, const char *folder,
+                                      const struct msy_log *log)
+{
+    struct msy_addrfile *saved = msy_new(alloc, sizeof *saved);
+    if (saved == NULL) {
+        return NULL;
+    }
+    if (pthread_mutex_init(&saved->lock, NULL) != 0) {
+        msy_free(alloc, saved, sizeof *saved);
+        return NULL;
+    }
+    if (pthread_mutex_init(&saved->file_lock, NULL) != 0) {
+        (void)pthread_mutex_destroy(&saved->lock);
+        msy_free(alloc, saved, sizeof *saved);
+        return NULL;
+    }
+    _Static_assert(sizeof saved->folder >= PATH_MAX, "realpath needs PATH_MAX bytes");
+    saved->log = log;
+    if (realpath(folder, saved->folder) == NULL) {
+        saved->folder[0] = '\0'; /* Opening the folder then fails, and this is reported. */
+    }
+    file_read(saved);
+    for (uint32_t i = 0; i < saved->listens_count; i++) {
+        struct msy_address address;
+        if (msy_address_parse(saved->listens[i], &address, NULL) == MESHSYNC_OK &&
+            !address.is_unix) {
+            saved->ports[saved->ports_count++] = address.port;
+        }
+    }
+    return saved;
+}
+
+void msy_addrfile_free(struct msy_addrfile *saved, struct msy_alloc *alloc)
+{
+    if (saved != NULL) {
+        (void)msy_addrfile_save(saved, NULL); /* A failure is logged. */
+        (void)pthread_mutex_destroy(&saved->file_lock);
+        (void)pthread_mutex_destroy(&saved->lock);
+        msy_free(alloc, saved, sizeof *saved);
+    }
+}
+
+/* The destination of lines: memory if text is not NULL, otherwise the file fd. */
+struct file_sink {
+    int fd;
+    char *text;
+    size_t size; /* Bytes left at text, which stays NUL-terminated. */
+};
+
+static bool file_write_line(struct file_sink *sink, const char *keyword, const char *text)
+{
+    char line[MESHSYNC_ADDRESS_BYTES_MAX + 128];
+    int len = snprintf(line, sizeof line, "%s%s\n", keyword, text);
+    if (sink->text != NULL) {
+        if (len > 0 && (size_t)len < sink->size) {
+            memcpy(sink->text, line, (size_t)len);
+            sink->text += len;
+            sink->size -= (size_t)len;
+        }
+        return true;
+    }
+    ssize_t wrote = len > 0 ? write(sink->fd, line, (size_t)len) : 0;
+    errno = wrote < 0 ? errno : ENOSPC; /* A short write means that the disk is full. */
+    return len > 0 && wrote == (ssize_t)len;
+}
+
+static bool file_write_lines(struct file_sink *sink, const char *keyword, address_text *texts,
+                             uint32_t count)
+{
+    bool good = true;
+    for (uint32_t i = 0; i < count && good; i++) {
+        good = file_write_line(sink, keyword, texts[i]);
+    }
+    return good;
+}
+
+static bool file_write_all(struct file_sink *sink, struct msy_addrfile *saved)
+{
+    bool good = file_write_lines(sink, listen_keyword, saved->listens, saved->listens_count) &&
+                file_write_lines(sink, peer_keyword, saved->peers, saved->peers_count);
+    for (uint32_t i = 0; i < saved->advertised_count && good; i++) {
+        char line[MESHSYNC_ADDRESS_BYTES_MAX + 96];
+        char device[2 * sizeof saved->advertised[i].device];
+        (void)msy_base64url_encode(device, saved->advertised[i].device,
+                                   sizeof saved->advertised[i].device);
+        (void)snprintf(line, sizeof line, "%s %s", device, saved->advertised[i].text);
+        good = file_write_line(sink, advertised_keyword, line);
+    }
+    return good;
+}
+
+/* Writes a temporary file and renames it into place. Returns 0 or an errno. An existing temporary
+ * file is removed rather than opened, because it may belong to another user. */
+static int file_write(struct msy_addrfile *saved, int folder)
+{
+    /* If this fails, creating the file fails too, and this is reported. */
+    (void)unlinkat(folder, TEMP_NAME, 0);
+    int fd = openat(folder, TEMP_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
+    if (fd < 0) {
+        return errno;
+    }
+    msy_owner_follow(folder, TEMP_NAME);
+    (void)pthread_mutex_lock(&saved->lock);
+    bool good = file_write_all(&(struct file_sink){.fd = fd}, saved);
+    saved->changed = false; /* Later changes are saved the next time. */
+    (void)pthread_mutex_unlock(&saved->lock);
+    good = good && fsync(fd) == 0;
+    int failure = good ? 0 : errno;
+    (void)close(fd); /* Already synced. */
+    if (failure == 0 && renameat(folder, TEMP_NAME, folder, MSY_ADDRFILE_NAME) != 0) {
+        failure = errno;
+    }
+    if (failure != 0) {
+        (void)unlinkat(folder, TEMP_NAME, 0); /* The old file stays. */
+        return failure;
+    }
+    return fsync(folder) == 0 || errno == EINVAL ? 0 : errno;
+}
+
+static void file_mark_changed(struct msy_addrfile *saved)
+{
+    (void)pthread_mutex_lock(&saved->lock);
+    saved->changed = true;
+    (void)pthread_mutex_unlock(&saved->lock);
+}
+
+static meshsync_status file_save(struct msy_addrfile *saved, meshsync_error *error)
+{
+    if (saved->unreadable != 0) {
+        return file_fail(saved, saved->unreadable, "read", error);
+    }
+    int folder = file_open_folder(saved);
+    int failure = folder < 0 ? errno : file_write(saved, folder);
+    if (folder >= 0) {
+        (void)close(folder); /* The data is already synced. */
+    }
+    if (failure == 0) {
+        saved->failed = false;
+        return MESHSYNC_OK;
+    }
+    meshsync_error why = {0};
+    meshsync_status status = file_fail(saved, failure, "written", &why);
+    file_mark_changed(saved); /* Try again at the next save. */
+    if (!saved->failed) {
+        msy_log_write(saved->log, MSY_LOG_WARN, "node", "%s", why.message);
+    }
+    saved->failed = true;
+    if (error != NULL) {
+        *error = why;
+    }
+    return status;
+}
+
+meshsync_status msy_addrfile_save(struct msy_addrfile *saved, meshsync_error *error)
+{
+    (void)pthread_mutex_lock(&saved->file_lock);
+    (void)pthread_mutex_lock(&saved->lock);
+    bool changed = saved->changed;
+    (void)pthread_mutex_unlock(&saved->lock);
+    meshsync_status status = changed ? file_save(saved, error) : MESHSYNC_OK;
+    (void)pthread_mutex_unlock(&saved->file_lock);
+    return status;
+}
+
+void msy_addrfile_export(struct msy_addrfile *saved, char *text, size_t size)
+{
+    (void)pthread_mutex_lock(&saved->lock);
+    (void)file_write_all(&(struct file_sink){.text = text, .size = size}, saved);
+    (void)pthread_mutex_unlock(&saved->lock);
+}
+
+meshsync_status msy_addrfile_import(struct msy_alloc *alloc, const char *folder, char *text,
+                                    meshsync_error *error)
+{
+    char *rest = NULL;
+    struct msy_addrfile *saved = msy_addrfile_new(alloc, folder, NULL);
+    if (saved == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory for peer addresses");
+    }
+    for (const char *line = strtok_r(text, "\n", &rest); line != NULL;
+         line = strtok_r(NULL, "\n", &rest)) {
+        file_parse_line(saved, line);
+        saved->changed = true;
+    }
+    meshsync_status status = msy_addrfile_save(saved, error);
+    saved->changed = false; /* No second attempt: the caller cleans up. */
+    msy_addrfile_free(saved, alloc);
+    return status;
+}
+
+meshsync_status msy_addrfile_count(const char *folder, uint32_t *count, meshsync_error *error)
+{
+    struct msy_alloc alloc;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    struct msy_addrfile *saved = msy_addrfile_new(&alloc, folder, NULL);
+    if (saved == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory for peer addresses");
+    }
+    *count = saved->peers_count;
+    for (uint32_t i = 0; i < saved->advertised_count; i++) {
+        const uint32_t at = list_find(saved->peers, saved->peers_count, saved->advertised[i].text);
+        *count += at == saved->peers_count ? 1 : 0;
+    }
+    meshsync_status status =
+        saved->folder[0] == '\0'
+            ? msy_fail(error, MESHSYNC_E_NOT_FOUND, "folder \"%.160s\" not found", folder)
+        : saved->unreadable != 0 ? file_fail(saved, saved->unreadable, "read", error)
+                                 : MESHSYNC_OK;
+    msy_addrfile_free(saved, &alloc);
+    return status;
+}
+
+/* Removes the entry at index. */
+static void list_remove(address_text *texts, uint32_t *count, uint32_t index)
+{
+    memmove(texts[index], texts[index + 1], (*count - index - 1) * sizeof texts[0]);
+    *count -= 1;
+}
+
+void msy_addrfile_no_peers(struct msy_addrfile *saved)
+{
+    (void)pthread_mutex_lock(&saved->lock);
+    saved->no_peers = true;
+    saved->changed = saved->changed || saved->peers_count > 0 || saved->advertised_count > 0;
+    saved->peers_count = 0;
+    saved->advertised_count = 0;
+    (void)pthread_mutex_unlock(&saved->lock);
+}
+
+void msy_addrfile_add_peer(struct msy_addrfile *saved, const char *text)
+{
+    if (!address_valid(text)) {
+        return;
+    }
+    (void)pthread_mutex_lock(&saved->lock);
+    if (saved->no_peers) {
+        (void)pthread_mutex_unlock(&saved->lock);
+        return;
+    }
+    uint32_t found = list_find(saved->peers, saved->peers_count, text);
+    bool is_new = found == saved->peers_count;
+    if (!is_new) {
+        list_remove(saved->peers, &saved->peers_count, found);
+    } else if (saved->peers_count == MSY_ADDRFILE_PEERS_MAX) {
+        saved->peers_count -= 1; /* Drops the oldest peer. */
+    }
+    memmove(saved->peers[1], saved->peers[0], saved->peers_count * sizeof saved->peers[0]);
+    (void)snprintf(saved->peers[0], sizeof saved->peers[0], "%s", text);
+    saved->peers_count += 1;
+    saved->changed = saved->changed || is_new;
+    (void)pthread_mutex_unlock(&saved->lock);
+}
+
+void msy_addrfile_remove_peer(struct msy_addrfile *saved, const char *text)
+{
+    (void)pthread_mutex_lock(&saved->lock);
+    uint32_t found = list_find(saved->peers, saved->peers_count, text);
+    if (found < saved->peers_count) {
+        list_remove(saved->peers, &saved->peers_count, found);
+        saved->changed = true;
+    }
+    (void)pthread_mutex_unlock(&saved->lock);
+}
+
+void msy_addrfile_add_listen(struct msy_addrfile *saved, const char *text, bool first)
+{
+    (void)pthread_mutex_lock(&saved->lock);
+    if (first) {
+        saved->listens_count = 0;
+    }
+    list_append(saved->listens, &saved->listens_count, MSY_ADDRFILE_LISTENS_MAX, text);
+    saved->changed = true;
+    (void)pthread_mutex_unlock(&saved->lock);
+}
+
+static bool list_copy(struct msy_addrfile *saved, address_text *from, const uint32_t *count,
+                      uint32_t index, char *text)
+{
+    (void)pthread_mutex_lock(&saved->lock);
+    bool exists = index < *count;
+    if (exists) {
+        memcpy(text, from[index], sizeof from[index]);
+    }
+    (void)pthread_mutex_unlock(&saved->lock);
+    return exists;
+}
+
+bool msy_addrfile_peer_at(struct msy_addrfile *saved, uint32_t index, char *text)
+{
+    return list_copy(saved, saved->peers, &saved->peers_count, index, text);
+}
+
+bool msy_addrfile_listen_at(struct msy_addrfile *saved, uint32_t index, char *text)
+{
+    return list_copy(saved, saved->listens, &saved->listens_count, index, text);
+}
+
+void msy_addrfile_set_listens(struct msy_addrfile *saved, address_text *texts, uint32_t count)
+{
+    (void)pthread_mutex_lock(&saved->lock);
+    saved->listens_count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        list_append(saved->listens, &saved->listens_count, MSY_ADDRFILE_LISTENS_MAX, texts[i]);
+    }
+    saved->changed = true;
+    (void)pthread_mutex_unlock(&saved->lock);
+}
+
+void msy_addrfile_add_advertised(struct msy_addrfile *saved, const uint8_t device[32],
+                                 const char *text)
+{
+    (void)pthread_mutex_lock(&saved->lock);
+    if (!saved->no_peers && address_valid(text)) {
+        advertised_remove(saved, advertised_find(saved, text));
+        saved->advertised_count -= saved->advertised_count == MSY_ADDRFILE_ADVERTISED_MAX ? 1 : 0;
+        memmove(&saved->advertised[1], &saved->advertised[0],
+                saved->advertised_count * sizeof saved->advertised[0]);
+        memcpy(saved->advertised[0].device, device, sizeof saved->advertised[0].device);
+        (void)snprintf(saved->advertised[0].text, sizeof saved->advertised[0].text, "%s", text);
+        saved->advertised_count += 1;
+        saved->changed = true;
+    }
+    (void)pthread_mutex_unlock(&saved->lock);
+}
+
+void msy_addrfile_remove_advertised(struct msy_addrfile *saved, const char *text)
+{
+    (void)pthread_mutex_lock(&saved->lock);
+    advertised_remove(saved, advertised_find(saved, text));
+    (void)pthread_mutex_unlock(&saved->lock);
+    msy_addrfile_remove_peer(saved, text);
+}
+
+bool msy_addrfile_advertised_at(struct msy_addrfile *saved, uint32_t index,
+                                struct msy_advertised_address *entry)
+{
+    (void)pthread_mutex_lock(&saved->lock);
+    bool exists = index < saved->advertised_count;
+    if (exists) {
+        *entry = saved->advertised[index];
+    }
+    (void)pthread_mutex_unlock(&saved->lock);
+    return exists;
+}
+
+uint16_t msy_addrfile_port_at(const struct msy_addrfile *saved, uint32_t index)
+{
+    return index < saved->ports_count ? saved->ports[index] : 0;
+}

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tracks the machine's own IP addresses while the node listens on a wildcard address. They can
+ * change with a new network or DHCP lease, so the node checks them periodically and uses the
+ * current ones for peers and tickets. */
+#ifndef MSY_NET_LOCAL_ADDRESSES_H
+#define MSY_NET_LOCAL_ADDRESSES_H
+
+#include "net/network.h"
+
+/* Call these functions on the loop thread only. */
+/* Reports addresses that were added or removed, and sets net->hosts_at_ms to the time of the next
+ * check. */
+void msy_local_addresses_check(struct msy_network *net);
+/* Checks again soon, because the addresses have probably changed. */
+void msy_local_addresses_soon(struct msy_network *net);
+
+#endif

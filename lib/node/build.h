@@ -1,9 +1,0 @@
-/* SPDX-License-Identifier: Apache-2.0 */
-/* Reports the versions of the library, its formats and its dependencies. */
-#ifndef MSY_NODE_BUILD_H
-#define MSY_NODE_BUILD_H
-
-/* Returns the versions as one line of JSON in a static buffer. */
-const char *msy_build_info(void);
-
-#endif

@@ -1,0 +1,514 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Builds and commits access decisions: grants, revocations, device replacement, and recovery with
+ * the recovery key. */
+#include "node/grant_revoke.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "base/array.h"
+#include "node/recovery_change.h"
+#include "secure/recovery_key.h"
+
+enum {
+    DECIDE_LEVEL_FOUNDER = 1,
+    DECIDE_TRIES_MAX = 100,
+    DECIDE_LABEL_BYTES = MSY_DEVICE_LABEL_BYTES
+};
+
+/* A device that appears in the space's control records. */
+struct decide_device {
+    uint8_t id[32];
+    uint8_t inviter[32]; /* The device whose invite right this one depends on, or zeros. */
+    struct msy_access access;
+    bool loses_invite; /* The device is being revoked or loses its invite right. */
+    bool decided;      /* The change already has a decision about this device. */
+};
+
+/* State for building one change with one or more access decisions. */
+struct decide {
+    meshsync_space *space;
+    struct msy_store_txn *txn;
+    struct msy_perms *perms;       /* Owned, as are devices, ruling and work. */
+    struct decide_device *devices; /* Sorted by id. */
+    uint32_t devices_count, devices_cap;
+    struct msy_query query;
+    struct msy_work *work;
+    uint8_t author[32]; /* The signer: this node or the recovery key. */
+    uint32_t level;     /* The author's level. */
+    meshsync_error *error;
+};
+
+/* The access that a decision gives to a device. */
+struct decide_spec {
+    uint32_t actions;
+    uint32_t level;
+    bool out;
+    bool always; /* The decision also covers the device's earlier changes. */
+};
+
+/* ---- Checks and error messages ---- */
+
+static const char *decide_name(const struct decide *decide, const uint8_t device[32],
+                               char name[DECIDE_LABEL_BYTES])
+{
+    return msy_device_label(decide->txn, decide->space->number, device, name);
+}
+
+static meshsync_status decide_refuse_version(struct decide *decide)
+{
+    return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                    "\"%s\" has space version 1, where nobody can be removed or restricted: its "
+                    "founder can run 'space upgrade'",
+                    decide->space->name);
+}
+
+static const char *decide_day(uint64_t at_ms, char day[16])
+{
+    const time_t seconds = (time_t)(at_ms / 1000);
+    struct tm utc;
+    if (gmtime_r(&seconds, &utc) == NULL || strftime(day, 16, "%Y-%m-%d", &utc) == 0) {
+        return "?";
+    }
+    return day;
+}
+
+/* Describes the decision that gave a device its current access, for example ": 8f0c1d2e3a4b5c6d
+ * set its rights on 2026-05-03". Writes "" if there is no such decision. */
+static void decide_describe(struct decide *decide, const uint8_t device[32], char *text,
+                            size_t size)
+{
+    struct msy_access access;
+    uint8_t by[32];
+    uint64_t at_ms = 0;
+    char name[DECIDE_LABEL_BYTES];
+    char day[16];
+    text[0] = '\0';
+    msy_perms_why(decide->perms, device, &access);
+    if (access.decision_lsn != 0 &&
+        msy_access_author(decide->txn, decide->space->number, access.decision_lsn, by, &at_ms) ==
+            MESHSYNC_OK) {
+        (void)snprintf(text, size, ": %s %s on %s", decide_name(decide, by, name),
+                       access.why == MSY_ACCESS_REMOVED ? "removed it" : "set its rights",
+                       decide_day(at_ms, day));
+    }
+}
+
+/* Checks that the author is an administrator who outranks both the device and the level to be
+ * granted. */
+static meshsync_status decide_check(struct decide *decide, const uint8_t device[32],
+                                    const struct decide_spec *spec)
+{
+    char name[DECIDE_LABEL_BYTES];
+    char why[2 * DECIDE_LABEL_BYTES];
+    const struct msy_rules_answer now = msy_perms_now(decide->perms, device);
+    if (decide->level >= MSY_RULES_LEVELS) {
+        decide_describe(decide, decide->author, why, sizeof why);
+        return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                        "this device has no administrator rights in \"%s\"%s", decide->space->name,
+                        why);
+    }
+    if (memcmp(device, decide->author, sizeof decide->author) == 0) {
+        return msy_fail(
+            decide->error, MESHSYNC_E_REFUSED,
+            "a device cannot change its own access: ask an administrator who outranks level %u",
+            (unsigned)decide->level);
+    }
+    if (now.level <= decide->level) {
+        decide_describe(decide, device, why, sizeof why);
+        return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                        "%s is an administrator of level %u%s%s; ask one who outranks it",
+                        decide_name(decide, device, name), (unsigned)now.level,
+                        now.level == decide->level ? ", like you" : "", why);
+    }
+    if (spec->level <= decide->level) {
+        return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                        "an administrator of level %u can grant the levels %u to %d only",
+                        (unsigned)decide->level, (unsigned)decide->level + 1, MSY_RULES_LEVELS - 1);
+    }
+    return MESHSYNC_OK;
+}
+
+/* ---- Devices in the control records ---- */
+
+static meshsync_status decide_list(struct decide *decide)
+{
+    const uint8_t *id = NULL;
+    uint64_t invited_ms = 0;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK && (id = msy_perms_device(decide->perms, i)) != NULL;
+         i++) {
+        if (!msy_array_grow(&decide->space->node->alloc, &decide->devices, &decide->devices_cap,
+                            i + 1, sizeof *decide->devices)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        struct decide_device *device = &decide->devices[i];
+        memset(device, 0, sizeof *device);
+        memcpy(device->id, id, sizeof device->id);
+        decide->devices_count = i + 1;
+        msy_perms_why(decide->perms, id, &device->access);
+        if (device->access.invite_lsn != 0) {
+            status = msy_access_author(decide->txn, decide->space->number,
+                                       device->access.invite_lsn, device->inviter, &invited_ms);
+        }
+    }
+    return status;
+}
+
+static int decide_order(const void *id, const void *device)
+{
+    return memcmp(id, ((const struct decide_device *)device)->id, 32);
+}
+
+static struct decide_device *decide_find(struct decide *decide, const uint8_t id[32])
+{
+    return decide->devices_count == 0 ? NULL
+                                      : bsearch(id, decide->devices, decide->devices_count,
+                                                sizeof *decide->devices, decide_order);
+}
+
+/* ---- Building the change ---- */
+
+static void decide_fini(struct decide *decide)
+{
+    struct msy_alloc *alloc = &decide->space->node->alloc;
+    if (decide->work != NULL) {
+        decide->work->release(decide->work);
+    }
+    msy_query_fini(&decide->query);
+    msy_free(alloc, decide->devices, decide->devices_cap * sizeof *decide->devices);
+    msy_perms_free(decide->perms);
+    if (decide->txn != NULL) {
+        msy_node_end_read(decide->txn);
+    }
+}
+
+/* Begins a read transaction and checks that the space has version 2. Call decide_fini() afterwards,
+ * even on failure. */
+static meshsync_status decide_open(struct decide *decide, meshsync_space *space,
+                                   meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    struct msy_space_row_descriptor row;
+    memset(decide, 0, sizeof *decide);
+    decide->space = space;
+    decide->error = error;
+    msy_query_init(&decide->query, &node->alloc);
+    meshsync_status status = msy_node_begin_read(node, &decide->txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_access_row(decide->txn, space->number, &row);
+    const bool version2 = row.version == 2;
+    msy_wipe(&row, sizeof row);
+    return status == MESHSYNC_OK && !version2 ? decide_refuse_version(decide) : status;
+}
+
+/* Calls decide_open(), then loads the permissions and the list of devices. author is NULL for this
+ * node. */
+static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
+                                   const uint8_t *author, meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    meshsync_status status = decide_open(decide, space, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memcpy(decide->author, author != NULL ? author : node->id, sizeof decide->author);
+    status = msy_spaces_copy_perms(node, decide->txn, space->number, &decide->perms);
+    if (status == MESHSYNC_OK) {
+        decide->level = msy_perms_now(decide->perms, decide->author).level;
+        decide->work = msy_work_new(node);
+        status = decide->work != NULL ? decide_list(decide) : MESHSYNC_E_NO_MEMORY;
+    }
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(error, status, "cannot read the rights in \"%s\": %s",
+                                            space->name, meshsync_strerror(status));
+}
+
+/* Adds a decision to the change. */
+static meshsync_status decide_put(struct decide *decide, const uint8_t device[32],
+                                  const struct decide_spec *spec)
+{
+    const struct msy_decision decision = {
+        .revokes = spec->out, .actions = spec->actions, .level = spec->level};
+    meshsync_status status =
+        msy_query_read(&decide->query, decide->txn, decide->space->number, device);
+    if (status == MESHSYNC_OK && !spec->always) {
+        status = msy_query_cutoff(&decide->query, decide->txn, decide->space->number, decide->perms,
+                                  device);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_query_put(&decide->query, device, decision, &decide->work->request);
+    }
+    struct decide_device *found = decide_find(decide, device);
+    if (found != NULL) {
+        found->decided = true;
+    }
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(decide->error, status, "cannot build the decision: %s",
+                                            meshsync_strerror(status));
+}
+
+static meshsync_status decide_check_and_put(struct decide *decide, const uint8_t device[32],
+                                            const struct decide_spec *spec)
+{
+    struct decide_device *found = decide_find(decide, device);
+    if (found != NULL && (spec->actions & MSY_ACTION_INVITE) == 0) {
+        found->loses_invite = true;
+    }
+    meshsync_status status = decide_check(decide, device, spec);
+    return status == MESHSYNC_OK ? decide_put(decide, device, spec) : status;
+}
+
+/* A guest's membership depends on its inviter's invite right. Gives each remaining guest of an
+ * inviter that loses this right a decision of its own, which preserves the guest's current
+ * rights. */
+static meshsync_status decide_keep_guests(struct decide *decide)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < decide->devices_count && status == MESHSYNC_OK; i++) {
+        const struct decide_device *device = &decide->devices[i];
+        const struct decide_device *inviter = decide_find(decide, device->inviter);
+        const struct decide_spec spec = {
+            .actions = device->access.actions, .level = MSY_RULES_LEVEL_OTHERS, .always = true};
+        if (!device->loses_invite && !device->decided && device->access.member &&
+            device->access.why == MSY_ACCESS_INVITED && inviter != NULL && inviter->loses_invite) {
+            status = decide_put(decide, device->id, &spec);
+        }
+    }
+    return status;
+}
+
+static meshsync_status decide_commit(struct decide *decide)
+{
+    struct msy_work *work = decide->work;
+    struct msy_answer answer;
+    meshsync_status status = msy_history_last_lsn(decide->txn, &work->event.lsn);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(decide->error, status, "the log cannot be read: %s",
+                        meshsync_strerror(status));
+    }
+    msy_node_end_read(decide->txn);
+    decide->txn = NULL;
+    decide->work = NULL; /* The writer takes ownership. */
+    work->request.explicit_txn = true;
+    work->event.type = MSY_REPLICA_COMMIT;
+    work->event.space = decide->space->number;
+    work->event.request = &work->request;
+    status = msy_writer_call(&decide->space->node->writer, work, &answer);
+    if (status != MESHSYNC_OK && decide->error != NULL) {
+        *decide->error = answer.error;
+    }
+    return status;
+}
+
+/* ---- Entry points ---- */
+
+static meshsync_status decide_try_grant(meshsync_space *space, const uint8_t device[32],
+                                        uint32_t actions, uint32_t level, meshsync_error *error)
+{
+    const struct decide_spec spec = {.actions = actions,
+                                     .level = level == 0 ? MSY_RULES_LEVEL_OTHERS : level};
+    struct decide decide;
+    meshsync_status status = decide_init(&decide, space, NULL, error);
+    if (status == MESHSYNC_OK) {
+        status = decide_check_and_put(&decide, device, &spec);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_keep_guests(&decide);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_commit(&decide);
+    }
+    decide_fini(&decide);
+    return status;
+}
+
+static meshsync_status decide_revoke(struct decide *decide, const uint8_t device[32],
+                                     bool with_invited)
+{
+    const struct decide_spec out = {.out = true, .level = MSY_RULES_LEVEL_OTHERS};
+    char name[DECIDE_LABEL_BYTES];
+    struct decide_device *found = decide_find(decide, device);
+    meshsync_status status = MESHSYNC_OK;
+    if (found == NULL || (!found->access.member && !with_invited)) {
+        return msy_fail(decide->error, MESHSYNC_E_NOT_FOUND, "there is no member %s in \"%s\"",
+                        decide_name(decide, device, name), decide->space->name);
+    }
+    if (with_invited) {
+        status = msy_guests_find(decide->perms, decide->txn, decide->space->number,
+                                 MSY_GUESTS_DEPENDENT, device);
+    }
+    for (uint32_t i = 0; with_invited && i < decide->devices_count; i++) {
+        decide->devices[i].loses_invite =
+            msy_guests_has(decide->perms, MSY_GUESTS_DEPENDENT, decide->devices[i].id);
+    }
+    found->loses_invite = true;
+    for (uint32_t i = 0; i < decide->devices_count && status == MESHSYNC_OK; i++) {
+        if (decide->devices[i].loses_invite) {
+            status = decide_check_and_put(decide, decide->devices[i].id, &out);
+        }
+    }
+    return status == MESHSYNC_OK ? decide_keep_guests(decide) : status;
+}
+
+static meshsync_status decide_try_revoke(meshsync_space *space, const uint8_t device[32],
+                                         bool with_invited, meshsync_error *error)
+{
+    struct decide decide;
+    meshsync_status status = decide_init(&decide, space, NULL, error);
+    if (status == MESHSYNC_OK) {
+        status = decide_revoke(&decide, device, with_invited);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_commit(&decide);
+    }
+    decide_fini(&decide);
+    return status;
+}
+
+static meshsync_status decide_try_replace(meshsync_space *space, const uint8_t from[32],
+                                          const uint8_t to[32], meshsync_error *error)
+{
+    const struct decide_spec out = {.out = true, .level = MSY_RULES_LEVEL_OTHERS};
+    struct decide decide;
+    char name[DECIDE_LABEL_BYTES];
+    meshsync_status status = decide_init(&decide, space, NULL, error);
+    if (status == MESHSYNC_OK) {
+        const struct msy_rules_answer now = msy_perms_now(decide.perms, from);
+        const struct decide_spec spec = {.actions = now.actions, .level = now.level};
+        if (!now.member || memcmp(from, to, 32) == 0) {
+            status = msy_fail(error, now.member ? MESHSYNC_E_INVALID : MESHSYNC_E_NOT_FOUND,
+                              now.member ? "%s cannot replace itself"
+                                         : "there is no member %s in \"%s\"",
+                              decide_name(&decide, from, name), space->name);
+        }
+        if (status == MESHSYNC_OK) {
+            status = decide_check_and_put(&decide, to, &spec);
+        }
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_check_and_put(&decide, from, &out);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_keep_guests(&decide);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_commit(&decide);
+    }
+    decide_fini(&decide);
+    return status;
+}
+
+/* Returns true if the decision should be (re)built. A decision must not exclude changes that this
+ * device has acknowledged in a checkpoint. If the writer acknowledges a checkpoint while the
+ * decision is being built, it rejects the decision with E_CONFLICT. */
+static bool decide_again(meshsync_status status, uint32_t *tries)
+{
+    *tries += 1;
+    return status == MESHSYNC_E_CONFLICT && *tries <= DECIDE_TRIES_MAX;
+}
+
+meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
+                                 uint32_t level, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_E_CONFLICT;
+    for (uint32_t tries = 0; decide_again(status, &tries);) {
+        status = decide_try_grant(space, device, actions, level, error);
+    }
+    return status;
+}
+
+meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32],
+                                  bool with_invited, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_E_CONFLICT;
+    for (uint32_t tries = 0; decide_again(status, &tries);) {
+        status = decide_try_revoke(space, device, with_invited, error);
+    }
+    return status;
+}
+
+meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32],
+                                   const uint8_t to[32], meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_E_CONFLICT;
+    for (uint32_t tries = 0; decide_again(status, &tries);) {
+        status = decide_try_replace(space, from, to, error);
+    }
+    return status;
+}
+
+/* The recovery key acts as a separate device. This node applies its change as if it came from a
+ * peer. */
+static meshsync_status decide_recover(struct decide *decide, const uint8_t seed[32],
+                                      const uint8_t *instead)
+{
+    const struct decide_spec own = {.actions = MSY_ACTIONS_ALL, .level = DECIDE_LEVEL_FOUNDER};
+    const struct decide_spec out = {.out = true, .level = MSY_RULES_LEVEL_OTHERS};
+    meshsync_status status = MESHSYNC_OK;
+    if (decide->level != 0) {
+        return msy_fail(decide->error, MESHSYNC_E_REFUSED, "this is not the recovery key of \"%s\"",
+                        decide->space->name);
+    }
+    status = decide_check_and_put(decide, decide->space->node->id, &own);
+    if (status == MESHSYNC_OK && instead != NULL) {
+        status = decide_check_and_put(decide, instead, &out);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_keep_guests(decide);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const struct msy_recovery_change foreign = {.space = decide->space,
+                                                .txn = decide->txn,
+                                                .seed = seed,
+                                                .request = &decide->work->request};
+    return msy_recovery_commit(&foreign, decide->error);
+}
+
+meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const uint8_t *instead,
+                                   meshsync_error *error)
+{
+    struct decide decide;
+    uint8_t seed[MSY_SIGN_SEED_BYTES];
+    uint8_t author[MSY_SIGN_PUBLIC_BYTES];
+    meshsync_status status = msy_recovery_read(key, seed, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_sign_public(author, seed);
+    status = decide_init(&decide, space, author, error);
+    if (status == MESHSYNC_OK) {
+        status = decide_recover(&decide, seed, instead);
+    }
+    decide_fini(&decide);
+    msy_wipe(seed, sizeof seed);
+    return status;
+}
+
+meshsync_status msy_decide_next_dependent(meshsync_space *space, const uint8_t device[32],
+                                          uint8_t invited[32], meshsync_error *error)
+{
+    struct decide decide;
+    struct msy_perms *judge = NULL;
+    const uint8_t *next = NULL;
+    meshsync_status status = decide_open(&decide, space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_spaces_borrow_perms(space->node, decide.txn, space->number, &judge);
+        if (status == MESHSYNC_OK && judge != NULL) {
+            status =
+                msy_guests_find(judge, decide.txn, space->number, MSY_GUESTS_DEPENDENT, device);
+            next = msy_guests_next(judge, MSY_GUESTS_DEPENDENT, invited);
+        }
+        if (status == MESHSYNC_OK && next != NULL) {
+            memcpy(invited, next, 32);
+        }
+        msy_spaces_return_perms(space->node);
+    }
+    decide_fini(&decide);
+    return status == MESHSYNC_OK && next == NULL ? MESHSYNC_E_END : status;
+}

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Access decisions (grants and revocations) in a version 2 space. Each function reads the control
+ * records, checks that this node may make the decision, and commits one change. All functions
+ * block. They return E_REFUSED if this node lacks the authority or the space has version 1.
+ */
+#ifndef MSY_NODE_GRANT_REVOKE_H
+#define MSY_NODE_GRANT_REVOKE_H
+
+#include "node/common.h"
+
+/* Sets a device's rights. level is its administrator level, or 0 for an ordinary member. If the
+ * device loses its invite right, each guest that depended on that right gets a decision of its own
+ * and stays a member. */
+meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
+                                 uint32_t level, meshsync_error *error);
+/* Revokes a device. with_invited also revokes the members that depend on it
+ * (MSY_GUESTS_DEPENDENT). */
+meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32],
+                                  bool with_invited, meshsync_error *error);
+/* Gives the rights of device `from` to device `to`, and revokes `from`. */
+meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32],
+                                   const uint8_t to[32], meshsync_error *error);
+/* Uses the recovery key, given as text, to make this node a level 1 administrator. Also revokes the
+ * device `instead`, unless that is NULL. */
+meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const uint8_t *instead,
+                                   meshsync_error *error);
+/* Iterates in ascending order over the members that depend on device. Start with `invited` set to
+ * zeros; each call replaces it with the next id. Returns E_END after the last one. */
+meshsync_status msy_decide_next_dependent(meshsync_space *space, const uint8_t device[32],
+                                          uint8_t invited[32], meshsync_error *error);
+
+#endif

@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Notifications from a node to its event queues: sessions that began or ended, alarms, log
+ * messages, and results of commits. Each queue has a mailbox, which is a bounded list of
+ * notifications and a file descriptor that is readable while events may be pending. */
+#ifndef MSY_NODE_NOTIFICATIONS_H
+#define MSY_NODE_NOTIFICATIONS_H
+
+#include <pthread.h>
+#include <stdbool.h>
+
+#include <meshsync/queue.h>
+
+#include "base/alloc.h"
+
+/* Maximum size of a version token for a single change. */
+enum { MSY_NOTICE_VERSION_BYTES_MAX = 32 };
+
+struct msy_notice {
+    int32_t type;          /* enum meshsync_event_type, from PEER_UP on. */
+    int32_t code;          /* For COMMITTED, the status. For LOG, the level. */
+    uint32_t space;        /* Local space number, or 0 for none. */
+    uint32_t version_len;  /* For COMMITTED and GUARD, the length of version. */
+    uint64_t unix_ms;      /* Set when the notification is posted. */
+    uint64_t number;       /* For COMMITTED, the caller's number. For GUARD, the count of deleted
+                              values. */
+    const char *component; /* For LOG, a string literal. For GUARD, points to collection. */
+    const char *message;   /* Zero-terminated message, or NULL. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    uint8_t version[MSY_NOTICE_VERSION_BYTES_MAX];
+    char collection[MESHSYNC_NAME_BYTES_MAX + 1]; /* For GUARD, the collection's name. */
+};
+
+/* A mailbox entry: a notification followed by the text of its message. */
+struct msy_mail {
+    struct msy_mail *next;
+    struct msy_mailbox
+        *mailbox; /* Borrowed. The mailbox is not freed while a result is outstanding. */
+    size_t size;
+    struct msy_notice notice;
+    char message[];
+};
+
+struct msy_mailbox {
+    struct msy_mailbox *next, **link; /* msy_notices.lock guards these links and all other members
+                                         except fd. */
+    struct msy_notices *notices;      /* Borrowed. */
+    struct msy_alloc *alloc;
+    struct msy_mail *first, **last; /* Owned. */
+    struct msy_mail *taken;         /* Owned. The last entry taken, whose message the caller still
+                                       borrows. */
+    uint32_t count;                 /* Number of queued notifications. */
+    uint32_t outstanding;           /* Number of outstanding results. */
+    bool overflow;                  /* Notifications were dropped since OVERFLOW was last
+                                       returned. */
+    bool woken;                     /* A WOKEN event is pending. */
+    bool closed;                    /* The mailbox is freed once no result is outstanding. */
+    bool commits;                   /* Commits also make fd readable. */
+    bool logs;                      /* The mailbox receives LOG notifications. */
+    int fd;                         /* An eventfd, or a timerfd on a read-only node. */
+    bool polling;                   /* fd is a timer. */
+};
+
+struct msy_clock;
+struct msy_notices {
+    const struct msy_clock *clock; /* Borrowed. NULL selects the system clock. */
+    pthread_mutex_t lock;          /* Guards the mailboxes. */
+    struct msy_mailbox *first;
+};
+
+enum msy_mailbox_flags {
+    MSY_MAILBOX_COMMITS = 1, /* Make the descriptor readable after commits, too. */
+    MSY_MAILBOX_LOGS = 2,    /* Receive log messages, too. */
+    MSY_MAILBOX_POLLING = 4 /* A timer makes the descriptor readable. Used by read-only nodes, which
+                               are not signalled on commits. */
+};
+
+meshsync_status msy_notices_init(struct msy_notices *notices);
+void msy_notices_fini(struct msy_notices *notices);
+/* Opens a mailbox. flags is a bit mask of msy_mailbox_flags. */
+meshsync_status msy_mailbox_open(struct msy_notices *notices, struct msy_alloc *alloc,
+                                 uint32_t flags, struct msy_mailbox **out, meshsync_error *error);
+void msy_mailbox_close(struct msy_mailbox *mailbox);
+/* Puts a copy of the notification into every mailbox that accepts its type. */
+void msy_notices_post(struct msy_notices *notices, const struct msy_notice *notice);
+/* Wakes the mailboxes that were opened with MSY_MAILBOX_COMMITS. */
+void msy_notices_committed(struct msy_notices *notices);
+/* Takes the oldest notification, or returns false if there is none. If notifications were dropped,
+ * OVERFLOW follows the queued ones. The notification's message is valid until the next call. */
+bool msy_mailbox_take(struct msy_mailbox *mailbox, struct msy_notice *notice);
+/* msy_mailbox_wake() makes the descriptor readable, and msy_mailbox_reset() resets it. */
+void msy_mailbox_wake(const struct msy_mailbox *mailbox);
+void msy_mailbox_reset(const struct msy_mailbox *mailbox);
+/* Makes the next msy_mailbox_take() return WOKEN. */
+void msy_mailbox_interrupt(struct msy_mailbox *mailbox);
+
+/* Reserves a mailbox entry before a commit begins, so that its result is never dropped. The caller
+ * must later call either msy_mail_deliver() or msy_mail_cancel(), even if the mailbox has been
+ * closed. Returns E_BUSY if the mailbox is full. */
+meshsync_status msy_mail_reserve(struct msy_mailbox *mailbox, meshsync_event_type type,
+                                 uint64_t number, uint32_t space, struct msy_mail **out,
+                                 meshsync_error *error);
+void msy_mail_deliver(struct msy_mail *mail, meshsync_status status, const meshsync_token *token,
+                      const char *message);
+void msy_mail_cancel(struct msy_mail *mail);
+
+#endif

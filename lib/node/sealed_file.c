@@ -1,0 +1,416 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes the hash-sealed files that backups and bundles use, including through pipes. */
+#include "node/sealed_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/buf.h"
+#include "secure/crypto.h"
+
+enum { FILE_BLOCK_BYTES = 1 << 20, FILE_FOLDER_BYTES_MAX = 2048 };
+
+meshsync_status msy_file_fail(const struct msy_file *file, int errno_value, const char *doing,
+                              meshsync_error *error)
+{
+    meshsync_status status = errno_value == ENOSPC || errno_value == EDQUOT || errno_value == EFBIG
+                                 ? MESHSYNC_E_DISK_FULL
+                             : errno_value == EACCES || errno_value == EPERM ? MESHSYNC_E_PERMISSION
+                             : errno_value == ENOENT                         ? MESHSYNC_E_NOT_FOUND
+                             : errno_value == EEXIST                         ? MESHSYNC_E_EXISTS
+                                                                             : MESHSYNC_E_IO;
+    return msy_fail_errno(error, status, errno_value, "%s: %s", file->label, doing);
+}
+
+static meshsync_status file_truncated(const struct msy_file *file, meshsync_error *error)
+{
+    return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is truncated", file->label);
+}
+
+meshsync_status msy_file_write(const struct msy_file *file, const void *bytes, size_t len,
+                               uint64_t at, meshsync_error *error)
+{
+    const uint8_t *from = (const uint8_t *)bytes;
+    while (len > 0) {
+        ssize_t wrote = pwrite(file->fd, from, len, (off_t)at);
+        if (wrote < 0 && errno == EINTR) {
+            continue;
+        }
+        if (wrote < 0) {
+            return msy_file_fail(file, errno, "write failed", error);
+        }
+        from += wrote;
+        len -= (size_t)wrote;
+        at += (uint64_t)wrote;
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_file_read(const struct msy_file *file, void *bytes, size_t len, uint64_t at,
+                              meshsync_error *error)
+{
+    uint8_t *to = (uint8_t *)bytes;
+    while (len > 0) {
+        ssize_t got = pread(file->fd, to, len, (off_t)at);
+        if (got < 0 && errno == EINTR) {
+            continue;
+        }
+        if (got < 0) {
+            return msy_file_fail(file, errno, "read failed", error);
+        }
+        if (got == 0) {
+            return file_truncated(file, error);
+        }
+        to += got;
+        len -= (size_t)got;
+        at += (uint64_t)got;
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_file_size(const struct msy_file *file, uint64_t *size, meshsync_error *error)
+{
+    struct stat info;
+    *size = 0;
+    if (fstat(file->fd, &info) != 0) {
+        return msy_file_fail(file, errno, "stat failed", error);
+    }
+    *size = (uint64_t)info.st_size;
+    return MESHSYNC_OK;
+}
+
+void msy_file_close(struct msy_file *file)
+{
+    if (file->fd >= 0) {
+        (void)close(file->fd); /* The file was only read, or is a spool. */
+    }
+    if (file->is_stream) {
+        (void)close(file->stream_fd); /* msy_file_seal() has synced any output. */
+    }
+    file->fd = -1;
+    file->is_stream = false;
+}
+
+/* ---- Streams ---- */
+
+/* Returns the descriptor that a path such as /dev/stdout or /dev/fd/63 refers to, or -1. */
+static int file_descriptor(const char *path)
+{
+    static const char *const standard[] = {"/dev/stdin", "/dev/stdout", "/dev/stderr"};
+    char *end = NULL;
+    for (int fd = 0; fd < 3; fd++) {
+        if (strcmp(path, standard[fd]) == 0) {
+            return fd;
+        }
+    }
+    const size_t skip = strncmp(path, "/dev/fd/", 8) == 0          ? 8
+                        : strncmp(path, "/proc/self/fd/", 14) == 0 ? 14
+                                                                   : 0;
+    const unsigned long fd = strtoul(path + skip, &end, 10);
+    return skip > 0 && end != path + skip && *end == '\0' && fd <= INT_MAX ? (int)fd : -1;
+}
+
+/* Turns the open fd into the stream. Refuses a terminal. */
+static meshsync_status file_begin_stream(struct msy_file *file, meshsync_error *error)
+{
+    file->is_stream = true;
+    file->stream_fd = file->fd;
+    file->fd = -1;
+    return isatty(file->stream_fd) == 1
+               ? msy_fail(error, MESHSYNC_E_INVALID,
+                          "%s is binary data: use a file or a pipe, not a terminal", file->label)
+               : MESHSYNC_OK;
+}
+
+/* Creates the spool file. Tries inside folder, then next to folder (which may not exist yet), then
+ * /tmp. */
+static meshsync_status file_spool(struct msy_file *file, const char *folder, meshsync_error *error)
+{
+    char name[FILE_FOLDER_BYTES_MAX];
+    for (int place = 0; place < 3 && file->fd < 0; place++) {
+        (void)snprintf(name, sizeof name, "%s%s.spool-XXXXXX",
+                       place < 2 && folder != NULL ? folder : "/tmp/", place == 1 ? "" : "/");
+        file->fd = mkostemp(name, O_CLOEXEC);
+    }
+    return file->fd >= 0 && unlink(name) == 0
+               ? MESHSYNC_OK
+               : msy_file_fail(file, errno, "cannot create a temporary file", error);
+}
+
+/* Reads (POLLIN) or writes (POLLOUT) *len bytes on the stream. Sets *len to the number of bytes
+ * transferred. */
+static meshsync_status file_transfer(const struct msy_file *file, short events, uint8_t *bytes,
+                                     size_t *len, meshsync_error *error)
+{
+    struct pollfd stream = {.fd = file->stream_fd, .events = events};
+    size_t done = 0;
+    ssize_t n = 1;
+    while (done < *len && n != 0) {
+        n = events == POLLIN ? read(stream.fd, bytes + done, *len - done)
+                             : write(stream.fd, bytes + done, *len - done);
+        if (n >= 0) {
+            done += (size_t)n;
+        } else if (errno == EAGAIN) {
+            (void)poll(&stream, 1, -1); /* The next attempt reports any error. */
+        } else if (errno != EINTR) {
+            return msy_file_fail(file, errno, events == POLLIN ? "read failed" : "write failed",
+                                 error);
+        }
+    }
+    *len = done;
+    return MESHSYNC_OK;
+}
+
+/* ---- Hashing ---- */
+
+/* Hashes the first len bytes block by block: h = H(h, block), starting with 32 zero bytes. If send
+ * is set, also writes the blocks to the stream. */
+static meshsync_status file_hash(const struct msy_file *file, uint64_t len, bool send,
+                                 uint8_t hash[MSY_HASH_BYTES], meshsync_error *error)
+{
+    uint8_t *block = (uint8_t *)msy_new(file->alloc, FILE_BLOCK_BYTES);
+    meshsync_status status = MESHSYNC_OK;
+    memset(hash, 0, MSY_HASH_BYTES);
+    if (block == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "%s: out of memory", file->label);
+    }
+    memcpy(block, file->header, file->header_len);
+    for (uint64_t at = 0; at < len && status == MESHSYNC_OK; at += FILE_BLOCK_BYTES) {
+        const size_t skip = at == 0 ? file->header_len : 0;
+        size_t n = len - at < FILE_BLOCK_BYTES ? (size_t)(len - at) : (size_t)FILE_BLOCK_BYTES;
+        status = msy_file_read(file, block + skip, n - skip, at + skip, error);
+        const meshsync_bytes parts[] = {{hash, MSY_HASH_BYTES}, {block, n}};
+        if (status == MESHSYNC_OK) {
+            msy_hash(hash, MSY_HASH_BYTES, parts, 2);
+            status = send ? file_transfer(file, POLLOUT, block, &n, error) : MESHSYNC_OK;
+        }
+    }
+    msy_wipe(block, FILE_BLOCK_BYTES); /* The first block of a backup holds the secret seed. */
+    msy_free(file->alloc, block, FILE_BLOCK_BYTES);
+    return status;
+}
+
+/* ---- Reading ---- */
+
+static meshsync_status file_is_directory(const struct msy_file *file, const char *path,
+                                         meshsync_status status, meshsync_error *error)
+{
+    return msy_fail_errno(error, status, EISDIR, "%s must be a file: \"%.150s\"", file->label,
+                          path);
+}
+
+meshsync_status msy_file_open(struct msy_file *file, const char *path, meshsync_error *error)
+{
+    struct stat info;
+    size_t len = file->header_len;
+    file->fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    if (file->fd < 0 && file_descriptor(path) >= 0) {
+        /* A socket, or another user's pipe, cannot be reopened by path. */
+        file->fd = fcntl(file_descriptor(path), F_DUPFD_CLOEXEC, 3);
+    }
+    if (file->fd < 0 || fstat(file->fd, &info) != 0) {
+        return msy_file_fail(file, errno, "cannot open the file", error);
+    }
+    if (S_ISDIR(info.st_mode)) {
+        return file_is_directory(file, path, MESHSYNC_E_IO, error);
+    }
+    if (S_ISREG(info.st_mode)) {
+        return msy_file_read(file, file->header, len, 0, error);
+    }
+    meshsync_status status = file_begin_stream(file, error);
+    if (status == MESHSYNC_OK) {
+        status = file_transfer(file, POLLIN, file->header, &len, error);
+    }
+    return status == MESHSYNC_OK && len < file->header_len ? file_truncated(file, error) : status;
+}
+
+/* Copies the rest of the stream to the spool. Stops early once it has more than len bytes. */
+static meshsync_status file_receive(struct msy_file *file, uint64_t len, const char *folder,
+                                    meshsync_error *error)
+{
+    uint8_t *block = (uint8_t *)msy_new(file->alloc, FILE_BLOCK_BYTES);
+    size_t n = FILE_BLOCK_BYTES;
+    if (block == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "%s: out of memory", file->label);
+    }
+    meshsync_status status = file_spool(file, folder, error);
+    for (uint64_t at = 0; at <= len && n == FILE_BLOCK_BYTES && status == MESHSYNC_OK; at += n) {
+        status = file_transfer(file, POLLIN, block, &n, error);
+        if (status == MESHSYNC_OK) {
+            status = msy_file_write(file, block, n, file->header_len + at, error);
+        }
+    }
+    msy_free(file->alloc, block, FILE_BLOCK_BYTES);
+    return status;
+}
+
+meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const char *folder,
+                                meshsync_error *error)
+{
+    uint8_t hash[MSY_HASH_BYTES];
+    uint8_t stored[MSY_HASH_BYTES];
+    uint64_t size = 0;
+    const uint64_t len = file->header_len + body_len;
+    meshsync_status status = body_len > INT64_MAX ? file_truncated(file, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && file->is_stream) {
+        status = file_receive(file, body_len + MSY_HASH_BYTES, folder, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_file_size(file, &size, error);
+    }
+    if (status == MESHSYNC_OK && size != len + MSY_HASH_BYTES) {
+        return size < len + MSY_HASH_BYTES ? file_truncated(file, error)
+                                           : msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
+                                                      "%s has extra bytes at its end", file->label);
+    }
+    if (status == MESHSYNC_OK) {
+        status = file_hash(file, len, false, hash, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_file_read(file, stored, sizeof stored, len, error);
+    }
+    if (status == MESHSYNC_OK && memcmp(hash, stored, sizeof hash) != 0) {
+        status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is damaged", file->label);
+    }
+    return status;
+}
+
+/* ---- Writing ---- */
+
+/* Accepts only FIFOs and character devices owned by this user or root. Another user could have put
+ * a FIFO at the path to read the secret key. */
+static bool file_may_stream(const struct stat *info)
+{
+    return (S_ISFIFO(info->st_mode) || S_ISCHR(info->st_mode)) &&
+           (info->st_uid == geteuid() || info->st_uid == 0);
+}
+
+/* Handles a path where creating a file failed: opens it if it is an acceptable FIFO or device. */
+static meshsync_status file_open_existing(struct msy_file *file, const char *path,
+                                          meshsync_error *error)
+{
+    struct stat info;
+    const int errno_value = errno;
+    if (stat(path, &info) == 0 && S_ISDIR(info.st_mode)) {
+        return file_is_directory(file, path, MESHSYNC_E_EXISTS, error);
+    }
+    if (errno_value != EEXIST || lstat(path, &info) != 0 || !file_may_stream(&info)) {
+        return msy_file_fail(file, errno_value, "cannot create the file", error);
+    }
+    file->fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY);
+    if (file->fd < 0 || fstat(file->fd, &info) != 0) {
+        return msy_file_fail(file, errno, "cannot open the file", error);
+    }
+    return file_may_stream(&info) ? MESHSYNC_OK
+                                  : msy_file_fail(file, EEXIST, "cannot create the file", error);
+}
+
+meshsync_status msy_file_create(struct msy_file *file, const char *path, const char *folder,
+                                meshsync_error *error)
+{
+    const int descriptor = file_descriptor(path);
+    meshsync_status status = MESHSYNC_OK;
+    if (descriptor >= 0) {
+        file->fd = fcntl(descriptor, F_DUPFD_CLOEXEC, 3);
+        status = file->fd >= 0 ? status : msy_file_fail(file, errno, "cannot open the file", error);
+    } else {
+        file->fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
+        if (file->fd >= 0) {
+            return MESHSYNC_OK;
+        }
+        status = file_open_existing(file, path, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = file_begin_stream(file, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = file_spool(file, folder, error);
+    }
+    if (status != MESHSYNC_OK) {
+        msy_file_close(file);
+    }
+    return status;
+}
+
+meshsync_status msy_file_seal(const struct msy_file *file, uint64_t len, meshsync_error *error)
+{
+    uint8_t hash[MSY_HASH_BYTES];
+    size_t hash_len = sizeof hash;
+    const bool stream = file->is_stream;
+    meshsync_status status =
+        stream ? MESHSYNC_OK : msy_file_write(file, file->header, file->header_len, 0, error);
+    if (status == MESHSYNC_OK) {
+        status = file_hash(file, len, stream, hash, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = stream ? file_transfer(file, POLLOUT, hash, &hash_len, error)
+                        : msy_file_write(file, hash, hash_len, len, error);
+    }
+    /* A stream may be redirected to a file. Pipes and sockets cannot be synced. */
+    if (status == MESHSYNC_OK && fsync(stream ? file->stream_fd : file->fd) != 0 &&
+        !(stream && (errno == EINVAL || errno == EROFS))) {
+        status = msy_file_fail(file, errno, "sync failed", error);
+    }
+    return status;
+}
+
+meshsync_status msy_file_sync_folder(const struct msy_file *file, const char *folder,
+                                     meshsync_error *error)
+{
+    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) {
+        return msy_file_fail(file, errno, "cannot open the folder", error);
+    }
+    int result = fsync(fd);
+    int errno_value = errno;
+    (void)close(fd); /* No data was written through this descriptor. */
+    return result == 0 || errno_value == EINVAL
+               ? MESHSYNC_OK
+               : msy_file_fail(file, errno_value, "cannot sync the folder", error);
+}
+
+/* Syncs a file's folder, so that the directory entry survives a power failure. */
+static meshsync_status file_sync_parent(const struct msy_file *file, const char *path,
+                                        meshsync_error *error)
+{
+    char folder[FILE_FOLDER_BYTES_MAX];
+    const char *slash = strrchr(path, '/');
+    size_t len = slash == NULL ? 0 : (size_t)(slash - path);
+    if (len >= sizeof folder) {
+        /* Skip the sync for a path this long. The data itself is already synced. */
+        return MESHSYNC_OK;
+    }
+    memcpy(folder, path, len);
+    folder[len] = '\0';
+    if (slash == NULL) {
+        return msy_file_sync_folder(file, ".", error);
+    }
+    return msy_file_sync_folder(file, len == 0 ? "/" : folder, error);
+}
+
+meshsync_status msy_file_finish(struct msy_file *file, const char *path, meshsync_status status,
+                                meshsync_error *error)
+{
+    if (file->is_stream) {
+        msy_file_close(file);
+        return status;
+    }
+    if (close(file->fd) != 0 && status == MESHSYNC_OK) {
+        status = msy_file_fail(file, errno, "close failed", error);
+    }
+    file->fd = -1;
+    if (status == MESHSYNC_OK) {
+        status = file_sync_parent(file, path, error);
+    }
+    if (status != MESHSYNC_OK) {
+        (void)unlink(path); /* Never leave an incomplete file. */
+    }
+    return status;
+}

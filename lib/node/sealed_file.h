@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Sealed files, as used for backups and bundles. A sealed file ends with a chained hash over all
+ * preceding bytes, so readers detect truncation and corruption.
+ *
+ * A pipe, a device or a descriptor (/dev/stdout, /dev/fd/N) is treated as a stream. Its content is
+ * spooled in an unlinked temporary file, so that nothing is used before it is verified and a slow
+ * reader does not pin a store snapshot. The header, which may hold a secret key, stays in memory.
+ */
+#ifndef MSY_NODE_SEALED_FILE_H
+#define MSY_NODE_SEALED_FILE_H
+
+#include <stdbool.h>
+
+#include "base/alloc.h"
+#include "base/error.h"
+
+struct msy_file {
+    int fd;
+    const char *label; /* Name of the file in error messages, such as "the backup". */
+    struct msy_alloc *alloc;
+    uint8_t *header; /* The first header_len bytes of the file. Borrowed. */
+    size_t header_len;
+    bool is_stream; /* If set, fd is the spool file and stream_fd is open. */
+    int stream_fd;
+};
+
+/* Sets error from an errno value and returns the matching status. `doing` describes the operation
+ * that failed. */
+meshsync_status msy_file_fail(const struct msy_file *file, int errno_value, const char *doing,
+                              meshsync_error *error);
+meshsync_status msy_file_write(const struct msy_file *file, const void *bytes, size_t len,
+                               uint64_t at, meshsync_error *error);
+/* Reads exactly len bytes. Returns E_STORE_CORRUPT if the file is shorter. */
+meshsync_status msy_file_read(const struct msy_file *file, void *bytes, size_t len, uint64_t at,
+                              meshsync_error *error);
+meshsync_status msy_file_size(const struct msy_file *file, uint64_t *size, meshsync_error *error);
+
+/* Opens a file and reads its header. Call msy_file_close() afterwards, also after a failure. */
+meshsync_status msy_file_open(struct msy_file *file, const char *path, meshsync_error *error);
+/* Checks that the header is followed by exactly body_len bytes and a matching hash, and returns
+ * E_STORE_CORRUPT otherwise. A stream is spooled in or next to folder. */
+meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const char *folder,
+                                meshsync_error *error);
+void msy_file_close(struct msy_file *file);
+
+/* Creates a file with mode 0600, or opens a stream and spools it in folder. Returns E_EXISTS if the
+ * file exists. */
+meshsync_status msy_file_create(struct msy_file *file, const char *path, const char *folder,
+                                meshsync_error *error);
+/* Writes the header and appends the hash of the first len bytes. A file is then synced; a stream is
+ * sent from its spool. */
+meshsync_status msy_file_seal(const struct msy_file *file, uint64_t len, meshsync_error *error);
+/* Closes a file made by msy_file_create(). If status is OK, syncs the directory entry; otherwise
+ * removes the file. Returns status, or the error from closing or syncing. */
+meshsync_status msy_file_finish(struct msy_file *file, const char *path, meshsync_status status,
+                                meshsync_error *error);
+meshsync_status msy_file_sync_folder(const struct msy_file *file, const char *folder,
+                                     meshsync_error *error);
+
+#endif

@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Maintains the node's table of space objects, and gives threads locked access to the cached
+ * permissions. */
+#include "node/space_table.h"
+
+#include <string.h>
+
+#include "base/array.h"
+#include "log/log.h"
+#include "node/common.h"
+#include "secure/crypto.h"
+#include "state/state.h"
+
+meshsync_status msy_spaces_init(struct msy_spaces *spaces)
+{
+    memset(spaces, 0, sizeof *spaces);
+    if (pthread_mutex_init(&spaces->lock, NULL) != 0) {
+        return MESHSYNC_E_RESOURCE;
+    }
+    if (pthread_mutex_init(&spaces->perms_lock, NULL) != 0) {
+        (void)pthread_mutex_destroy(&spaces->lock);
+        return MESHSYNC_E_RESOURCE;
+    }
+    return MESHSYNC_OK;
+}
+
+void msy_spaces_fini(struct msy_spaces *spaces, struct msy_alloc *alloc)
+{
+    for (uint32_t i = 0; i < spaces->count; i++) {
+        msy_handle_end(spaces->items[i]->handle, true);
+        msy_free(alloc, spaces->items[i], sizeof *spaces->items[i]);
+    }
+    msy_free(alloc, spaces->items, spaces->cap * sizeof(struct meshsync_space *));
+    msy_perms_cache_fini(&spaces->perms_cache);
+    (void)pthread_mutex_destroy(&spaces->perms_lock);
+    (void)pthread_mutex_destroy(&spaces->lock);
+}
+
+meshsync_status msy_spaces_may(meshsync_node *node, struct msy_store_txn *txn, uint32_t number,
+                               const uint8_t device[32], struct msy_access *access)
+{
+    struct msy_spaces *spaces = &node->spaces;
+    (void)pthread_mutex_lock(&spaces->perms_lock);
+    spaces->perms_cache.alloc = &node->alloc;
+    meshsync_status status = msy_perms_cache_may(&spaces->perms_cache, txn, number, device, access);
+    (void)pthread_mutex_unlock(&spaces->perms_lock);
+    return status;
+}
+
+meshsync_status msy_spaces_copy_perms(meshsync_node *node, struct msy_store_txn *txn,
+                                      uint32_t number, struct msy_perms **judge)
+{
+    struct msy_spaces *spaces = &node->spaces;
+    (void)pthread_mutex_lock(&spaces->perms_lock);
+    spaces->perms_cache.alloc = &node->alloc;
+    meshsync_status status = msy_perms_cache_copy(&spaces->perms_cache, txn, number, judge);
+    (void)pthread_mutex_unlock(&spaces->perms_lock);
+    return status;
+}
+
+meshsync_status msy_spaces_borrow_perms(meshsync_node *node, struct msy_store_txn *txn,
+                                        uint32_t number, struct msy_perms **judge)
+{
+    struct msy_spaces *spaces = &node->spaces;
+    (void)pthread_mutex_lock(&spaces->perms_lock);
+    spaces->perms_cache.alloc = &node->alloc;
+    return msy_perms_cache_get(&spaces->perms_cache, txn, number, judge);
+}
+
+void msy_spaces_return_perms(meshsync_node *node)
+{
+    (void)pthread_mutex_unlock(&node->spaces.perms_lock);
+}
+
+static meshsync_space *spaces_find(const struct msy_spaces *spaces, uint32_t number)
+{
+    for (uint32_t i = 0; i < spaces->count; i++) {
+        if (spaces->items[i]->number == number) {
+            return spaces->items[i];
+        }
+    }
+    return NULL;
+}
+
+static meshsync_status spaces_add(meshsync_node *node, uint32_t number,
+                                  const struct msy_space_row_descriptor *row)
+{
+    struct msy_spaces *spaces = &node->spaces;
+    if (!msy_array_grow(&node->alloc, &spaces->items, &spaces->cap, spaces->count + 1,
+                        sizeof *spaces->items)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    meshsync_space *space = (meshsync_space *)msy_new(&node->alloc, sizeof *space);
+    if (space == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    space->handle = msy_handle_new(MSY_HANDLE_SPACE, space);
+    if (space->handle == NULL) {
+        msy_free(&node->alloc, space, sizeof *space);
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    space->node = node;
+    space->number = number;
+    memcpy(space->id, row->id, sizeof space->id);
+    memcpy(space->name, row->name, sizeof space->name);
+    bool earlier = !row->joining && row->created_lsn <= spaces->lsn_opened;
+    atomic_store(&space->synced,
+                 earlier || memcmp(row->founder, node->id, sizeof row->founder) == 0);
+    spaces->items[spaces->count] = space; /* Appending keeps the order, because numbers ascend. */
+    spaces->count += 1;
+    return MESHSYNC_OK;
+}
+
+/* Marks the spaces from index *at on as erased if their number is below `number`, which is the next
+ * space number in the store. Advances *at past them. */
+static void spaces_mark_gone(struct msy_spaces *spaces, uint32_t *at, uint32_t number)
+{
+    while (*at < spaces->count && spaces->items[*at]->number < number) {
+        atomic_store(&spaces->items[*at]->erased, true);
+        *at += 1;
+    }
+}
+
+/* Updates the table from the store. Both are ordered by number. The caller must hold the lock. */
+static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error)
+{
+    struct msy_spaces *spaces = &node->spaces;
+    struct msy_store_txn *txn = NULL;
+    struct msy_space_row_descriptor row;
+    /* A writable node only needs to look for new spaces, which have the highest numbers. It marks
+     * erased spaces when it erases them. */
+    uint32_t at = node->read_only ? 0 : spaces->count;
+    uint32_t number = at == 0 ? 0 : spaces->items[at - 1]->number;
+    uint64_t generation = atomic_load(&node->schema_generation);
+    /* A read-only node is not signalled on changes, so it always reads the store. */
+    if (spaces->generation == generation && !node->read_only) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_node_begin_read(node, &txn, error);
+    while (status == MESHSYNC_OK) {
+        status = msy_history_next_space(txn, &number, &row);
+        if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
+            spaces_mark_gone(spaces, &at, status == MESHSYNC_OK ? number : UINT32_MAX);
+        }
+        if (status == MESHSYNC_OK && at == spaces->count) {
+            status = spaces_add(node, number, &row);
+        }
+        if (status == MESHSYNC_OK && spaces->items[at]->number == number) {
+            at += 1;
+        }
+    }
+    msy_wipe(&row, sizeof row); /* The row may hold the secret of an invitation. */
+    if (txn != NULL) {
+        msy_node_end_read(txn);
+    }
+    if (status != MESHSYNC_E_END) {
+        return msy_fail(error, status, "cannot list the spaces");
+    }
+    spaces->generation = generation;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_spaces_by_name(meshsync_node *node, const char *name, meshsync_space **space,
+                                   meshsync_error *error)
+{
+    struct msy_spaces *spaces = &node->spaces;
+    *space = NULL;
+    (void)pthread_mutex_lock(&spaces->lock);
+    meshsync_status status = spaces_refresh(node, error);
+    for (uint32_t i = 0; i < spaces->count && status == MESHSYNC_OK && *space == NULL; i++) {
+        if (!atomic_load(&spaces->items[i]->erased) && strcmp(spaces->items[i]->name, name) == 0) {
+            *space = spaces->items[i];
+        }
+    }
+    (void)pthread_mutex_unlock(&spaces->lock);
+    if (status == MESHSYNC_OK && *space == NULL) {
+        status = msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no space \"%s\" here", name);
+    }
+    return status;
+}
+
+meshsync_status msy_spaces_by_number(meshsync_node *node, uint32_t number, meshsync_space **space,
+                                     meshsync_error *error)
+{
+    struct msy_spaces *spaces = &node->spaces;
+    (void)pthread_mutex_lock(&spaces->lock);
+    meshsync_status status = spaces_refresh(node, error);
+    *space = status == MESHSYNC_OK ? spaces_find(spaces, number) : NULL;
+    (void)pthread_mutex_unlock(&spaces->lock);
+    if (status == MESHSYNC_OK && *space == NULL) {
+        status =
+            msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no space number %u", (unsigned)number);
+    }
+    return status;
+}
+
+meshsync_status msy_spaces_at(meshsync_node *node, uint32_t index, meshsync_space **space,
+                              meshsync_error *error)
+{
+    struct msy_spaces *spaces = &node->spaces;
+    uint32_t at = 0;
+    *space = NULL;
+    (void)pthread_mutex_lock(&spaces->lock);
+    meshsync_status status = spaces_refresh(node, error);
+    for (uint32_t i = 0; i < spaces->count && status == MESHSYNC_OK && *space == NULL; i++) {
+        if (!atomic_load(&spaces->items[i]->erased)) {
+            *space = at == index ? spaces->items[i] : NULL;
+            at += 1;
+        }
+    }
+    (void)pthread_mutex_unlock(&spaces->lock);
+    return status == MESHSYNC_OK && *space == NULL ? MESHSYNC_E_END : status;
+}
+
+void msy_spaces_synced(meshsync_node *node, uint32_t number)
+{
+    meshsync_space *space = NULL;
+    struct msy_store_txn *txn = NULL;
+    struct msy_access access = {.member = false};
+    if (msy_spaces_by_number(node, number, &space, NULL) != MESHSYNC_OK ||
+        atomic_load(&space->synced) || msy_node_begin_read(node, &txn, NULL) != MESHSYNC_OK) {
+        return;
+    }
+    /* Require this node's own membership record: a peer that has also just joined lacks it, and
+     * syncing with such a peer does not count. After an error, the next peer triggers the check
+     * again. */
+    (void)msy_spaces_may(node, txn, number, node->id, &access);
+    msy_node_end_read(txn);
+    if (access.member) {
+        atomic_store(&space->synced, true);
+        msy_progress_signal(&node->progress, MSY_PROGRESS_PEERS);
+    }
+}

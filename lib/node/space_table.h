@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The table of a node's spaces. It keeps one object for each space that the store has or had, until
+ * the node closes. */
+#ifndef MSY_NODE_SPACE_TABLE_H
+#define MSY_NODE_SPACE_TABLE_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include <meshsync/space.h>
+
+#include "state/state.h"
+
+/* Cached position that speeds up iterating over the collections by index. */
+struct msy_space_cursor {
+    uint64_t generation;                    /* The schema generation for which the cursor is valid,
+                                               or 0 if invalid. */
+    uint32_t next;                          /* Index of the next collection. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* Name of the previous collection. */
+};
+
+struct meshsync_space {
+    meshsync_node *node; /* Borrowed. */
+    void *handle;        /* The application's handle. */
+    uint32_t number;     /* Local number of the space. */
+    uint8_t id[MESHSYNC_SPACE_ID_BYTES];
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    _Atomic bool synced; /* The initial sync is complete: this node has caught up with a peer
+                            once. */
+    _Atomic bool erased; /* The space was erased. The object remains, so that later calls get an
+                            error. */
+    struct msy_space_cursor cursor; /* Guarded by the table's lock. */
+};
+
+struct msy_spaces {
+    pthread_mutex_t lock;          /* Guards the table. */
+    struct meshsync_space **items; /* Owned, sorted by number. */
+    uint32_t count, cap;
+    uint64_t lsn_opened;        /* Last LSN when the node was opened. */
+    uint64_t generation;        /* The schema_generation that the table reflects, or 0 initially. */
+    pthread_mutex_t perms_lock; /* Guards the permission cache, which any thread may use. */
+    struct msy_perms_cache perms_cache; /* Owned. */
+};
+
+meshsync_status msy_spaces_init(struct msy_spaces *spaces);
+void msy_spaces_fini(struct msy_spaces *spaces, struct msy_alloc *alloc);
+/* Finds a space by name, or returns E_NOT_FOUND. Refreshes the table first if spaces may have
+ * changed. */
+meshsync_status msy_spaces_by_name(meshsync_node *node, const char *name, meshsync_space **space,
+                                   meshsync_error *error);
+meshsync_status msy_spaces_by_number(meshsync_node *node, uint32_t number, meshsync_space **space,
+                                     meshsync_error *error);
+/* Like msy_access_may(), but uses permissions that are cached until the access decisions change. */
+meshsync_status msy_spaces_may(meshsync_node *node, struct msy_store_txn *txn, uint32_t number,
+                               const uint8_t device[32], struct msy_access *access);
+/* Like msy_perms_new(), but copies the cached permissions. The caller frees the copy. */
+meshsync_status msy_spaces_copy_perms(meshsync_node *node, struct msy_store_txn *txn,
+                                      uint32_t number, struct msy_perms **judge);
+/* Locks the cache and borrows its permission snapshot. *judge is NULL for a version 1 space. Call
+ * msy_spaces_return_perms() afterwards, even on failure, and do not call other functions that use
+ * the cache in between. */
+meshsync_status msy_spaces_borrow_perms(meshsync_node *node, struct msy_store_txn *txn,
+                                        uint32_t number, struct msy_perms **judge);
+void msy_spaces_return_perms(meshsync_node *node);
+/* Called when a peer has nothing more to send. Marks the initial sync of a joined space as
+ * complete. */
+void msy_spaces_synced(meshsync_node *node, uint32_t number);
+/* Finds a space by its index among the spaces that are not erased. Returns E_END past the last
+ * one. */
+meshsync_status msy_spaces_at(meshsync_node *node, uint32_t index, meshsync_space **space,
+                              meshsync_error *error);
+
+#endif

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Requests a sync round from the mesh state machine and waits for it to finish. */
+#include "node/sync_round.h"
+
+#include "node/wait.h"
+#include "system/clock.h"
+
+/* Interval in ms at which the request is repeated until the round begins. The previous round may
+ * still be ending, or the mesh state machine may have restarted. */
+enum { ROUND_RETRY_MS = 200 };
+
+static meshsync_status round_storage_full(meshsync_status full, meshsync_error *error)
+{
+    return msy_fail(
+        error, MESHSYNC_E_UNREACHABLE, "cannot store a peer's changes: %s",
+        full == MESHSYNC_E_DISK_FULL
+            ? "the disk is full; free some space and sync again"
+            : "the store is at its size limit; reopen it with a larger store_bytes_max");
+}
+
+static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_event *event,
+                                  struct msy_pace_round *round, meshsync_error *error)
+{
+    /* The mesh state machine enforces the round's timeout. This deadline covers a round that never
+     * begins. */
+    uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), event->lsn_last + ROUND_RETRY_MS);
+    bool begun = false;
+    atomic_store(&node->writer.receive_refused, MESHSYNC_OK);
+    for (;;) {
+        uint64_t version = msy_progress_version(&node->progress);
+        meshsync_status status = msy_network_get_round(node->network, event->id, round);
+        if (status == MESHSYNC_OK && round->done) {
+            return MESHSYNC_OK;
+        }
+        const meshsync_status full = (meshsync_status)atomic_load(&node->writer.receive_refused);
+        if (full != MESHSYNC_OK) {
+            return round_storage_full(full, error);
+        }
+        if (status != MESHSYNC_OK && begun) {
+            return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the network was restarted");
+        }
+        begun = status == MESHSYNC_OK;
+        uint64_t now_ms = msy_clock_mono_ms();
+        if (now_ms >= deadline_ms) {
+            return msy_fail(error, MESHSYNC_E_TIMEOUT, "no peer to sync with");
+        }
+        if (!begun) {
+            msy_network_post(node->network, event);
+        }
+        uint64_t again_ms = now_ms + ROUND_RETRY_MS;
+        status = msy_wait_progress(node, MSY_PROGRESS_PEERS, version,
+                                   again_ms < deadline_ms ? again_ms : deadline_ms);
+        if (status == MESHSYNC_E_CANCELLED) {
+            return msy_fail(error, status, "the node is closing");
+        }
+    }
+}
+
+meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint64_t timeout_ms,
+                                   meshsync_sync_report *report, meshsync_error *error)
+{
+    struct msy_network *net = node->network;
+    const struct msy_mesh_event event = {.type = MSY_MESH_ROUND,
+                                         .id = atomic_fetch_add(&node->rounds, 1) + 1,
+                                         .out_bytes =
+                                             bytes_max > 0 ? bytes_max : MSY_PACE_ROUND_ALL,
+                                         .lsn_last = timeout_ms};
+    struct msy_pace_round round = {0};
+    bool started = msy_network_started(net);
+    if (!started || msy_network_metered(net) == MESHSYNC_METERED_NOT) {
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        started ? "the node is not metered: it syncs continuously"
+                                : "the node is not started");
+    }
+    if (atomic_exchange(&node->syncing, true)) {
+        return msy_fail(error, MESHSYNC_E_BUSY, "a sync is already running");
+    }
+    meshsync_status status = msy_progress_enter(&node->progress);
+    if (status == MESHSYNC_OK) {
+        status = round_wait(node, &event, &round, error);
+        msy_progress_leave(&node->progress);
+    } else {
+        (void)msy_fail(error, status, "the node is closing");
+    }
+    atomic_store(&node->syncing, false);
+    if (status == MESHSYNC_OK && round.peers == 0) {
+        status = msy_fail(error, MESHSYNC_E_TIMEOUT, "no peer to sync with");
+    }
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0;
+         status == MESHSYNC_E_TIMEOUT && msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        if (msy_wait_explain(node, space->number, error)) {
+            break;
+        }
+    }
+    report->in_bytes = round.in_bytes;
+    report->out_bytes = round.out_bytes;
+    report->peers = round.peers;
+    report->more = round.more ? 1 : 0;
+    return status;
+}

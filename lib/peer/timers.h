@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sets and checks the timers of links and spaces, and records a failure of the current step. */
+#ifndef MSY_PEER_TIMERS_H
+#define MSY_PEER_TIMERS_H
+
+#include "peer/machine.h"
+
+/* Records status as the result of the step, unless the step has already failed. */
+void msy_mesh_fail(struct msy_mesh *mesh, meshsync_status status);
+/* If the timer has expired, clears it and returns true. */
+bool msy_timer_expired(const struct msy_mesh *mesh, uint64_t *timer_ms);
+/* These make a link timer or a space timer fire at at_ms at the latest. They also update the lower
+ * bound of all such timers. */
+void msy_mesh_link_wake(struct msy_mesh *mesh, uint64_t *timer_ms, uint64_t at_ms);
+void msy_space_wake(struct msy_mesh *mesh, uint64_t *timer_ms, uint64_t at_ms);
+
+#endif

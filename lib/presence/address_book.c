@@ -1,0 +1,521 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Maintains the address book and decides which addresses to dial, and when
+ * (docs/internals/protocol.md, section 10). Seeds are retried forever. Learned addresses are
+ * dialled only while the node has few sessions. */
+#include "presence/address_book.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/array.h"
+#include "peer/peer.h"
+#include "presence/neighbour_state.h"
+#include "presence/neighbours.h"
+#include "presence/state.h"
+#include "presence/swim_table.h"
+
+/* The dial timeout exceeds the worst case of the network layer: 30 s for DNS and 5 s to connect. */
+enum { ADDRESS_DIAL_MS_MAX = 8 * MSY_HANDSHAKE_MS_MAX, ADDRESS_SHIFT_MAX = 16 };
+
+/* --- Address strings --- */
+
+size_t msy_mesh_address_host(const char *text)
+{
+    const char *colon = strrchr(text, ':');
+    if (strncmp(text, "unix:", 5) == 0 || colon == NULL) {
+        return 0;
+    }
+    return (size_t)(colon - text);
+}
+
+static bool address_host_is(const char *text, const char *host)
+{
+    size_t len = msy_mesh_address_host(text);
+    return len == strlen(host) && memcmp(text, host, len) == 0;
+}
+
+bool msy_mesh_address_is_any(const char *text)
+{
+    return address_host_is(text, "0.0.0.0") || address_host_is(text, "[::]") ||
+           address_host_is(text, "*");
+}
+
+bool msy_mesh_address_is_local(const char *text)
+{
+    return strncmp(text, "unix:", 5) == 0 || strncmp(text, "127.", 4) == 0 ||
+           address_host_is(text, "[::1]") || address_host_is(text, "localhost");
+}
+
+/* --- The address book --- */
+
+static uint32_t address_lower(const struct msy_mesh *mesh, const char *text)
+{
+    uint32_t low = 0;
+    uint32_t high = mesh->presence->addresses_count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (strcmp(mesh->presence->addresses[middle]->text, text) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+struct msy_mesh_address *msy_mesh_address_find(struct msy_mesh *mesh, const char *text)
+{
+    uint32_t at = address_lower(mesh, text);
+    if (at < mesh->presence->addresses_count &&
+        strcmp(mesh->presence->addresses[at]->text, text) == 0) {
+        return mesh->presence->addresses[at];
+    }
+    return NULL;
+}
+
+static struct msy_mesh_address *address_of_link(struct msy_mesh *mesh, uint32_t link)
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        if (mesh->presence->addresses[i]->link == link) {
+            return mesh->presence->addresses[i];
+        }
+    }
+    return NULL;
+}
+
+void msy_mesh_address_remove(struct msy_mesh *mesh, struct msy_mesh_address *address)
+{
+    uint32_t at = address_lower(mesh, address->text);
+    mesh->presence->addresses_count -= 1;
+    memmove(&mesh->presence->addresses[at], &mesh->presence->addresses[at + 1],
+            (mesh->presence->addresses_count - at) * sizeof *mesh->presence->addresses);
+    msy_free(mesh->alloc, address, sizeof *address);
+}
+
+void msy_mesh_address_free(struct msy_mesh *mesh)
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        msy_free(mesh->alloc, mesh->presence->addresses[i], sizeof *mesh->presence->addresses[i]);
+    }
+    msy_free(mesh->alloc, mesh->presence->addresses,
+             mesh->presence->addresses_cap * sizeof *mesh->presence->addresses);
+    mesh->presence->addresses = NULL;
+    mesh->presence->addresses_count = 0;
+}
+
+static void address_wake(struct msy_mesh *mesh, uint64_t at_ms)
+{
+    mesh->presence->addresses_at_ms = msy_min_u64(mesh->presence->addresses_at_ms, at_ms);
+}
+
+/* In a large mesh, peers keep advertising new addresses. Once the book is large, this evicts one
+ * unused address whose device is in neither neighbour view. */
+static void address_evict(struct msy_mesh *mesh)
+{
+    uint32_t count = mesh->presence->addresses_count;
+    uint32_t first = count > 0 ? (uint32_t)msy_prng_below(&mesh->prng, count) : 0;
+    for (uint32_t i = 0; i < count && count >= MSY_ADDRESSES_SOFT_MAX; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[(first + i) % count];
+        struct msy_neighbours_device device;
+        memcpy(device.key, address->device, sizeof device.key);
+        if (address->has_device && !address->seed && !address->self && address->link == 0 &&
+            !address->sought && !msy_neighbours_knows(&mesh->presence->neighbours.views, &device) &&
+            !msy_neighbour_has_queued(mesh, address->device)) {
+            msy_mesh_address_remove(mesh, address);
+            return;
+        }
+    }
+}
+
+struct msy_mesh_address *msy_mesh_address_make(struct msy_mesh *mesh, const char *text)
+{
+    struct msy_mesh_address *address = msy_mesh_address_find(mesh, text);
+    if (address == NULL) {
+        address_evict(mesh);
+    }
+    uint32_t at = address_lower(mesh, text);
+    if (address != NULL || mesh->presence->addresses_count >= MSY_ADDRESSES_MAX) {
+        return address;
+    }
+    bool grown =
+        msy_array_grow(mesh->alloc, &mesh->presence->addresses, &mesh->presence->addresses_cap,
+                       mesh->presence->addresses_count + 1, sizeof *mesh->presence->addresses);
+    address = grown ? msy_new(mesh->alloc, sizeof *address) : NULL;
+    if (address == NULL) {
+        return NULL;
+    }
+    memcpy(address->text, text, strlen(text) + 1);
+    address->retry_at_ms = mesh->now_ms;
+    memmove(&mesh->presence->addresses[at + 1], &mesh->presence->addresses[at],
+            (mesh->presence->addresses_count - at) * sizeof *mesh->presence->addresses);
+    mesh->presence->addresses[at] = address;
+    mesh->presence->addresses_count += 1;
+    return address;
+}
+
+static meshsync_status address_add_seed(struct msy_mesh *mesh, const char *text)
+{
+    if (text == NULL || text[0] == '\0' || strlen(text) >= MSY_ADDRESS_BYTES_MAX) {
+        return MESHSYNC_E_INVALID;
+    }
+    struct msy_mesh_address *address = msy_mesh_address_make(mesh, text);
+    if (address == NULL) {
+        return mesh->presence->addresses_count >= MSY_ADDRESSES_MAX ? MESHSYNC_E_LIMIT
+                                                                    : MESHSYNC_E_NO_MEMORY;
+    }
+    address->seed = true;
+    address->near = false; /* The user added this seed, so dial it even in a large mesh. */
+    if (address->link == 0) {
+        address->retry_at_ms = mesh->now_ms;
+        address_wake(mesh, mesh->now_ms);
+    }
+    return MESHSYNC_OK;
+}
+
+bool msy_mesh_address_known(struct msy_mesh *mesh, const char *text)
+{
+    return msy_mesh_address_find(mesh, text) != NULL;
+}
+
+static meshsync_status address_remove_seed(struct msy_mesh *mesh, const char *text)
+{
+    struct msy_mesh_address *address = text == NULL ? NULL : msy_mesh_address_find(mesh, text);
+    if (address == NULL || !address->seed) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    struct msy_mesh_link *link =
+        address->link == 0 ? NULL : msy_mesh_link_find(mesh, address->link);
+    msy_mesh_address_remove(mesh, address);
+    if (link != NULL) {
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_CANCELLED, "its address was removed");
+    }
+    return MESHSYNC_OK;
+}
+
+void msy_mesh_address_seed(struct msy_mesh *mesh, const struct msy_mesh_event *event)
+{
+    msy_mesh_fail(mesh, event->type == MSY_MESH_PEER_ADD ? address_add_seed(mesh, event->text)
+                                                         : address_remove_seed(mesh, event->text));
+}
+
+void msy_mesh_address_discovered(struct msy_mesh *mesh, const struct msy_mesh_event *event)
+{
+    msy_mesh_address_candidate(mesh, event->text);
+}
+
+/* --- Dialling --- */
+
+/* True if the device itself advertised this address but repeatedly failed to answer there. Such a
+ * dormant address is dialled only occasionally, except while the node has no session at all. */
+static bool address_is_dormant(const struct msy_mesh_address *address)
+{
+    return !address->seed && address->first_hand && address->failures >= MSY_LEARNT_FAILURES_MAX;
+}
+
+/* Returns the failure count that determines the backoff. A device that is dead or has left gets the
+ * longest backoff. It is still dialled, because two halves of a mesh that consider each other dead
+ * would otherwise never reconnect. */
+static uint32_t address_failures(const struct msy_mesh *mesh,
+                                 const struct msy_mesh_address *address)
+{
+    bool gone = address->has_device && msy_swim_is_gone(&mesh->presence->swim, address->device);
+    return gone ? ADDRESS_SHIFT_MAX : address->failures;
+}
+
+/* Exponential backoff. Half of the delay is random, so that nodes do not all dial at once. */
+static uint64_t address_backoff(struct msy_mesh *mesh, uint32_t failures)
+{
+    uint64_t wait_ms = (uint64_t)MSY_DIAL_BACKOFF_MS_MIN
+                       << (failures < ADDRESS_SHIFT_MAX ? failures : ADDRESS_SHIFT_MAX);
+    uint64_t max_ms =
+        mesh->retry_ms_max > MSY_DIAL_BACKOFF_MS_MIN ? mesh->retry_ms_max : MSY_DIAL_BACKOFF_MS_MIN;
+    wait_ms = msy_min_u64(wait_ms, max_ms);
+    return wait_ms / 2 + msy_prng_below(&mesh->prng, wait_ms / 2 + 1);
+}
+
+void msy_mesh_address_schedule(struct msy_mesh *mesh, struct msy_mesh_address *address)
+{
+    address->retry_at_ms = mesh->now_ms + address_backoff(mesh, 0);
+    address_wake(mesh, address->retry_at_ms);
+}
+
+void msy_mesh_address_candidate(struct msy_mesh *mesh, const char *text)
+{
+    uint32_t count = 0;
+    if (text == NULL || text[0] == '\0' || strlen(text) >= MSY_ADDRESS_BYTES_MAX ||
+        msy_mesh_address_find(mesh, text) != NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        count +=
+            mesh->presence->addresses[i]->seed || mesh->presence->addresses[i]->has_device ? 0 : 1;
+    }
+    struct msy_mesh_address *address =
+        count < MSY_CANDIDATES_MAX ? msy_mesh_address_make(mesh, text) : NULL;
+    if (address != NULL) {
+        msy_mesh_address_schedule(mesh, address);
+    }
+}
+
+static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address)
+{
+    struct msy_mesh_link *link = msy_mesh_link_new(mesh, mesh->link_next, false);
+    struct msy_mesh_effect *effect = link != NULL ? msy_effect_add(mesh, MSY_MESH_DIAL) : NULL;
+    const char *text = effect != NULL ? msy_effect_text(mesh, address->text) : NULL;
+    address->retry_at_ms = mesh->now_ms + address_backoff(mesh, address->failures + 1);
+    if (link == NULL) {
+        return;
+    }
+    mesh->link_next += 2;
+    memcpy(link->remote, address->text, sizeof link->remote);
+    link->greet_by_ms = mesh->now_ms + ADDRESS_DIAL_MS_MAX;
+    msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, link->greet_by_ms);
+    address->link = link->number;
+    if (text == NULL) {
+        if (effect != NULL) {
+            mesh->effects->count -= 1; /* Discard the DIAL effect, which has no address. */
+        }
+        link->lost = true; /* The host never learned of this link. */
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "out of memory");
+        return;
+    }
+    effect->link = link->number;
+    effect->text = text;
+}
+
+/* True if the address's device already has a session. For a seed the instance must match too,
+ * because another instance may be a clone that must also be reached. */
+static bool address_is_connected(const struct msy_mesh *mesh,
+                                 const struct msy_mesh_address *address)
+{
+    for (uint32_t i = 0; i < mesh->links_count && address->has_device; i++) {
+        const struct msy_mesh_link *link = mesh->links[i];
+        if (link->state == MSY_LINK_LIVE &&
+            memcmp(link->device, address->device, sizeof link->device) == 0 &&
+            (!address->seed ||
+             memcmp(link->instance, address->instance, sizeof link->instance) == 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns when to dial the address, or MSY_NEVER if it is not needed now. */
+static uint64_t address_dial_at(const struct msy_mesh *mesh, const struct msy_mesh_address *address,
+                                bool few)
+{
+    bool large_mesh = msy_neighbour_large_mesh(mesh);
+    bool needed = address->seed ? !large_mesh || !address->near : few && !large_mesh;
+    needed = needed && (!address_is_dormant(address) || msy_session_count(mesh) == 0);
+    needed = needed || address->sought ||
+             (address->has_device && msy_neighbour_has_queued(mesh, address->device));
+    if (address->self || address->link != 0 || mesh->stopping || !needed ||
+        address_is_connected(mesh, address)) {
+        return MSY_NEVER;
+    }
+    return address->retry_at_ms;
+}
+
+static uint32_t address_busy(const struct msy_mesh *mesh)
+{
+    uint32_t count = msy_session_count(mesh);
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        count += mesh->links[i]->state == MSY_LINK_DIALING ? 1 : 0;
+    }
+    return count;
+}
+
+/* True if the address belongs to a device that appears unreachable. In a small mesh the address
+ * must be dormant. In a large mesh SWIM must report the device as dead, which excludes devices that
+ * have left. */
+static bool address_is_lost(const struct msy_mesh *mesh, const struct msy_mesh_address *address)
+{
+    if (address_is_dormant(address) && !msy_neighbour_large_mesh(mesh)) {
+        return !address_is_connected(mesh, address);
+    }
+    const struct msy_swim_member *member =
+        address->has_device && msy_neighbour_large_mesh(mesh)
+            ? msy_swim_get(&mesh->presence->swim, address->device)
+            : NULL;
+    return member != NULL && member->reported == MSY_SWIM_DEAD;
+}
+
+/* Occasionally dials one random unreachable device, so that a partition heals as soon as either
+ * side tries. Returns the time of the next attempt. */
+static uint64_t address_heal_partition(struct msy_mesh *mesh)
+{
+    struct msy_mesh_address *chosen = NULL;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < mesh->presence->addresses_count && !mesh->stopping; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (!address->self && address->link == 0 && address_is_lost(mesh, address)) {
+            count += 1;
+            chosen = msy_prng_below(&mesh->prng, count) == 0 ? address : chosen;
+        }
+    }
+    if (chosen == NULL) {
+        mesh->presence->heal_at_ms = MSY_NEVER;
+        return MSY_NEVER;
+    }
+    if (mesh->presence->heal_at_ms <= mesh->now_ms) {
+        address_dial(mesh, chosen);
+    }
+    if (mesh->presence->heal_at_ms <= mesh->now_ms || mesh->presence->heal_at_ms == MSY_NEVER) {
+        mesh->presence->heal_at_ms = mesh->now_ms + address_backoff(mesh, ADDRESS_SHIFT_MAX);
+    }
+    return mesh->presence->heal_at_ms;
+}
+
+void msy_mesh_address_due(struct msy_mesh *mesh)
+{
+    uint32_t busy = address_busy(mesh);
+    uint64_t next_ms = MSY_NEVER;
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
+        uint64_t at_ms = address_dial_at(mesh, address, busy < MSY_LEARNT_SESSIONS_MAX);
+        if (at_ms <= mesh->now_ms) {
+            address_dial(mesh, address);
+            busy += 1;
+            at_ms = address_dial_at(mesh, address, busy < MSY_LEARNT_SESSIONS_MAX);
+        }
+        next_ms = msy_min_u64(next_ms, at_ms);
+    }
+    mesh->presence->addresses_at_ms = msy_min_u64(next_ms, address_heal_partition(mesh));
+}
+
+void msy_mesh_address_connected(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    struct msy_mesh_address *address = address_of_link(mesh, link->number);
+    if (address == NULL) {
+        return;
+    }
+    if (!address->has_device ||
+        memcmp(address->device, link->device, sizeof address->device) != 0) {
+        address->has_device = true;
+        address->first_hand = false;
+        memcpy(address->device, link->device, sizeof address->device);
+    }
+    memcpy(address->instance, link->instance, sizeof address->instance);
+    address->heard_unix_ms = mesh->unix_ms;
+    address->last_error = MESHSYNC_OK;
+    address->last_message[0] = '\0';
+}
+
+void msy_mesh_address_self(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    struct msy_mesh_address *address = address_of_link(mesh, link->number);
+    if (address != NULL) {
+        address->self = true;
+    }
+}
+
+void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                            meshsync_status status, const char *message)
+{
+    struct msy_mesh_address *address = address_of_link(mesh, link->number);
+    uint64_t good_ms = mesh->keepalive_ms * MSY_SILENT_KEEPALIVES;
+    mesh->presence->addresses_at_ms = mesh->now_ms; /* With one session fewer, other addresses may
+                                                       be dialled. */
+    if (address == NULL) {
+        return;
+    }
+    bool lasted = link->live_ms != 0 && mesh->now_ms - link->live_ms >= good_ms;
+    address->link = 0;
+    address->near = link->presence != NULL ? link->presence->need.met : address->near;
+    address->heard_unix_ms =
+        link->heard_unix_ms != 0 ? link->heard_unix_ms : address->heard_unix_ms;
+    if (status != MESHSYNC_E_EXISTS) {
+        address->failures = lasted || status == MESHSYNC_OK ? 0 : address->failures + 1;
+        address->last_error = status;
+        (void)snprintf(address->last_message, sizeof address->last_message, "%s", message);
+    }
+    if (status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_AUTH) {
+        address->failures += 3; /* These errors rarely clear up soon, so back off further. */
+    }
+    address->retry_at_ms = mesh->now_ms + address_backoff(mesh, address_failures(mesh, address));
+    if (!address->seed && !address->self && address->failures >= MSY_LEARNT_FAILURES_MAX &&
+        !address_is_dormant(address) && !address_is_lost(mesh, address)) {
+        msy_mesh_address_remove(mesh, address);
+    }
+}
+
+void msy_mesh_address_device_gone(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (address->has_device && address->link == 0 && address->retry_at_ms <= mesh->now_ms &&
+            memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
+            address->retry_at_ms = mesh->now_ms + address_backoff(mesh, address->failures);
+        }
+    }
+    mesh->presence->addresses_at_ms = mesh->now_ms;
+}
+
+void msy_mesh_address_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
+                                bool alive)
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (address->has_device && address->link == 0 &&
+            memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
+            address->failures = alive ? 0 : address->failures;
+            address->retry_at_ms =
+                mesh->now_ms + address_backoff(mesh, address_failures(mesh, address));
+            address_wake(mesh, address->retry_at_ms);
+        }
+    }
+}
+
+/* --- Queries for the neighbour views --- */
+
+bool msy_mesh_address_has(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        if (mesh->presence->addresses[i]->has_device &&
+            memcmp(mesh->presence->addresses[i]->device, device, MSY_DEVICE_BYTES) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool msy_mesh_address_is_seed(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        const struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (address->seed && address->has_device &&
+            memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint32_t msy_mesh_address_group(const char *text)
+{
+    uint32_t group = 2166136261u; /* FNV-1a */
+    char mark = text[0] == '[' ? ':' : '.';
+    uint32_t marks = 0;
+    for (const char *at = text; *at != '\0' && marks < 2; at++) {
+        marks += *at == mark ? 1 : 0;
+        group = (group ^ (uint8_t)*at) * 16777619u;
+    }
+    return group != 0 ? group : 1;
+}
+
+uint32_t msy_mesh_address_group_of(const struct msy_mesh *mesh,
+                                   const uint8_t device[MSY_DEVICE_BYTES])
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        if (mesh->presence->addresses[i]->has_device &&
+            memcmp(mesh->presence->addresses[i]->device, device, MSY_DEVICE_BYTES) == 0) {
+            return msy_mesh_address_group(mesh->presence->addresses[i]->text);
+        }
+    }
+    return 0;
+}
+
+void msy_mesh_address_wake(struct msy_mesh *mesh)
+{
+    address_wake(mesh, mesh->now_ms);
+}

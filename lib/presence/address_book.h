@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The address book: known peer addresses and the schedule for dialling them.
+ * presence/address_gossip.h exchanges these addresses with peers. */
+#ifndef MSY_PRESENCE_ADDRESS_BOOK_H
+#define MSY_PRESENCE_ADDRESS_BOOK_H
+
+#include "peer/peer.h"
+#include "wire/message.h"
+
+struct msy_mesh_address;
+
+/* Event handlers. The first handles PEER_ADD and PEER_REMOVE, and the second handles FOUND. */
+void msy_mesh_address_seed(struct msy_mesh *mesh, const struct msy_mesh_event *event);
+void msy_mesh_address_discovered(struct msy_mesh *mesh, const struct msy_mesh_event *event);
+/* Dials the addresses that are due. */
+void msy_mesh_address_due(struct msy_mesh *mesh);
+/* These functions record the outcome of dialling an address: the link reached a peer, reached this
+ * node itself, or ended. */
+void msy_mesh_address_connected(struct msy_mesh *mesh, const struct msy_mesh_link *link);
+void msy_mesh_address_self(struct msy_mesh *mesh, const struct msy_mesh_link *link);
+void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                            meshsync_status status, const char *message);
+/* Called when a session with device has ended, so that its addresses may be dialled again. */
+void msy_mesh_address_device_gone(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
+/* Called when SWIM changes a device's state. Reschedules its addresses, with the longest backoff if
+ * it is dead or has left. */
+void msy_mesh_address_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
+                                bool alive);
+void msy_mesh_address_free(struct msy_mesh *mesh);
+/* Adds an address at which an unidentified member may be listening. Does nothing if there are
+ * already MSY_CANDIDATES_MAX such addresses. */
+void msy_mesh_address_candidate(struct msy_mesh *mesh, const char *text);
+bool msy_mesh_address_known(struct msy_mesh *mesh, const char *text);
+/* String helpers: the length of the host in "host:port", and tests for a wildcard address and for a
+ * loopback or Unix address. */
+size_t msy_mesh_address_host(const char *text);
+bool msy_mesh_address_is_any(const char *text);
+bool msy_mesh_address_is_local(const char *text);
+/* msy_mesh_address_find() returns the entry for text, or NULL. msy_mesh_address_make() also creates
+ * a missing entry, and returns NULL if the book is full or memory runs out. */
+struct msy_mesh_address *msy_mesh_address_find(struct msy_mesh *mesh, const char *text);
+struct msy_mesh_address *msy_mesh_address_make(struct msy_mesh *mesh, const char *text);
+void msy_mesh_address_remove(struct msy_mesh *mesh, struct msy_mesh_address *address);
+/* Schedules a new address to be dialled after a short random delay, so that nodes do not all dial
+ * at once. */
+void msy_mesh_address_schedule(struct msy_mesh *mesh, struct msy_mesh_address *address);
+
+/* True if any address of the device is known. */
+bool msy_mesh_address_has(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
+/* True if an address of the device is a seed, that is, was supplied by the user. */
+bool msy_mesh_address_is_seed(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
+/* Schedules an immediate check for addresses to dial. */
+void msy_mesh_address_wake(struct msy_mesh *mesh);
+/* Returns a nonzero hash of an address's network prefix: the first 16 bits for IPv4, or 32 for
+ * IPv6. */
+uint32_t msy_mesh_address_group(const char *text);
+/* Returns the network group of one of a device's addresses, or 0 if none is known. */
+uint32_t msy_mesh_address_group_of(const struct msy_mesh *mesh,
+                                   const uint8_t device[MSY_DEVICE_BYTES]);
+
+#endif

@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Fills in the public descriptions of idle peer addresses and of SWIM members. */
+#include "presence/peer_info.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "peer/peer.h"
+#include "presence/neighbour_state.h"
+#include "presence/state.h"
+#include "presence/swim_table.h"
+
+/* --- Addresses --- */
+
+static void show_address(const struct msy_mesh_address *address, meshsync_peer_info *info)
+{
+    info->state = MESHSYNC_PEER_IDLE;
+    info->lag_changes = UINT64_MAX; /* Unknown: the peer may have synced with others. */
+    info->outbound = 1;
+    info->last_heard_ms = address->heard_unix_ms;
+    info->last_error = address->last_error;
+    info->has_id = address->has_device ? 1 : 0;
+    memcpy(info->id, address->device, sizeof info->id);
+    memcpy(info->address, address->text, sizeof info->address);
+    memcpy(info->last_error_text, address->last_message, sizeof address->last_message);
+}
+
+meshsync_status msy_presence_address_at(struct msy_mesh *mesh, uint32_t index,
+                                        meshsync_peer_info *info)
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        const struct msy_mesh_address *address = mesh->presence->addresses[i];
+        /* List an address only if its device has no session, which would be listed instead. */
+        bool shown =
+            address->link == 0 && !address->self &&
+            (address->seed || address->sought || !msy_neighbour_large_mesh(mesh)) &&
+            (!address->has_device || msy_session_with(mesh, address->device, NULL) == NULL);
+        if (!shown) {
+            continue;
+        }
+        if (index == 0) {
+            show_address(address, info);
+            return MESHSYNC_OK;
+        }
+        index -= 1;
+    }
+    return MESHSYNC_E_END;
+}
+
+/* --- Members --- */
+
+_Static_assert((int)MESHSYNC_MEMBER_ALIVE == (int)MSY_SWIM_ALIVE &&
+                   (int)MESHSYNC_MEMBER_SUSPECT == (int)MSY_SWIM_SUSPECT &&
+                   (int)MESHSYNC_MEMBER_DEAD == (int)MSY_SWIM_DEAD &&
+                   (int)MESHSYNC_MEMBER_LEFT == (int)MSY_SWIM_LEFT,
+               "public states match the wire states");
+
+/* Appends `more` to a string in a buffer of `size` bytes, unless it does not fit. */
+static void show_append(char *text, size_t size, const char *more)
+{
+    size_t len = strlen(text);
+    size_t more_len = strlen(more);
+    if (len + more_len < size) {
+        memcpy(text + len, more, more_len + 1);
+    }
+}
+
+/* Updates identify an accuser by a hash, which can be resolved only if that device is known. */
+static void show_accuser(const struct msy_mesh *mesh, const struct msy_swim_update *update,
+                         uint32_t index, meshsync_member_info *info)
+{
+    char text[40] = "an unknown device";
+    for (uint32_t i = 0; i < mesh->presence->swim.members_count; i++) {
+        const uint8_t *device = mesh->presence->swim.members[i]->update.device;
+        uint8_t name[MSY_SWIM_ACCUSER_BYTES];
+        msy_swim_accuser(device, update->device, name);
+        if (memcmp(name, update->accusers[index], sizeof name) == 0) {
+            (void)snprintf(text, sizeof text, "%02x%02x%02x%02x", device[0], device[1], device[2],
+                           device[3]);
+            break;
+        }
+    }
+    show_append(info->reason, sizeof info->reason, index == 0 ? "accused by " : ", ");
+    show_append(info->reason, sizeof info->reason, text);
+}
+
+static void show_reason(const struct msy_mesh *mesh, const struct msy_swim_member *member,
+                        meshsync_member_info *info)
+{
+    if (member->reported == MSY_SWIM_LEFT) {
+        show_append(info->reason, sizeof info->reason, "it said goodbye");
+    }
+    if (member->reported != MSY_SWIM_SUSPECT && member->reported != MSY_SWIM_DEAD) {
+        return;
+    }
+    if (member->silent_s > 0) {
+        char asked[64] = "no other peer to ask; ";
+        if (member->asked_count > 0) {
+            (void)snprintf(asked, sizeof asked, "%u others were asked and did not hear it; ",
+                           member->asked_count);
+        }
+        (void)snprintf(info->reason, sizeof info->reason, "silent for %u s; %s", member->silent_s,
+                       asked);
+    }
+    for (uint32_t i = 0; i < member->update.accusers_count; i++) {
+        show_accuser(mesh, &member->update, i, info);
+    }
+    size_t len = strlen(info->reason);
+    if (len > 2 && info->reason[len - 2] == ';') {
+        info->reason[len - 2] = '\0';
+    }
+}
+
+static void show_addresses(const struct msy_mesh *mesh, const struct msy_swim_member *member,
+                           meshsync_member_info *info)
+{
+    const size_t size = sizeof info->addresses;
+    for (uint32_t i = 0; i < mesh->presence->listening_count && member == mesh->presence->swim.self;
+         i++) {
+        show_append(info->addresses, size, info->addresses[0] != '\0' ? " " : "");
+        show_append(info->addresses, size, mesh->presence->listening[i]);
+    }
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        const struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (address->has_device && !address->self &&
+            memcmp(address->device, member->update.device, sizeof address->device) == 0) {
+            show_append(info->addresses, size, info->addresses[0] != '\0' ? " " : "");
+            show_append(info->addresses, size, address->text);
+        }
+    }
+}
+
+meshsync_status msy_presence_member_at(struct msy_mesh *mesh, uint32_t index,
+                                       meshsync_member_info *info)
+{
+    size_t size = info->size;
+    memset(info, 0, sizeof *info);
+    info->size = size;
+    if (index >= mesh->presence->swim.members_count) {
+        return MESHSYNC_E_END;
+    }
+    const struct msy_swim_member *member = mesh->presence->swim.members[index];
+    info->state = (int32_t)member->reported;
+    info->since_ms = member->reported_unix_ms;
+    info->incarnation = member->update.incarnation;
+    info->self = member == mesh->presence->swim.self ? 1 : 0;
+    info->in_session = msy_session_with(mesh, member->update.device, NULL) != NULL ? 1 : 0;
+    memcpy(info->id, member->update.device, sizeof info->id);
+    show_reason(mesh, member, info);
+    show_addresses(mesh, member, info);
+    return MESHSYNC_OK;
+}

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Lists peer addresses and members for the public API. Both functions take an index and return
+ * E_END after the last entry. */
+#ifndef MSY_PRESENCE_PEER_INFO_H
+#define MSY_PRESENCE_PEER_INFO_H
+
+#include "peer/peer.h"
+
+/* Gets an address that currently has no session. */
+meshsync_status msy_presence_address_at(struct msy_mesh *mesh, uint32_t index,
+                                        meshsync_peer_info *info);
+meshsync_status msy_presence_member_at(struct msy_mesh *mesh, uint32_t index,
+                                       meshsync_member_info *info);
+
+#endif

@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Closes sessions that neither side needs (docs/internals/protocol.md, section 16). Each side
+ * reports with LEAN whether it needs a session, and the side that dialled closes it.
+ *
+ * A node needs the sessions with its neighbours, all sessions while it has few neighbours, and the
+ * sessions of spaces that have few sessions. Hubs, spokes, relays and pairs of nodes therefore keep
+ * their sessions, while a seed that every node dials sheds most of them.
+ */
+#include "presence/unneeded_sessions.h"
+
+#include "peer/peer.h"
+#include "presence/address_book.h"
+#include "presence/neighbour_sessions.h"
+#include "presence/neighbour_state.h"
+#include "presence/neighbours.h"
+#include "presence/state.h"
+#include "presence/swim_table.h"
+
+static void need_count(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        struct msy_mesh_space *space = link->channels[i]->state == MSY_CHANNEL_OPEN
+                                           ? msy_space_find(mesh, link->channels[i]->space)
+                                           : NULL;
+        if (space != NULL) {
+            space->kept_count += 1;
+        }
+    }
+}
+
+/* True if a space that is open in this session would have too few sessions without it. */
+static bool need_for_space(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        const struct msy_mesh_space *space = link->channels[i]->state == MSY_CHANNEL_OPEN
+                                                 ? msy_space_find(mesh, link->channels[i]->space)
+                                                 : NULL;
+        if (space != NULL && space->kept_count < MSY_KEEP_SPACE_MIN) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* True if a transfer is in progress in the session, or the peer's version vector has not arrived
+ * yet. */
+static bool need_for_transfer(const struct msy_mesh_link *link)
+{
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        const struct msy_channel *channel = link->channels[i];
+        if (channel->fetching || channel->serving ||
+            (channel->state == MSY_CHANNEL_OPEN && !channel->vector_known)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool need_always(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    struct msy_neighbours_device device;
+    memcpy(device.key, link->device, sizeof device.key);
+    return !link->presence->need.met || !msy_neighbour_enough(mesh) || !msy_channels_open(link) ||
+           msy_neighbours_is_active(&mesh->presence->neighbours.views, &device) ||
+           need_for_transfer(link);
+}
+
+static void need_report(struct msy_mesh *mesh, struct msy_mesh_link *link, bool spare)
+{
+    const uint64_t is_needed = spare ? 0 : 1;
+    if (link->presence->need.unneeded != spare) {
+        link->presence->need.unneeded = spare;
+        link->presence->need.reported_ms = mesh->now_ms;
+        msy_session_numbers(mesh, link, MSY_MESSAGE_LEAN, &is_needed, 1);
+    }
+}
+
+meshsync_status msy_unneeded_sessions_on_lean(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                              meshsync_bytes content)
+{
+    uint64_t is_needed = 0;
+    if ((link->features & MSY_FEATURE_NEAR) == 0 ||
+        !msy_message_get_numbers(content, &is_needed, 1) || is_needed > 1) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    link->presence->need.peer_unneeded = is_needed == 0;
+    link->presence->need.reported_ms = mesh->now_ms;
+    mesh->presence->neighbours.need_at_ms =
+        msy_min_u64(mesh->presence->neighbours.need_at_ms, mesh->now_ms + MSY_KEEP_MS);
+    return MESHSYNC_OK;
+}
+
+/* --- Finding members of spaces with few sessions --- */
+
+static meshsync_status seek_address(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                    struct msy_mesh_address *address, uint32_t *lookups_left)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < mesh->spaces_count && *lookups_left != 0 && !address->sought; i++) {
+        struct msy_mesh_space *space = mesh->spaces[i];
+        if (space->joining || space->kept_count >= MSY_KEEP_SPACE_MIN) {
+            continue;
+        }
+        *lookups_left -= 1;
+        status = mesh->ports.is_member(mesh->ports.user, txn, space->number, address->device,
+                                       &address->sought);
+        if (status != MESHSYNC_OK) {
+            address->sought = false;
+            return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+        }
+        space->kept_count += address->sought ? 1 : 0;
+    }
+    return status;
+}
+
+/* Marks member addresses of spaces with too few sessions for dialling, regardless of the neighbour
+ * views. */
+static void seek_members(struct msy_mesh *mesh)
+{
+    struct msy_store_txn *txn = NULL;
+    uint32_t lookups_left = MSY_KEEP_LOOKUPS_MAX;
+    uint32_t count = mesh->presence->addresses_count;
+    uint32_t first = count > 0 ? (uint32_t)msy_prng_below(&mesh->prng, count) : 0;
+    bool few = false;
+    for (uint32_t i = 0; i < mesh->spaces_count; i++) {
+        few = few || mesh->spaces[i]->kept_count < MSY_KEEP_SPACE_MIN;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        mesh->presence->addresses[i]->sought = false;
+    }
+    mesh->presence->neighbours.seek_at_ms = mesh->now_ms + MSY_KEEP_SEEK_MS;
+    if (!few || count == 0) {
+        return;
+    }
+    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
+    for (uint32_t i = 0; i < 2 * count && lookups_left > 0 && status == MESHSYNC_OK; i++) {
+        /* Dead devices are tried last, but not skipped: they may only be partitioned away. */
+        struct msy_mesh_address *address = mesh->presence->addresses[(first + i) % count];
+        if (address->has_device && !address->self && !address->sought &&
+            msy_swim_is_gone(&mesh->presence->swim, address->device) == (i >= count) &&
+            msy_session_with(mesh, address->device, NULL) == NULL) {
+            status = seek_address(mesh, txn, address, &lookups_left);
+        }
+    }
+    msy_store_abort(txn);
+    msy_mesh_fail(mesh, status);
+    msy_mesh_address_wake(mesh);
+}
+
+/* --- Timers --- */
+
+/* Returns true if neither side needs the session, and closes it after a delay. The accepting side
+ * waits longer, so that normally the dialling side closes it. */
+static bool close_if_unneeded(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    uint64_t wait_ms = link->accepted ? 4 * (uint64_t)MSY_KEEP_SPARE_MS : MSY_KEEP_SPARE_MS;
+    if (!link->presence->need.unneeded || !link->presence->need.peer_unneeded) {
+        return false;
+    }
+    if (mesh->now_ms - link->presence->need.reported_ms >= wait_ms) {
+        msy_mesh_link_close(mesh, link, MESHSYNC_OK, "not needed now");
+    }
+    return true;
+}
+
+void msy_unneeded_sessions_due(struct msy_mesh *mesh)
+{
+    bool again = msy_neighbour_large_mesh(mesh);
+    bool joins = false;
+    msy_neighbour_note(mesh);
+    for (uint32_t i = 0; i < mesh->spaces_count; i++) {
+        mesh->spaces[i]->kept_count = 0;
+    }
+    for (uint32_t pass = 0; pass < 2; pass++) { /* Count the unconditionally needed sessions
+                                                   first. */
+        for (uint32_t i = 0; i < mesh->links_count; i++) {
+            struct msy_mesh_link *link = mesh->links[i];
+            if (link->state != MSY_LINK_LIVE || need_always(mesh, link) != (pass == 0)) {
+                continue;
+            }
+            bool needed = pass == 0 || need_for_space(mesh, link);
+            if (needed) {
+                need_count(mesh, link);
+            }
+            need_report(mesh, link, !needed);
+        }
+    }
+    for (uint32_t i = 0; i < mesh->spaces_count; i++) {
+        joins = joins || mesh->spaces[i]->joining;
+    }
+    if (joins != mesh->presence->neighbours.joining) {
+        mesh->presence->neighbours.joining = joins;
+        msy_mesh_address_wake(mesh); /* Any known device may be able to admit this node. */
+    }
+    again = again || joins;
+    if (mesh->presence->neighbours.seek_at_ms <= mesh->now_ms && again) {
+        seek_members(mesh);
+    }
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        again =
+            (mesh->links[i]->state == MSY_LINK_LIVE && close_if_unneeded(mesh, mesh->links[i])) ||
+            again;
+    }
+    mesh->presence->neighbours.need_at_ms = again ? mesh->now_ms + MSY_KEEP_MS : MSY_NEVER;
+}

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Closes sessions that neither side needs (docs/internals/protocol.md, section 16). */
+#ifndef MSY_PRESENCE_UNNEEDED_SESSIONS_H
+#define MSY_PRESENCE_UNNEEDED_SESSIONS_H
+
+#include "peer/peer.h"
+
+/* Reports to peers which sessions this node needs, and closes those that neither side needs. */
+void msy_unneeded_sessions_due(struct msy_mesh *mesh);
+meshsync_status msy_unneeded_sessions_on_lean(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                              meshsync_bytes content);
+
+#endif

@@ -1,0 +1,317 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements counter resets. A reset lists the amounts that each actor has added at a path, which
+ * are read from the path's history in the log. */
+#include "replica/counter_reset.h"
+
+#include "base/array.h"
+#include "replica/apply.h"
+#include "replica/common.h"
+#include "state/state.h"
+#include "wire/msgpack_check.h"
+
+struct reset_sums {
+    struct msy_leaf_reset *items;
+    uint32_t count, cap;
+    struct msy_alloc *alloc;
+};
+
+/* Finds or adds the sums of `actor`, and raises their sequence number to at least `seq`. Returns
+ * NULL if out of memory. */
+static struct msy_leaf_reset *reset_item(struct reset_sums *sums, const struct msy_actor *actor,
+                                         uint64_t seq)
+{
+    struct msy_leaf_reset *found = NULL;
+    for (uint32_t i = 0; i < sums->count && found == NULL; i++) {
+        if (msy_actor_equal(&sums->items[i].actor, actor)) {
+            found = &sums->items[i];
+        }
+    }
+    if (found == NULL) {
+        if (!msy_array_grow(sums->alloc, &sums->items, &sums->cap, sums->count + 1,
+                            sizeof *sums->items)) {
+            return NULL;
+        }
+        found = &sums->items[sums->count];
+        memset(found, 0, sizeof *found);
+        found->actor = *actor;
+        sums->count += 1;
+    }
+    found->seq = seq > found->seq ? seq : found->seq;
+    return found;
+}
+
+static meshsync_status reset_add(struct reset_sums *sums, const struct msy_actor *actor,
+                                 uint64_t seq, uint64_t bits)
+{
+    int64_t delta = 0;
+    struct msy_leaf_reset *item = reset_item(sums, actor, seq);
+    if (item == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memcpy(&delta, &bits, sizeof delta);
+    if (delta >= 0) {
+        item->plus += bits;
+    } else {
+        item->minus += UINT64_C(0) - bits;
+    }
+    return MESHSYNC_OK;
+}
+
+/* The current position of the walk through a path's history. */
+struct reset_place {
+    meshsync_bytes collection; /* Name of the collection. */
+    meshsync_bytes path;
+    uint64_t lsn;
+};
+
+/* Adds the increments that one change made at the path. Sets *before to the LSN of the path's
+ * previous writer. */
+static meshsync_status reset_visit(struct reset_sums *sums, const struct msy_change *change,
+                                   const struct reset_place *place, meshsync_bytes trailer,
+                                   uint64_t *before)
+{
+    struct msy_cursor cursor;
+    meshsync_status status = MESHSYNC_OK;
+    msy_cursor_init(&cursor, trailer);
+    *before = 0;
+    for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
+        const struct msy_op *op = &change->ops[i];
+        uint64_t previous = 0;
+        if (!msy_cursor_varint(&cursor, &previous)) {
+            return MESHSYNC_E_STORE_CORRUPT;
+        }
+        if (!msy_bytes_equal(op->path, place->path) ||
+            !msy_bytes_equal(change->collections[op->collection], place->collection)) {
+            continue;
+        }
+        if (previous < place->lsn && previous > *before) {
+            *before = previous;
+        }
+        if (op->kind == MSY_OP_ADD) {
+            struct msy_cursor payload;
+            struct msy_msgpack_head head;
+            msy_cursor_init(&payload, op->payload);
+            if (msy_mp_read(&payload, &head)) {
+                status = reset_add(sums, &change->header.actor, change->header.seq, head.number);
+            }
+        }
+    }
+    return status;
+}
+
+static meshsync_status reset_history(struct msy_commit *at, meshsync_bytes path, uint64_t lsn,
+                                     struct reset_sums *sums)
+{
+    struct msy_change *change = (struct msy_change *)msy_new(at->replica->alloc, sizeof *change);
+    meshsync_status status = MESHSYNC_OK;
+    if (change == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_change_init(change, at->replica->alloc);
+    while (lsn != 0 && status == MESHSYNC_OK) {
+        struct msy_record record;
+        uint64_t before = 0;
+        status = msy_history_record(at->replica->txn, lsn, &record);
+        if (status == MESHSYNC_OK && msy_record_is_stub(&record)) {
+            break; /* A path's history is never compacted after its first increment. */
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_change_parse(change, record.change, NULL);
+            status = status == MESHSYNC_OK || status == MESHSYNC_E_NO_MEMORY
+                         ? status
+                         : MESHSYNC_E_STORE_CORRUPT;
+        }
+        if (status != MESHSYNC_OK) { /* The history references this record, so it must exist. */
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+            break;
+        }
+        const struct reset_place place = {.collection = at->name, .path = path, .lsn = lsn};
+        status = reset_visit(sums, change, &place, record.trailer, &before);
+        lsn = before;
+    }
+    msy_change_fini(change);
+    msy_free(at->replica->alloc, change, sizeof *change);
+    return status;
+}
+
+/* Returns the LSN that last wrote the path before the change being built. */
+static uint64_t reset_start(const struct msy_commit *at, const struct msy_ws_leaf *leaf)
+{
+    return leaf->leaf.last_lsn == at->lsn ? leaf->lsn_before : leaf->leaf.last_lsn;
+}
+
+static int reset_order(const struct msy_leaf_reset *a, const struct msy_leaf_reset *b)
+{
+    return msy_actor_compare(&a->actor, &b->actor);
+}
+
+static void reset_sort(struct reset_sums *sums)
+{
+    for (uint32_t i = 1; i < sums->count; i++) {
+        struct msy_leaf_reset item = sums->items[i];
+        uint32_t k = i;
+        while (k > 0 && reset_order(&sums->items[k - 1], &item) > 0) {
+            sums->items[k] = sums->items[k - 1];
+            k--;
+        }
+        sums->items[k] = item;
+    }
+}
+
+static meshsync_status reset_write(const struct reset_sums *sums, struct msy_buf *payload)
+{
+    meshsync_status status = msy_mp_put_array(payload, sums->count);
+    for (uint32_t i = 0; i < sums->count && status == MESHSYNC_OK; i++) {
+        const struct msy_leaf_reset *item = &sums->items[i];
+        const uint64_t numbers[] = {item->seq, item->plus, item->minus};
+        status = msy_mp_put_array(payload, 4);
+        if (status == MESHSYNC_OK) {
+            status = msy_mp_put_bin(payload, msy_bytes(item->actor.id, sizeof item->actor.id));
+        }
+        for (size_t k = 0; k < 3 && status == MESHSYNC_OK; k++) {
+            status = msy_mp_put_uint(payload, numbers[k]);
+        }
+    }
+    return status;
+}
+
+/* Gets the actor and sequence number of the change being built. */
+static void reset_self(const struct msy_commit *at, struct msy_tip *self)
+{
+    const struct msy_change_header *header = &at->replica->header;
+    memset(self, 0, sizeof *self);
+    self->seq = header->seq;
+    self->actor = header->actor;
+    if (header->seq == 1) {
+        msy_change_actor_id(&at->replica->hasher, header, &self->actor);
+    }
+}
+
+/* Returns true if a leaf's sums may omit some increments, because the increments are excluded or an
+ * undo references them. */
+static bool reset_sums_partial(const struct msy_replica *replica, bool undo_by_ref)
+{
+    return undo_by_ref || msy_store_has_excluded(replica->txn);
+}
+
+/* Computes the amounts that the current change added, for a leaf whose sums may omit some
+ * increments. On entry, *plus and *minus are the leaf's sums. */
+static meshsync_status reset_own(struct msy_commit *at, const struct msy_ws_leaf *leaf,
+                                 uint64_t *plus, uint64_t *minus)
+{
+    const struct msy_replica *replica = at->replica;
+    struct msy_rewind rewind_state;
+    struct msy_leaf before;
+    msy_leaf_init(&before, replica->alloc);
+    before.last_lsn = reset_start(at, leaf);
+    meshsync_status status =
+        msy_rewind_init(&rewind_state, replica->alloc, replica->txn, at->space->number);
+    if (status == MESHSYNC_OK) {
+        status = msy_rewind_counter(&rewind_state, msy_bytes(leaf->key, leaf->key_len), &before);
+    }
+    *plus -= before.plus;
+    *minus -= before.minus;
+    msy_rewind_fini(&rewind_state);
+    msy_leaf_fini(&before);
+    return status;
+}
+
+meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_leaf *leaf,
+                                         meshsync_bytes path, struct msy_buf *payload)
+{
+    struct reset_sums sums = {.alloc = at->replica->alloc};
+    const bool partial = reset_sums_partial(at->replica, at->space->row.version > 1);
+    uint64_t plus = leaf->leaf.plus;
+    uint64_t minus = leaf->leaf.minus;
+    meshsync_status status = reset_history(at, path, reset_start(at, leaf), &sums);
+    if (status == MESHSYNC_OK && partial && leaf->reset_lsn != at->lsn) {
+        status = reset_own(at, leaf, &plus, &minus);
+    } else { /* The sums include the whole history, also after an earlier reset in this change. */
+        for (uint32_t i = 0; i < sums.count; i++) {
+            plus -= sums.items[i].plus;
+            minus -= sums.items[i].minus;
+        }
+    }
+    if (status == MESHSYNC_OK && (plus != 0 || minus != 0)) {
+        /* The remainder was added by the current change, so attribute it to that change. */
+        struct msy_tip self;
+        reset_self(at, &self);
+        struct msy_leaf_reset *own = reset_item(&sums, &self.actor, self.seq);
+        if (own == NULL) {
+            status = MESHSYNC_E_NO_MEMORY;
+        } else {
+            own->plus += plus;
+            own->minus += minus;
+        }
+    }
+    if (status == MESHSYNC_OK && partial) {
+        /* The reset subtracts every increment ever made here, so the sums must include them all. */
+        leaf->reset_lsn = at->lsn;
+        leaf->leaf.plus = 0;
+        leaf->leaf.minus = 0;
+        for (uint32_t i = 0; i < sums.count; i++) {
+            leaf->leaf.plus += sums.items[i].plus;
+            leaf->leaf.minus += sums.items[i].minus;
+        }
+    }
+    if (status == MESHSYNC_OK) {
+        reset_sort(&sums);
+        status = reset_write(&sums, payload);
+    }
+    msy_free(sums.alloc, sums.items, sums.cap * sizeof *sums.items);
+    return status;
+}
+
+/* ---- Recomputing counters ---- */
+
+static meshsync_status reset_recompute_leaf(struct msy_replica *replica, struct msy_ws_leaf *at)
+{
+    struct msy_rewind rewind_state;
+    struct msy_leaf sums;
+    struct msy_leaf *leaf = &at->leaf;
+    msy_leaf_init(&sums, replica->alloc);
+    sums.last_lsn = leaf->last_lsn;
+    meshsync_status status =
+        msy_rewind_init(&rewind_state, replica->alloc, replica->txn, msy_get_be32(at->key));
+    if (status == MESHSYNC_OK) {
+        status = msy_rewind_counter(&rewind_state, msy_bytes(at->key, at->key_len), &sums);
+    }
+    leaf->resets_count = 0;
+    for (uint32_t i = 0; i < sums.resets_count && status == MESHSYNC_OK; i++) {
+        status = msy_leaf_add_reset(leaf, &sums.resets[i]);
+    }
+    leaf->plus = sums.plus;
+    leaf->minus = sums.minus;
+    leaf->has_counter = sums.has_counter;
+    at->dirty = true;
+    msy_rewind_fini(&rewind_state);
+    msy_leaf_fini(&sums);
+    return status;
+}
+
+meshsync_status msy_reset_recompute(struct msy_replica *replica, struct msy_space_state *space,
+                                    const struct msy_change *change, bool own)
+{
+    const uint32_t count =
+        reset_sums_partial(replica, space->row.version > 1) ? change->ops_count : 0;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        const struct msy_op *op = &change->ops[i];
+        struct msy_collection_state *collection = NULL;
+        struct msy_ws_leaf *leaf = NULL;
+        if (op->kind != MSY_OP_RESET ||
+            (own && !msy_rewind_is_undo(op->kind, op->kills_count, op->payload))) {
+            continue;
+        }
+        status = msy_replica_collection(replica, space, change->collections[op->collection], false,
+                                        &collection);
+        if (status == MESHSYNC_OK) {
+            status = msy_writeset_leaf(&replica->set, space->number, collection->number, op->path,
+                                       &leaf);
+        }
+        if (status == MESHSYNC_OK) {
+            status = reset_recompute_leaf(replica, leaf);
+        }
+    }
+    return status;
+}

@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Switches the digests of a space to the format that uses counter totals, and recomputes the
+ * affected digests. */
+#include "replica/digest_totals.h"
+
+#include "replica/common.h"
+#include "replica/repair_state.h"
+#include "state/state.h"
+
+bool msy_totals_in(void *replica, uint32_t space)
+{
+    const struct msy_space_state *state = msy_replica_space((struct msy_replica *)replica, space);
+    return state != NULL && state->row.totals;
+}
+
+/* Advances *collection to the first collection at or after it that has a counter. Returns E_END if
+ * there is none. */
+static meshsync_status totals_next(struct msy_replica *replica, uint32_t space,
+                                   uint32_t *collection)
+{
+    uint8_t from[MSY_STATE_PREFIX_BYTES];
+    struct msy_leaf *leaf = &replica->scratch_leaf;
+    struct msy_store_each row = {.txn = replica->txn,
+                                 .table = MSY_TABLE_STATE,
+                                 .prefix = msy_bytes(from, 4),
+                                 .from = msy_bytes(from, sizeof from)};
+    bool found = false;
+    msy_put_be32(from, space);
+    msy_put_be32(from + 4, *collection);
+    while (msy_store_each(&row)) {
+        row.status =
+            msy_store_flag_leaf(replica->txn, row.key, msy_leaf_read(leaf, row.key, row.value));
+        if (row.status == MESHSYNC_OK && leaf->has_counter) {
+            *collection = msy_get_be32(row.key.data + 4);
+            found = true;
+            row.status = MESHSYNC_E_END;
+        }
+    }
+    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+}
+
+static meshsync_status totals_sum(struct msy_replica *replica, uint32_t space)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t collection = 0; status == MESHSYNC_OK; collection++) {
+        struct msy_lthash sum;
+        uint64_t entries = 0;
+        status = totals_next(replica, space, &collection);
+        if (status == MESHSYNC_OK) {
+            status =
+                msy_cut_sum_leaves(replica->alloc, replica->txn, space, collection, &sum, &entries);
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_sums_write(replica->txn, space, collection, entries, &sum);
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_totals_settle(struct msy_replica *replica, struct msy_space_state *space)
+{
+    bool due = false;
+    if (space->row.totals || space->row.version != 2 || space->erased || space->totals_asked) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_access_totals(replica->txn, space->number, NULL, NULL, &due);
+    space->totals_asked = status == MESHSYNC_OK;
+    if (status != MESHSYNC_OK || !due) { /* Damage must not stop writes; retry after repair. */
+        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+    }
+    msy_repair_drop(replica); /* A running repair would compare digests of the old format. */
+    space->row.totals = true;
+    replica->upgraded = true; /* Peers that do not support totals must be refused first. */
+    msy_replica_space_changed(replica, space);
+    status = totals_sum(replica, space->number);
+    if (status == MESHSYNC_OK) {
+        status = msy_log_need(replica->txn, MSY_NEED_TOTALS);
+    }
+    return status == MESHSYNC_OK ? msy_replica_put_row(replica, space) : status;
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Switches between the two digest formats (docs/internals/protocol.md, section 9).
+ *
+ * In the first format, each increment is a permanent dot. In the second format, a counter is a
+ * single element computed from its totals, so the digest can be derived from the leaves without the
+ * increments. A space starts with the first format and switches when the record that selects the
+ * second format arrives: its terms or its upgrade.
+ */
+#ifndef MSY_REPLICA_DIGEST_TOTALS_H
+#define MSY_REPLICA_DIGEST_TOTALS_H
+
+#include "replica/machine.h"
+
+/* Returns true if the digests of a space use counter totals. This is the write set's callback, with
+ * the replica as its user pointer. */
+bool msy_totals_in(void *replica, uint32_t space);
+/* Switches the digest format if the control records require it. Only collections with counters are
+ * recomputed. Call at the end of a batch, after the write set is flushed. */
+meshsync_status msy_totals_settle(struct msy_replica *replica, struct msy_space_state *space);
+
+#endif

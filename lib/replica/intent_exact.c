@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks and applies exact intents, which specify their op kind and the dots to supersede. */
+#include "replica/intent_exact.h"
+
+#include "base/error.h"
+#include "base/path.h"
+#include "replica/apply.h"
+#include "replica/common.h"
+#include "replica/intent.h"
+#include "wire/msgpack_check.h"
+
+meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *intent,
+                                meshsync_error *error)
+{
+    const meshsync_bytes path = intent->path;
+    struct msy_exact exact;
+    struct msy_watermark floor;
+    if (!msy_exact_read(intent->context, &exact)) {
+        return MESHSYNC_E_INTERNAL; /* The library built this request. */
+    }
+    meshsync_status status = msy_watermark_read(at->replica->txn, at->space->number, &floor);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    for (size_t len = 0; len < path.len;) {
+        struct msy_ws_leaf *leaf = NULL;
+        const size_t step = msy_path_first_bytes(msy_bytes(path.data + len, path.len - len));
+        len = step == 0 ? path.len : len + step;
+        status = msy_commit_leaf(at, msy_bytes(path.data, len), &leaf);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        /* Compaction may have discarded both the change that emptied the path and its leaf. */
+        if (leaf->leaf.last_lsn > exact.read_lsn ||
+            (leaf->leaf.last_lsn == 0 && floor.lsn > exact.read_lsn + 1)) {
+            return msy_fail(error, MESHSYNC_E_CONFLICT, "the path was written concurrently");
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+/* Adds a kill reference to a dot that is already superseded or was never a value. */
+static meshsync_status exact_reference(struct msy_commit *at, uint64_t lsn, uint32_t index)
+{
+    struct msy_ref ref;
+    meshsync_status status = msy_replica_ref(at->replica, lsn, &ref);
+    if (status == MESHSYNC_OK) {
+        msy_builder_kill(&at->replica->builder, &ref, index);
+    }
+    return status;
+}
+
+static meshsync_status exact_count(struct msy_leaf *leaf, uint32_t kind, meshsync_bytes payload)
+{
+    struct msy_cursor cursor;
+    struct msy_msgpack_head head;
+    int64_t delta = 0;
+    if (kind == MSY_OP_RESET) {
+        return msy_apply_reset(leaf, payload);
+    }
+    msy_cursor_init(&cursor, payload);
+    if (!msy_mp_read(&cursor, &head)) {
+        return MESHSYNC_E_INTERNAL;
+    }
+    memcpy(&delta, &head.number, sizeof delta);
+    msy_leaf_add_delta(leaf, delta);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_exact_commit(struct msy_commit *at, const struct msy_intent *intent)
+{
+    struct msy_exact exact;
+    struct msy_ws_leaf *leaf = NULL;
+    uint64_t lsn = 0;
+    uint32_t index = 0;
+    meshsync_status status = msy_exact_read(intent->context, &exact)
+                                 ? msy_commit_leaf(at, intent->path, &leaf)
+                                 : MESHSYNC_E_INTERNAL;
+    while (status == MESHSYNC_OK && msy_exact_dot(&exact, &lsn, &index)) {
+        const int64_t found = msy_leaf_find(&leaf->leaf, lsn, index);
+        status = found >= 0 ? msy_commit_kill(at, leaf, (uint32_t)found)
+                            : exact_reference(at, lsn, index);
+    }
+    if (status == MESHSYNC_OK && (exact.kind == MSY_OP_ADD || exact.kind == MSY_OP_RESET)) {
+        status = exact_count(&leaf->leaf, exact.kind, intent->payload);
+    }
+    return status == MESHSYNC_OK
+               ? msy_commit_op(at, leaf, exact.kind, intent->path, intent->payload)
+               : status;
+}

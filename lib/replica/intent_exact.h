@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Exact intents specify the kind of their op and the dots that it references, whether live or
+ * superseded. Ordinary intents supersede all live values at their path. */
+#ifndef MSY_REPLICA_INTENT_EXACT_H
+#define MSY_REPLICA_INTENT_EXACT_H
+
+#include "replica/machine.h"
+
+/* Returns E_CONFLICT with an error message if the path or one of its ancestors was written after
+ * the caller read it. */
+meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *intent,
+                                meshsync_error *error);
+meshsync_status msy_exact_commit(struct msy_commit *at, const struct msy_intent *intent);
+
+#endif

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tracks which changes each peer stores durably, that is, has acknowledged
+ * (docs/internals/protocol.md, sections 6 and 8). */
+#ifndef MSY_SYNC_COMPARE_ACKS_H
+#define MSY_SYNC_COMPARE_ACKS_H
+
+#include "peer/peer.h"
+
+struct msy_store_txn;
+
+/* Returns true if the tip's hash was omitted. Such a tip matches any change with its actor and
+ * seq. */
+static inline bool msy_tip_lacks_hash(const struct msy_tip *tip)
+{
+    static const uint8_t none[MSY_TIP_PREFIX_BYTES] = {0};
+    return memcmp(tip->hash, none, sizeof none) == 0;
+}
+/* Advances a peer's vector to a tip, and drops the entries that the tip's epoch implies. */
+meshsync_status msy_acks_raise(struct msy_store_txn *txn, uint32_t space, struct msy_vector *vector,
+                               const struct msy_tip *tip);
+/* Drops the entries of a vector that are implied because they precede the actor's epoch. */
+meshsync_status msy_acks_imply(struct msy_store_txn *txn, uint32_t space, struct msy_vector *vector,
+                               const struct msy_actor *actor);
+/* Sets *is_new if we lack the change. Never clears it. */
+meshsync_status msy_acks_is_new(struct msy_store_txn *txn, const struct msy_mesh_space *space,
+                                const struct msy_tip *tip, bool *is_new);
+/* Caches the peer's vector, so that it remains available after the channel closes. */
+void msy_acks_cache(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                    const struct msy_channel *channel);
+/* Discards the peer's cached vector. A newly advertised vector replaces it, because the peer may
+ * have lost data. */
+void msy_acks_uncache(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space);
+void msy_acks_free(struct msy_mesh *mesh);
+/* Returns the cache entry for a peer and space, or NULL if there is none. If `make` is set, creates
+ * a missing entry and returns NULL only if out of memory. */
+struct msy_known_space *msy_acks_cached(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                                        uint32_t space, bool make);
+/* Counts the peers that are known to store a tip durably. If `peer` is not NULL, only that device
+ * is counted. */
+meshsync_status msy_acks_count(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
+                               const uint8_t *peer, uint32_t *count);
+/* Sets *lacking if more connected peers report that they lack the tip than that they have it. */
+meshsync_status msy_acks_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
+                                 bool *lacking);
+
+#endif

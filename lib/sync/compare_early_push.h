@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Bookkeeping for early push, in which changes from other devices are forwarded before they are
+ * durable here (docs/internals/protocol.md, section 6). These changes are tracked separately from
+ * the peer's vector. The tracking avoids duplicates, but never counts as an acknowledgement.
+ */
+#ifndef MSY_SYNC_COMPARE_EARLY_PUSH_H
+#define MSY_SYNC_COMPARE_EARLY_PUSH_H
+
+#include "peer/peer.h"
+
+/* Returns the highest seq of the actor that the peer stores or has received, including by early
+ * push. */
+uint64_t msy_early_peer_seq(const struct msy_channel *channel, const struct msy_actor *actor);
+/* Returns true if a change of this actor can be tracked. May drop obsolete entries to make
+ * space. */
+bool msy_early_can_track(struct msy_channel *channel, const struct msy_actor *actor);
+/* Records that the peer has received a change. If the table is full, the change may be sent
+ * twice. */
+void msy_early_add(struct msy_channel *channel, const struct msy_tip *tip);
+/* Returns true if the peer has received all of these tips by early push. */
+bool msy_early_covers(const struct msy_channel *channel, const struct msy_vector *tips);
+/* Returns true if early push is allowed on the channel. Metered links do not use it, because it
+ * requires an extra NOTE. */
+bool msy_early_allowed(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                       const struct msy_channel *channel);
+/* Returns true if any peer other than `from` accepts early pushes in the space. */
+bool msy_early_wanted(const struct msy_mesh *mesh, const struct msy_mesh_link *from,
+                      uint32_t space);
+
+#endif

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The local state and computations of one sketch comparison. compare_sketch.c exchanges the
+ * messages. */
+#ifndef MSY_SYNC_COMPARE_SKETCH_LOCAL_H
+#define MSY_SYNC_COMPARE_SKETCH_LOCAL_H
+
+#include "clock/sketch.h"
+#include "peer/peer.h"
+#include "wire/message_sketch.h"
+
+/* An entry of our vector that is missing or different in the peer's vector. */
+struct msy_sketch_row {
+    uint32_t id;
+    uint32_t index; /* Index in our vector, or UINT32_MAX if not yet located. */
+    bool pair;      /* The peer has a different entry for the actor, given by seq and prefix. */
+    uint64_t seq;
+    uint8_t prefix[MSY_TIP_PREFIX_BYTES];
+};
+
+struct msy_sketching {
+    struct msy_vector mine; /* Copy of our vector from the start of the comparison. */
+    uint8_t digest[MSY_CLOCK_BYTES];
+    uint8_t key[16];
+    uint64_t began_ms;
+    uint32_t given; /* Number of symbols requested or sent so far. */
+    uint32_t rounds;
+    /* The remaining members are used only by the requester. */
+    struct msy_buf symbols;      /* The symbols received so far. */
+    struct msy_sketch_row *rows; /* The rows of our SWAP; owned, sorted by id. */
+    uint32_t rows_count;
+    uint32_t rows_cap;
+    bool swapped;
+};
+
+/* Starts a comparison. space->vector must be up to date. */
+meshsync_status msy_sketching_new(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                                  const struct msy_mesh_space *space,
+                                  struct msy_sketching **sketching);
+void msy_sketching_free(struct msy_mesh *mesh, struct msy_sketching **sketching);
+/* Frees the comparison if it is older than MSY_SKETCH_KEPT_MS. */
+void msy_sketching_expire(struct msy_mesh *mesh, struct msy_sketching **sketching);
+/* Returns the sketch item for a tip. */
+uint64_t msy_sketching_item(const uint8_t key[16], const struct msy_tip *tip);
+
+/* These sort rows by id or by index. */
+void msy_sketching_by_id(struct msy_sketch_row *rows, uint32_t count);
+void msy_sketching_by_index(struct msy_sketch_row *rows, uint32_t count);
+/* Finds the vector index of each decoded item that only we have. Returns false if the items are
+ * inconsistent with our vector. */
+bool msy_sketching_locate(const struct msy_sketching *seeking, struct msy_sketch_item *items,
+                          uint32_t count);
+/* Converts decoded items to rows in seeking->rows, which must have enough capacity. Appends to
+ * `out` the ids of the actors that only the peer has. Items of one actor are adjacent and share an
+ * id. Clears *good if an id has more than one item from either side. */
+meshsync_status msy_sketching_rows(struct msy_sketching *seeking,
+                                   const struct msy_sketch_item *items, uint32_t count,
+                                   struct msy_buf *out, bool *good);
+/* Converts the peer's SWAP to rows for the entries that are missing or different at the peer.
+ * Returns false if an id is repeated, or does not match exactly one of our actors. */
+bool msy_sketching_read(const struct msy_sketching *side, const struct msy_swap *swap,
+                        struct msy_sketch_row *rows, uint32_t count);
+/* Derives the peer's vector from ours. `rows`, sorted by index, are the entries that are missing or
+ * different at the peer. swap->tips are the entries that only the peer has. */
+meshsync_status msy_sketching_merge(const struct msy_sketching *side,
+                                    const struct msy_sketch_row *rows, uint32_t count,
+                                    const struct msy_swap *swap, struct msy_vector *out);
+
+#endif

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Parallel fetch: catching up from several peers at once (docs/internals/protocol.md, section 17).
+ * A peer with a long stream for us becomes the planner, and describes the rest of that stream as a
+ * list of parts. Any peer can deliver a part. Parts are submitted to the replica in the planner's
+ * order, which preserves causal order.
+ *
+ * fetch_parts.c is the fetching side, and serve_parts.c is the serving side.
+ */
+#ifndef MSY_SYNC_FETCH_PARALLEL_H
+#define MSY_SYNC_FETCH_PARALLEL_H
+
+#include "log/log.h"
+#include "wire/message.h"
+
+struct msy_mesh;
+struct msy_mesh_link;
+struct msy_mesh_space;
+struct msy_channel;
+struct msy_fetch_parallel; /* The state of a space's parallel fetch. */
+
+/* Starts a parallel fetch if it is worthwhile, or advances the running one. */
+void msy_fetch_parallel_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
+void msy_fetch_parallel_free(struct msy_mesh *mesh, struct msy_mesh_space *space);
+meshsync_status msy_fetch_parallel_on_part(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                           meshsync_bytes content);
+/* Consumes a batch of streamed changes and returns true, if the batch belongs to a part. */
+bool msy_fetch_parallel_take(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                             struct msy_channel *channel, struct msy_mesh_space *space,
+                             meshsync_bytes list);
+/* Call this when changes have become durable, because they may complete parts. */
+void msy_fetch_parallel_committed(struct msy_mesh *mesh, struct msy_mesh_space *space);
+
+#endif

@@ -1,0 +1,380 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Receives the changes that peers push or stream, and submits them to the replica
+ * (docs/internals/protocol.md, section 6). Received changes also update the sender's version
+ * vector. If a peer pushes duplicates, we ask it to stop pushing that device's changes. */
+#include "sync/fetch_receive.h"
+
+#include <string.h>
+
+#include "base/array.h"
+#include "peer/peer.h"
+#include "secure/crypto.h"
+#include "sync/compare_acks.h"
+#include "sync/compare_early_push.h"
+#include "sync/fetch.h"
+#include "sync/fetch_live_set.h"
+#include "sync/fetch_parallel.h"
+#include "sync/fetch_prune.h"
+#include "sync/fetch_submit.h"
+#include "sync/fetch_want.h"
+#include "sync/serve_introduction.h"
+#include "wire/message_stubs.h"
+
+/* Properties of a received batch of changes. */
+struct intake_list {
+    struct msy_submit submit;
+    bool durable; /* The sender stores the changes durably. */
+    bool is_new;  /* We lack at least one of the changes. */
+    bool trimmed; /* The batch may contain trimmed changes. */
+    bool partial; /* At least one change has had ops removed. */
+};
+
+/* Inspects one received change. Checks whether it is new, records that the sender has it, and sets
+ * a deadline after which it is fetched if it is still not durable here. */
+static meshsync_status intake_inspect(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                      struct msy_channel *channel, struct msy_mesh_space *space,
+                                      meshsync_bytes change, struct intake_list *list)
+{
+    struct msy_change_header *header = &mesh->header;
+    meshsync_bytes header_bytes;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    struct msy_tip tip;
+    if (msy_change_parse_header(change, header, &header_bytes, &signature, &body) != MESHSYNC_OK ||
+        memcmp(header->space, space->id, sizeof space->id) != 0) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    const enum msy_change_form form = msy_change_form_of(body);
+    if (form != MSY_FORM_FULL && !list->trimmed) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    list->partial = list->partial || form == MSY_FORM_PARTIAL;
+    tip.actor = header->actor;
+    tip.seq = header->seq;
+    msy_change_hash(&msy_hasher_default, header_bytes, signature, tip.hash);
+    list->submit.one_actor =
+        list->submit.count == 0 ||
+        (list->submit.one_actor && msy_actor_equal(&list->submit.actor, &tip.actor));
+    list->submit.actor = tip.actor;
+    list->submit.count += 1;
+    meshsync_status status = msy_history_expect(txn, space->number, header, &tip);
+    if (status == MESHSYNC_OK) {
+        status = msy_acks_is_new(txn, space, &tip, &list->is_new);
+    }
+    const struct msy_tip *theirs = msy_vector_get(&channel->durable, &tip.actor);
+    if (list->submit.stream && (theirs == NULL || theirs->seq >= tip.seq)) {
+        /* The peer has already advertised this change. Only changes that it committed after our
+         * request need recording. */
+        return status;
+    }
+    if (!list->durable) {
+        msy_early_add(channel, &tip); /* We can fetch it only after the peer's NOTE. */
+        return status;
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_acks_raise(txn, space->number, &channel->durable, &tip);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_want_add(mesh, txn, space, &tip, mesh->now_ms + MSY_PUSH_DURABLE_MS, false);
+    }
+    return status;
+}
+
+static meshsync_status intake_inspect_all(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                          struct msy_channel *channel, struct msy_mesh_space *space,
+                                          meshsync_bytes bytes, struct intake_list *list)
+{
+    struct msy_cursor cursor;
+    meshsync_bytes change;
+    meshsync_status status = msy_space_vector(mesh, txn, space);
+    msy_cursor_init(&cursor, bytes);
+    if (space->fetch->in_flight_count == 0) {
+        msy_vector_reset(&space->fetch->in_flight);
+    }
+    while (status == MESHSYNC_OK && msy_changes_next(&cursor, &change)) {
+        status = intake_inspect(mesh, txn, channel, space, change, list);
+        if (status == MESHSYNC_OK) {
+            struct msy_tip flying = {.actor = mesh->header.actor, .seq = mesh->header.seq};
+            status = msy_vector_raise(&space->fetch->in_flight, &flying);
+        }
+    }
+    return status;
+}
+
+/* Restores the common prefix that the sender omitted from each pushed change. */
+static meshsync_status intake_complete(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                                       const struct msy_mesh_space *space, uint32_t flags,
+                                       meshsync_bytes *list)
+{
+    struct msy_buf *whole = &mesh->fetch->whole;
+    struct msy_cursor cursor;
+    meshsync_bytes change;
+    uint8_t start[MSY_CHANGE_PREFIX_BYTES];
+    if ((flags & MSY_CHANGES_SHORT) == 0) {
+        return MESHSYNC_OK;
+    }
+    if ((link->features & MSY_FEATURE_SHORT) == 0 ||
+        (flags & (MSY_CHANGES_STREAM | MSY_CHANGES_INTRODUCTION)) != 0) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    meshsync_status status = MESHSYNC_OK;
+    msy_change_prefix(space->id, start);
+    msy_buf_reset(whole);
+    msy_cursor_init(&cursor, *list);
+    while (status == MESHSYNC_OK && msy_changes_next(&cursor, &change)) {
+        status = change.len > MSY_CHANGE_BYTES_MAX - sizeof start
+                     ? MESHSYNC_E_PROTOCOL
+                     : msy_buf_append_be32(whole, (uint32_t)(sizeof start + change.len));
+        if (status == MESHSYNC_OK) {
+            status = msy_buf_append(whole, start, sizeof start);
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_buf_append(whole, change.data, change.len);
+        }
+    }
+    *list = msy_buf_bytes(whole);
+    return status;
+}
+
+/* Closes the session with a peer that is not trusted about compacted changes. This is not a
+ * protocol violation, because either side may not yet know the peer's current permissions. */
+static void intake_refuse(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                          const struct msy_mesh_space *space)
+{
+    msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
+                  "link %u: the peer has compacted or erased changes missing in space %u, and is "
+                  "not known here as a device that may delete: sync with such a device, or erase "
+                  "the space here and join again",
+                  link->number, space->number);
+    msy_mesh_link_close(mesh, link, MESHSYNC_E_REFUSED, "compacted data needs delete permission");
+}
+
+/* Submits a streamed batch. If ops are missing from it, first submits the stub dependencies that
+ * arrived earlier with stubs that we already had. They were held back because a node that stores no
+ * new stubs has nothing to reconcile. */
+static meshsync_status intake_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                  struct msy_channel *channel, struct msy_mesh_space *space,
+                                  const struct intake_list *list, meshsync_bytes bytes)
+{
+    struct msy_buf *tips = &channel->fetch->tips;
+    const struct msy_submit before = {.load = MSY_MESH_LOAD_STUBS}; /* Credit already returned. */
+    uint64_t id = 0;
+    /* With an old ticket, a new node is admitted long before it has read the current delete
+     * permissions. It therefore trusts all peers until it has caught up. */
+    if (list->trimmed && !space->newcomer && !msy_space_trusts(mesh, NULL, space, link->device)) {
+        intake_refuse(mesh, link, space);
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_submit_is_full(mesh) ? MESHSYNC_E_LIMIT : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && list->partial && tips->len > 0) {
+        status = msy_submit_load(mesh, link->number, space, &before, msy_buf_bytes(tips), &id);
+        msy_buf_reset(tips);
+    }
+    if (status == MESHSYNC_OK && msy_submit_is_full(mesh)) {
+        status = MESHSYNC_E_LIMIT;
+    }
+    return status == MESHSYNC_OK ? msy_submit_put(mesh, link, channel, space, &list->submit, bytes)
+                                 : status;
+}
+
+static meshsync_status intake_stream(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                     struct msy_channel *channel, struct msy_mesh_space *space,
+                                     const struct intake_list *list, meshsync_bytes bytes)
+{
+    channel->fetch->fetch_credit -= (int64_t)bytes.len;
+    channel->fetch->progress_ms = mesh->now_ms;
+    if (list->is_new) {
+        return intake_put(mesh, link, channel, space, list, bytes);
+    }
+    channel->fetch->in_flight += 1;
+    msy_want_batch_done(mesh, link, channel, bytes.len);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                     meshsync_bytes content)
+{
+    uint32_t number = 0;
+    uint32_t flags = 0;
+    meshsync_bytes bytes;
+    struct msy_channel *channel = NULL;
+    struct msy_store_txn *txn = NULL;
+    struct intake_list list = {0};
+    if (!msy_message_get_changes(content, &number, &flags, &bytes)) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    bool introduces = (flags & MSY_CHANGES_INTRODUCTION) != 0;
+    meshsync_status status =
+        msy_channel_slot(link, number, introduces ? MSY_DIR_ANY : MSY_DIR_IN, &channel);
+    struct msy_mesh_space *space = channel != NULL ? msy_space_find(mesh, channel->space) : NULL;
+    if (status == MESHSYNC_OK && space != NULL) {
+        status = intake_complete(mesh, link, space, flags, &bytes);
+    }
+    if (status != MESHSYNC_OK || space == NULL) {
+        return status;
+    }
+    if (introduces) {
+        status = msy_introduce_on(mesh, link, channel, space, bytes, &list.is_new);
+        return status == MESHSYNC_OK && list.is_new && !msy_submit_is_full(mesh)
+                   ? msy_submit_put(mesh, link, channel, space, &list.submit, bytes)
+                   : status;
+    }
+    list.submit.stream = (flags & MSY_CHANGES_STREAM) != 0;
+    list.durable = (flags & MSY_CHANGES_DURABLE) != 0;
+    list.trimmed = list.submit.stream && (flags & MSY_CHANGES_TRIMMED) != 0 &&
+                   (link->features & MSY_FEATURE_TRIMMED) != 0;
+    if (list.submit.stream && (!channel->fetching || channel->fetch->fetch_credit <= 0)) {
+        return MESHSYNC_E_PROTOCOL; /* The stream is unrequested or exceeds its credit. */
+    }
+    if (list.submit.stream && !list.trimmed &&
+        msy_fetch_parallel_take(mesh, link, channel, space, bytes)) {
+        return MESHSYNC_OK;
+    }
+    status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
+    if (status == MESHSYNC_OK) {
+        status = intake_inspect_all(mesh, txn, channel, space, bytes, &list);
+    }
+    if (status == MESHSYNC_OK && !list.submit.stream && !list.is_new && list.submit.one_actor) {
+        msy_prune_ask(mesh, txn, link, channel, &list.submit.actor);
+    }
+    msy_store_abort(txn);
+    mesh->acked = true;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (list.submit.stream) {
+        mesh->stats.changes_again += list.is_new ? 0 : list.submit.count;
+        return intake_stream(mesh, link, channel, space, &list, bytes);
+    }
+    if (!list.is_new || msy_submit_is_full(mesh) ||
+        link->fetch->push_in_flight_bytes + bytes.len > MSY_SUBMIT_PUSH_BYTES_MAX) {
+        return MESHSYNC_OK; /* Drop the push. A change that we lack is fetched later. */
+    }
+    list.submit.early = msy_early_wanted(mesh, link, space->number);
+    return msy_submit_put(mesh, link, channel, space, &list.submit, bytes);
+}
+
+/* Sets *is_new if we lack the last stub of a run. If we have that stub, we have the earlier ones
+ * too. */
+static meshsync_status intake_inspect_run(struct msy_store_txn *txn, struct msy_mesh_space *space,
+                                          const struct msy_names_run *run, bool *is_new)
+{
+    if (run->count == 0) {
+        return MESHSYNC_OK;
+    }
+    struct msy_tip last = {.actor = run->actor, .seq = run->first + run->count - 1};
+    memcpy(last.hash, run->hashes + (size_t)(run->count - 1) * MSY_NAMES_HASH_BYTES,
+           sizeof last.hash);
+    bool run_is_new = false;
+    meshsync_status status = msy_acks_is_new(txn, space, &last, &run_is_new);
+    *is_new = *is_new || run_is_new;
+    return status == MESHSYNC_OK ? msy_vector_raise(&space->fetch->in_flight, &last) : status;
+}
+
+meshsync_status msy_fetch_on_stubs(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                   meshsync_bytes content)
+{
+    uint32_t number = 0;
+    meshsync_bytes list;
+    struct msy_cursor cursor;
+    struct msy_names_run run;
+    struct msy_channel *channel = NULL;
+    struct msy_store_txn *txn = NULL;
+    struct intake_list stubs = {
+        .submit = {.stream = true, .load = MSY_MESH_LOAD_STUBS}, .trimmed = true, .partial = true};
+    size_t tips_len = 0;
+    if ((link->features & MSY_FEATURE_NAMES) == 0 ||
+        !msy_message_get_names(content, &number, &list)) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    meshsync_status status = msy_channel_slot(link, number, MSY_DIR_IN, &channel);
+    struct msy_mesh_space *space = channel != NULL ? msy_space_find(mesh, channel->space) : NULL;
+    if (status != MESHSYNC_OK || space == NULL) {
+        return status;
+    }
+    if (!channel->fetching || channel->fetch->fetch_credit <= 0) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    if (space->fetch->in_flight_count == 0) {
+        msy_vector_reset(&space->fetch->in_flight);
+    }
+    status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
+    if (status == MESHSYNC_OK) {
+        status = msy_space_vector(mesh, txn, space);
+    }
+    msy_cursor_init(&cursor, list);
+    while (status == MESHSYNC_OK && msy_names_next(&cursor, &run)) {
+        stubs.submit.count += run.count;
+        status = intake_inspect_run(txn, space, &run, &stubs.is_new);
+        tips_len = stubs.submit.count == 0 ? list.len - msy_cursor_left(&cursor) : tips_len;
+    }
+    msy_store_abort(txn);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (tips_len > 0) {
+        msy_buf_reset(&channel->fetch->tips); /* The new dependencies replace the saved ones. */
+    }
+    status =
+        stubs.is_new ? MESHSYNC_OK : msy_buf_append(&channel->fetch->tips, list.data, tips_len);
+    return status == MESHSYNC_OK ? intake_stream(mesh, link, channel, space, &stubs, list) : status;
+}
+
+static void intake_push_done(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                             struct msy_channel *channel, const struct msy_submit *submit,
+                             const struct msy_mesh_event *event)
+{
+    struct msy_store_txn *txn = NULL;
+    link->fetch->push_in_flight_bytes -=
+        msy_min_u64(submit->bytes, link->fetch->push_in_flight_bytes);
+    if (channel == NULL || !msy_channel_is(channel, MSY_DIR_IN) || !submit->one_actor ||
+        event->duplicate_count == 0 || event->accepted_count != 0) {
+        return;
+    }
+    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
+    if (status == MESHSYNC_OK) {
+        msy_prune_ask(mesh, txn, link, channel, &submit->actor);
+    }
+    msy_store_abort(txn);
+    msy_mesh_fail(mesh, status);
+}
+
+void msy_fetch_received(struct msy_mesh *mesh, const struct msy_mesh_event *event)
+{
+    struct msy_submit submit;
+    if (!msy_submit_take(mesh, event->id, &submit)) {
+        return;
+    }
+    struct msy_mesh_space *space = msy_space_find(mesh, submit.space);
+    mesh->stats.changes_in += event->accepted_count;
+    mesh->stats.changes_again += submit.stream || submit.bytes == 0 ? event->duplicate_count : 0;
+    if (space != NULL && space->fetch->in_flight_count > 0) {
+        space->fetch->in_flight_count -= 1;
+        if (space->fetch->in_flight_count == 0) {
+            msy_vector_reset(&space->fetch->in_flight);
+        }
+    }
+    if (submit.load == MSY_MESH_LOAD_SUPERSEDED || submit.load == MSY_MESH_LOAD_RECONCILED) {
+        if (space != NULL) {
+            msy_roll_received(mesh, space, &submit, event);
+        }
+        return;
+    }
+    if (submit.may_reconcile && space != NULL) {
+        msy_roll_look_again(mesh, space);
+    }
+    struct msy_mesh_link *link = msy_mesh_link_find(mesh, submit.link);
+    if (link == NULL || link->state != MSY_LINK_LIVE) {
+        return;
+    }
+    if (event->rejected_count > 0 || event->status == MESHSYNC_E_PROTOCOL) {
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "peer sent invalid changes");
+        return;
+    }
+    struct msy_channel *channel = msy_channel_find(link, submit.space);
+    if (submit.stream && channel != NULL) {
+        msy_want_batch_done(mesh, link, channel, submit.bytes);
+    } else if (!submit.stream) {
+        intake_push_done(mesh, link, channel, &submit, event);
+    }
+}

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Receives pushed and streamed changes, and handles the replica's results for them
+ * (docs/internals/protocol.md, section 6). */
+#ifndef MSY_SYNC_FETCH_RECEIVE_H
+#define MSY_SYNC_FETCH_RECEIVE_H
+
+#include "peer/peer.h"
+
+meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                     meshsync_bytes content);
+/* Handles NAMES, which carries the stubs of compacted changes in a stream. */
+meshsync_status msy_fetch_on_stubs(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                   meshsync_bytes content);
+void msy_fetch_received(struct msy_mesh *mesh, const struct msy_mesh_event *event);
+
+#endif

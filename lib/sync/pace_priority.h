@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Priorities of changes (enum msy_rank), and fair sharing within a priority. A change has the
+ * highest priority among the collections that it touches. It also inherits the priority of any
+ * change that depends on it, because a change is visible only after its dependencies. Within one
+ * priority, the channel or link that has sent the fewest bytes goes next.
+ */
+#ifndef MSY_SYNC_PACE_PRIORITY_H
+#define MSY_SYNC_PACE_PRIORITY_H
+
+#include "log/log.h"
+
+struct msy_mesh;
+
+/* A collection whose priority is not normal. */
+struct msy_ranked {
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    enum msy_rank rank;
+};
+
+/* The cached collection priorities of a space. */
+struct msy_ranks {
+    bool stale;               /* The schemas must be reloaded. */
+    uint64_t again_ms;        /* Earliest time for the next reload. */
+    bool mixed;               /* Priorities differ. If false, every change has the priority
+                                 `whole`. */
+    enum msy_rank whole;      /* Priority of the collections that are not in `items`. */
+    struct msy_ranked *items; /* Owned, sorted by name. */
+    uint32_t count;
+    uint32_t cap;
+};
+
+void msy_ranks_fini(struct msy_ranks *ranks, struct msy_alloc *alloc);
+/* Reloads the priorities if the schemas have changed. If memory runs out, the remaining collections
+ * get the default priority. */
+void msy_ranks_load(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
+                    struct msy_ranks *ranks);
+/* Returns the priority of a change, without inheritance. Sets *control if the change may alter
+ * schemas. */
+enum msy_rank msy_rank_of(const struct msy_ranks *ranks, meshsync_bytes body, bool *control);
+
+/* --- fair queuing ----------------------------------------------------------------------------- */
+
+/* Bytes sent per priority by one link or channel (`own`). The competing senders also share one
+ * instance (`all`), which is a lower bound for each of them. A sender that was idle therefore
+ * cannot claim the share that it did not use. */
+struct msy_turns {
+    uint64_t bytes[MSY_RANK_COUNT];
+};
+
+static inline uint64_t msy_turns_got(const struct msy_turns *all, const struct msy_turns *own,
+                                     enum msy_rank rank)
+{
+    return own->bytes[rank] > all->bytes[rank] ? own->bytes[rank] : all->bytes[rank];
+}
+
+static inline void msy_turns_spend(struct msy_turns *all, struct msy_turns *own, enum msy_rank rank,
+                                   uint64_t bytes)
+{
+    all->bytes[rank] = msy_turns_got(all, own, rank);
+    own->bytes[rank] = all->bytes[rank] + bytes;
+}
+
+#endif

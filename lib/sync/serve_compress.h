@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* zstd compression of the changes in a session: the PACKED message (docs/internals/protocol.md,
+ * section 12). */
+#ifndef MSY_SYNC_SERVE_COMPRESS_H
+#define MSY_SYNC_SERVE_COMPRESS_H
+
+#include "peer/peer.h"
+
+/* Compresses the messages written in this step. On failure the caller must close the session,
+ * because the compressors have already advanced. */
+meshsync_status msy_pack_link(struct msy_mesh *mesh, struct msy_mesh_link *link);
+/* Frees the link's idle compressors, and tells the peer that their streams have ended. */
+void msy_pack_expire(struct msy_mesh *mesh, struct msy_mesh_link *link);
+/* Decompresses a PACKED message. *changes receives the content of the CHANGES message inside, or is
+ * empty if there is none. It points into a scratch buffer and is valid until that is reused. */
+meshsync_status msy_pack_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                              meshsync_bytes content, meshsync_bytes *changes);
+/* Frees the compressor and decompressor of a closing channel. */
+void msy_pack_free(struct msy_mesh_link *link, struct msy_channel *channel);
+
+#endif
