@@ -32,6 +32,15 @@ static struct {
     char key[MESHSYNC_RECOVERY_KEY_BYTES];
 } world;
 
+/* Waits until node `to` has every change of node `from`. */
+static void bring(int from, int to)
+{
+    meshsync_error error = {0};
+    meshsync_token token;
+    API_OK(meshsync_space_version(world.spaces[from], &token, &error));
+    API_OK(meshsync_wait(world.spaces[to], &token, 0, API_WAIT_MS, &error));
+}
+
 static int world_open(void **state)
 {
     static const int inviters[NODES] = {0, 0, 0, 2};
@@ -54,6 +63,10 @@ static int world_open(void **state)
         API_OK(meshsync_space_join(world.nodes[i], ticket, NULL, &world.spaces[i], &error));
         API_OK(meshsync_space_wait_synced(world.spaces[i], API_WAIT_MS, &error));
     }
+    /* Node 3 has synced only with node 2, but the tests ask the founder about both. */
+    for (int i = 1; i < NODES; i++) {
+        bring(i, 0);
+    }
     return 0;
 }
 
@@ -65,15 +78,6 @@ static int world_close(void **state)
         api_remove(world.folders[i]);
     }
     return 0;
-}
-
-/* Until node `to` has what node `from` has. */
-static void bring(int from, int to)
-{
-    meshsync_error error = {0};
-    meshsync_token token;
-    API_OK(meshsync_space_version(world.spaces[from], &token, &error));
-    API_OK(meshsync_wait(world.spaces[to], &token, 0, API_WAIT_MS, &error));
 }
 
 /* What a node says that a device may do. */
