@@ -35,7 +35,7 @@ ifeq ($(origin CFLAGS),undefined)
 CFLAGS := $(if $(filter plain,$(FLAVOUR)),-O2 -g,$(if $(filter coverage,$(FLAVOUR)),-O0 -g,-O1 -g1))
 endif
 
-MSY_CFLAGS = -std=c11 -D_GNU_SOURCE -fPIC -fvisibility=hidden -pthread \
+MSY_CFLAGS = -pipe -std=c11 -D_GNU_SOURCE -fPIC -fvisibility=hidden -pthread \
     $(WARNINGS) $(WARNINGS_$(CC_KIND)) $(FLAVOUR_CFLAGS_$(FLAVOUR))
 # Instrumented code makes optimisers guess; the plain build is the one that is held to warnings.
 ifeq ($(FLAVOUR),plain)
@@ -57,14 +57,17 @@ CXX = $(patsubst %cc,%c++,$(subst gcc,g++,$(subst clang,clang++,$(CC))))
 endif
 CXX_WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wold-style-cast -Wconversion -Wsign-conversion
 COMPILE_CXX = $(CXX) -std=c++17 -pthread $(CXX_WARNINGS) $(FLAVOUR_CFLAGS_$(FLAVOUR)) \
-    $(if $(filter 1,$(WERROR)),-Werror) $(CPPFLAGS) $(CFLAGS)
+    $(if $(filter 1,$(WERROR)),-Werror) $(CPPFLAGS) $(CFLAGS) \
+    $(if $(filter asan tsan,$(FLAVOUR)),-O0)
 
 COMPILE = $(CC) $(MSY_CFLAGS) $(CPPFLAGS) $(CFLAGS)
 # The same for size instead of speed; whoever asks for another level than -O2 gets that everywhere.
 # A frame pointer saves more in the unwind tables than it costs in code.
 COMPILE_SMALL = $(patsubst -O2,$(CC_SMALLEST) -fno-omit-frame-pointer,$(COMPILE))
-# Tests spend their time in the library, and compile in half the time this way.
-COMPILE_TEST = $(patsubst -g,-g1,$(patsubst -O2,-O1,$(COMPILE)))
+# Tests spend their time in the library, and compile in half the time this way. With a sanitizer,
+# optimizing a test program takes longer than running it.
+COMPILE_TEST = $(patsubst -g,-g1,$(patsubst -O2,-O1,$(COMPILE))) \
+    $(if $(filter asan tsan,$(FLAVOUR)),$(if $(filter test_%,$(notdir $<)),-O0))
 LINK = $(CC) $(MSY_LDFLAGS) $(CFLAGS) $(LDFLAGS)
 LINK_CXX = $(CXX) $(MSY_LDFLAGS) $(CFLAGS) $(LDFLAGS)
 # -MMD -MP: which headers an object was made from, for the next run.

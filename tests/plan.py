@@ -68,7 +68,7 @@ SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
               "MESHSYNC_POWER_STATES": 300, "MESHSYNC_KILL_STRIDE": 20}
 
 # A campaign runs a fixed sample under the slowest tools; a long soak runs everything.
-ANALYSED_SHARE = 20  # One file in this many goes through the static analysers.
+ANALYSED_SHARE = 40  # One file in this many goes through the static analysers.
 TSAN_SAMPLE = ("conform/test_store_threads", "unit/api/", "unit/node/")
 # These spend their time on bulk data, in the same threads as the others.
 TSAN_LONG = ("unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_full",
@@ -78,7 +78,10 @@ VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/state/", "unit/wire/test_v
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
 SIM_LONG = ("sim/test_members", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
             "sim/test_shared", "sim/test_storm")
-ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints")
+# These repeat on bulk data the code paths that shorter tests run under ASan.
+ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_crossings", "fault/test_load",
+             "fault/test_power", "unit/api/test_undo", "unit/replica/test_dead",
+             "unit/sync/test_names")
 # Programs of one thread, in which nothing can race.
 SINGLE_THREADED = ("history/", "laws/", "sim/", "unit/mesh/", "unit/presence/", "unit/sync/",
                    "unit/replica/", "unit/couple/", "fault/test_alloc_replica",
@@ -217,7 +220,7 @@ def kills(**numbers):
 def deep_tests(context):
     """Continues from seeds that the check has not reached."""
     seed = int(os.environ["MESHSYNC_SEED"]) + 1000000
-    return tests("plain", DEEP, 900, label="more", effort=10, **CHECK, MESHSYNC_SEED=seed)(context)
+    return tests("plain", DEEP, 900, label="more", effort=4, **CHECK, MESHSYNC_SEED=seed)(context)
 
 
 def proofs(context):
@@ -382,6 +385,17 @@ def tsan_tests(context, prefixes=("",)):
             if not job.name.endswith(left_out) and not job.name.startswith(single)]
 
 
+def build_asan_sample(context):
+    programs = [path for path in context.lines_of("asan", "test-list")
+                if not path.endswith(ASAN_LONG)]
+    return build("asan", "fuzz-replays", *programs).jobs(context)
+
+
+def asan_sample(context):
+    sizes = {**LESS, "MESHSYNC_MESH_FAILS_STRIDE": 60}
+    return without(tests("asan", timeout_s=900, effort=0.15, **sizes), ASAN_LONG)(context)
+
+
 def build_tsan_sample(context):
     programs = [path for path in context.lines_of("tsan", "test-list")
                 if name_of(path).startswith(TSAN_SAMPLE) and not path.endswith(TSAN_LONG)]
@@ -471,13 +485,13 @@ PLANS = {
                                  rules))),
     "campaign": Plan(60, BUILD_BENCHES,
                      Stage("python, earlier releases, instrumented builds",
-                           together(python("python-campaign", 1500), BUILD_ASAN.jobs, compatibility,
-                                    build_tsan_sample)),
+                           together(python("python-campaign", 1500), build_asan_sample,
+                                    compatibility, build_tsan_sample)),
                      Stage("sanitizers, long tests, lint",
                            together(as_root, tests("plain", SIM_LONG, 900, effort=1, **CHECK),
                                     deep_tests, swarm(4, 900), undo_with_releases, tsan_sample,
-                                    without(ASAN_TESTS.jobs, ASAN_LONG), fuzz_replay,
-                                    lint(ANALYSED_SHARE), valgrind_sample, bench_small))),
+                                    asan_sample, fuzz_replay, lint(ANALYSED_SHARE),
+                                    valgrind_sample, bench_small))),
     "tests": Plan(30, BUILD_PLAIN, Stage("tests", tests("plain"))),
     "asan": Plan(60, BUILD_ASAN, ASAN_TESTS, REPLAY),
     "ubsan": Plan(60, build("ubsan", "tests"),
