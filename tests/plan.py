@@ -78,6 +78,7 @@ VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/state/", "unit/wire/test_v
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
 SIM_LONG = ("sim/test_members", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
             "sim/test_shared", "sim/test_storm")
+E2E_LONG = ("test_fifty",)
 # These repeat on bulk data the code paths that shorter tests run under ASan.
 ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_crossings", "fault/test_load",
              "fault/test_power", "unit/api/test_undo", "unit/replica/test_dead",
@@ -246,6 +247,10 @@ def end_to_end(context):
             for path in sorted(glob.glob("tests/e2e/test_*.py"))]
 
 
+def end_to_end_long(context):
+    return [job for job in end_to_end(context) if job.name.endswith(E2E_LONG)]
+
+
 def compat(script, *arguments):
     return Job(" ".join(("compat", script, *arguments)),
                [sys.executable, f"tests/compat/{script}.py", *arguments], 900,
@@ -299,16 +304,20 @@ def rules(context):
     return [
         Job("tidy", [sys.executable, "tests/tidy/tidy.py"]),
         Job("tidy canaries", [sys.executable, "tests/tidy/tidy.py", "--canaries"]),
-        Job("headers alone, C11 and C++17", [sys.executable, "tests/abi/headers.py"]),
         Job("abi: symbols and status numbers",
             [sys.executable, "tests/abi/abi.py", "--lib", lib]),
-        Job("consumer outside the tree", [sys.executable, "tests/abi/consumer.py",
-                                          *context.make_argv("plain")]),
         compat("interface"),
         Job("docs", [sys.executable, "tests/docs/docs.py"]),
         Job("the API as data", [sys.executable, "bindings/generate.py", "--check"]),
         Job("second reader of the change format", [sys.executable, "tests/docs/second.py"]),
     ]
+
+
+def consumers(context):
+    """Compiles the public headers and the installed library as an application would."""
+    return [Job("headers alone, C11 and C++17", [sys.executable, "tests/abi/headers.py"]),
+            Job("consumer outside the tree", [sys.executable, "tests/abi/consumer.py",
+                                              *context.make_argv("plain")])]
 
 
 def format_check(context):
@@ -480,7 +489,7 @@ PLANS = {
     # Jobs begin in the order given, so the long ones come first.
     "check": Plan(30, BUILD_PLAIN,
                   Stage("tests and rules",
-                        together(python("python-check", 600), end_to_end,
+                        together(python("python-check", 600), without(end_to_end, E2E_LONG),
                                  without(tests("plain", effort=1, **CHECK), SIM_LONG),
                                  rules))),
     "campaign": Plan(60, BUILD_BENCHES,
@@ -489,6 +498,7 @@ PLANS = {
                                     compatibility, build_tsan_sample)),
                      Stage("sanitizers, long tests, lint",
                            together(as_root, tests("plain", SIM_LONG, 900, effort=1, **CHECK),
+                                    end_to_end_long, consumers,
                                     deep_tests, swarm(4, 900), undo_with_releases, tsan_sample,
                                     asan_sample, fuzz_replay, lint(ANALYSED_SHARE),
                                     valgrind_sample, bench_small))),
