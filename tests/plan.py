@@ -401,8 +401,7 @@ def build_asan_sample(context):
 
 
 def asan_sample(context):
-    sizes = {**LESS, "MESHSYNC_MESH_FAILS_STRIDE": 60}
-    return without(tests("asan", timeout_s=900, effort=0.15, **sizes), ASAN_LONG)(context)
+    return without(tests("asan", timeout_s=900, effort=0.15, **LESS), ASAN_LONG)(context)
 
 
 def build_tsan_sample(context):
