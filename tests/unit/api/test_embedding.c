@@ -38,7 +38,7 @@ struct app {
 static void app_closed(void *user)
 {
     struct app *app = user;
-    app->node = NULL; /* Nothing of the node is left on the loop. */
+    app->node = NULL; /* The node has no handles left on the loop. */
 }
 
 static void app_stop(struct app *app)
@@ -57,7 +57,7 @@ static meshsync_status app_start(struct app *app, meshsync_error *error)
 /* [callers_loop end] */
 
 /* [foreign_loop] */
-static void turn_once(meshsync_node *node)
+static void poll_once(meshsync_node *node)
 {
     struct pollfd polled = {.fd = meshsync_node_fd(node), .events = POLLIN};
     (void)poll(&polled, 1, meshsync_node_timeout_ms(node));
@@ -74,8 +74,8 @@ static int queue_drain(meshsync_queue *queue)
     while (meshsync_queue_next(queue, 0, &event, &error) == MESHSYNC_OK) {
         switch (event.type) {
         case MESHSYNC_EVENT_PUT: puts += 1; break;
-        case MESHSYNC_EVENT_OVERFLOW: break; /* Look at the peers again: notices were lost. */
-        default: break;                      /* Types of later versions are skipped. */
+        case MESHSYNC_EVENT_OVERFLOW: break; /* Events were lost: reread the state. */
+        default: break;                      /* Skip types that later releases add. */
         }
     }
     return puts;
@@ -87,7 +87,7 @@ static void committed(void *user, meshsync_status status, const meshsync_token *
                       const meshsync_error *error)
 {
     int *left = user;
-    (void)token; /* Lent: copy it to wait for it later. */
+    (void)token; /* Borrowed: copy the token to wait for it later. */
     (void)error;
     *left -= status == MESHSYNC_OK ? 1 : 0;
 }
@@ -160,7 +160,7 @@ static void test_by_hand_with_a_queue(void **state)
         assert_true(poll(&polled, 1, API_WAIT_MS) == 1);
         seen += queue_drain(queue);
     }
-    turn_once(node);
+    poll_once(node);
     meshsync_queue_close(queue);
     API_OK(meshsync_node_close(node)); /* The writer has ended: both were answered. */
     assert_int_equal(left, 0);
