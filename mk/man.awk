@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-# Makes the manual page of meshnode from docs/reference/cli.md: the Markdown that stands there, and no more.
+# Converts docs/reference/cli.md to the manual page of meshnode. It supports only the Markdown that
+# this page uses. A link must not span lines.
 # usage: awk -v version=VERSION -v docs=FOLDER -f mk/man.awk docs/reference/cli.md
 
 BEGIN {
     print "'\\\" t"
     printf ".TH MESHNODE 1 \"\" \"meshsync %s\" \"User Commands\"\n", version
-    print ".nr HY 0\n.ad l\n.SH NAME\nmeshnode \\- a node of a mesh, and every command on it\n.SH DESCRIPTION"
+    print ".nr HY 0\n.ad l\n.SH NAME"
+    print "meshnode \\- run and administer a node of a peer-to-peer key-value store"
+    print ".SH DESCRIPTION"
 }
 
 function escaped(text) {
@@ -13,7 +16,7 @@ function escaped(text) {
     return text
 }
 
-# What is typed or printed: dashes stay dashes, so that commands can be copied.
+# Escapes code so that dashes and quotes remain ASCII, and commands can be copied from the page.
 function literal(text) {
     text = escaped(text)
     gsub(/-/, "\\-", text)
@@ -21,9 +24,26 @@ function literal(text) {
     return text
 }
 
-# Code in bold, also where it goes on in the next line; links without their targets.
+# Replaces each link with its text. A link to another page is followed by that page's path, relative
+# to the docs directory.
+function without_links(text,    out, link, page) {
+    while (match(text, /\[[^][]*\]\([^)]*\)/)) {
+        out = out substr(text, 1, RSTART - 1)
+        link = substr(text, RSTART + 1, RLENGTH - 2)
+        text = substr(text, RSTART + RLENGTH)
+        page = substr(link, index(link, "](") + 2)
+        sub(/#.*/, "", page)
+        if (page != "" && !sub(/^\.\.\//, "", page)) {
+            page = "reference/" page
+        }
+        out = out substr(link, 1, index(link, "](") - 1) (page == "" ? "" : " (" page ")")
+    }
+    return out text
+}
+
+# Converts inline Markdown. Code is set in bold, and may continue on the next line.
 function inline(text,    parts, count, i, out) {
-    count = split(text, parts, "`")
+    count = split(without_links(text), parts, "`")
     for (i = 1; i <= count; i++) {
         if (i > 1) {
             in_code = !in_code
@@ -35,14 +55,10 @@ function inline(text,    parts, count, i, out) {
             out = out escaped(parts[i])
         }
     }
-    while (match(out, /\]\([^)]*\)/)) {
-        out = substr(out, 1, RSTART - 1) substr(out, RSTART + RLENGTH)
-        sub(/\[/, "", out)
-    }
     return out
 }
 
-# A line that begins with a dot or a quote would be a command to the formatter.
+# Prints a line of text. A leading dot or quote is escaped, because troff would read it as a request.
 function line(text) {
     print (text ~ /^[.']/ ? "\\&" : "") text
 }
@@ -62,26 +78,50 @@ function begin_code() {
     block = "code"
 }
 
-function table_row(text,    cells, count, i, format) {
+# A table with two columns becomes a list of tagged paragraphs, which is the usual form of options
+# in a manual page. Its header row is omitted.
+function list_row(cells) {
+    if (block != "list") {
+        end_block()
+        block = "list"
+        return
+    }
+    print ".TP"
+    line(inline(cells[1]))
+    line(inline(cells[2]))
+}
+
+# A wider table is set with tbl. Its last column takes the remaining width.
+function wide_row(cells, count,    i, format) {
+    if (block != "table") {
+        end_block()
+        for (i = 1; i < count; i++) {
+            format = format "l "
+        }
+        print ".PP\n.TS\ntab(\002);\n" format "lx."
+        block = "table"
+    }
+    for (i = 1; i < count; i++) {
+        printf "\\&%s\002", inline(cells[i])
+    }
+    print "T{"
+    line(inline(cells[count]))
+    print "T}"
+}
+
+function table_row(text,    cells, count, i) {
     gsub(/\\\|/, "\001", text)
     sub(/^\| */, "", text)
     sub(/ *\|$/, "", text)
     count = split(text, cells, / *\| */)
-    if (block != "table") {
-        end_block()
-        for (i = 1; i <= count; i++) {
-            format = format (i == 1 ? "l" : " lx")
-        }
-        print ".PP\n.TS\ntab(\002);\n" format "."
-        block = "table"
-    }
     for (i = 1; i <= count; i++) {
         gsub(/\001/, "|", cells[i])
-        printf "%sT{\n", i == 1 ? "" : "\002"
-        line(inline(cells[i]))
-        printf "T}"
     }
-    print ""
+    if (count == 2) {
+        list_row(cells)
+    } else {
+        wide_row(cells, count)
+    }
 }
 
 /^```/ {
@@ -120,6 +160,6 @@ fenced { line(literal($0)); next }
 
 END {
     end_block()
-    print ".SH SEE ALSO\nThe pages that are named here, and the licence, are in"
+    print ".SH SEE ALSO\nThe pages that this manual refers to are in the docs directory of"
     line(literal(docs) ".")
 }
