@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What one op of each kind of work costs in system calls, allocations and instructions: the
-difference between a run of N ops and one of three times as many, so that what opening and closing
-cost falls out. Two nodes are counted together.
+"""Counts the system calls, allocations and instructions per operation of each workload. It takes
+the difference between a run of N operations and a run of 3N, which cancels the cost of opening and
+closing. For workloads with two nodes, both nodes are counted.
 
-usage: bench/profile.py [--build build] [--dir FOLDER] [--perf] [WORK ...]
-Needs strace and valgrind; with --perf shows where the time goes instead, by perf."""
+usage: bench/profile.py [--build build] [--dir FOLDER] [--perf] [WORKLOAD ...]
+Requires strace and valgrind. With --perf, it prints a CPU profile from perf instead."""
 
 import argparse
 import json
@@ -18,7 +18,7 @@ import tempfile
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(HERE)
 RESULT = os.path.join(HERE, "results", "profile.json")
-OPS = {True: 100, False: 4000}  # Of works whose ops come singly, or in batches.
+OPS = {True: 100, False: 4000}  # N for workloads with single operations, and with batches.
 CALLS_SHOWN = 3
 PERF_OPS = 100000
 
@@ -33,7 +33,7 @@ def run(command, folder):
 
 
 def calls(command, folder):
-    """System calls of a run, by name."""
+    """The number of system calls in one run, by name."""
     with tempfile.NamedTemporaryFile("r") as file:
         run(["strace", "-f", "-c", "-o", file.name] + command, folder)
         lines = [line.split() for line in file.read().splitlines()]
@@ -68,7 +68,7 @@ def profile(program, folder, row, name, step):
 
 
 def perf(program, folder, name):
-    """The functions with the most samples, all threads together."""
+    """Prints the functions with the most samples across all threads."""
     with tempfile.NamedTemporaryFile() as file:
         run(["perf", "record", "-q", "-o", file.name, program, name, str(PERF_OPS)], folder)
         text = run(["perf", "report", "-i", file.name, "--stdio", "--percent-limit", "2",
@@ -80,24 +80,24 @@ def perf(program, folder, name):
 
 
 def main():
-    parser = argparse.ArgumentParser(description="Counts what an op costs.")
+    parser = argparse.ArgumentParser(description="Counts the cost of one operation.")
     parser.add_argument("--build", default=os.path.join(ROOT, "build"))
     parser.add_argument("--dir", default=os.environ.get("TMPDIR", "/tmp"))
-    parser.add_argument("--perf", action="store_true")
-    parser.add_argument("works", nargs="*")
+    parser.add_argument("--perf", action="store_true", help="print a CPU profile instead")
+    parser.add_argument("workloads", nargs="*", help="default: all")
     given = parser.parse_args()
     program = os.path.join(given.build, "bench", "bench_profile")
     listed = [line.split() for line in run([program, "--list"], given.dir).splitlines()]
     results = []
     for row, name, step in listed:
-        if given.works and name not in given.works:
+        if given.workloads and name not in given.workloads:
             continue
         if given.perf:
             perf(program, given.dir, name)
             continue
         results.append(profile(program, given.dir, row, name, int(step)))
         print(json.dumps(results[-1]), flush=True)
-    if not given.perf and not given.works:
+    if not given.perf and not given.workloads:
         with open(RESULT, "w", encoding="utf-8") as file:
             json.dump(results, file, indent=1)
             file.write("\n")

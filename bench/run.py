@@ -1,19 +1,22 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the measuring programs, keeps what they say in bench/results/, and writes the tables of the
-README and of docs/reference/performance.md between their marks.
+"""Runs the benchmark programs, stores their results in bench/results/, and regenerates the tables
+of docs/reference/performance.md. Each table lies between <!-- figures: NAME --> and
+<!-- figures end -->.
 
-usage: bench/run.py [--build build] [--dir FOLDER] [--large] [--only NAME] [-- OPTIONS]
-FOLDER is where the stores are made: the figures are those of its disk."""
+usage: bench/run.py [--build build] [--dir FOLDER] [--large] [--only NAME] [--document] [-- OPTIONS]
+The stores are created in FOLDER, so the results depend on that disk."""
 
 import argparse
 import datetime
 import json
 import os
 import platform
+import re
 import subprocess
 import sys
 import tempfile
+import textwrap
 
 import nodes
 from peers import table as table_of_peers
@@ -21,9 +24,7 @@ from peers import table as table_of_peers
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(HERE)
 DOCUMENT = os.path.join(ROOT, "docs", "reference", "performance.md")
-README = os.path.join(ROOT, "README.md")
-BEGIN = "<!-- figures -->"
-END = "<!-- figures end -->"
+MARKS = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- figures end -->)", re.DOTALL)
 PLOT = "performance.svg"
 PROGRAMS = ("local", "read", "replicate", "catchup", "heal", "memory", "idle", "session",
             "turns")
@@ -31,7 +32,7 @@ LARGE = ("read", "memory", "catchup", "heal")
 SIZE_BYTES_MAX = 1 << 20
 SIZES = {"normal": ["--puts", "10000", "--rounds", "10"],
          "large": ["--puts", "1000000", "--batch", "10000", "--rounds", "10", "--sorted", "1"]}
-# Row of the targets, and the ratio that is aimed at.
+# For each result with a target: the number of the target, and the ratio to reach.
 TARGETS = {
     "local: batched": ("1", 0.75),
     "read: batched puts on top": ("1", 0.75),
@@ -76,21 +77,107 @@ TARGETS = {
     "catchup: single ops of 1000 actors": ("17", 0.5),
 }
 
-# What the first page shows: the work, what it is held against, and the result's name.
-FIRST = (
-    ("puts, 1,000 per transaction, each waiting for the one before", "LMDB", "local: batched"),
-    ("the same, 100 transactions in flight", "LMDB, 1,000 per transaction",
-     "local: batches in flight"),
-    ("puts, one by one", "LMDB", "local: single"),
-    ("replication between two nodes, durable at both, pipelined, encrypted, signed, verified",
-     "a loop of msgpack, TCP and LMDB, plain text", "replicate: throughput, pipelined"),
-    ("put at one node until durable and visible at the other", "the same loop",
-     "replicate: put to visible"),
-    ("10,000 keys written on both sides of a cut, until both have all", "the same loop",
-     "heal: keys written on both sides of a cut"),
-    ("random reads, checksums verified", "LMDB with the same checksum", "read: random get"),
-    ("ordered scan, checksums verified", "LMDB with the same checksum", "read: ordered scan"),
-)
+# The tables of the manual. Each maps the name of a result to its title and its baseline.
+TABLES = {
+    "writes": {
+        "local: batched": ("Batches, one at a time", "LMDB, same batches"),
+        "local: batches in flight": ("Batches, 100 in flight", "LMDB, one commit per batch"),
+        "local: batches in flight, grouped":
+            ("Batches, 100 in flight", "LMDB, one commit for all batches"),
+        "read: batched puts on top": ("Batches into a loaded store", "LMDB, same batches"),
+        "local: single": ("Single puts, one at a time", "LMDB, one commit per put"),
+        "local: flowing": ("Single puts, 1,000 in flight", "LMDB, 1,000 puts per commit"),
+        "local: 64 threads singly": ("Single puts, 64 threads", "meshsync, batches"),
+        "turns: keys of ten devices": ("Shared keys, single puts", "meshsync, unshared keys"),
+        "turns: keys of ten devices, 20 together":
+            ("Shared keys, batches of 20", "meshsync, unshared keys"),
+    },
+    "reads": {
+        "read: random get": ("Random get", "LMDB with checksums"),
+        "read: random get, 2 threads": ("Random get, 2 threads", "meshsync, 1 thread"),
+        "read: ordered scan": ("Ordered scan", "LMDB with checksums"),
+    },
+    "replication": {
+        "replicate: throughput, pipelined": ("Replication, 100 batches in flight", "Copy loop"),
+        "replicate: throughput, pipelined, grouped":
+            ("Replication, 100 batches in flight", "Copy loop with group commit"),
+        "replicate: throughput, each waiting": ("Replication, one batch at a time", "Copy loop"),
+        "replicate: 64 threads singly":
+            ("Replication, single puts, 64 threads", "meshsync, 100 batches in flight"),
+        "replicate: put to visible": ("Replication latency, median", "Copy loop"),
+        "replicate: put to visible, p99": ("Replication latency, p99", "Copy loop"),
+    },
+    "network": {
+        "replicate: wire, batches of 64": ("Bytes per put, batches of 64", "Payload size"),
+        "replicate: wire, singly": ("Bytes per put, single puts", "Payload size"),
+        "replicate: wire, batches of 64, compressed":
+            ("Bytes per put, batches of 64, compressed", "Payload size"),
+        "replicate: wire, singly, compressed":
+            ("Bytes per put, single puts, compressed", "Payload size"),
+        "session: records in bulk": ("Encrypted transport", "libsodium over a socket"),
+        "session: values of 64 KiB, node to node":
+            ("Replication of 64 KiB values", "libsodium over a socket"),
+    },
+    "catchup": {
+        "catchup: time of 1000, little in common":
+            ("Catch-up rate, 1,000 puts, small store", "Live replication"),
+        "catchup: time of 10, much in common": ("Catch-up rate, 10 puts", "Live replication"),
+        "catchup: time of 1000, much in common": ("Catch-up rate, 1,000 puts", "Live replication"),
+        "catchup: time of 100000, much in common":
+            ("Catch-up rate, 100,000 puts", "Live replication"),
+        "catchup: single ops of 50 actors": ("Catch-up rate, 50 actors", "Live replication"),
+        "catchup: bytes of a session, nothing to fetch": ("Catch-up bytes, no puts", "Budget"),
+        "catchup: bytes of 1000, little in common":
+            ("Catch-up bytes, 1,000 puts, small store", "Payload size"),
+        "catchup: bytes of 10, much in common": ("Catch-up bytes, 10 puts", "Payload size"),
+        "catchup: bytes of 1000, much in common": ("Catch-up bytes, 1,000 puts", "Payload size"),
+        "catchup: bytes of 100000, much in common":
+            ("Catch-up bytes, 100,000 puts", "Payload size"),
+    },
+    "concurrent": {
+        "heal: keys written on both sides of a cut": ("Healing a partition", "Copy loop"),
+        "heal: increments of 5 nodes": ("Counter increments on 5 nodes", "Live replication"),
+    },
+    "resources": {
+        "read: disk": ("Disk space", "LMDB, no history"),
+        "read: closing and opening": ("Close and reopen", "LMDB"),
+        "memory: an idle node, opening": ("Open, empty node", "Budget"),
+        "memory: 100 k keys, opening": ("Open, 100,000 keys", "Budget"),
+        "memory: an idle node, private": ("Memory, empty node", "Budget"),
+        "memory: 100 k keys, private": ("Memory, 100,000 keys", "Budget"),
+        "read: private memory with the node open":
+            ("Memory of the read benchmark", "Same process, node closed"),
+        "meshnode: private memory with 10 peers": ("Memory of meshnode, 10 peers", "Budget"),
+        "size: shared library, stripped": ("Size of the stripped shared library", "Budget"),
+    },
+    "idle": {
+        "idle: processor with 10 peers": ("Idle CPU, 10 peers", "Budget"),
+        "meshnode: idle processor with 10 peers": ("Idle CPU of meshnode, 10 peers", "Budget"),
+        "idle: traffic with 10 peers": ("Idle traffic, 10 peers", "Budget for 1,000 nodes"),
+        "idle: many spaces, processor": ("Idle CPU, 1,000 spaces", "meshsync, one space"),
+        "idle: many spaces, traffic": ("Idle traffic, 1,000 spaces", "meshsync, one space"),
+        "idle: many spaces, put to visible":
+            ("Replication latency, 1,000 spaces", "meshsync, one space"),
+    },
+}
+# Titles and baselines of all results, including those that only a run with --large produces.
+LABELS = {
+    **{name: label for labels in TABLES.values() for name, label in labels.items()},
+    "memory: 10 M keys, private": ("Memory", "Budget"),
+    "memory: 10 M keys, opening": ("Open", "Budget"),
+    "catchup: bytes of 10, 10 M in common": ("Catch-up bytes, 10 puts", "Payload size"),
+    "catchup: time of 10, 10 M in common": ("Catch-up rate, 10 puts", "Live replication"),
+    "catchup: bytes of 1000, 10 M in common": ("Catch-up bytes, 1,000 puts", "Payload size"),
+    "catchup: time of 1000, 10 M in common": ("Catch-up rate, 1,000 puts", "Live replication"),
+    "catchup: single ops of 1000 actors": ("Catch-up rate, 1,000 actors", "Live replication"),
+}
+# Titles of the workloads of bench/profile.py.
+WORKLOADS = {"batched": "Put in a batch", "threads": "Single put, 64 threads",
+             "single": "Single put", "get": "Get", "absent": "Get of an absent key",
+             "newest": "Get from a renewed snapshot", "scan": "Scan, per entry",
+             "take": "Batched scan, per entry", "replicate": "Replicated put in a batch",
+             "visible": "Replicated single put", "catchup": "Catch-up", "heal": "Healing",
+             "counters": "Counter increment", "chained": "Catch-up of single puts"}
 
 
 def processor():
@@ -111,9 +198,10 @@ def commit():
 
 
 def file_system(folder):
-    found = subprocess.run(["stat", "-f", "-c", "%T", folder], check=True, capture_output=True,
-                           text=True)
-    return found.stdout.strip()
+    """The type of the file system. findmnt distinguishes ext2, ext3 and ext4; stat -f does not."""
+    found = subprocess.run(["findmnt", "--noheadings", "--output", "FSTYPE", "--target", folder],
+                           check=True, capture_output=True, text=True)
+    return found.stdout.split()[-1]
 
 
 def measure(program, folder, options):
@@ -131,44 +219,56 @@ def name_of(result):
     return f"{result['bench']}: {result['what']}"
 
 
+def label_of(result):
+    """The title and the baseline of a result. Unknown results keep the program's own labels."""
+    return LABELS.get(name_of(result), (name_of(result), result["against"]))
+
+
+def spread(figures):
+    """The median, followed by the range if the rounds differ."""
+    low, median, high = (number(figures[key]) for key in ("min", "median", "max"))
+    return median if low == high else f"{median} ({low} to {high})"
+
+
 def table(results):
-    lines = ["| row | what | n | unit | bare, median (min to max) | meshsync, median (min to max) "
-             "| ratio | target |", "| --- | --- | --- | --- | --- | --- | --- | --- |"]
+    rows = []
     for result in results:
-        row, target = TARGETS.get(name_of(result), ("", None))
-        cells = [row, name_of(result), f"{result['n']:,}", result["unit"]]
-        for side in ("bare", "meshsync"):
-            figures = result[side]
-            cells.append(f"{number(figures['median'])} ({number(figures['min'])} to "
-                         f"{number(figures['max'])})")
-        cells.append(f"{result['ratio']:.2f}")
-        cells.append("" if target is None else f"{target:.2f}, " +
-                     ("met" if result["ratio"] >= target else "missed"))
-        lines.append("| " + " | ".join(cells) + " |")
-    return lines
+        title, baseline = label_of(result)
+        target_number, target = TARGETS.get(name_of(result), ("", None))
+        own = spread(result["meshsync"])
+        if name_of(result).startswith("catchup: time"):  # Small catch-ups are bound by latency.
+            own += f"; {number(1000 * result['n'] / result['meshsync']['median'])} ms in total"
+        verdict = "" if target is None else \
+            f"{target:.2f}, {'met' if result['ratio'] >= target else 'missed'} (T{target_number})"
+        rows.append([title, result["unit"], own, f"{baseline}: {spread(result['bare'])}",
+                     f"{result['ratio']:.2f}", verdict, str(result["meshsync"]["rounds"])])
+    return table_of_peers.lines_of(
+        ["Benchmark", "Unit", "meshsync", "Baseline", "Ratio", "Target", "Rounds"], rows)
 
 
-def against(results):
-    lines = ["", "Bare is, for each:", ""]
-    for result in results:
-        lines.append(f"- {result['bench']}, {result['what']}: {result['against']}")
-    return lines
+def grouped(results):
+    """The results of each table, in order. Results that TABLES lacks go into the last table."""
+    found = {name_of(result): result for result in results}
+    groups = {group: [found.pop(name) for name in names if name in found]
+              for group, names in TABLES.items()}
+    groups[list(groups)[-1]] += found.values()
+    return groups
 
 
 def plot(results):
-    """Each row with a target as a bar: how much of its target it reaches."""
+    """An SVG chart with one bar per target. A bar's length is the ratio divided by the target."""
     rows = [result for result in results if name_of(result) in TARGETS]
     height = 30 + 24 * len(rows)
     lines = [f'<svg xmlns="http://www.w3.org/2000/svg" width="760" height="{height}" '
              'font-family="sans-serif" font-size="13">',
              f'<rect width="760" height="{height}" fill="#ffffff"/>']
     for i, result in enumerate(rows):
-        row, target = TARGETS[name_of(result)]
+        _, target = TARGETS[name_of(result)]
         part = result["ratio"] / target
         top = 10 + 24 * i
         colour = "#2a7f4f" if part >= 1 else "#b0562a"
-        lines.append(f'<text x="270" y="{top + 14}" text-anchor="end">{row}: '
-                     f'{name_of(result)}</text>')
+        lines.append(f'<text x="270" y="{top + 14}" text-anchor="end">'
+                     f'{label_of(result)[0]}</text>')
         lines.append(f'<rect x="280" y="{top}" width="{min(part, 2) * 180:.0f}" height="18" '
                      f'fill="{colour}"/>')
         lines.append(f'<text x="{288 + min(part, 2) * 180:.0f}" y="{top + 14}">'
@@ -179,7 +279,7 @@ def plot(results):
 
 
 def kept(name):
-    """What a program said last; nothing when it has not run yet."""
+    """The stored results of a program, or an empty list if it has not been run."""
     path = os.path.join(HERE, "results", name + ".json")
     if not os.path.exists(path):
         return []
@@ -193,71 +293,50 @@ def profiles():
         return []
     with open(path, encoding="utf-8") as file:
         found = json.load(file)
-    lines = ["", "### Counted", "",
-             "`bench/profile.py`: for one op, all threads and, from row 5 on, both nodes together.",
-             "", "| row | work | ops | system calls | most of them | allocations | instructions |",
-             "| --- | --- | --- | --- | --- | --- | --- |"]
+    rows = []
     for one in found:
         most = ", ".join(f"{name} {count:.3g}" for name, count in one["by_name"].items())
-        lines.append(f"| {one['row']} | {one['name']} | {one['ops']:,} | {one['calls']:.3g} | "
-                     f"{most} | {one['allocations']:.3g} | {one['instructions']:,.0f} |")
-    return lines
+        rows.append([f"{WORKLOADS.get(one['name'], one['name'])} (`{one['name']}`)",
+                     f"{one['ops']:,}", f"{one['instructions']:,.0f}", f"{one['allocations']:.3g}",
+                     f"{one['calls']:.3g}", most])
+    return table_of_peers.lines_of(["Workload", "Operations", "Instructions", "Allocations",
+                                    "System calls", "Most frequent system calls"], rows)
 
 
 def peers():
+    """The tables that compare meshsync with other systems, by name."""
     path = os.path.join(HERE, "results", "peers.json")
     if not os.path.exists(path):
-        return []
+        return {}
     with open(path, encoding="utf-8") as file:
         return table_of_peers.document(json.load(file))
-
-
-def large():
-    results = [result for name in LARGE for result in kept(name + "-large")]
-    if not results:
-        return []
-    return ["", "### Large", "", "`make bench-large`: loaded once, in order of the keys.",
-            ""] + table(results)
 
 
 def conditions(results, folder):
     first = results[0]
     load = os.getloadavg()[0]
     return [f"Commit {commit()}, {datetime.date.today().isoformat()}, {first['cpus']} cores of "
-            f"{processor()}, Linux {first['kernel']}, stores on {file_system(folder)}, "
-            f"{first['meshsync']['rounds']} rounds, keys of 16 bytes in no order, values of 100 "
-            f"bytes. Load at the end, with other programs on the machine: {load:.1f}.", ""]
+            f"{processor()}, Linux {first['kernel']}, file system {file_system(folder)}. The load "
+            f"average at the end of the run, including other programs, was {load:.1f}.", ""]
 
 
-def first_page(results):
-    """The table of the README."""
-    units = {"puts/s": "/s", "reads/s": "/s", "ms": " ms"}
-    found = {name_of(result): result for result in results}
-    lines = ["| work | bare | meshsync | ratio |", "| --- | --- | --- | --- |"]
-    for work, against_what, name in FIRST:
-        if name not in found:
-            continue
-        result = found[name]
-        unit = units[result["unit"]]
-        bare, own = (number(result[side]["median"]) + unit for side in ("bare", "meshsync"))
-        lines.append(f"| {work} | {against_what}: {bare} | {own} | {result['ratio']:.2f} |")
-    return lines
-
-
-def write_between(path, lines):
-    """Puts lines between the marks of a document."""
+def write_tables(path, tables):
+    """Replaces the text between each pair of marks with the table of that name."""
     with open(path, encoding="utf-8") as file:
         text = file.read()
-    if BEGIN not in text or END not in text:
-        sys.exit(f"{path} has not its marks")
-    head = text[:text.index(BEGIN) + len(BEGIN)]
-    tail = text[text.index(END):]
+    missing = set(tables) - {match.group(2) for match in MARKS.finditer(text)}
+    if missing:
+        sys.exit(f"{path} has no marks for these tables: {', '.join(sorted(missing))}")
+
+    def replace(match):
+        lines = tables.get(match.group(2), [])
+        return match.group(1) + "\n" + "\n".join(lines) + "\n\n" + match.group(3)
     with open(path, "w", encoding="utf-8") as file:
-        file.write(head + "\n\n" + "\n".join(lines) + "\n\n" + tail)
+        file.write(MARKS.sub(replace, text))
 
 
 def size(build, like):
-    """The shared library without its symbols, in the form of what the programs say."""
+    """The size of the stripped shared library, as a result with the same metadata as like."""
     library = os.path.realpath(os.path.join(build, "libmeshsync.so"))
     with tempfile.NamedTemporaryFile() as file:
         subprocess.run(["strip", "--strip-unneeded", "-o", file.name, library], check=True)
@@ -265,7 +344,7 @@ def size(build, like):
     sides = {"bare": SIZE_BYTES_MAX / 1024, "meshsync": found / 1024}
     result = {key: like[key] for key in ("schema", "library", "kernel", "cpus")}
     result.update(bench="size", what="shared library, stripped", unit="KiB", n=1,
-                  against="the most that it may be", ratio=round(SIZE_BYTES_MAX / found, 3))
+                  against="budget", ratio=round(SIZE_BYTES_MAX / found, 3))
     for side, value in sides.items():
         result[side] = {"rounds": 1, "min": value, "median": value, "max": value}
     return result
@@ -279,7 +358,7 @@ def measure_all(given):
     for name in names:
         program = os.path.join(given.build, "bench", "bench_" + name)
         if not os.access(program, os.X_OK):
-            sys.exit(f"no {program}: make benches")
+            sys.exit(f"{program} does not exist: run 'make benches'")
         found = measure(program, given.dir, options)
         if name == "memory" and not given.large:
             found.append(size(given.build, found[0]))
@@ -300,22 +379,25 @@ def main():
     parser = argparse.ArgumentParser(description="Runs the benchmarks and updates the manual.")
     parser.add_argument("--build", default=os.path.join(ROOT, "build"))
     parser.add_argument("--dir", default=os.environ.get("TMPDIR", "/tmp"))
-    parser.add_argument("--large", action="store_true", help="10 M rows, loaded sorted once")
-    parser.add_argument("--only", default="", help="programs with this in their name")
-    parser.add_argument("--document", action="store_true", help="only writes it anew")
-    parser.add_argument("options", nargs="*", help="for the programs, behind --")
+    parser.add_argument("--large", action="store_true", help="use 10 million keys, loaded in order")
+    parser.add_argument("--only", default="", help="run only programs whose name contains this")
+    parser.add_argument("--document", action="store_true",
+                        help="only regenerate the tables from the stored results")
+    parser.add_argument("options", nargs="*", help="options for the programs, after --")
     given = parser.parse_args()
     if not given.document:
         measure_all(given)
     results = [result for name in PROGRAMS for result in kept(name)]
     with open(os.path.join(HERE, "results", "conditions.txt"), encoding="utf-8") as file:
         where = file.read()
+    groups = grouped(results)
     with open(os.path.join(ROOT, "docs", "reference", PLOT), "w", encoding="utf-8") as file:
-        file.write(plot(results))
-    write_between(DOCUMENT, [where] + table(results) +
-                  ["", f"![Ratios beside their targets]({PLOT})"] + against(results) + large() +
-                  profiles() + peers())
-    write_between(README, first_page(results))
+        file.write(plot([result for group in groups.values() for result in group]))
+    write_tables(DOCUMENT, {
+        "conditions": textwrap.wrap(where, 98, initial_indent="> ", subsequent_indent="> "),
+        **{name: table(group) for name, group in groups.items()},
+        "large": table([result for name in LARGE for result in kept(name + "-large")]),
+        "profile": profiles(), **peers()})
     for line in table(results):
         print(line)
 

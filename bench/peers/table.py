@@ -1,13 +1,39 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What run.py measured, as the lines of docs/reference/performance.md."""
+"""Formats the results of run.py as tables for docs/reference/performance.md."""
 
-# Row of the targets, what it is, its key, whether more is better, and whether only those peers
-# count that sync before they show.
-ROWS = (("1b", "batches in flight, puts/s", "in_flight", True, True),
-        ("5", "replicated, puts/s", "replicated", True, True),
-        ("7", "put to visible, p50, ms", "seen_p50", False, True),
-        ("7", "put to visible, p99, ms", "seen_p99", False, True),
-        ("10", "healed, ms", "heal", False, False))
+# Each comparison has the number of its target, a title, the key of its result, whether a larger
+# result is better, and whether it includes only systems that sync to disk before showing a write.
+COMPARISONS = (("1b", "Batches in flight", "in_flight", True, True),
+               ("5", "Replication throughput", "replicated", True, True),
+               ("7", "Replication latency, median", "seen_p50", False, True),
+               ("7", "Replication latency, p99", "seen_p99", False, True),
+               ("10", "Healing a partition", "heal", False, False))
+
+SYNCED = "Synced on each node before it is visible"
+NOT_SYNCED = "Not synced; visible on the second node before it is stored there"
+NO_QUORUM = "Not applicable: the side without a quorum rejects writes"
+# For each system: the durability of a write, and the outcome of conflicting writes.
+BEHAVIOUR = {
+    "meshsync": (SYNCED, "Both values are kept as siblings"),
+    "bare loop": (SYNCED, "The copied value overwrites the other"),
+    "Redis": (SYNCED + "; the primary does not wait for the replica",
+              "Not applicable: a replica rejects writes"),
+    "PostgreSQL, logical replication": (
+        SYNCED + "; the publisher does not wait for the subscriber",
+        "Replication stops at the first key that both sides have"),
+    "etcd": ("Synced on a quorum before the reply", NO_QUORUM),
+    "NATS JetStream, 2 replicas": (
+        "Passed to the OS on both nodes before the reply; synced every 2 minutes", NO_QUORUM),
+    "NATS JetStream, 3 replicas": (
+        "Passed to the OS on a quorum before the reply; synced every 2 minutes", NO_QUORUM),
+    "NATS JetStream, 3 replicas, synced": ("Synced on a quorum before the reply", NO_QUORUM),
+    "Yjs": (NOT_SYNCED + " (LevelDB)", "One value is kept and the other is dropped"),
+    "Loro": (SYNCED, "One value is visible; the other remains in the history"),
+    "Automerge": (NOT_SYNCED + " (files)", "Both values are available from `getConflicts()`"),
+    "Hyperbee on hypercore": ("Not synced (RocksDB)", "Not applicable: a core has only one writer"),
+    "Autobase": ("Not synced (RocksDB)",
+                 "The application's function selects one value; both remain in the writers' logs"),
+}
 
 
 def number(value):
@@ -17,6 +43,8 @@ def number(value):
 
 
 def title(peer):
+    if peer["name"] == "bare loop":
+        return "Baseline (LMDB and the copy loop)"
     name, comma, rest = peer["name"].partition(",")
     return name + (f" {peer['version']}" if "version" in peer else "") + comma + rest
 
@@ -25,46 +53,45 @@ def lines_of(heads, rows):
     return ["| " + " | ".join(cells) + " |" for cells in (heads, ["---"] * len(heads), *rows)]
 
 
-def ahead(own, peers):
-    """Beside the best of those that count."""
-    for row, what, key, more, synced in ROWS:
+def behaviour(peer):
+    """The entry of BEHAVIOUR for a system. Unknown systems keep the labels in their results."""
+    return BEHAVIOUR.get(peer["name"], (peer["durability"], peer["heals"]))
+
+
+def ranking(own, peers):
+    """Compares meshsync with the fastest comparable system."""
+    for target, what, key, more, synced in COMPARISONS:
         rivals = [peer for peer in peers if key in peer and (peer["synced"] or not synced)]
         if rivals:
             best = (max if more else min)(rivals, key=lambda peer, name=key: peer[name])
             met = (own[key] > best[key]) == more
-            yield [row, what, number(own[key]), f"{title(best)}: {number(best[key])}",
-                   "ahead" if met else "behind"]
+            yield [f"{what} (T{target})", title(best), "faster" if met else "slower"]
 
 
 def healing(peer):
-    if "heal" not in peer:
-        return [title(peer), "", "", peer["heals"]]
-    return [title(peer), number(peer["heal"]), f"{peer['kept']:,}" if "kept" in peer else "",
-            peer["heals"]]
+    return [title(peer), number(peer.get("heal")), f"{peer['kept']:,}" if "kept" in peer else "",
+            behaviour(peer)[1]]
 
 
 def document(found):
-    options = found["options"]
+    """The lines of each table, by the name of its marks in the manual."""
     run = [peer for peer in found["peers"] if "not_run" not in peer]
     missing = [peer for peer in found["peers"] if "not_run" in peer]
-    lines = ["", "### Beside peers", "",
-             f"`make bench-peers`: medians of {options['rounds']} rounds, load {found['load']} in "
-             "the last 15 minutes; meshsync was measured before, between and after the others. "
-             "Rows 1b, 5 and 7 are held against the peers that sync before they show, row 10 "
-             "against all.", ""]
-    lines += lines_of(["row", "what", "meshsync", "best peer", ""], ahead(run[0], run[2:]))
-    lines += ["", f"Puts per second, {options['puts']:,} in transactions of {options['batch']:,}; "
-              "replicated until the other shows the last. Put to visible in ms: singly, 200 a "
-              "second, with the bytes that the first node sent for each.", ""]
     keys = ("batched", "in_flight", "single", "replicated", "seen_p50", "seen_p99", "wire")
-    lines += lines_of(
-        ["who", "durability", "batched", "in flight", "singly", "replicated", "to nodes",
-         "visible, p50", "p99", "bytes"],
-        ([title(peer), peer["durability"], *(number(peer.get(key)) for key in keys[:4]),
-          str(peer["nodes"]), *(number(peer.get(key)) for key in keys[4:])] for peer in run))
-    lines += ["", f"{options['heal']:,} keys written on both sides of a cut, until each has what "
-              "the other wrote, and for how many of them a reader is then given both values.", ""]
-    lines += lines_of(["who", "ms", "both values", "what remains"], map(healing, run))
+    rates = lines_of(
+        ["System", "Batches, puts/s", "Batches in flight, puts/s", "Single puts/s",
+         "Replication, puts/s", "Median latency, ms", "p99 latency, ms", "Bytes per put", "Nodes",
+         "Durability of a write"],
+        ([title(peer), *(number(peer.get(key)) for key in keys), str(peer["nodes"]),
+          behaviour(peer)[0]] for peer in run))
+    rates += ["", f"The figures are medians of {found['options']['rounds']} rounds. The 15-minute "
+              f"load average was {found['load']}."]
     if missing:
-        lines += ["", "Not run:", ""] + [f"- {peer['name']}: {peer['not_run']}" for peer in missing]
-    return lines
+        rates += ["", "These systems were not measured:", ""]
+        rates += [f"- {peer['name']}: {peer['not_run']}" for peer in missing]
+    return {
+        "peers_rates": rates,
+        "peers_healing": lines_of(["System", "Time, ms", "Keys with both values", "Outcome"],
+                                  map(healing, run)),
+        "peers_ranking": lines_of(["Benchmark", "Fastest comparable system", "meshsync is"],
+                                  ranking(run[0], run[2:]))}
