@@ -1,15 +1,23 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Keeps the documents true: C blocks are those of programs that are compiled, names that are
-mentioned exist, limits and status numbers have their values, links lead somewhere, and make has
-the targets that are named. With --limits it prints the rows of the limits page, and --accept writes
-the tables behind <!-- members: SHAPE.MEMBER TABLE -->, from that table of a public header.
+"""Checks that the documentation agrees with the code:
 
-A block is tied to a program by a comment in front of it, <!-- example: examples/hello.c -->, or
-<!-- example: examples/hello.c part --> for what stands there between the lines /* [part] */ and
-/* [part end] */, in Python # [part] and # [part end]. A block that is no program is marked as
-another language than c."""
+- Each C code block is a copy of part of a program that is compiled.
+- The identifiers and make targets that a page mentions exist.
+- Status codes and limits have the right values, and all of them are listed, as are all options.
+- Each link leads to an existing file, and its #anchor to a heading in that file.
 
+usage: tests/docs/docs.py [--limits | --accept]
+--limits prints a table row for each limit, as a starting point for docs/reference/limits.md.
+--accept regenerates each table that follows <!-- members: SHAPE.MEMBER MACRO --> from that X macro
+in the public headers.
+
+A comment before a code block names its source. <!-- example: examples/hello.c --> refers to the
+whole program. <!-- example: examples/hello.c part --> refers to the lines between /* [part] */ and
+/* [part end] */, or in Python between # [part] and # [part end]. A block that does not come from a
+program must not be marked as the language c."""
+
+import functools
 import glob
 import os
 import re
@@ -18,8 +26,14 @@ import sys
 MARK = re.compile(r"<!--\s*example:\s*(\S+)(?:\s+(\S+))?\s*-->")
 FENCE = re.compile(r"^(\s*)```(\w*)")
 MESH_BOUNDS = "lib/peer/bounds.h"
+LIMITS_PAGE = "docs/reference/limits.md"
+OPTIONS_PAGE = "docs/reference/options.md"
+# The structs whose members OPTIONS_PAGE must list, by header.
+OPTION_STRUCTS = {"include/meshsync/options.h": "meshsync_options",
+                  "include/meshsync/sim.h": "meshsync_sim_options"}
 MEMBERS = re.compile(r"(<!-- members: \S+ (\w+) -->\n)(.*?)(?=\n\n)", re.DOTALL)
-LINK = re.compile(r"\[[^\]]*\]\(([^)#\s]+)(?:#[^)]*)?\)")
+LINK = re.compile(r"\[[^\]]*\]\(([^)#\s]*)(?:#([^)\s]*))?\)")
+HEADING = re.compile(r"^#{1,6} +(.*?) *$", re.MULTILINE)
 
 
 def documents():
@@ -33,7 +47,7 @@ def read(path):
 
 
 def blocks(text):
-    """(line, language, mark or None, lines) of each fenced block."""
+    """Returns (line number, language, mark or None, lines) for each fenced code block."""
     found = []
     lines = text.splitlines()
     at = 0
@@ -62,10 +76,10 @@ def dedent(lines):
 
 
 def part_of(path, part):
-    """The lines of a program, or of one part of it; None when there is no such part."""
+    """Returns the lines of a program or of its named part, or None if the part does not exist."""
     lines = read(path).splitlines()
     if part is None:
-        # A licence says nothing about how the library is used.
+        # The documentation omits the licence line.
         return [line.rstrip() for line in lines if "SPDX-License-Identifier" not in line]
     begin, end = f"/* [{part}] */", f"/* [{part} end] */"
     if path.endswith(".py"):
@@ -81,36 +95,58 @@ def check_blocks(path, text):
         if language not in ("c", "C") and mark is None:
             continue
         if mark is None:
-            yield line, "a C block that is tied to no compiled program"
+            yield line, "C block without a source: add an <!-- example: PROGRAM --> comment"
             continue
         program, part = mark
         if not os.path.exists(program):
-            yield line, f"{program} is not there"
+            yield line, f"{program} does not exist"
             continue
         wanted = part_of(program, part)
         if wanted is None:
             yield line, f"{program} has no part {part}"
         elif dedent(lines) != wanted:
-            yield line, f"differs from {program}{' ' + part if part else ''}"
+            yield line, f"code block differs from {program}{' ' + part if part else ''}"
+
+
+def blank_out(pattern, text):
+    """Removes all matches of a pattern, but keeps the line numbers of the remaining text."""
+    return re.sub(pattern, lambda match: "\n" * match.group(0).count("\n"), text, flags=re.DOTALL)
+
+
+@functools.lru_cache(maxsize=None)
+def anchors(path):
+    """Returns the anchors of a page's headings, as GitHub derives them from the heading text."""
+    found = set()
+    for heading in HEADING.findall(blank_out(r"```.*?```", read(path))):
+        text = re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", heading)
+        anchor = base = re.sub(r"[^\w\- ]", "", text.lower()).replace(" ", "-")
+        repeats = 0
+        while anchor in found:  # Repeated headings get the suffixes -1, -2 and so on.
+            repeats += 1
+            anchor = f"{base}-{repeats}"
+        found.add(anchor)
+    return found
 
 
 def check_links(path, text):
-    # What stands in code is no link.
-    bare = re.sub(r"```.*?```", lambda match: "\n" * match.group(0).count("\n"), text,
-                  flags=re.DOTALL)
-    for number, line in enumerate(bare.splitlines(), 1):
-        for target in LINK.findall(re.sub(r"`[^`]*`", "", line)):
-            if "://" in target or target.startswith("mailto:"):
-                continue
-            if not os.path.exists(os.path.join(os.path.dirname(path), target)):
-                yield number, f"link to {target}, which is not there"
+    prose = blank_out(r"`[^`\n]*`", blank_out(r"```.*?```", text))  # Code contains no links.
+    for link in LINK.finditer(prose):
+        target, anchor = link.groups()
+        if "://" in target or target.startswith("mailto:"):
+            continue
+        number = prose.count("\n", 0, link.start()) + 1
+        file = os.path.normpath(os.path.join(os.path.dirname(path), target)) if target else path
+        if not os.path.exists(file):
+            yield number, f"link to {target}: the file does not exist"
+        elif anchor and file.endswith(".md") and anchor not in anchors(file):
+            yield number, f"link to {target}#{anchor}: no heading has this anchor"
 
 
 def known_names():
     names = set()
     for path in glob.glob("include/meshsync/*.h") + ["lib/base/limits.h", MESH_BOUNDS]:
         names |= set(re.findall(r"\b(?:meshsync|MESHSYNC|MSY)_\w+", read(path)))
-    # Variables of the environment, and switches of the build.
+    # Environment variables and build switches.
     for path in glob.glob("tests/**/*.[chp]*", recursive=True) + ["mk/flags.mk"]:
         if os.path.isfile(path) and path.endswith((".c", ".h", ".py", ".mk")):
             names |= set(re.findall(r"\b(?:MESHSYNC|MSY)_[A-Z]\w+", read(path)))
@@ -123,7 +159,7 @@ def check_names(names):
         for number, line in enumerate(text.splitlines(), 1):
             for name in re.findall(r"\b(?:meshsync_\w+(?=\()|MESHSYNC_E_\w+|MESHSYNC_[A-Z]\w+"
                                    r"|MSY_[A-Z]\w+)", line):
-                # "MESHSYNC_E_..." and "MSY_MESH_" speak of all that begin so.
+                # A name that ends in an underscore, such as MSY_MESH_, is a prefix.
                 if name not in names and not name.endswith("_"):
                     yield number, f"{name} does not exist"
     return check
@@ -147,45 +183,45 @@ def status_numbers():
 
 
 def check_status(path, text):
-    """Where a table gives a status and a number, it is the right one."""
+    """Checks the number in each table row that starts with a status and a number."""
     del path
     numbers = status_numbers()
     row = re.compile(r"^\|\s*`?(MESHSYNC_(?:E_\w+|OK))`?\s*\|\s*`?(-?\d+)`?\s*\|")
     for number, line in enumerate(text.splitlines(), 1):
         match = row.match(line)
         if match and numbers.get(match.group(1)) != match.group(2):
-            yield number, f"{match.group(1)} is {numbers.get(match.group(1))}"
+            yield number, f"{match.group(1)} is {numbers.get(match.group(1))}, not {match.group(2)}"
 
 
 def limits(*headers):
-    """(name, value, comment) of every limit; products and shifts of numbers are worked out."""
+    """Returns (name, value, comment) for every limit, with arithmetic expressions evaluated."""
     found = []
     for header in headers or ("include/meshsync/types.h", "lib/base/limits.h"):
         comment = ""
         for line in read(header).splitlines():
-            said = re.match(r"\s*/\*+ (.*?)\s*(?:\*/)?$", line)
-            comment = said.group(1) if said else comment
+            described = re.match(r"\s*/\*+ (.*?)\s*(?:\*/)?$", line)
+            comment = described.group(1) if described else comment
             match = re.match(r"#define ((?:MESHSYNC|MSY)_\w+)\s+(.+)$", line)
             if match:
-                value = match.group(2)
+                value = re.sub(r"\s*/\*.*", "", match.group(2))
                 for name, known, _ in found:
                     value = re.sub(rf"\b{name}\b", known, value)
-                plain = re.sub(r"\(uint64_t\)|(?<=\d)[uUlL]+", "", value)
+                plain = re.sub(r"\(uint64_t\)|UINT64_C|(?<=\d)[uUlL]+", "", value)
                 if re.fullmatch(r"[\d\s()+*<-]+", plain):
-                    value = str(eval(plain))  # Digits and operators alone, as just seen.
+                    value = str(eval(plain))  # Safe: it has only digits and operators.
                 found.append((match.group(1), value, comment))
     return found
 
 
 def members(name):
-    """The rows of a table X(name, kind, words) of the public headers, for a document."""
+    """Formats a macro of X(name, kind, description) entries from a public header as a table."""
     for path in glob.glob("include/meshsync/*.h"):
         found = re.search(rf"#define {name}\(X\)(.*?[^\\])\n", read(path), re.DOTALL)
         if found:
             rows = re.findall(r"X\((\w+), (\w+), \"(.*?)\"\)", found.group(1))
             return "\n".join(["| member | kind | meaning |", "| --- | --- | --- |"] +
-                             [f"| `{row}` | {kind.lower()} | {words} |"
-                              for row, kind, words in rows])
+                             [f"| `{row}` | {kind.lower()} | {description} |"
+                              for row, kind, description in rows])
     return ""
 
 
@@ -194,7 +230,7 @@ def check_members(path, text):
     for match in MEMBERS.finditer(text):
         if match.group(3) != members(match.group(2)):
             yield text.count("\n", 0, match.start()) + 1, \
-                f"the table is not that of {match.group(2)} (make abi-accept)"
+                f"the table differs from {match.group(2)}: run 'make abi-accept'"
 
 
 def accept_members():
@@ -206,32 +242,44 @@ def accept_members():
                 file.write(new)
 
 
-def check_complete():
-    """Tables that promise to have all: every status somewhere, every limit on its page."""
+def check_all_statuses():
+    """If the documentation has a table of statuses, every status must be mentioned somewhere."""
     everything = "\n".join(read(path) for path in documents())
     if re.search(r"^\|\s*`?MESHSYNC_E_", everything, re.MULTILINE):
         for name in status_numbers():
             if name not in everything:
-                yield f"docs: {name} stands in no document"
-    if os.path.exists("docs/reference/limits.md"):
-        text = read("docs/reference/limits.md")
-        for name, value, _ in limits():
+                yield f"docs: {name} is not mentioned on any page"
+
+
+def check_all_limits():
+    """Every limit must have a row with its value. The limits in MESH_BOUNDS are optional."""
+    if not os.path.exists(LIMITS_PAGE):
+        yield f"{LIMITS_PAGE}: the page does not exist"
+        return
+    text = read(LIMITS_PAGE)
+    for required, found in ((True, limits()), (False, limits(MESH_BOUNDS))):
+        for name, value, _ in found:
             row = re.search(rf"^\|\s*`{name}`\s*\|\s*([^|]*?)\s*\|", text, re.MULTILINE)
-            if row is None:
-                yield f"docs/reference/limits.md: no row for {name}"
-            elif row.group(1).replace(",", "") != value:
-                yield f"docs/reference/limits.md: {name} is {value}, not {row.group(1)}"
-        for name, value, _ in limits(MESH_BOUNDS):  # Some of them stand there.
-            row = re.search(rf"^\|\s*`{name}`\s*\|\s*([^|]*?)\s*\|", text, re.MULTILINE)
-            if row is not None and row.group(1) != value:
-                yield f"docs/reference/limits.md: {name} is {value}, not {row.group(1)}"
-    if os.path.exists("docs/reference/options.md"):
-        options = read("docs/reference/options.md")
-        text = read("include/meshsync/options.h")
-        members = text[text.index("typedef struct meshsync_options {"):]
-        for name in re.findall(r"(\w+);", members[:members.index("\n}")]):
-            if f"`{name}`" not in options:
-                yield f"docs/reference/options.md: {name} is missing"
+            if row is None and required:
+                yield f"{LIMITS_PAGE}: no row for {name}"
+            elif row is not None and row.group(1).replace(",", "") != value:
+                yield f"{LIMITS_PAGE}: {name} is {value}, not {row.group(1)}"
+
+
+def check_all_options():
+    """Every member of the option structs must have a table row that starts with its name."""
+    if not os.path.exists(OPTIONS_PAGE):
+        yield f"{OPTIONS_PAGE}: the page does not exist"
+        return
+    # The rows of a struct must be in a section that mentions the struct.
+    sections = re.split(r"^## ", read(OPTIONS_PAGE), flags=re.MULTILINE)
+    for header, struct in OPTION_STRUCTS.items():
+        code = blank_out(r"/\*.*?\*/", read(header))
+        body = re.search(rf"typedef struct {struct} {{(.*?)}}", code, re.DOTALL).group(1)
+        text = "".join(section for section in sections if f"`{struct}`" in section)
+        for name in re.findall(r"(\w+);", body):
+            if not re.search(rf"^\| \[?`{name}`", text, re.MULTILINE):
+                yield f"{OPTIONS_PAGE}: no row for {struct}.{name}"
 
 
 def main():
@@ -249,11 +297,11 @@ def main():
     for path in paths:
         text = read(path)
         for check in checks:
-            found += [f"{path}:{line}: {words}" for line, words in check(path, text)]
-    found += check_complete()
+            found += [f"{path}:{line}: {message}" for line, message in check(path, text)]
+    found += [*check_all_statuses(), *check_all_limits(), *check_all_options()]
     for line in found:
         print(line)
-    print(f"docs: {len(paths)} documents, {len(found)} complaints")
+    print(f"docs: {len(paths)} documents, {len(found)} problems")
     return 1 if found else 0
 
 
