@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The tables that tidy.py holds the tree to."""
+"""The rule tables of tidy.py."""
 
 CORE = ("base", "clock", "wire", "secure", "store", "log", "leaf", "access", "state", "undo",
         "verify", "replica", "peer", "presence", "sync", "mesh", "couple")
 TOOLS = ("base", "clock", "wire", "secure")
-# From outside, a room is known by its door. Only the tools are open.
+# Outside a module, only its module header may be included. TOOLS are open to all.
 DATA = (*TOOLS, "store/store.h", "log/log.h")
 STATE = (*DATA, "state/state.h")
 
@@ -25,7 +25,7 @@ MAY_INCLUDE = {
     "peer": DATA,
     "presence": (*DATA, "peer/peer.h"),
     "sync": (*DATA, "peer/peer.h"),
-    # mesh.h is a door itself: it shows three headers of plain data, not the machine's inside.
+    # mesh.h re-exports three headers of plain data, but no internals of the state machine.
     "mesh": (*DATA, "peer/peer.h", "peer/events.h", "presence/presence.h", "presence/peer_time.h",
              "sync/sync.h", "sync/pace_metered.h"),
     "couple": (*STATE, "replica/replica.h", "mesh/mesh.h"),
@@ -37,8 +37,7 @@ MAY_INCLUDE = {
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h"),
 }
 
-# The state of a subject of the mesh machine, and the files that look into it: others ask by
-# function.
+# For each subsystem of the mesh state machine, the files that may access its state directly.
 OWNERS = {
     "compare": ("lib/sync/compare_", "lib/sync/sync.c", "lib/sync/progress.c"),
     "fetch": ("lib/sync/fetch_", "lib/sync/sync.c", "lib/sync/progress.c"),
@@ -47,10 +46,10 @@ OWNERS = {
     "presence": ("lib/presence/",),
 }
 
-# More files than this do not call each other in a circle.
+# The largest allowed call cycle, in files.
 CIRCLE_FILES_MAX = 3
 
-# Headers of other libraries, and the folders that know each.
+# Headers of other libraries, and the folders that may include each.
 FOREIGN = {
     "uv.h": ("net", "node"), "uv": ("net", "node"),
     "lmdb.h": "store",
@@ -60,7 +59,7 @@ FOREIGN = {
     "natpmp.h": "net", "miniupnpc": "net", "dlfcn.h": "net",
     "signal.h": "system",  # To keep the host's signals out of our own threads.
 }
-# What is never included in lib/ at all, and what is only below the core.
+# Headers that lib/ must never include, and headers that the core must not include.
 FOREIGN_NEVER = ("jansson.h", "cmocka.h", "assert.h", "locale.h", "alloca.h")
 NOT_IN_CORE = ("pthread.h", "threads.h", "time.h", "sys/time.h", "sys/socket.h", "netinet/in.h",
                "arpa/inet.h", "poll.h", "sys/epoll.h", "netdb.h")
@@ -86,7 +85,7 @@ BANNED_ANYWHERE = {
     "strcpy": "has no bound", "strcat": "has no bound", "alloca": "has no bound",
     "strtok": "keeps global state", "tmpnam": "races", "mktemp": "races",
 }
-# Calls that the library does not make, for it is a guest in its process.
+# Calls that the library does not make, because the process belongs to the application.
 BANNED_IN_LIB = {
     "malloc": "memory comes from base/alloc", "calloc": "memory comes from base/alloc",
     "realloc": "memory comes from base/alloc", "free": "memory goes to base/alloc",
@@ -111,7 +110,7 @@ BANNED_IN_LIB = {
     "srand": "randomness is base/prng or the entropy port",
     "strerror": "is not safe among threads", "localtime": "is not safe among threads",
     "gmtime": "is not safe among threads",
-    "msgpack_unpack_next": "believes lengths that nothing has checked",
+    "msgpack_unpack_next": "trusts unchecked lengths",
 }
 # Calls that would make the core depend on something besides its events.
 BANNED_IN_CORE = {
@@ -120,13 +119,13 @@ BANNED_IN_CORE = {
     "nanosleep": "the core never waits", "usleep": "the core never waits",
     "sleep": "the core never waits", "qsort_r": "order must be total: use qsort",
 }
-# Where a banned call is the point.
+# Files that exist to make a banned call.
 MAY_CALL = {
     "lib/base/alloc.c": ("free", "realloc"),
     # Reached in test and simulator builds alone.
     "lib/base/error.c": ("fprintf", "abort"),
 }
-# Variables that outlive a call, in the core; each is said to be harmless.
+# Variables that outlive a call, in the core; each is known to be harmless.
 MAY_KEEP = {
     "lib/base/error.c": ("assert_failures",),
     # A forked child has nothing else by which it could find what to close.

@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Holds the tree to the rules of the house that compilers do not know: who includes whom, lengths,
-names, calls, comments of public headers. With --canaries it shows that each gate still bites, on
-files made to be rejected."""
+"""Checks the project rules that compilers do not: layering, lengths, names, banned calls, comments
+and terminology. With --canaries, checks that each rule rejects a file written to break it."""
 
 import argparse
 import functools
@@ -12,7 +11,9 @@ import re
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import bindings  # noqa: E402
 import rules  # noqa: E402
+import terms  # noqa: E402
 from source import Source  # noqa: E402
 
 ROOTS = ("include", "lib", "examples", "tests", "bench", "bindings", "mk", "pkgconfig", ".ci")
@@ -32,7 +33,7 @@ def gate(function):
     return function
 
 
-# Who includes whom.
+# Layering.
 
 def may_include(folder, header):
     target = header.split("/")[0]
@@ -97,7 +98,7 @@ def public_includes(source, paths):
             yield number, f"a public header may not include {header}"
 
 
-# Who looks into whose state.
+# Ownership of state.
 
 @gate
 def owners(source, paths):
@@ -108,7 +109,7 @@ def owners(source, paths):
         for subject in re.findall(r"(?:->|\.)(\w+)->", line):
             homes = rules.OWNERS.get(subject)
             if homes is not None and not source.path.startswith(homes):
-                yield number, f"the state of {subject} belongs to {homes[0]}*: ask by function"
+                yield number, f"the state of {subject} belongs to {homes[0]}*: use a function"
 
 
 # Where a function is declared.
@@ -129,17 +130,17 @@ def headers_of_functions():
 
 @gate
 def declared_in_own_header(source, paths):
-    """A function is declared in the header of its own file, or in the door of its room. A file
-    without a header shares one with others of its subject."""
+    """A function is declared in the header of its own file, or in its module header. A file
+    without a header shares one with related files."""
     folder = source.folder()
     if folder is None or not source.path.endswith(".c"):
         return
     own = source.path[:-2] + ".h"
-    door = f"lib/{folder}/{folder}.h"
+    module_header = f"lib/{folder}/{folder}.h"
     shared = None
     for function in source.functions():
         found = headers_of_functions().get(function.name(), set())
-        if function.signature.startswith("static ") or not found or {own, door} & found:
+        if function.signature.startswith("static ") or not found or {own, module_header} & found:
             continue
         header = sorted(found)[0]
         shared = shared or header
@@ -147,7 +148,7 @@ def declared_in_own_header(source, paths):
             yield function.line, f"{function.name()}() is declared in {header[4:]}"
 
 
-# Who calls whom.
+# Call cycles.
 
 NAMES = re.compile(r"\b(?:msy|meshsync)_\w+")
 
@@ -184,7 +185,7 @@ def reached(calls, start):
 
 @gate
 def circle(source, paths):
-    """Files that call each other, directly or through others, are read as one: at most three."""
+    """Files that call each other, directly or through others, are limited to three."""
     del paths
     if source.folder() is None or not source.path.endswith(".c"):
         return
@@ -192,7 +193,7 @@ def circle(source, paths):
     calls = {**calls, source.path: called_from(source, homes)}
     both = {path for path in reached(calls, source.path) if source.path in reached(calls, path)}
     if len(both) > rules.CIRCLE_FILES_MAX:
-        yield 1, "these files call each other in a circle: " + " ".join(sorted(both))
+        yield 1, "these files call each other in a cycle: " + " ".join(sorted(both))
 
 
 # Size and shape.
@@ -227,7 +228,7 @@ def function_shape(source, paths):
         if lines > rules.FUNCTION_LINES_MAX:
             yield function.line, (f"{function.name()} has {lines} lines, "
                                   f"over {rules.FUNCTION_LINES_MAX}")
-        # Where the error goes, and what belongs to a callback, are not counted.
+        # The error output and a callback's user pointer are not counted.
         count = sum(1 for text in function.parameters()
                     if not text.endswith(("*error", "*user")))
         if count > rules.PARAMETERS_MAX and not source.path.startswith("tests/"):
@@ -288,7 +289,7 @@ def reserved_names(source, paths):
             continue
         for name in re.findall(r"(?<![\w.])(?:_\w+|[A-Za-z]\w*__\w*)", line):
             if not fine.match(name):
-                yield number, f"{name}: names with _ in front or __ inside are not ours"
+                yield number, f"{name}: names that start with _ or contain __ are reserved"
 
 
 @gate
@@ -307,7 +308,7 @@ def kept_variables(source, paths):
 @gate
 def spdx(source, paths):
     del paths
-    # Built from two parts, for this line is none.
+    # Built from two parts, so that this line does not count as a licence tag.
     tag = "SPDX-License-" + "Identifier: Apache-2.0"
     if source.is_c:
         if not source.lines or source.lines[0] != f"/* {tag} */":
@@ -344,14 +345,22 @@ def machine_paths(source, paths):
 
 
 @gate
-def test_says_what_it_shows(source, paths):
+def retired_terms(source, paths):
+    del paths
+    yield from terms.retired(source.path, source.text)
+
+
+@gate
+def opening_comment(source, paths):
     del paths
     name = os.path.basename(source.path)
-    if not source.path.startswith("tests/") or not re.match(r"test_.*\.c$", name):
+    is_test = source.path.startswith("tests/") and name.startswith("test_")
+    in_scope = is_test or source.path.startswith(("include/", "lib/", "examples/", "bindings/"))
+    if not in_scope or not name.endswith((".c", ".h", ".py")):
         return
-    rest = [line for line in source.lines[1:] if line.strip()]
-    if not rest or not rest[0].startswith("/*"):
-        yield 2, "a test starts with a sentence that says what it shows"
+    rest = [line for line in source.lines[1:] if line.strip() and "SPDX" not in line]
+    if not source.path.startswith(terms.UNREVISED) and not "".join(rest).startswith(("/*", '"""')):
+        yield 2, "a file must start with a comment that says what it is for"
 
 
 # Public headers.
@@ -412,7 +421,7 @@ def public_members(source, paths):
 # The whole tree.
 
 def tests_listed(paths):
-    """The list of tests is written by hand, so that no test is lost unseen."""
+    """The list of tests is written by hand, so that a deleted test is noticed."""
     with open("mk/tests.mk", encoding="utf-8") as file:
         listed = set(re.findall(r"tests/[\w/.-]+\.c", file.read()))
     kinds = ("tests/unit/", "tests/laws/", "tests/conform/", "tests/sim/", "tests/fault/",
@@ -422,6 +431,15 @@ def tests_listed(paths):
         yield f"{path}:1: tests_listed: not in mk/tests.mk"
     for path in sorted(listed - set(paths)):
         yield f"mk/tests.mk:1: tests_listed: {path} is not there"
+
+
+def retired_terms_elsewhere():
+    """Checks the manual and the C++ files, which the other gates do not read."""
+    patterns = ("*.md", "docs/**/*.md", "include/**/*.hpp", "examples/*.cpp", "bindings/**/*.pyi")
+    for path in sorted(path for pattern in patterns for path in glob.glob(pattern, recursive=True)):
+        with open(path, encoding="utf-8") as file:
+            for number, complaint in terms.retired(path, file.read()):
+                yield f"{path}:{number}: retired_terms: {complaint}"
 
 
 def paths_of_tree():
@@ -451,6 +469,8 @@ def check_tree():
         found += [f"{path}:{number}: {name}: {words}"
                   for name, number, words in complaints_of(source, known)]
     found += tests_listed(known)
+    found += bindings.complaints()
+    found += retired_terms_elsewhere()
     for line in found:
         print(line)
     print(f"tidy: {len(paths)} files, {len(GATES) + 1} gates, {len(found)} complaints")
@@ -496,6 +516,9 @@ def check_canaries():
         if check.__name__ not in tried:
             failures += 1
             print(f"no canary for the gate {check.__name__}")
+    for problem in bindings.canary_problems():
+        failures += 1
+        print(problem)
     listed = list(tests_listed({"tests/unit/test_that_nobody_lists.c"}))
     if not any("nobody_lists" in line for line in listed):
         failures += 1
