@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # meshsync: a library for peer-to-peer mesh replication. 'make help' lists the targets.
 #
-# PREFIX, DESTDIR, bindir, libdir, includedir, mandir, docdir, CC, CFLAGS, CPPFLAGS, LDFLAGS and
-# PKG_CONFIG are yours; what the project needs is added to them. O is the output folder, FLAVOUR one
-# of mk/flags.mk.
+# You can set PREFIX, DESTDIR, bindir, libdir, includedir, mandir, docdir, CC, CFLAGS, CPPFLAGS,
+# LDFLAGS and PKG_CONFIG. The build adds its own flags to yours. O is the output folder, and FLAVOUR
+# selects a build variant from mk/flags.mk.
 
 VERSION := $(shell sed -n 's/.*VERSION_STRING "\(.*\)"/\1/p' include/meshsync/export.h)
 SOVERSION := 0
@@ -34,15 +34,15 @@ endif
 ifneq ($(filter undefined default,$(origin AR)),)
 AR := ar
 endif
-# Warnings are errors in checks, which set this: a newer compiler of the user's warns of more.
+# The checks set this. It is off by default because a newer compiler may have new warnings.
 WERROR ?= 0
 JOBS ?= $(shell nproc 2>/dev/null || echo 2)
 
 .PHONY: all
 all:
 
-# What the machine offers is found out once, into $(O)/config.mk, by a rule that make itself runs,
-# and again when packages were installed since; not for the goals that work before any are.
+# Dependencies are probed into $(O)/config.mk, once and again after packages are installed. The
+# goals below skip the probe, because they must work before any dependency is installed.
 BARE_GOALS := help deps check campaign soak demo asan ubsan tsan coverage fuzz valgrind lint tidy \
     format clean dist uninstall abi-accept
 # The library needs no jansson, and only tests need cmocka.
@@ -75,26 +75,28 @@ all: lib pc meshnode examples
 
 .PHONY: help
 help:
-	@echo 'meshsync $(VERSION): targets of this Makefile'
-	@echo '  all        the library (shared, static, simulator), meshnode, the small programs'
-	@echo '  demo       three nodes, real data, cuts and kills, told step by step'
-	@echo '  check      everything that must hold for a change, in at most seven minutes'
-	@echo '  campaign   the rest of CI: sanitizers, valgrind, earlier releases, lint, mounts'
-	@echo '  soak       new seeds, kills and fuzzers without end, or for HOURS=n; reports each round'
-	@echo '  bench      measurements against the raw limits, into docs/reference/performance.md'
-	@echo '  bench-large, bench-peers  with 10 M rows; beside other databases'
-	@echo '  python     the Python package into $(O)/python; python-check runs its tests'
-	@echo '  install    into $$DESTDIR$$PREFIX (PREFIX=$(PREFIX)); uninstall takes it away'
-	@echo '  install-lib  the same without meshnode, and without what only meshnode needs'
-	@echo '  dist       $(O)/meshsync-$(VERSION).tar.gz, the same bytes for the same commit'
-	@echo '  deps       install what is missing from Debian, by apt-get'
-	@echo '  asan ubsan tsan valgrind   the tests under that tool'
-	@echo '  fuzz       each fuzzer for FUZZ_SECONDS (60)'
-	@echo '  coverage   lines and branches of the core, as text and as pages in $(O)/coverage'
-	@echo '  lint       format, tidy, clang-tidy, cppcheck;  tidy: the rules of the house alone'
-	@echo '  format     rewrite the sources by .clang-format'
-	@echo '  abi-accept make the exported symbols and status numbers of today the accepted ones'
-	@echo '  clean      remove build/'
+	@echo 'meshsync $(VERSION): make targets'
+	@echo '  all          build the libraries (shared, static, simulator), meshnode and examples'
+	@echo '  demo         replicate data among three nodes through partitions and crashes'
+	@echo '  check        build and run the tests, in at most seven minutes'
+	@echo '  campaign     run the rest of CI: sanitizers, valgrind, compatibility and lint'
+	@echo '  soak         run randomized tests and fuzzers until interrupted, or for HOURS=n'
+	@echo '  bench        run the benchmarks and update docs/reference/performance.md'
+	@echo '  bench-large  run the benchmarks with 10 million rows'
+	@echo '  bench-peers  compare with other databases'
+	@echo '  python       build the Python package in $(O)/python; python-check tests it'
+	@echo '  install      install into $$DESTDIR$$PREFIX (PREFIX=$(PREFIX)); uninstall reverses it'
+	@echo '  install-lib  install only the libraries, headers and manual'
+	@echo '  dist         create the reproducible archive $(O)/meshsync-$(VERSION).tar.gz'
+	@echo '  deps         install missing Debian packages with apt-get'
+	@echo '  asan, ubsan, tsan, valgrind   run the tests under that tool'
+	@echo '  fuzz         run each fuzzer for FUZZ_SECONDS (default 60)'
+	@echo '  coverage     report line and branch coverage of the core in $(O)/coverage'
+	@echo '  tidy         check the project rules: layering, sizes, banned calls and terms'
+	@echo '  lint         run tidy, clang-format, clang-tidy and cppcheck'
+	@echo '  format       format the sources with clang-format'
+	@echo '  abi-accept   record the current public API as the accepted one'
+	@echo '  clean        remove build/'
 	@echo 'Variables: CC CFLAGS CPPFLAGS LDFLAGS PKG_CONFIG PREFIX DESTDIR libdir includedir O JOBS'
 	@echo '           V=1 (show commands) WERROR=0|1 FLAVOUR=plain|asan|ubsan|tsan|coverage|fuzz'
 

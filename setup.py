@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Builds the Python package with the project's own makefiles; see docs/reference/python.md."""
+"""Builds the Python package with the project's own makefiles; see docs/tutorial/python.md."""
 
 import os
 import re

@@ -16,8 +16,8 @@ FUZZ_SUPPORT_SOURCES := $(sort $(filter-out $(FUZZ_SOURCES) $(FUZZ_REPLAY_SOURCE
 E2E_SOURCES := $(sort $(wildcard tests/e2e/*.c))
 PUBLIC_HEADERS := $(sort $(wildcard include/meshsync/*.h include/meshsync/*.hpp))
 
-# Where ops spend their time: each of these has at least one in 200 of the instructions of a row of
-# bench/profile.py, or reads timed values, or holds up a simulated node. Others are made small.
+# Hot files, which are optimized for speed. Each has at least 0.5% of the instructions of a row of
+# bench/profile.py, or reads TTL values, or limits the simulator. The others are optimized for size.
 FAST_SOURCES := $(wildcard lib/clock/*.c) \
     $(addprefix lib/base/,alloc.c array.c buf.c bytes.c call.c crc32c.c entropy.c owner.c path.c) \
     $(addprefix lib/api/,check.c read.c txn.c) \
@@ -71,7 +71,7 @@ bench-list:
 example-list:
 	@printf '%s\n' $(EXAMPLES)
 
-# One word and the file, or with V=1 the command.
+# Prints the step and the target, or the full command with V=1.
 say = $(if $(filter 1,$(V)),,@printf '  %-3s %s\n' $(1) $@; )
 
 # Objects. The rule for the longest stem's folder wins, so each kind of source has its own flags.
@@ -111,7 +111,7 @@ $(O)/libmeshsync-sim.a: $(SIM_OBJECTS)
 $(O)/tests/libsupport.a: $(call objects,$(TEST_SUPPORT))
 $(O)/bench/libsupport.a: $(call objects,$(BENCH_SUPPORT_SOURCES))
 $(O)/tests/fuzz/libsupport.a: $(call objects,$(FUZZ_SUPPORT_SOURCES))
-# What meshnode is made of, for the fuzz targets that go through its readers.
+# meshnode as a library, for the fuzz targets of its parsers.
 $(O)/libmeshnode.a: $(filter-out %/main.o,$(MESHNODE_OBJECTS))
 $(O)/%.a:
 	@mkdir -p $(@D)
@@ -157,7 +157,7 @@ $(FUZZERS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/fuzz/libsupport.a $(O)/l
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) -fsanitize=fuzzer -o $@ $^ $(JANSSON_LIBS) $(DEP_LIBS) -lm
 
-# The same targets without the fuzzer: they go through the kept inputs once.
+# The same targets without the fuzzer: they replay the corpus once.
 $(FUZZ_REPLAYS): $(O)/tests/replay/%: $(O)/obj/tests/fuzz/%.o $(O)/obj/tests/fuzz/replay.o \
     $(O)/tests/fuzz/libsupport.a $(O)/libmeshnode.a $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
@@ -170,7 +170,7 @@ $(E2E_HELPERS): $(O)/tests/%: $(O)/obj/tests/%.o $(STATIC)
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) -o $@ $< $(STATIC) $(DEP_LIBS)
 
-# Objects are wanted again when a test is linked again.
+# Keep intermediate objects, so that relinking a test does not recompile them.
 .SECONDARY:
 
 -include $(patsubst %.o,%.d,$(LIB_OBJECTS) $(SIM_OBJECTS) $(MESHNODE_OBJECTS) \

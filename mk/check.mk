@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The goals that install what they need first, then build and run by a make or a runner of
-# their own.
+# Goals that install their dependencies first, and then build and run in a sub-make or the runner.
 
 # Parallel on its own when the caller did not say how.
 SUBMAKE = $(MAKE) $(if $(findstring -j,$(MAKEFLAGS)),,-j$(JOBS))

@@ -30,14 +30,14 @@ ifeq ($(filter plain asan ubsan tsan coverage fuzz,$(FLAVOUR)),)
 $(error FLAVOUR=$(FLAVOUR) is none of plain asan ubsan tsan coverage fuzz)
 endif
 
-# The user's, with our default where there is none. Reports of sanitizers need only lines: -g1.
+# The default CFLAGS. Sanitizer reports need only line numbers, hence -g1.
 ifeq ($(origin CFLAGS),undefined)
 CFLAGS := $(if $(filter plain,$(FLAVOUR)),-O2 -g,$(if $(filter coverage,$(FLAVOUR)),-O0 -g,-O1 -g1))
 endif
 
 MSY_CFLAGS = -pipe -std=c11 -D_GNU_SOURCE -fPIC -fvisibility=hidden -pthread \
     $(WARNINGS) $(WARNINGS_$(CC_KIND)) $(FLAVOUR_CFLAGS_$(FLAVOUR))
-# Instrumented code makes optimisers guess; the plain build is the one that is held to warnings.
+# Instrumentation causes false warnings, so they are errors only in the plain build.
 ifeq ($(FLAVOUR),plain)
 MSY_CFLAGS += $(if $(filter 1,$(WERROR)),-Werror)
 LIB_STACK = $(STACK_$(CC_KIND))
@@ -51,7 +51,7 @@ CALL_CFLAGS := -fno-exceptions -fno-unwind-tables -fno-asynchronous-unwind-table
     -fno-optimize-sibling-calls -fno-lto
 MSY_LDFLAGS = -pthread $(FLAVOUR_LDFLAGS_$(FLAVOUR))
 
-# Tests of the headers for C++; the library is C alone. Nothing else asks for a C++ compiler.
+# Only the tests of the C++ headers need a C++ compiler.
 ifneq ($(filter undefined default,$(origin CXX)),)
 CXX = $(patsubst %cc,%c++,$(subst gcc,g++,$(subst clang,clang++,$(CC))))
 endif
@@ -61,7 +61,7 @@ COMPILE_CXX = $(CXX) -std=c++17 -pthread $(CXX_WARNINGS) $(FLAVOUR_CFLAGS_$(FLAV
     $(if $(filter asan tsan,$(FLAVOUR)),-O0)
 
 COMPILE = $(CC) $(MSY_CFLAGS) $(CPPFLAGS) $(CFLAGS)
-# The same for size instead of speed; whoever asks for another level than -O2 gets that everywhere.
+# Optimizes for size. A level other than -O2 in CFLAGS applies to every file unchanged.
 # A frame pointer saves more in the unwind tables than it costs in code.
 COMPILE_SMALL = $(patsubst -O2,$(CC_SMALLEST) -fno-omit-frame-pointer,$(COMPILE))
 # Tests spend their time in the library, and compile in half the time this way. With a sanitizer,

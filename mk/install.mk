@@ -10,7 +10,7 @@ PC_FILES := meshsync.pc $(if $(SIM_SOURCES),meshsync-sim.pc)
 CMAKE_FILES := meshsync-config.cmake meshsync-config-version.cmake
 CMAKE_DIR := cmake/meshsync
 
-# Written anew when PREFIX or another folder is not what it was.
+# Regenerated when PREFIX or another installation folder changes.
 $(O)/%.pc: pkgconfig/%.pc.in $(O)/config.mk FORCE
 	@$(FILL) $< | cmp -s - $@ || $(FILL) $< >$@
 $(O)/$(CMAKE_DIR)/%.cmake: cmake/%.cmake.in $(O)/config.mk FORCE
@@ -20,7 +20,7 @@ $(O)/$(CMAKE_DIR)/%.cmake: cmake/%.cmake.in $(O)/config.mk FORCE
 .PHONY: pc install install-lib uninstall dist
 pc: $(addprefix $(O)/,$(PC_FILES)) $(addprefix $(O)/$(CMAKE_DIR)/,$(CMAKE_FILES))
 
-# What the README links to lies beside it, as in the repository.
+# Installed with the repository's layout, so that the README's links work.
 DOCUMENTS := README.md CHANGELOG.md CONTRIBUTING.md LICENSE \
     $(wildcard docs/*.md docs/*/*.md docs/*/*.svg examples/*.c examples/*.cpp)
 DOCUMENT_DIRS = $(addprefix $(docdir)/,$(sort $(dir $(wildcard docs/*/*.md))) docs examples)

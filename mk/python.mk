@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 # The Python package: 'make python' fills $(O)/python, which can stand in PYTHONPATH. The extension
-# has the limited API, so what one Python built serves all from 3.11 on.
+# uses the limited API, so one build works with every Python from 3.11 on.
 
 PYTHON_CORE_SOURCES := $(sort $(wildcard bindings/python/core/*.c))
 PYTHON_FILES := $(sort $(wildcard bindings/python/meshsync/*))
 PYTHON_FOLDER := $(O)/python/meshsync
 PYTHON_CORE := $(PYTHON_FOLDER)/_core.abi3.so
 PYTHON_INCLUDE = $(shell $(PYTHON) -c 'import sysconfig; print(sysconfig.get_path("include"))')
-# Python's own types make functions data and data functions.
+# Python's type slots cast between function and data pointers.
 PYTHON_WARNINGS := -Wno-pedantic -Wno-cast-function-type -Wno-cast-align -Wno-cast-qual
 
 .PHONY: python
@@ -27,8 +27,8 @@ python-check: python
 python-released: python meshnode
 	@MESHSYNC_BUILD=$(abspath $(O)) $(PYTHON_TESTED) tests/compat/old_programs.py 0.2 python
 
-# What comes from the package index. Debian's torch needs a numpy before 2, and so the others; Feast
-# needs a later one, and has an environment of its own with the newest of all. Compiling their
+# Optional packages. Debian's torch needs numpy 1, which limits the other packages. Feast needs
+# numpy 2, so it gets a second environment with the newest version of everything. Compiling their
 # bytecode would take minutes, and the tests import few of the modules.
 PYTHON_VENV := $(O)/venv
 $(PYTHON_VENV)/tools:
@@ -71,7 +71,7 @@ python-campaign: wheel $(PYTHON_VENV)/packages $(PYTHON_VENV_NEW)/packages
 	    $(addprefix bindings/python/tests/test_,feast.py integrations.py columns.py)
 	@$(MAKE) python-sdist python-git
 
-# A release of the sources builds by itself. Not optimised, for that takes a minute.
+# Checks that the source distribution builds. It is not optimized, which saves a minute.
 .PHONY: python-sdist
 python-sdist: $(PYTHON_VENV)/tools
 	@rm -rf $(O)/sdist $(O)/venv-sdist && mkdir -p $(O)/sdist

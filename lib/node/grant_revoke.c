@@ -30,7 +30,7 @@ struct decide_device {
 struct decide {
     meshsync_space *space;
     struct msy_store_txn *txn;
-    struct msy_perms *perms;       /* Owned, as are devices, ruling and work. */
+    struct msy_perms *perms;       /* Owned, as are devices, query and work. */
     struct decide_device *devices; /* Sorted by id. */
     uint32_t devices_count, devices_cap;
     struct msy_query query;

@@ -10,7 +10,7 @@
 #include "node/bundle.h"       /* Changes in a file. */
 #include "node/common.h"       /* The node itself: checks, the application's objects, reading. */
 #include "node/compact.h"      /* Forgetting old changes. */
-#include "node/erasure.h"      /* Destroying values for good. */
+#include "node/erasure.h"      /* Destroying values permanently. */
 #include "node/exclusive.h"    /* One thread at a time. */
 #include "node/fields.h"       /* Columns of collections. */
 #include "node/folder_check.h" /* The folder of a node. */

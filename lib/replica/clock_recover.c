@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Recovers after this device's clock has run ahead and been corrected
- * (docs/internals/architecture.md).
+ * (docs/internals/design.md).
  *
  * Peers hold the future-dated changes, and would also hold every change that depends on them. The
  * device therefore starts a new epoch that follows its last change before the clock jump. The first

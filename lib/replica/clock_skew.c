@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Finds future-dated changes, and reads and writes the records that vouch for them. Peers hold a
  * future-dated change and its dependents until the change's time arrives or a device vouches for it
- * (docs/internals/architecture.md). */
+ * (docs/internals/design.md). */
 #include "replica/clock_skew.h"
 
 #include "base/path.h"
