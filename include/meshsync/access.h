@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file access.h
- * @brief Who may do what in a space, and why; and deciding about it: spaces with administrators,
- * rights of devices, removal, and tickets with an end.
+ * @brief Access control: rights, roles, administrators, revocation and invitations.
  *
- * In a space of version 1 all members have all rights, and nobody can be removed before
- * meshsync_space_upgrade(). In a space of version 2 administrators decide. They have levels: the
- * recovery key 0, the founder 1, others 2 to MESHSYNC_LEVEL_MAX. They decide about everybody below
- * their own level, never about equals.
+ * In a version 1 space, every member has all rights, and no member can be removed until
+ * meshsync_space_upgrade() is called.
  *
- * Threads: any function here may be called from any thread.
+ * In a version 2 space, administrators grant and revoke rights. Each grant or revocation is an
+ * access decision. Every administrator has a level, and a smaller level outranks a larger one. The
+ * recovery key has level 0, the founder has level 1, and other administrators have levels 2 to
+ * MESHSYNC_LEVEL_MAX. An administrator can make decisions about ordinary members and about
+ * administrators that it outranks, but never about an administrator of its own level.
+ *
+ * Threads: the functions in this header may be called from any thread.
  */
 #ifndef MESHSYNC_ACCESS_H
 #define MESHSYNC_ACCESS_H
@@ -18,97 +21,113 @@
 
 MESHSYNC_BEGIN_DECLS
 
-/** What a device may do. Rights are a sum of these; skip values that you do not know. */
+/**
+ * The actions that a device can be allowed to perform. A device's rights are a bitwise OR of these
+ * flags. Programs should ignore flags that they do not know.
+ */
 typedef enum meshsync_action {
-    MESHSYNC_ACTION_READ = 1,   /**< Get the data of the space. */
+    MESHSYNC_ACTION_READ = 1,   /**< Receive the data of the space. */
     MESHSYNC_ACTION_WRITE = 2,  /**< Create collections and write values. */
     MESHSYNC_ACTION_DELETE = 4, /**< Delete values. */
-    MESHSYNC_ACTION_TAG = 8,    /**< Make, move and delete tags and aliases. */
-    MESHSYNC_ACTION_INVITE = 16 /**< Make tickets, with which other devices join. */
+    MESHSYNC_ACTION_TAG = 8,    /**< Create, move and delete tags and aliases. */
+    MESHSYNC_ACTION_INVITE = 16 /**< Create tickets with which other devices can join. */
 } meshsync_action;
 
-/** Why a device may do something, or not. */
+/** The reason why a device has, or does not have, rights in a space. */
 typedef enum meshsync_access_reason {
-    MESHSYNC_ACCESS_STRANGER = 0,  /**< It did not join. */
-    MESHSYNC_ACCESS_UNINVITED = 1, /**< It joined with a ticket that this node does not know yet. */
-    MESHSYNC_ACCESS_LATE = 2,      /**< The ticket had expired when it joined. */
-    MESHSYNC_ACCESS_UNPROVEN = 3,  /**< Its proof of the ticket is wrong. */
-    MESHSYNC_ACCESS_INVITED = 4,   /**< It joined with a valid ticket. */
-    MESHSYNC_ACCESS_FOUNDER = 5,   /**< It created the space. */
-    /* Only in spaces of version 2: */
-    MESHSYNC_ACCESS_RECOVERY = 6, /**< It is the recovery key. */
-    MESHSYNC_ACCESS_DECIDED = 7,  /**< An administrator decided what it may do. */
-    MESHSYNC_ACCESS_REMOVED = 8,  /**< An administrator removed it. */
-    MESHSYNC_ACCESS_LET_IN = 9,   /**< A member let it in by a ticket for a number of devices. */
-    MESHSYNC_ACCESS_CLOSED = 10   /**< Its ticket has not admitted it; `words` says why. */
+    MESHSYNC_ACCESS_STRANGER = 0,  /**< The device has not joined. */
+    MESHSYNC_ACCESS_UNINVITED = 1, /**< The device joined with a ticket that this node does not know
+                                        yet. */
+    MESHSYNC_ACCESS_LATE = 2,      /**< The device joined after its ticket had expired. */
+    MESHSYNC_ACCESS_UNPROVEN = 3,  /**< The device's proof that it holds the ticket is invalid. */
+    MESHSYNC_ACCESS_INVITED = 4,   /**< The device joined with a valid ticket. */
+    MESHSYNC_ACCESS_FOUNDER = 5,   /**< The device created the space. */
+    /* The remaining reasons occur only in version 2 spaces. */
+    MESHSYNC_ACCESS_RECOVERY = 6, /**< The id is that of the recovery key. */
+    MESHSYNC_ACCESS_DECIDED = 7,  /**< An administrator set the device's rights. */
+    MESHSYNC_ACCESS_REMOVED = 8,  /**< An administrator revoked the device. */
+    MESHSYNC_ACCESS_LET_IN = 9,   /**< A member admitted the device, which joined with a limited-use
+                                       ticket. */
+    MESHSYNC_ACCESS_CLOSED = 10   /**< The device's ticket has not admitted it.
+                                       meshsync_access.words gives the cause. */
 } meshsync_access_reason;
 
-/** Bytes of the words in a meshsync_access, with their final zero. */
+/** Size of the explanation in meshsync_access.words, including the terminating zero. */
 #define MESHSYNC_ACCESS_WORDS_BYTES 512
 
-/** A device of a space, what it may do there, and why. Set size first. */
+/** The rights of one device in a space, and where they come from. */
 typedef struct meshsync_access {
-    size_t size;                             /**< sizeof, set by the caller. */
-    uint8_t device[MESHSYNC_NODE_ID_BYTES];  /**< Id of its node. */
-    uint8_t inviter[MESHSYNC_NODE_ID_BYTES]; /**< Device that made its ticket; zeros: none, or not
-                                                  known here. */
-    uint64_t rights;                         /**< Sum of values of enum meshsync_action. */
-    uint64_t joined_ms;                      /**< When it created the space or joined, in Unix
-                                                  milliseconds by its own clock; 0: not known. */
-    uint64_t invited_ms;                     /**< When its ticket was made, by the inviter's clock;
-                                                  0: not known. */
+    size_t size;                             /**< Set this to the sizeof of the struct. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];  /**< The device's node id. */
+    uint8_t inviter[MESHSYNC_NODE_ID_BYTES]; /**< The issuer of the device's ticket, or zeros if
+                                                  there is none or it is unknown here. */
+    uint64_t rights;                         /**< Bitwise OR of enum meshsync_action flags. */
+    uint64_t joined_ms;                      /**< When the device joined or created the space, in
+                                                  Unix milliseconds by its own clock, or 0 if
+                                                  unknown. */
+    uint64_t invited_ms;                     /**< When the ticket was created, in Unix milliseconds
+                                                  by the issuer's clock, or 0 if unknown. */
     int32_t reason;                          /**< enum meshsync_access_reason. */
-    int32_t allowed;                         /**< 1: it may do what was asked; in a list: anything
-                                                  at all. */
-    char words[MESHSYNC_ACCESS_WORDS_BYTES]; /**< The same in one English sentence, without times,
-                                                  zero-terminated. */
-    uint8_t author[MESHSYNC_NODE_ID_BYTES];  /**< Who decided so; zeros: nobody had to. */
-    uint64_t decided_ms;                     /**< When, by the author's clock; 0: nobody had to. */
-    uint64_t level;                          /**< Of an administrator; 0: it is none,
-                                                  or the recovery key. */
-    char name[MESHSYNC_NAME_BYTES_MAX + 1];  /**< That the device gave itself, zero-terminated; "":
-                                                  none. */
-    uint8_t reserved[7];                     /**< 0. */
-    uint8_t ticket[MESHSYNC_NODE_ID_BYTES];  /**< Id of the invitation with which it joined; zeros:
-                                                  none, or the space has version 1. Since 0.3. */
-    uint64_t withdrawn;                      /**< 1: it is a member only through an unlimited ticket
-                                                  that was withdrawn before its maker had seen the
-                                                  guest. Revoke it or grant it a role. Since 0.3. */
+    int32_t allowed;                         /**< 1 if the action in question is allowed. From
+                                                  meshsync_access_next(), 1 if the device has any
+                                                  right. */
+    char words[MESHSYNC_ACCESS_WORDS_BYTES]; /**< An explanation in one English sentence,
+                                                  zero-terminated. It mentions no times. */
+    uint8_t author[MESHSYNC_NODE_ID_BYTES];  /**< The author of the access decision that applies, or
+                                                  zeros if there is none. */
+    uint64_t decided_ms;                     /**< When that decision was made, in Unix milliseconds
+                                                  by its author's clock, or 0 if there is none. */
+    uint64_t level;                          /**< The administrator level. 0 for other devices and
+                                                  for the recovery key. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];  /**< The name that the device gave itself,
+                                                  zero-terminated, or "". */
+    uint8_t reserved[7];                     /**< Always 0. */
+    uint8_t ticket[MESHSYNC_NODE_ID_BYTES];  /**< Id of the invitation with which the device joined.
+                                                  Zeros if there is none, and in version 1 spaces.
+                                                  Since 0.3. */
+    uint64_t withdrawn;                      /**< 1 if the device is a member only through an
+                                                  unlimited ticket that was withdrawn before its
+                                                  issuer had seen the device join. An administrator
+                                                  should revoke the device or grant it a role. Since
+                                                  0.3. */
 } meshsync_access;
 
 /**
- * Get the devices of a space, one after the other: first the founder, then all others by their ids.
- * Begin with an @p access whose device is all zeros. Each call replaces it by the next device.
- * Returns MESHSYNC_E_END after the last device.
+ * Iterate over the devices of a space. The founder comes first, and the others follow in order of
+ * id. For the first call, set access->device to all zeros. Each call overwrites @p access with the
+ * next device.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_END
- * @threads Any. Blocks on reading the store.
+ * @retval MESHSYNC_E_END  There are no more devices.
+ * @threads Any. Reads the store.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_next(meshsync_space *space,
                                                                      meshsync_access *access,
                                                                      meshsync_error *error);
 
-/** What meshsync_access_explain() is asked. Set size first. */
+/** A query for meshsync_access_explain(). */
 typedef struct meshsync_access_question {
-    size_t size;               /**< sizeof, set by the caller. */
-    const uint8_t *device;     /**< Id of a node, MESHSYNC_NODE_ID_BYTES. */
-    const char *collection;    /**< NULL: the whole space. The collection need not exist. */
-    const meshsync_path *path; /**< NULL: the whole collection. */
-    uint64_t action;           /**< One value of enum meshsync_action. */
+    size_t size;               /**< Set this to the sizeof of the struct. */
+    const uint8_t *device;     /**< The node id of the device (MESHSYNC_NODE_ID_BYTES bytes). */
+    const char *collection;    /**< A collection, which need not exist, or NULL for the whole
+                                    space. */
+    const meshsync_path *path; /**< A path in the collection, or NULL for the whole collection. */
+    uint64_t action;           /**< Exactly one enum meshsync_action flag. */
 } meshsync_access_question;
 
 /**
- * Say whether a device may do something in a space, and why. All nodes with the same data give the
- * same answer.
+ * Check whether a device may perform an action in a space, and explain why. All nodes that have the
+ * same changes give the same answer.
  *
- * @param[in]  question  Read during the call only.
- * @param[out] access    The answer: `allowed` and `words`, and how the device came in.
+ * @param[in]  question  Used only during the call.
+ * @param[out] access    Receives the answer in `allowed` and the explanation in `words`. The other
+ *                       members describe how the device became a member.
  *
- * @retval MESHSYNC_OK         Also when the answer is no.
- * @retval MESHSYNC_E_INVALID  The question has no device, not one action, or a wrong name or path.
- * @threads Any. Blocks on reading the store.
+ * @retval MESHSYNC_OK         The question was answered, whether or not the action is allowed.
+ * @retval MESHSYNC_E_INVALID  The device is NULL, the action is not exactly one flag, or the
+ *                             collection name or path is invalid.
+ * @threads Any. Reads the store.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
@@ -116,15 +135,16 @@ meshsync_access_explain(meshsync_space *space, const meshsync_access_question *q
                         meshsync_access *access, meshsync_error *error);
 
 /**
- * Give this device a name in a space. Lists, history and refusals show it at all nodes. Each device
- * names itself, so a name proves nothing, and no function takes one in place of an id.
+ * Set the display name of this device in a space. All nodes show the name in device lists,
+ * histories and refusals. Each device chooses its own name, so a name is no proof of identity, and
+ * no function accepts a name in place of an id.
  *
- * @param[in] name  At most MESHSYNC_NAME_BYTES_MAX bytes of UTF-8 without control characters; "":
- *                  none.
+ * @param[in] name  At most MESHSYNC_NAME_BYTES_MAX bytes of UTF-8 without control characters, or ""
+ *                  to remove the name.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  The name is not of this form.
- * @retval MESHSYNC_E_REFUSED  This device was removed.
+ * @retval MESHSYNC_E_INVALID  The name is invalid.
+ * @retval MESHSYNC_E_REFUSED  This device has been revoked.
  * @threads Any. Blocks on the disk.
  * @since 0.2
  */
@@ -134,38 +154,43 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_set_name(meshsyn
 
 /* ---- Spaces with administrators ---- */
 
-/** Lowest level of an administrator. */
+/** The largest administrator level, which is the lowest rank. */
 #define MESHSYNC_LEVEL_MAX 15
 
-/** Bytes of the text of a recovery key, with its final zero. */
+/** Size of a buffer for the text of a recovery key, including the terminating zero. */
 #define MESHSYNC_RECOVERY_KEY_BYTES 75
 
-/** How to make a space. Set size first. */
+/** Options for meshsync_space_create_with(). */
 typedef struct meshsync_space_plan {
-    size_t size;          /**< sizeof, set by the caller. */
-    uint64_t version;     /**< 0: the usual space, of version 2. 1: one without administrators,
-                               which nodes of release 0.1 can join. 2: a strict one of version
-                               2, in which only administrators change policies and erase. */
-    uint64_t compactable; /**< 1: a strict space can be compacted, as all others can. Nodes then
-                               believe members that may delete about forgotten changes
-                               (docs/guides/compaction.md). 0: it keeps all history, for good. */
+    size_t size;          /**< Set this to the sizeof of the struct. */
+    uint64_t version;     /**< The kind of space. 0 creates the default, a version 2 space. 1
+                               creates a version 1 space, which has no administrators and which
+                               nodes of release 0.1 can join. 2 creates a strict version 2 space, in
+                               which only administrators may change policies and erase values. */
+    uint64_t compactable; /**< Applies only to a strict space. 0 retains all history forever. 1
+                               allows compaction, as in all other spaces. Nodes then trust any
+                               member with the delete right to report which changes were compacted
+                               (see docs/guides/compaction.md). */
 } meshsync_space_plan;
 
 /**
- * Create a space as meshsync_space_create() does, and choose its version. A space of version 2 gets
- * a recovery key, which stands above the founder: with it meshsync_access_recover() gives the space
- * another founder when this device is lost or stolen. The key is nowhere else: write it down, and
- * keep it off the devices. Whoever has it rules the space.
+ * Create a space like meshsync_space_create(), with a choice of space version and a recovery key.
  *
- * @param[in]  plan   Read during the call only; NULL: the usual space.
- * @param[out] key    Text of the recovery key, zero-terminated; "" in version 1. The caller gives
- *                    MESHSYNC_RECOVERY_KEY_BYTES bytes and wipes them. NULL: a space without one.
- * @param[out] space  Owned by the node.
+ * The recovery key of a version 2 space outranks the founder. If the founder's device is lost or
+ * stolen, meshsync_access_recover() uses the key to replace it. The library does not store the key,
+ * so write it down and keep it off the devices. Anyone who has the key has full control of the
+ * space.
+ *
+ * @param[in]  plan   Used only during the call. NULL selects the defaults.
+ * @param[out] key    A buffer of MESHSYNC_RECOVERY_KEY_BYTES bytes that receives the
+ *                    zero-terminated recovery key, or "" for a version 1 space. The caller should
+ *                    wipe the buffer after use. Pass NULL to create a space without a recovery key.
+ * @param[out] space  Receives the handle, which the node owns.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  The name or the version is out of range.
- * @retval MESHSYNC_E_EXISTS   Another space of this node has the name.
- * @retval MESHSYNC_E_CLOCK    As for meshsync_txn_commit().
+ * @retval MESHSYNC_E_INVALID  The name is invalid, or a member of @p plan is out of range.
+ * @retval MESHSYNC_E_EXISTS   This node already has a space with that name.
+ * @retval MESHSYNC_E_CLOCK    See meshsync_txn_commit().
  * @threads Any. Blocks on the disk.
  * @since 0.2
  */
@@ -173,24 +198,27 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_space_create_with(meshsync_node *node, const char *name, const meshsync_space_plan *plan,
                            char *key, meshsync_space **space, meshsync_error *error);
 
-/** When a space is upgraded. */
+/** Whether meshsync_space_upgrade() checks the releases of connected members. */
 typedef enum meshsync_upgrade {
-    MESHSYNC_UPGRADE_IF_READY = 0, /**< Not while a member in a session with this node is too old;
-                                        see meshsync_peer_info.space_version. */
-    MESHSYNC_UPGRADE_ANYWAY = 1    /**< In any case. */
+    MESHSYNC_UPGRADE_IF_READY = 0, /**< Fail if a connected member does not support version 2; see
+                                        meshsync_peer_info.space_version. */
+    MESHSYNC_UPGRADE_ANYWAY = 1    /**< Upgrade without checking. */
 } meshsync_upgrade;
 
 /**
- * Raise a space of version 1 to version 2, at every node and for good. The founder does that, and
- * is its administrator from then on. All data, members, rights and tickets stay. The space gets no
- * recovery key. A node whose library is too old gets no more data until it is updated; what it
- * writes still comes in.
+ * Upgrade a version 1 space to version 2. The upgrade replicates to every node and cannot be
+ * reversed. Only the founder can upgrade a space, and the founder becomes its administrator.
  *
- * Let the members sync once before the first device is removed; docs/guides/access.md says why.
+ * All data, members, rights and tickets are kept. The space does not get a recovery key. A node
+ * whose release does not support version 2 receives no more data until it is updated, but its own
+ * writes are still accepted.
  *
- * @retval MESHSYNC_OK         Also when the space has version 2 already.
+ * Let all members sync once before you revoke the first device. docs/guides/access.md explains why.
+ *
+ * @retval MESHSYNC_OK         The space was upgraded, or already had version 2.
  * @retval MESHSYNC_E_REFUSED  This device is not the founder.
- * @retval MESHSYNC_E_STATE    A member is too old, and @p error names it; or the space was left.
+ * @retval MESHSYNC_E_STATE    A connected member, which @p error names, does not support version 2,
+ *                             or this node has left the space.
  * @threads Any. Blocks on the disk.
  * @since 0.2
  */
@@ -198,34 +226,38 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_upgrade(meshsync_
                                                                        meshsync_upgrade when,
                                                                        meshsync_error *error);
 
-/* ---- Decisions about devices ---- */
+/* ---- Access decisions ---- */
 
-/** Usual sums of rights. */
+/** Roles, which are common combinations of enum meshsync_action flags. */
 typedef enum meshsync_role {
-    MESHSYNC_ROLE_READER = 1, /**< Get the data. */
+    MESHSYNC_ROLE_READER = 1, /**< Read only. */
     MESHSYNC_ROLE_WRITER = 7, /**< Read, write and delete. */
-    MESHSYNC_ROLE_MEMBER = 31 /**< All rights: also to tag and to invite. */
+    MESHSYNC_ROLE_MEMBER = 31 /**< All rights: read, write, delete, tag and invite. */
 } meshsync_role;
 
-/** What a device may do from now on. Set size first. */
+/** The rights that meshsync_access_grant() gives to a device. */
 typedef struct meshsync_grant {
-    size_t size;           /**< sizeof, set by the caller. */
-    const uint8_t *device; /**< Id of a node, MESHSYNC_NODE_ID_BYTES. It need not have joined. */
-    uint64_t rights;       /**< A value of enum meshsync_role, or another sum of rights that has
-                                MESHSYNC_ACTION_READ. */
-    uint64_t level; /**< Makes it an administrator: 2 to MESHSYNC_LEVEL_MAX; 0: it is none. */
+    size_t size;           /**< Set this to the sizeof of the struct. */
+    const uint8_t *device; /**< The node id of the device (MESHSYNC_NODE_ID_BYTES bytes). The device
+                                need not have joined. */
+    uint64_t rights;       /**< An enum meshsync_role, or any other combination of rights that
+                                includes MESHSYNC_ACTION_READ. */
+    uint64_t level; /**< 2 to MESHSYNC_LEVEL_MAX to make the device an administrator of that level,
+                         otherwise 0. */
 } meshsync_grant;
 
 /**
- * Decide what a device may do from now on, in the place of all earlier decisions about it. What it
- * wrote before stays. A device that had been removed comes back, and what it wrote meanwhile counts
- * again. If two decisions about a device cross, the stricter one holds until somebody decides
- * again.
+ * Set the rights of a device from now on. The grant replaces all earlier decisions about the
+ * device. The device's earlier writes are kept.
+ *
+ * Granting rights to a revoked device reinstates it, and the writes that it made while revoked take
+ * effect. If two decisions about one device are concurrent, the stricter one applies until an
+ * administrator makes a new decision.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID  A member of @p grant is out of range.
- * @retval MESHSYNC_E_REFUSED  This node may not decide that, or the space has version 1; @p error
- *                             says why.
+ * @retval MESHSYNC_E_REFUSED  This device may not make that decision, or the space has version 1.
+ *                             @p error gives the reason.
  * @threads Any. Blocks on the disk.
  * @since 0.2
  */
@@ -233,27 +265,29 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_grant(meshsync_s
                                                                       const meshsync_grant *grant,
                                                                       meshsync_error *error);
 
-/** Who goes. */
+/** Which devices meshsync_access_revoke() removes. */
 typedef enum meshsync_revoke {
-    MESHSYNC_REVOKE_DEVICE = 0, /**< The device alone. Those that it let in stay, with their
-                                     rights. */
-    MESHSYNC_REVOKE_INVITED = 1 /**< Also the members that joined with its tickets or are members
-                                     only through its admissions and grants, and theirs in turn. */
+    MESHSYNC_REVOKE_DEVICE = 0, /**< Only the given device. The members that it invited or admitted
+                                     keep their rights. */
+    MESHSYNC_REVOKE_INVITED = 1 /**< The device and, recursively, all members that joined with its
+                                     tickets or whose membership depends only on its admissions and
+                                     grants. */
 } meshsync_revoke;
 
 /**
- * Remove a device. What it wrote until then stays, as far as this node has it. What it writes
- * afterwards counts nowhere. It gets no new data from nodes that know the decision, and keeps what
- * it has.
+ * Revoke a device, which removes it from the space. The device's writes that this node has already
+ * received are kept. All its other writes are excluded on every node. Nodes that know of the
+ * revocation send the device no new data, but the device keeps the data that it already has.
  *
- * The tickets that the device made close, but its owner can join again with any other open ticket.
- * Afterwards, list those with meshsync_invite_next() (`open` is 1) and close them with
- * meshsync_invite_withdraw(). meshsync_access.ticket is the one that the device certainly knows.
- * The same applies after meshsync_access_replace() and meshsync_access_recover().
+ * The tickets that the device issued are closed, but its owner can join again from a new device
+ * with any other open ticket. After a revocation, list the open tickets with meshsync_invite_next()
+ * and close them with meshsync_invite_withdraw(). The revoked device certainly knows the ticket
+ * given in meshsync_access.ticket. The same advice applies after meshsync_access_replace() and
+ * meshsync_access_recover().
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  The device is no member.
- * @retval MESHSYNC_E_REFUSED    As for meshsync_access_grant().
+ * @retval MESHSYNC_E_NOT_FOUND  The device is not a member.
+ * @retval MESHSYNC_E_REFUSED    See meshsync_access_grant().
  * @threads Any. Blocks on the disk.
  * @since 0.2
  */
@@ -263,11 +297,12 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_revoke(meshsync_
                                                                        meshsync_error *error);
 
 /**
- * Get the devices that MESHSYNC_REVOKE_INVITED would remove together with a device, one after the
- * other by their ids. Begin with an @p access whose device is all zeros. Returns MESHSYNC_E_END
- * after the last one. In each result `inviter` made the ticket, and `author` admitted the device.
+ * Iterate, in order of id, over the members that MESHSYNC_REVOKE_INVITED would remove together with
+ * @p device. For the first call, set access->device to all zeros. Returns MESHSYNC_E_END after the
+ * last member. In each result, `inviter` is the issuer of the member's ticket, and `author` is the
+ * device that admitted the member.
  *
- * @threads Any. Blocks on reading the store.
+ * @threads Any. Reads the store.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_invited(meshsync_space *space,
@@ -276,11 +311,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_invited(meshsync
                                                                         meshsync_error *error);
 
 /**
- * Give a new device the rights of an old one, and remove the old one, in one change.
+ * Grant a new device the rights of an old device and revoke the old device, in one atomic change.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  The old device is no member.
- * @retval MESHSYNC_E_REFUSED    As for meshsync_access_grant().
+ * @retval MESHSYNC_E_NOT_FOUND  The old device is not a member.
+ * @retval MESHSYNC_E_REFUSED    See meshsync_access_grant().
  * @threads Any. Blocks on the disk.
  * @since 0.2
  */
@@ -290,15 +325,17 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_replace(meshsync
                                                                         meshsync_error *error);
 
 /**
- * Make this node an administrator of level 1 by the recovery key, and remove another device.
+ * Use the recovery key to make this device an administrator of level 1, and optionally to revoke
+ * another device.
  *
- * @param[in] key      The text that meshsync_space_create_with() gave, in any letter case, with or
- *                     without spaces and dashes.
- * @param[in] instead  The device to remove, such as a founder that is lost; NULL: none.
+ * @param[in] key      The recovery key from meshsync_space_create_with(). Letter case, spaces and
+ *                     dashes are ignored.
+ * @param[in] instead  The device to revoke, such as a lost founder, or NULL for none.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  The text is no recovery key: a character is wrong or missing.
- * @retval MESHSYNC_E_REFUSED  It is the key of another space.
+ * @retval MESHSYNC_E_INVALID  The text is not a recovery key, because a character is wrong or
+ *                             missing.
+ * @retval MESHSYNC_E_REFUSED  The key belongs to another space.
  * @threads Any. Blocks on the disk.
  * @since 0.2
  */
@@ -307,25 +344,26 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_recover(meshsync
                                                                         const uint8_t *instead,
                                                                         meshsync_error *error);
 
-/** A decision that somebody made about a device. Set size first. */
+/** One access decision: a grant or a revocation. */
 typedef struct meshsync_decision {
-    size_t size;                            /**< sizeof, set by the caller. */
-    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< Whom it is about. */
-    uint8_t author[MESHSYNC_NODE_ID_BYTES]; /**< Who decided. */
-    uint64_t place;                         /**< Place in the order of this node's log. */
-    uint64_t decided_ms; /**< When, in Unix milliseconds by the author's clock. */
-    uint64_t rights;     /**< Sum of rights that it gives; 0: it removes the
-                                                 device. */
-    uint64_t level;      /**< Of an administrator; 0: it makes none. */
+    size_t size;                            /**< Set this to the sizeof of the struct. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The device that the decision is about. */
+    uint8_t author[MESHSYNC_NODE_ID_BYTES]; /**< The device that made the decision. */
+    uint64_t place;                         /**< The decision's position (LSN) in this node's
+                                                 log. */
+    uint64_t decided_ms; /**< When the decision was made, in Unix milliseconds by the author's
+                              clock. */
+    uint64_t rights;     /**< The rights granted, or 0 for a revocation. */
+    uint64_t level;      /**< The administrator level granted, or 0 for none. */
 } meshsync_decision;
 
 /**
- * Get all decisions about devices of a space, one after the other: by the ids of the devices, and
- * for each the newest first. Those are among them that were replaced since, or that their author
- * had no right to make. Begin with a @p decision whose other members are all zeros. Returns
- * MESHSYNC_E_END after the last one.
+ * Iterate over all access decisions of a space, in order of device id and newest first for each
+ * device. The list includes superseded decisions, and decisions that their author had no right to
+ * make. For the first call, set all members of @p decision except `size` to zero. Returns
+ * MESHSYNC_E_END after the last decision.
  *
- * @threads Any. Blocks on reading the store.
+ * @threads Any. Reads the store.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_decision_next(meshsync_space *space,
@@ -334,38 +372,46 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_decision_next(meshsync_
 
 /* ---- Invitations ---- */
 
-/** An invitation, which a ticket carries. Set size first. */
+/** An invitation, which is the replicated record of a ticket. */
 typedef struct meshsync_invite {
-    size_t size;                             /**< sizeof, set by the caller. */
-    uint8_t id[MESHSYNC_NODE_ID_BYTES];      /**< Tells invitations apart. */
-    uint8_t inviter[MESHSYNC_NODE_ID_BYTES]; /**< Device that made it. */
-    uint64_t made_ms;                        /**< When, in Unix milliseconds by its clock. */
-    uint64_t expires_ms;                     /**< Unix milliseconds; 0: never. */
-    uint64_t uses;                           /**< Devices that it lets in; 0: any number. */
-    uint64_t used;                           /**< Devices that it let in. */
-    uint64_t rights;                         /**< What these may do. */
-    uint64_t own;                            /**< 1: for devices of the maker's own. */
-    uint64_t open;                           /**< 1: it lets devices in. 0: it has ended, was used
-                                                  up, or its maker may not invite or could not
-                                                  when it made it. */
+    size_t size;                             /**< Set this to the sizeof of the struct. */
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];      /**< The unique id of the invitation. */
+    uint8_t inviter[MESHSYNC_NODE_ID_BYTES]; /**< The device that issued the ticket. */
+    uint64_t made_ms;                        /**< When the ticket was created, in Unix milliseconds
+                                                  by the issuer's clock. */
+    uint64_t expires_ms;                     /**< The expiry time in Unix milliseconds, or 0 for
+                                                  never. */
+    uint64_t uses;                           /**< Maximum number of devices that the ticket admits,
+                                                  or 0 for no limit. */
+    uint64_t used;                           /**< Number of devices that the ticket has admitted. */
+    uint64_t rights;                         /**< The rights that admitted devices get. */
+    uint64_t own;                            /**< 1 if the ticket is for another device of the
+                                                  issuer's own user. */
+    uint64_t open;                           /**< 1 if the ticket still admits devices. 0 if it has
+                                                  expired, was withdrawn or is used up, or if its
+                                                  issuer lacks the invite right or lacked it when
+                                                  creating the ticket. */
 } meshsync_invite;
 
 /**
- * Create a ticket as meshsync_space_invite() does, and choose its end, how many devices it lets in,
- * and their rights. Nobody becomes an administrator by a ticket. A device that has joined but not
- * yet synced can create tickets; if it turns out to lack the right, they admit nobody.
+ * Create a ticket like meshsync_space_invite(), with a choice of expiry time, number of uses and
+ * rights. A ticket never makes a device an administrator. A device that has joined but not yet
+ * synced can create tickets. If that device turns out to lack the invite right, its tickets admit
+ * nobody.
  *
- * @param[in]  wish  Its members expires_ms, uses, rights (0: MESHSYNC_ROLE_MEMBER) and own count.
- *                   With own the ticket is for another device of this user: unless the other
- *                   members say something else, for one device within ten minutes. Only devices of
- *                   this user open the door to it.
- * @param[out] text  The ticket, zero-terminated; the caller gives MESHSYNC_TICKET_TEXT_BYTES_MAX
- *                   bytes. Keep the text secret.
+ * Setting `own` to 1 creates a ticket for another device of the same user. By default such a ticket
+ * admits one device and expires after ten minutes. Only that user's devices can admit a device that
+ * joins with it.
+ *
+ * @param[in]  wish  The settings of the ticket. Only expires_ms, uses, rights and own are read. If
+ *                   rights is 0, the ticket grants MESHSYNC_ROLE_MEMBER.
+ * @param[out] text  A buffer of MESHSYNC_TICKET_TEXT_BYTES_MAX bytes that receives the
+ *                   zero-terminated ticket. Keep the text secret.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID  A member of @p wish is out of range.
- * @retval MESHSYNC_E_REFUSED  This device may not invite, or the space has version 1, where only
- *                             the end can be chosen.
+ * @retval MESHSYNC_E_REFUSED  This device lacks the invite right, or the space has version 1, which
+ *                             supports no setting other than expires_ms.
  * @threads Any. Blocks on the disk.
  * @since 0.2
  */
@@ -375,10 +421,10 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_create(meshsync_
                                                                        meshsync_error *error);
 
 /**
- * Get the invitations of a space, one after the other by their ids. Begin with an @p invite whose
- * id is all zeros. Returns MESHSYNC_E_END after the last one.
+ * Iterate over the invitations of a space in order of id. For the first call, set invite->id to all
+ * zeros. Returns MESHSYNC_E_END after the last invitation.
  *
- * @threads Any. Blocks on reading the store.
+ * @threads Any. Reads the store.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_next(meshsync_space *space,
@@ -386,13 +432,16 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_next(meshsync_sp
                                                                      meshsync_error *error);
 
 /**
- * Withdraw an invitation. Only the device that made it can do that. The guests that this node has
- * seen stay. A guest of an unlimited ticket that turns up later raises an alarm and is marked in
- * meshsync_access.withdrawn; if this device is an administrator, its node revokes the guest.
+ * Withdraw an invitation, so that its ticket admits no more devices. Only the issuer can withdraw
+ * an invitation. Devices that this node has already seen join remain members.
+ *
+ * If a device later turns out to have joined with a withdrawn unlimited ticket, the node raises an
+ * alarm and marks the device in meshsync_access.withdrawn. If this device is an administrator, the
+ * node also revokes the late device.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  There is no such invitation.
- * @retval MESHSYNC_E_REFUSED    Another device made it, or the space has version 1.
+ * @retval MESHSYNC_E_NOT_FOUND  The invitation does not exist.
+ * @retval MESHSYNC_E_REFUSED    Another device issued the invitation, or the space has version 1.
  * @threads Any. Blocks on the disk.
  * @since 0.2
  */

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file array.h
- * @brief Arrays of numbers, and rows of a table, as values.
+ * @brief Packing and reading ARRAY values (n-dimensional numeric arrays) and ROW values (table
+ *     rows).
  *
- * Threads: any function here may be called from any thread. None blocks.
+ * Threads: the functions in this header may be called from any thread, and never block.
  */
 #ifndef MESHSYNC_ARRAY_H
 #define MESHSYNC_ARRAY_H
@@ -12,12 +13,12 @@
 
 MESHSYNC_BEGIN_DECLS
 
-/** Most dimensions of an array. */
+/** Maximum number of dimensions of an array. */
 #define MESHSYNC_ARRAY_DIMS_MAX 16
-/** Most bytes that an ARRAY value has before its elements. */
+/** Maximum size of the header that precedes the elements in an ARRAY value, in bytes. */
 #define MESHSYNC_ARRAY_HEAD_BYTES_MAX 130
 
-/** Type of an array's elements. */
+/** The element type of an array. */
 typedef enum meshsync_dtype {
     MESHSYNC_DTYPE_BOOL = 1, /**< One byte, 0 or 1. */
     MESHSYNC_DTYPE_I1 = 2,   /**< Signed, 8 bits. */
@@ -31,48 +32,52 @@ typedef enum meshsync_dtype {
     MESHSYNC_DTYPE_F2 = 10,  /**< IEEE 754, 16 bits. */
     MESHSYNC_DTYPE_F4 = 11,  /**< IEEE 754, 32 bits. */
     MESHSYNC_DTYPE_F8 = 12,  /**< IEEE 754, 64 bits. */
-    MESHSYNC_DTYPE_BF16 = 13 /**< The upper half of an F4. */
+    MESHSYNC_DTYPE_BF16 = 13 /**< bfloat16: the upper 16 bits of an F4. */
 } meshsync_dtype;
 
-/** An array. Set size first. */
+/** An n-dimensional array. */
 typedef struct meshsync_array {
-    size_t size;         /**< sizeof, set by the caller. */
-    meshsync_bytes data; /**< The elements, little endian, the last dimension's side by side, at any
-                              address. */
-    uint64_t shape[MESHSYNC_ARRAY_DIMS_MAX]; /**< Elements along each dimension. */
-    uint32_t dims_count;                     /**< Dimensions; 0: the array is one element. */
+    size_t size;         /**< Set this to the sizeof of the struct. */
+    meshsync_bytes data; /**< The elements, little-endian and in row-major order. They need not be
+                              aligned. */
+    uint64_t shape[MESHSYNC_ARRAY_DIMS_MAX]; /**< Number of elements along each dimension. */
+    uint32_t dims_count;                     /**< Number of dimensions, or 0 for a single
+                                                  element. */
     int32_t dtype;                           /**< enum meshsync_dtype. */
 } meshsync_array;
 
-/** A row of a table: the values of its columns. Set size first. */
+/** A table row, as an array of column values. */
 typedef struct meshsync_row {
-    size_t size;             /**< sizeof, set by the caller. */
-    meshsync_value *columns; /**< Memory of the caller. The bytes of these values are only lent. */
-    size_t columns_count;    /**< Values there; for meshsync_row_read() first the room for them. */
-    uint64_t version;        /**< Columns that the table had then, or the application's number. */
+    size_t size;             /**< Set this to the sizeof of the struct. */
+    meshsync_value *columns; /**< An array that the caller provides. The values' bytes are
+                                  borrowed. */
+    size_t columns_count;    /**< Number of columns. On input to meshsync_row_read(), the capacity
+                                  of `columns`. */
+    uint64_t version;        /**< The schema version: the number of columns that the table had when
+                                  the row was written, or a number that the application chooses. */
 } meshsync_row;
 
 /**
- * Get the name that numpy has for a type of elements, such as "f4"; "bf16" is not numpy's.
+ * Get the NumPy name of an element type, such as "f4". The name "bf16" is not known to NumPy.
  *
- * @return NULL for a number that is no type. Static.
+ * @return A static string, or NULL if @p dtype is not a valid type.
  * @threads Any. Does not block.
  * @since 0.2
  */
 MESHSYNC_API const char *meshsync_dtype_name(int32_t dtype);
-/** Get the bytes of one element; 0 for a number that is no type. @threads Any. @since 0.2 */
+/** Return the size of one element in bytes, or 0 for an invalid type. @threads Any. @since 0.2 */
 MESHSYNC_API uint32_t meshsync_dtype_bytes(int32_t dtype);
 
 /**
  * Make an ARRAY value.
  *
- * @param[out] out    Memory for the value; the caller gives MESHSYNC_ARRAY_HEAD_BYTES_MAX bytes
- *                    more than the elements have.
- * @param[out] value  Its bytes are in @p out.
+ * @param[out] out    A buffer of MESHSYNC_ARRAY_HEAD_BYTES_MAX + array->data.len bytes.
+ * @param[out] value  Receives the value, whose bytes point into @p out.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  The type is unknown, or the elements do not fill the shape.
- * @retval MESHSYNC_E_LIMIT    The value is over MESHSYNC_VALUE_BYTES_MAX.
+ * @retval MESHSYNC_E_INVALID  The element type is unknown, or the size of the data does not match
+ *                             the shape.
+ * @retval MESHSYNC_E_LIMIT    The value exceeds MESHSYNC_VALUE_BYTES_MAX.
  * @threads Any. Does not block.
  * @since 0.2
  */
@@ -82,11 +87,12 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_array_pack(const meshsy
                                                                     meshsync_error *error);
 
 /**
- * Read an ARRAY value. Nothing is copied: the elements are those in the value's bytes.
+ * Read an ARRAY value. Nothing is copied, so array->data points into the value's bytes.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_TYPE     The value is not an array.
- * @retval MESHSYNC_E_INVALID  The value did not come from a read, and is malformed.
+ * @retval MESHSYNC_E_INVALID  The value is malformed. This cannot happen for a value that a read
+ *                             returned.
  * @threads Any. Does not block.
  * @since 0.2
  */
@@ -95,16 +101,16 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_array_read(const meshsy
                                                                     meshsync_error *error);
 
 /**
- * Make a ROW value. Its columns can have every type but OPAQUE.
+ * Make a ROW value. The columns may have any type except OPAQUE.
  *
- * @param[out]    out    Memory for the value; may be NULL while @p len is 0.
- * @param[in,out] len    Bytes of @p out; afterwards those of the value.
- * @param[out]    value  Its bytes are in @p out.
+ * @param[out]    out    A buffer for the value. It may be NULL if *len is 0, to query the size.
+ * @param[in,out] len    On input the size of @p out, and on output the size of the value, in bytes.
+ * @param[out]    value  Receives the value, whose bytes point into @p out.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID    A column is malformed.
- * @retval MESHSYNC_E_LIMIT      The value needs @p len bytes, which is more than @p out has, or is
- *                               over MESHSYNC_VALUE_BYTES_MAX.
+ * @retval MESHSYNC_E_INVALID  A column is malformed.
+ * @retval MESHSYNC_E_LIMIT    The value does not fit in @p out or exceeds MESHSYNC_VALUE_BYTES_MAX.
+ *                             *len is the required size.
  * @retval MESHSYNC_E_NO_MEMORY
  * @threads Any. Does not block.
  * @since 0.2
@@ -115,14 +121,16 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_row_pack(const meshsync
                                                                   meshsync_error *error);
 
 /**
- * Read a ROW value. Texts and bytes of its columns are those in the value's bytes.
+ * Read a ROW value. Nothing is copied, so the columns' bytes point into the value's bytes.
  *
- * @param[in,out] row  Its columns_count becomes the number of columns that the value has.
+ * @param[in,out] row  On input, columns_count is the capacity of the `columns` array. On output, it
+ *                     is the number of columns in the value.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_TYPE     The value is not a row.
- * @retval MESHSYNC_E_INVALID  The value did not come from a read, and is malformed.
- * @retval MESHSYNC_E_LIMIT    There was room for fewer columns, and those were filled.
+ * @retval MESHSYNC_E_INVALID  The value is malformed. This cannot happen for a value that a read
+ *                             returned.
+ * @retval MESHSYNC_E_LIMIT    The array is too small. It was filled with the first columns.
  * @threads Any. Does not block.
  * @since 0.2
  */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file array.hpp
- * @brief Arrays of numbers, and rows of a table, as values in C++.
+ * @brief C++ wrappers for ARRAY and ROW values. See array.h for details.
  *
- * Threads: nothing here has state.
+ * Threads: the functions in this header are stateless.
  */
 #ifndef MESHSYNC_ARRAY_HPP
 #define MESHSYNC_ARRAY_HPP
@@ -17,7 +17,7 @@ namespace meshsync
 inline namespace MESHSYNC_CPP
 {
 
-/** A value with memory of its own. Use it where a value_view is taken. */
+/** A value that owns its bytes. It converts implicitly to a value_view. */
 class packed_value
 {
   public:
@@ -38,10 +38,10 @@ class packed_value
     std::vector<std::uint8_t> bytes_;
 };
 
-/** The columns of a row. Their texts and bytes are those of the value that was read. */
+/** The columns of a row. Their bytes point into the value from which the row was read. */
 struct row_view {
-    std::uint64_t version = 0;       /**< As in meshsync_row. */
-    std::vector<value_view> columns; /**< In the order of the table's columns. */
+    std::uint64_t version = 0;       /**< The schema version, as in meshsync_row. */
+    std::vector<value_view> columns; /**< The values, in column order. */
 };
 
 namespace detail
@@ -49,7 +49,7 @@ namespace detail
 
 template <class T> constexpr meshsync_dtype dtype_of() noexcept
 {
-    static_assert(is_number<T> && sizeof(T) <= 8, "no type of an array's elements");
+    static_assert(is_number<T> && sizeof(T) <= 8, "unsupported array element type");
     if constexpr (std::is_same_v<T, bool>) {
         return MESHSYNC_DTYPE_BOOL;
     } else if constexpr (std::is_floating_point_v<T>) {
@@ -63,7 +63,7 @@ template <class T> constexpr meshsync_dtype dtype_of() noexcept
 
 } // namespace detail
 
-/** An ARRAY value of numbers that lie side by side, the last dimension's together. */
+/** Makes an ARRAY value from contiguous elements in row-major order. */
 template <class T>
 result<packed_value> array(const T *elements, std::initializer_list<std::uint64_t> shape)
 {
@@ -97,7 +97,7 @@ result<packed_value> array(const T *elements, std::initializer_list<std::uint64_
     return packed_value(MESHSYNC_VALUE_ARRAY, std::move(bytes));
 }
 
-/** The array in a value: MESHSYNC_E_TYPE when it is none. The elements are not copied. */
+/** Reads an ARRAY value without copying it. Fails with MESHSYNC_E_TYPE for any other type. */
 inline result<meshsync_array> as_array(const value_view &value)
 {
     return detail::give_sized<meshsync_array>([&](meshsync_array *out, meshsync_error *error) {
@@ -105,7 +105,7 @@ inline result<meshsync_array> as_array(const value_view &value)
     });
 }
 
-/** A ROW value. */
+/** Makes a ROW value. */
 inline result<packed_value> row(std::uint64_t version, const std::vector<value_view> &columns)
 {
     std::vector<meshsync_value> raw;
@@ -117,7 +117,7 @@ inline result<packed_value> row(std::uint64_t version, const std::vector<value_v
     std::size_t len = 0;
     meshsync_value value{};
     detail::words error;
-    /* Without room it tells the length. */
+    /* A call without a buffer returns the required size. */
     meshsync_status status = meshsync_row_pack(&from, nullptr, &len, &value, &error);
     std::vector<std::uint8_t> bytes(status == MESHSYNC_E_LIMIT ? len : 0);
     if (status == MESHSYNC_E_LIMIT && len > 0) {
@@ -130,12 +130,12 @@ inline result<packed_value> row(std::uint64_t version, const std::vector<value_v
     return packed_value(MESHSYNC_VALUE_ROW, std::move(bytes));
 }
 
-/** The row in a value: MESHSYNC_E_TYPE when it is none. */
+/** Reads a ROW value. Fails with MESHSYNC_E_TYPE for any other type. */
 inline result<row_view> as_row(const value_view &value)
 {
     meshsync_row from = {sizeof from, nullptr, 0, 0};
     detail::words error;
-    /* Without room it tells how many columns there are. */
+    /* A call without an array returns the number of columns. */
     meshsync_status status = meshsync_row_read(&value.raw(), &from, &error);
     std::vector<meshsync_value> raw(from.columns_count);
     if (status == MESHSYNC_E_LIMIT) {

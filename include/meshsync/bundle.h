@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file bundle.h
- * @brief Changes in files, for nodes without a network between them: memory sticks, one-way links,
- * mail.
+ * @brief Replicating through files, for example by memory stick, e-mail or a one-way link.
  *
- * A bundle holds the version of the node that made it, and the changes that another version lacks.
- * A node checks every change of a bundle like a change from the network. Bundles can be applied in
- * any order and any number of times. They are not encrypted: everybody who has the file can read
- * it.
+ * A bundle contains the version vector of the node that created it, and the changes that the
+ * recipient lacks. A node verifies each change in a bundle exactly as it verifies a change from the
+ * network. Bundles can be applied in any order and any number of times. They are not encrypted, so
+ * anyone who has the file can read it.
  *
- * Wherever a path is expected, it may also name a stream: a FIFO, a device, "/dev/stdin",
- * "/dev/stdout" or "/dev/fd/N". A terminal is refused with MESHSYNC_E_INVALID, and a directory with
- * MESHSYNC_E_EXISTS (writing) or MESHSYNC_E_IO (reading).
+ * Any path argument may also name a stream: a FIFO, a device, "/dev/stdin", "/dev/stdout" or
+ * "/dev/fd/N". A terminal is refused with MESHSYNC_E_INVALID. A directory is refused with
+ * MESHSYNC_E_EXISTS when writing and with MESHSYNC_E_IO when reading.
  *
- * Threads: any function here may be called from any thread.
+ * Threads: the functions in this header may be called from any thread.
  */
 #ifndef MESHSYNC_BUNDLE_H
 #define MESHSYNC_BUNDLE_H
@@ -22,40 +21,44 @@
 
 MESHSYNC_BEGIN_DECLS
 
-/** The content of a bundle, and the result of applying it. Set size first. */
+/** The contents of a bundle, and the result of applying it. */
 typedef struct meshsync_bundle_info {
-    size_t size;                            /**< sizeof, set by the caller. */
-    uint64_t changes;                       /**< Changes in the file. */
-    uint64_t bytes;                         /**< Size of the file. */
-    uint64_t accepted;                      /**< Applied changes that were new here. */
-    uint64_t duplicate;                     /**< Applied changes that were here already. */
-    uint64_t pending;                       /**< Changes that wait for missing causes. */
-    uint64_t rejected;                      /**< Changes refused as forged or malformed. */
-    uint8_t space[MESHSYNC_SPACE_ID_BYTES]; /**< Space of the changes. */
-    uint8_t maker[MESHSYNC_NODE_ID_BYTES];  /**< Node that made the file. */
+    size_t size;                            /**< Set this to the sizeof of the struct. */
+    uint64_t changes;                       /**< Number of changes in the file. */
+    uint64_t bytes;                         /**< Size of the file in bytes. */
+    uint64_t accepted;                      /**< Number of changes that were new to this node. */
+    uint64_t duplicate;                     /**< Number of changes that this node already had. */
+    uint64_t pending;                       /**< Number of changes waiting for missing
+                                                 dependencies. */
+    uint64_t rejected;                      /**< Number of changes rejected as forged or
+                                                 malformed. */
+    uint8_t space[MESHSYNC_SPACE_ID_BYTES]; /**< The space that the changes belong to. */
+    uint8_t maker[MESHSYNC_NODE_ID_BYTES];  /**< The node that created the bundle. */
 } meshsync_bundle_info;
 
 /**
- * Write the changes of a space that another node lacks to a new file (mode 0600). The node keeps
+ * Write the changes of a space that another node lacks to a new file with mode 0600. The node keeps
  * working meanwhile.
  *
- * @param[in]  file  Path of the new file.
- * @param[in]  base  Path of an earlier bundle. Changes that its maker held at that time are left
- *                   out. NULL: all changes are written. For a one-way link, give the last bundle
- *                   that this node made.
- * @param[out] info  May be NULL.
+ * @param[in]  file  The path of the new file.
+ * @param[in]  base  The path of an earlier bundle, or NULL to write all changes. The changes that
+ *                   the creator of @p base had at that time are omitted. For a one-way link, pass
+ *                   the last bundle that this node created.
+ * @param[out] info  Receives a summary of the bundle. May be NULL.
  *
- * @retval MESHSYNC_OK               Also when the other node lacks nothing: info->changes is 0.
- * @retval MESHSYNC_E_EXISTS         The file exists already.
- * @retval MESHSYNC_E_NOT_FOUND      The file @p base does not exist.
- * @retval MESHSYNC_E_INVALID        The base belongs to another space.
- * @retval MESHSYNC_E_REFUSED        Another device made the base, and this node knows that it was
- *                                   removed from the space.
- * @retval MESHSYNC_E_STORE_CORRUPT  The base is damaged or is not a bundle.
- * @retval MESHSYNC_E_STORE_VERSION  A newer version made the base.
- * @retval MESHSYNC_E_FORGOTTEN      The other node lacks changes that this one has forgotten
- *                                   (meshsync_space_compact()). Connect the two by a network once.
- * @retval MESHSYNC_E_IO             Or E_DISK_FULL; no file is left behind.
+ * @retval MESHSYNC_OK               The bundle was written. If the other node lacks nothing,
+ *                                   info->changes is 0.
+ * @retval MESHSYNC_E_EXISTS         @p file already exists.
+ * @retval MESHSYNC_E_NOT_FOUND      @p base does not exist.
+ * @retval MESHSYNC_E_INVALID        @p base belongs to another space.
+ * @retval MESHSYNC_E_REFUSED        @p base was created by another device that this node knows to
+ *                                   be revoked.
+ * @retval MESHSYNC_E_STORE_CORRUPT  @p base is damaged or is not a bundle.
+ * @retval MESHSYNC_E_STORE_VERSION  @p base has the format of a later release.
+ * @retval MESHSYNC_E_FORGOTTEN      The other node lacks changes that this node has compacted. Sync
+ *                                   the two nodes over a network once.
+ * @retval MESHSYNC_E_IO             Reading or writing failed. No file is left behind.
+ * @retval MESHSYNC_E_DISK_FULL      The bundle does not fit. No file is left behind.
  *
  * @threads Any. Blocks on the disk.
  * @since 0.1
@@ -67,12 +70,13 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_create(meshsync_
                                                                        meshsync_error *error);
 
 /**
- * Write a bundle without changes. It says which changes this node holds, so that another node can
- * use it as the base of meshsync_bundle_create().
+ * Write a request, which is a bundle without changes. It records which changes this node has, so
+ * that another node can pass it as the base to meshsync_bundle_create().
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_EXISTS  The file exists already.
- * @retval MESHSYNC_E_IO      Or E_DISK_FULL; no file is left behind.
+ * @retval MESHSYNC_E_EXISTS     The file already exists.
+ * @retval MESHSYNC_E_IO         Writing failed. No file is left behind.
+ * @retval MESHSYNC_E_DISK_FULL  The request does not fit. No file is left behind.
  *
  * @threads Any. Blocks on the disk.
  * @since 0.1
@@ -82,20 +86,21 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_request(meshsync
                                                                         meshsync_error *error);
 
 /**
- * Apply the changes of a bundle. The node must have the space, or have joined it with a ticket.
- * Changes accepted before a failure stay.
+ * Apply the changes in a bundle. The node must have created or joined the space. If the call fails
+ * partway, the changes accepted so far are kept.
  *
- * @param[out] info  May be NULL. Also written when changes were rejected.
+ * @param[out] info  Receives the counts, even if some changes were rejected. May be NULL.
  *
- * @retval MESHSYNC_OK               Changes whose causes are missing wait; info->pending counts
- *                                   them.
+ * @retval MESHSYNC_OK               The bundle was applied. info->pending counts the changes that
+ *                                   are waiting for missing dependencies.
  * @retval MESHSYNC_E_NOT_FOUND      The file does not exist, or this node does not have the space.
  * @retval MESHSYNC_E_STATE          This node has left the space.
- * @retval MESHSYNC_E_REFUSED        Values in it were erased: see meshsync_bundle_apply_trusted().
- *                                   No change was accepted.
- * @retval MESHSYNC_E_PROTOCOL       Some changes were refused; the others were accepted.
- * @retval MESHSYNC_E_STORE_CORRUPT  The file is damaged or is not a bundle; no change was accepted.
- * @retval MESHSYNC_E_STORE_VERSION  A newer version made the bundle; no change was accepted.
+ * @retval MESHSYNC_E_REFUSED        The bundle contains redacted changes; see
+ *                                   meshsync_bundle_apply_trusted(). No change was accepted.
+ * @retval MESHSYNC_E_PROTOCOL       Some changes were rejected. The others were accepted.
+ * @retval MESHSYNC_E_STORE_CORRUPT  The file is damaged or is not a bundle. No change was accepted.
+ * @retval MESHSYNC_E_STORE_VERSION  The bundle has the format of a later release. No change was
+ *                                   accepted.
  *
  * @threads Any, but not in a callback. Blocks on the disk.
  * @since 0.1
@@ -106,9 +111,10 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_apply(meshsync_n
                                                                       meshsync_error *error);
 
 /**
- * The same for a bundle in which values may be erased (meshsync/erase.h). No signature says which
- * ones are, so whoever can alter the file can take any value out of it. Digests would then differ
- * from those of other nodes.
+ * Like meshsync_bundle_apply(), but also accepts changes from which an erasure has redacted values
+ * (see erase.h). Use this only for a file that you trust. No signature covers which values are
+ * redacted, so anyone who can modify the file can remove any value from it. This node's digest
+ * would then differ from those of other nodes.
  *
  * @threads Any, but not in a callback. Blocks on the disk.
  * @since 0.2

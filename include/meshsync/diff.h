@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file diff.h
- * @brief What changed between two versions of a space.
+ * @brief Listing the differences between two versions of a space.
  *
- * Threads: only one thread at a time may use a diff. A second call meanwhile returns
- * MESHSYNC_E_STATE.
+ * Threads: only one thread at a time may use a diff. A concurrent call returns MESHSYNC_E_STATE.
  */
 #ifndef MESHSYNC_DIFF_H
 #define MESHSYNC_DIFF_H
@@ -13,53 +12,55 @@
 
 MESHSYNC_BEGIN_DECLS
 
-/** What is compared. Set size first; zeros mean the whole space. */
+/** Restricts a diff. If all members are 0, the whole space is compared. */
 typedef struct meshsync_diff_options {
-    size_t size;            /**< sizeof, set by the caller. */
-    const char *collection; /**< Only this collection; NULL: all. */
-    meshsync_bytes prefix;  /**< Only keys that begin with these bytes. */
+    size_t size;            /**< Set this to the sizeof of the struct. */
+    const char *collection; /**< Compare only this collection, or all collections if NULL. */
+    meshsync_bytes prefix;  /**< Compare only keys that begin with these bytes. */
 } meshsync_diff_options;
 
-/** How a place differs. */
+/** How a path differs between the two versions. */
 typedef enum meshsync_difference_type {
-    MESHSYNC_DIFFERENCE_ADDED = 1,   /**< It is only in the second version. */
-    MESHSYNC_DIFFERENCE_CHANGED = 2, /**< It shows another value. */
-    MESHSYNC_DIFFERENCE_REMOVED = 3  /**< It is only in the first version. */
+    MESHSYNC_DIFFERENCE_ADDED = 1,   /**< The path exists only in the second version. */
+    MESHSYNC_DIFFERENCE_CHANGED = 2, /**< The path has a different value in each version. */
+    MESHSYNC_DIFFERENCE_REMOVED = 3  /**< The path exists only in the first version. */
 } meshsync_difference_type;
 
 /**
- * One place that differs: a register, a counter, an element of a set, a field of a map, or a set or
- * map that was touched. Set size first. Its pointers are valid until the next call on the diff.
+ * One path that differs: a register, a counter, a set element, a map field, or a set or map created
+ * with meshsync_txn_touch(). The pointers are valid until the next call on the diff.
  */
 typedef struct meshsync_difference {
-    size_t size;             /**< sizeof, set by the caller. */
-    const char *collection;  /**< Zero-terminated. */
-    meshsync_bytes key;      /**< Encoded path; see meshsync_entry_part(). */
-    meshsync_value before;   /**< What the first version shows; NIL if the place is not there. */
-    meshsync_value after;    /**< The same of the second. */
+    size_t size;             /**< Set this to the sizeof of the struct. */
+    const char *collection;  /**< The name of the collection, zero-terminated. */
+    meshsync_bytes key;      /**< The encoded path; see meshsync_entry_part(). */
+    meshsync_value before;   /**< The value in the first version, or NIL if the path is absent. */
+    meshsync_value after;    /**< The value in the second version, or NIL if the path is absent. */
     int32_t type;            /**< enum meshsync_difference_type. */
     int32_t collection_type; /**< enum meshsync_collection_type. */
-    int32_t before_kind;     /**< What the first version has there, as meshsync_entry.kind. */
-    int32_t after_kind;      /**< The same of the second. */
+    int32_t before_kind;     /**< The meshsync_entry.kind of the path in the first version. */
+    int32_t after_kind;      /**< The meshsync_entry.kind of the path in the second version. */
 } meshsync_difference;
 
 /**
- * Compare two versions. What differs comes in the order of collections and keys, with what each
- * version shows there, as a deep scan of each would. The time follows from what was written between
- * the two, and not from the size of the data. Collections have the type and the view of now.
+ * Compare two versions of a space. meshsync_diff_next() returns the differences in order of
+ * collection and key, with the values that a deep scan of each version would return. Collections
+ * are read with their current type and view. The cost depends on how much was written between the
+ * two versions, not on the size of the data.
  *
- * A diff may stay open for as long as it takes: it does not expire as snapshots do.
+ * Unlike a snapshot, a diff does not expire, so it may stay open as long as needed.
  *
- * @param[in] before   The first version, in a form of meshsync_snapshot_open_at(); NULL: now.
- * @param[in] after    The second one, the same. It may also be the older one.
- * @param[in] options  NULL: the whole space.
+ * @param[in] before   The first version, in a form that meshsync_snapshot_open_at() accepts, or
+ *                     NULL for the current state.
+ * @param[in] after    The second version, in the same form. It may be older than @p before.
+ * @param[in] options  The options, or NULL to compare the whole space.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID    A version has none of the forms.
- * @retval MESHSYNC_E_NOT_FOUND  There is no such collection, or this node does not have a version;
- *                               @p error says which.
- * @retval MESHSYNC_E_FORGOTTEN  As for meshsync_snapshot_open_at().
- * @threads Any. Reads the store. For a time, also the log back to then.
+ * @retval MESHSYNC_E_INVALID    A version is malformed.
+ * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist, or this node lacks one of the
+ *                               versions. @p error says which.
+ * @retval MESHSYNC_E_FORGOTTEN  See meshsync_snapshot_open_at().
+ * @threads Any. Reads the store. If a version is a time, also reads the log back to that time.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_diff_open(
@@ -70,19 +71,20 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_diff_open(
  * Get the next difference.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_END            There are no more.
- * @retval MESHSYNC_E_STORE_CORRUPT  A record is damaged. A running node gets it back from a peer;
- *                                   then call again.
- * @retval MESHSYNC_E_FORGOTTEN      The space was compacted meanwhile, and a version is gone.
- * @threads One at a time per diff. Reads the store, for a time that grows with what was written
- *          between the versions.
+ * @retval MESHSYNC_E_END            There are no more differences.
+ * @retval MESHSYNC_E_STORE_CORRUPT  A record is damaged. A running node repairs it from a peer,
+ *                                   after which the call can be repeated.
+ * @retval MESHSYNC_E_FORGOTTEN      Compaction has discarded one of the versions since the diff was
+ *                                   opened.
+ * @threads One at a time per diff. Reads the store, in a time that grows with the amount written
+ *     between the versions.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_diff_next(meshsync_diff *diff,
                                                                    meshsync_difference *difference,
                                                                    meshsync_error *error);
 
-/** Release a diff. NULL is allowed. @threads One at a time per diff. @since 0.2 */
+/** Close a diff. NULL is a no-op. @threads One at a time per diff. @since 0.2 */
 MESHSYNC_API void meshsync_diff_close(meshsync_diff *diff);
 
 MESHSYNC_END_DECLS

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file erase.h
- * @brief Destroy the values of keys at all nodes, also in histories, earlier versions and tags.
+ * @brief Irreversibly destroying values on all nodes, including in histories, earlier versions and
+ *     tags.
  *
- * A delete leaves the old values in the history. An erasure deletes a key, and then every node
- * takes all values that it ever had out of its log. The key, and who wrote it when, stay. Nothing
- * can take an erasure back. See docs/guides/erasure.md.
+ * A delete leaves the old values in the history. An erasure deletes a key, and every node then
+ * redacts all past values of that key from its log. The key itself remains in the history, as do
+ * the authors and times of its writes. An erasure cannot be undone. See docs/guides/erasure.md.
  *
- * Threads: each function says where it may be called.
+ * The C++ member functions named erase() are ordinary deletes, and do not call meshsync_erase().
+ *
+ * Threads: each function states its own rules.
  */
 #ifndef MESHSYNC_ERASE_H
 #define MESHSYNC_ERASE_H
@@ -21,47 +24,58 @@
 
 MESHSYNC_BEGIN_DECLS
 
-/** What to erase. Fill it with zeros, set size, then set members. Read during the call only. */
+/**
+ * Selects the data to erase. Set unused members to zero. The struct is used only during the call.
+ */
 typedef struct meshsync_erasure {
-    size_t size;                /**< sizeof, set by the caller. */
-    const char *collection;     /**< A register or a map. */
-    const meshsync_path *paths; /**< Keys, or fields of a map; each with all that is below it. */
+    size_t size;                /**< Set this to the sizeof of the struct. */
+    const char *collection;     /**< The name of a register or map collection. */
+    const meshsync_path *paths; /**< The keys or map fields to erase, each with all its
+                                     descendants. */
     size_t paths_count;         /**< Number of paths. */
-    const char *why;            /**< What histories show as the reason; NULL: none. */
+    const char *why;            /**< The reason to record in the history, or NULL. */
 } meshsync_erasure;
 
-/** How far erasing has come at this node. */
+/** The progress of erasures on this node. */
 typedef struct meshsync_erase_report {
-    size_t size;            /**< sizeof, set by the caller. */
-    uint64_t values;        /**< Values that this node destroyed during the call. */
-    meshsync_token version; /**< Names the erasure, for meshsync_wait(); empty without one. */
-    int32_t held_by; /**< MESHSYNC_HELD_BY_NOTHING: all erasures of the space are carried out here.
-                          MESHSYNC_HELD_BY_ADMINISTRATOR: one waits for a confirmation. */
-    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< That administrator; or zeros. */
-    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< Its name in the space; "": it has none. */
-    uint8_t reserved[3];                    /**< 0. */
+    size_t size;            /**< Set this to the sizeof of the struct. */
+    uint64_t values;        /**< Number of values that this node redacted during the call. */
+    meshsync_token version; /**< The version of the erasure, for meshsync_wait(), or an empty token
+                                 if none was written. */
+    int32_t held_by; /**< MESHSYNC_HELD_BY_NOTHING if all erasures of the space are complete on this
+                          node. MESHSYNC_HELD_BY_ADMINISTRATOR if an erasure awaits an
+                          administrator's acknowledgement. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The awaited administrator, or zeros. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< That administrator's name in the space, or "". */
+    uint8_t reserved[3];                    /**< Always 0. */
 } meshsync_erase_report;
 
 /**
- * Delete keys, and destroy all values that this node has seen at them, here and at every node that
- * gets the change. What others write there meanwhile stays. No guard refuses it.
+ * Delete keys and destroy all their values that this node has seen. The values are destroyed on
+ * this node and on every node that receives the change. Concurrent writes to the keys survive.
+ * Delete guards do not apply.
  *
- * In a space of version 2 it takes all rights, and in a strict one an administrator. The keys are
- * deleted at once, and their values destroyed when each administrator's node has confirmed the
- * change. The call waits up to 3 seconds for that if it has a peer; then the node goes on alone.
+ * In a version 2 space the device needs all rights, and in a strict space it must be an
+ * administrator. The keys are deleted immediately. Their values are destroyed once every
+ * administrator has acknowledged the change. If a peer is connected, the call waits up to 3 seconds
+ * for the acknowledgements. After that, the node completes the erasure in the background.
  *
- * Freed pages of the store's file keep their bytes until meshsync_shrink().
+ * Freed pages of the store file keep their old bytes until they are reused or meshsync_shrink() is
+ * called.
  *
- * @param erasure  NULL: only go on with earlier erasures, and tell whether one waits.
- * @param report   May be NULL. Written on success only.
+ * @param erasure  The data to erase, or NULL to continue earlier erasures and report whether any is
+ *                 still pending.
+ * @param report   Written only on success. May be NULL.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID      An argument is missing or malformed; nothing was erased.
- * @retval MESHSYNC_E_NOT_FOUND    There is no such collection.
- * @retval MESHSYNC_E_TYPE         It is a counter or a set, or a path does not fit it.
- * @retval MESHSYNC_E_REFUSED      This device may not erase.
- * @retval MESHSYNC_E_UNSUPPORTED  The space is strict, and not compactable.
- * @retval MESHSYNC_E_STORE_FULL   Some of the keys may be erased: make room, and call again.
+ * @retval MESHSYNC_E_INVALID      An argument is missing or malformed. Nothing was erased.
+ * @retval MESHSYNC_E_NOT_FOUND    The collection does not exist.
+ * @retval MESHSYNC_E_TYPE         The collection is a counter or a set, or a path into a register
+ *                                 has more than one part.
+ * @retval MESHSYNC_E_REFUSED      This device is not allowed to erase.
+ * @retval MESHSYNC_E_UNSUPPORTED  The space is strict and not compactable.
+ * @retval MESHSYNC_E_STORE_FULL   The store is full, and only some of the keys may have been
+ *                                 erased. Free some space and repeat the call.
  * @threads Any, but not in a callback. Blocks on the disk.
  * @since 0.2
  */
@@ -71,14 +85,16 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_erase(meshsync_space *s
                                                                meshsync_error *error);
 
 /**
- * Name the last erasure that this node had carried out when the snapshot was opened. Earlier
- * versions and tags show less after an erasure, so a cache of them holds while this is the same.
+ * Get the version of the last erasure that this node had completed when the snapshot was opened. An
+ * erasure removes values from earlier versions and tags, so a cached copy of those stays valid only
+ * while this version is unchanged.
  *
- * @param[out] version  Of that erasure; empty: there was none.
+ * @param[out] version  Receives the version of the erasure, or an empty token if there was none.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXPIRED
- * @threads One at a time per snapshot. Reads the store; the time does not grow with the data.
+ * @threads One at a time per snapshot. Reads the store, in a time that does not grow with the
+ *     amount of data.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_erased(

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file export.h
- * @brief Symbol visibility, version numbers and the markers used by the other headers.
+ * @brief The release number, and the visibility and linkage macros that the other headers use.
  *
- * Threads: nothing here has state.
+ * Threads: this header declares no functions.
  */
 #ifndef MESHSYNC_EXPORT_H
 #define MESHSYNC_EXPORT_H
@@ -12,7 +12,7 @@
 #define MESHSYNC_VERSION_MINOR 3
 #define MESHSYNC_VERSION_PATCH 0
 #define MESHSYNC_VERSION_STRING "0.3.0"
-/** The version as a number to compare, also in #if: 10203 is 1.2.3. */
+/** The release as one number, for comparisons in code or in #if. Release 1.2.3 is 10203. */
 #define MESHSYNC_VERSION_NUMBER                                                                    \
     (MESHSYNC_VERSION_MAJOR * 10000 + MESHSYNC_VERSION_MINOR * 100 + MESHSYNC_VERSION_PATCH)
 

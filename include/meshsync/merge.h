@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file merge.h
- * @brief Merge functions of an application: they choose what a read shows of a register's siblings.
+ * @brief Application-defined merge functions, which resolve concurrent values when they are read.
  *
- * Nodes replicate the siblings, not the result of the function. A wrong function shows wrong
- * values, but replicas stay equal.
+ * Nodes replicate the siblings, never the result of a merge function. A faulty function makes reads
+ * return wrong values, but it cannot make replicas diverge.
  *
- * Threads: any thread may register a function, before the node's first read. The functions run on
- * the reading threads, several at the same time. They must be pure and re-entrant, and must not
- * call the library.
+ * Threads: any thread may register a function, and must do so before the node's first read. Merge
+ * functions run on the reading threads, possibly concurrently. They must be pure and reentrant, and
+ * must not call the library.
  */
 #ifndef MESHSYNC_MERGE_H
 #define MESHSYNC_MERGE_H
@@ -17,29 +17,31 @@
 
 MESHSYNC_BEGIN_DECLS
 
-/** Result of a merge function. */
+/** The output of a merge function. */
 typedef struct meshsync_merge_out {
-    meshsync_value value; /**< The value to show. Its bytes may point into a sibling or into
-                               scratch. */
-    uint8_t *scratch;     /**< Memory that the function may use for a new value. */
-    size_t scratch_len;   /**< Size of scratch: at least the bytes of all siblings plus 4096. */
+    meshsync_value value; /**< The merged value. Its bytes may point into a sibling or into
+                               `scratch`. */
+    uint8_t *scratch;     /**< A buffer in which the function may build a new value. */
+    size_t scratch_len;   /**< Size of `scratch`: at least the total size of all siblings plus 4096
+                               bytes. */
 } meshsync_merge_out;
 
 /**
- * Chooses or computes the value that a read shows of concurrent values. It gets two siblings or
- * more; a single value is shown as it is. Siblings ascend by (HLC, actor, seq, index). Returns 0,
- * or anything else to show the last writer's value instead.
+ * Selects or computes the value that a read returns for concurrent values. The function is called
+ * only for two or more siblings, which are in ascending order of (HLC, actor, seq, index). It
+ * returns 0 after setting out->value. If it returns anything else, the read uses the last writer's
+ * value.
  */
 typedef int32_t (*meshsync_merge_fn)(void *user, const meshsync_sibling *siblings, uint32_t count,
                                      meshsync_merge_out *out);
 
 /**
- * Register a merge function under the name and version by which collections refer to it. A
- * collection whose function is not registered shows the last writer's value, with
+ * Register a merge function under the name and version that collections use to refer to it. If a
+ * collection's function is not registered, reads return the last writer's value and flag it with
  * MESHSYNC_MERGE_MISSING.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_EXISTS  A function with this name and version is registered already.
+ * @retval MESHSYNC_E_EXISTS  A function with this name and version is already registered.
  * @threads Any. Does not block.
  * @since 0.1
  */
@@ -48,14 +50,13 @@ meshsync_merge_register(meshsync_node *node, const char *name, uint32_t version,
                         meshsync_merge_fn function, void *user, meshsync_error *error);
 
 /**
- * Test a merge function with generated siblings. Its result must stay the same when it is called
- * again, when a sibling that was not chosen is left out, and when the siblings have other values of
- * lsn. It must not write into the siblings or outside scratch. On failure @p error names the failed
- * check and the seed.
+ * Test a merge function with randomly generated siblings. The function passes if its result stays
+ * the same when the call is repeated, when a sibling that it did not select is omitted, and when
+ * the siblings' `lsn` values change. It must also not write to the siblings or outside `scratch`.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  The function is not a pure view.
- * @threads Any. Takes time that grows with rounds.
+ * @retval MESHSYNC_E_INVALID  The function failed a check. @p error names the check and the seed.
+ * @threads Any. The running time is proportional to @p rounds.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_merge_self_test(

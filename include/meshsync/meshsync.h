@@ -1,9 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file meshsync.h
- * @brief Everything but the loop and simulator headers: peer-to-peer mesh replication in C.
+ * @brief The C interface of meshsync, an embedded, peer-to-peer replicated key-value store.
  *
- * Threads: see each header.
+ * This header includes all other C headers except loop.h and sim.h. It also states the conventions
+ * that they share. docs/reference/glossary.md defines the terms.
+ *
+ * Data model. A node is one replica with its own folder and device key. It holds spaces, which are
+ * the unit of sharing and access control. A space holds collections of CRDTs: registers, counters,
+ * sets or maps. A path, which is a key followed by any map fields, addresses data within a
+ * collection. A commit produces a signed change, which consists of ops and is replicated to the
+ * other members of the space. Concurrent writes to one path are all kept as siblings until a later
+ * write supersedes them.
+ *
+ * Errors. Most functions return a meshsync_status and take a meshsync_error as their last argument.
+ * That argument may be NULL, and it is written only on failure. The list of statuses at each
+ * function is not exhaustive: an invalid handle or argument, a lack of memory and a storage error
+ * can occur in many calls.
+ *
+ * Sized structs. If the first member of a struct is `size`, the caller must set it to the sizeof of
+ * the struct before passing the struct to the library, whether as input or as output. Set unused
+ * members of an input struct to zero. The size lets later releases add members without breaking
+ * compiled programs. If a program sets a member that the loaded library does not know, the call
+ * fails with MESHSYNC_E_UNSUPPORTED. The library fills in `size` for meshsync_options and
+ * meshsync_event.
+ *
+ * Threads: each header and each function states its own rules.
  */
 #ifndef MESHSYNC_MESHSYNC_H
 #define MESHSYNC_MESHSYNC_H

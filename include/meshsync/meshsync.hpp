@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file meshsync.hpp
- * @brief The library for C++17: handles that close themselves, results, scans and events in loops.
+ * @brief The C++17 interface: RAII handles, result types, and ranges for scans and events.
  *
- * Each class is a thin layer over the C functions that its members are named after; the C headers
- * say what they do. raw() gives the handle for functions that have no member here. With exceptions,
- * value() and loops throw meshsync::failure when something has failed. Without, test results, and
- * ask a range for its status() after a loop.
+ * Each class is a thin wrapper around the C functions that its members are named after. The C
+ * headers document their behaviour. raw() returns the C handle, for functions that have no wrapper.
  *
- * Threads: as in the C headers. Functions that are given to the library are called on its threads.
- * An exception that leaves them ends the program, unless guarded() hands it on.
+ * With exceptions enabled, result::value() and range-based loops throw meshsync::failure on an
+ * error. Without exceptions, test each result, and check a range's status() after the loop.
+ *
+ * Threads: the rules of the C headers apply. Callbacks run on the library's threads. An exception
+ * that escapes from a callback terminates the program, unless the callback is wrapped with
+ * guarded().
  */
 #ifndef MESHSYNC_MESHSYNC_HPP
 #define MESHSYNC_MESHSYNC_HPP
@@ -35,7 +37,7 @@ inline namespace MESHSYNC_CPP
 
 namespace detail
 {
-/* The library would see only the part of such a text before the null character. */
+/* Detects an embedded null character, at which the C library would truncate the string. */
 inline bool has_null(std::string_view text) noexcept
 {
     return text.find('\0') != std::string_view::npos;
@@ -47,7 +49,7 @@ inline words null_in_text() noexcept
 } // namespace detail
 
 #ifdef __cpp_exceptions
-/** A function for the library that gives exceptions to @p handler, as std::exception_ptr. */
+/** Wraps a callback so that its exceptions are passed to @p handler as a std::exception_ptr. */
 template <class Function, class Handler> auto guarded(Function function, Handler handler)
 {
     return [function = std::move(function), handler = std::move(handler)](auto &&...given) mutable {
@@ -60,13 +62,13 @@ template <class Function, class Handler> auto guarded(Function function, Handler
 }
 #endif
 
-/** A shared dataset. Small, to be copied; it belongs to its node. */
+/** A replicated dataset. This is a cheap, copyable handle to a space that the node owns. */
 class space
 {
   public:
     explicit space(meshsync_space *raw = nullptr) noexcept : raw_(raw) {}
 
-    /** Makes a collection if it is missing. */
+    /** Creates a collection if it does not exist. */
     result<void> ensure(std::string_view collection,
                         meshsync_collection_type type = MESHSYNC_REGISTER,
                         meshsync_view view = MESHSYNC_VIEW_LWW)
@@ -76,7 +78,7 @@ class space
                                               0, error);
         });
     }
-    /** The same with values that a function of node::merge() chooses. */
+    /** Like ensure(), for a collection that uses a merge function registered with node::merge(). */
     result<void> ensure_merged(std::string_view collection, std::string_view function,
                                std::uint32_t version,
                                meshsync_collection_type type = MESHSYNC_REGISTER)
@@ -101,12 +103,18 @@ class space
         return detail::give<transaction, meshsync_txn *>(
             [&](auto *out, auto *error) { return meshsync_txn_begin(raw_, out, error); });
     }
-    /* One write each, in a transaction of its own. */
+    /* Sets one value in its own transaction. The next four functions also commit one write each. */
     result<meshsync_token> put(std::string_view collection, const path &where,
                                const value_view &value, const meshsync_condition &only = {})
     {
         return once([&](transaction &txn) { txn.put(collection, where, value, only); });
     }
+    /**
+     * Deletes a path and its descendants, like meshsync_txn_delete().
+     *
+     * Warning: this is an ordinary delete, which leaves the old values in the history. In C and
+     * Python, "erase" destroys values irreversibly. To do that from C++, call meshsync_erase().
+     */
     result<meshsync_token> erase(std::string_view collection, const path &where,
                                  const meshsync_condition &only = {})
     {
@@ -128,10 +136,11 @@ class space
         return once([&](transaction &txn) { txn.set_remove(collection, key, element); });
     }
 
-    /** A copy of the value that is at a path now, as a number or std::string. */
+    /** Returns a copy of the current value at a path, as a bool, a number or a std::string. */
     template <class T> result<T> get(std::string_view collection, const path &where) const
     {
-        static_assert(!std::is_same_v<T, std::string_view>, "nothing would own the text");
+        static_assert(!std::is_same_v<T, std::string_view>,
+                      "the string_view would dangle: use std::string");
         result<snapshot> now = pin();
         if (!now) {
             return now.error();
@@ -139,13 +148,13 @@ class space
         const result<entry> found = now->get(collection, where);
         return found ? found->template as<T>() : result<T>(found.error());
     }
-    /** A snapshot of what is here now. */
+    /** Opens a snapshot of the current state. */
     result<snapshot> pin() const
     {
         return detail::give<snapshot, meshsync_snapshot *>(
             [&](auto *out, auto *error) { return meshsync_snapshot_open(raw_, out, error); });
     }
-    /** A snapshot of what was here at an earlier version: the text of a token, or a time. */
+    /** Opens a snapshot of an earlier version, given as a token's text, a time or a tag name. */
     result<snapshot> pin_at(const std::string &version) const
     {
         if (detail::has_null(version)) {
@@ -155,7 +164,7 @@ class space
             return meshsync_snapshot_open_at(raw_, version.c_str(), out, error);
         });
     }
-    /** Calls @p tell with each change that touched a path, the newest first, while it is true. */
+    /** Calls @p tell for each change that affected a path, newest first, until it returns false. */
     template <class Tell>
     result<void> history(std::string_view collection, const path &where, Tell &&tell) const
     {
@@ -179,8 +188,10 @@ class space
         }
         return {};
     }
-    /** Calls @p tell with each difference between two versions, in order, while it is true. A
-     * version is the text of a token, or a time; "" is now. */
+    /**
+     * Calls @p tell for each difference between two versions, in order, until it returns false. A
+     * version is a token's text, a time or a tag name, or "" for the current state.
+     */
     template <class Tell>
     result<void> diff(const std::string &before, const std::string &after, Tell &&tell,
                       const meshsync_diff_options *options = nullptr) const
@@ -208,7 +219,7 @@ class space
         }
         return {};
     }
-    /** Takes changes back; see undo.h. The sizes are set here. */
+    /** Undoes changes; see undo.h. This function sets selection.size. */
     result<meshsync_undo_report> undo(meshsync_undo_selection selection) const
     {
         selection.size = sizeof selection;
@@ -231,7 +242,7 @@ class space
         return detail::give<meshsync_token>(
             [&](auto *out, auto *error) { return meshsync_space_version(raw_, out, error); });
     }
-    /** Waits until this node, and so many peers, hold a version durably. */
+    /** Waits until this node and the given number of peers have stored a version durably. */
     result<void> wait(const meshsync_token &version, milliseconds timeout,
                       std::uint32_t peers = 0) const
     {
@@ -239,7 +250,9 @@ class space
             return meshsync_wait(raw_, &version, peers, detail::count(timeout), error);
         });
     }
-    /** The same for this node and one peer. With a timeout of 0 it answers at once. */
+    /**
+     * Waits until this node and one peer have stored a version durably. A timeout of 0 only checks.
+     */
     result<void> wait_peer(const meshsync_token &version, const std::uint8_t *peer,
                            milliseconds timeout) const
     {
@@ -247,7 +260,9 @@ class space
             return meshsync_wait_peer(raw_, &version, peer, detail::count(timeout), error);
         });
     }
-    /** Waits until so many peers have shown the same content, at this version or a later one. */
+    /**
+     * Waits until the given number of peers have confirmed the content of this or a later version.
+     */
     result<void> wait_agreed(const meshsync_token &version, milliseconds timeout,
                              std::uint32_t peers) const
     {
@@ -255,14 +270,14 @@ class space
             return meshsync_wait_agreed(raw_, &version, peers, detail::count(timeout), error);
         });
     }
-    /** Waits until a space that was joined has its first data. */
+    /** Waits for the initial sync of a joined space. */
     result<void> wait_synced(milliseconds timeout) const
     {
         return detail::done([&](auto *error) {
             return meshsync_space_wait_synced(raw_, detail::count(timeout), error);
         });
     }
-    /** A ticket with which others join; keep it secret. */
+    /** Creates a ticket with which other devices can join. Keep it secret. */
     result<std::string> invite(std::uint64_t expires_ms = 0)
     {
         std::string text(MESHSYNC_TICKET_TEXT_BYTES_MAX, '\0');
@@ -274,13 +289,13 @@ class space
         return text;
     }
 
-    /** A feed of what happens here, to be read when it suits. */
+    /** Opens a change feed, from which the program pulls events. */
     result<feed> follow(const feed_options &options = {}) const
     {
         return detail::give<feed, meshsync_feed *>(
             [&](auto *out, auto *error) { return meshsync_feed_open(raw_, &options, out, error); });
     }
-    /** Calls @p function for what happens here, on the network thread. */
+    /** Calls @p function for each event of the space, on the network thread. */
     result<watcher> watch(watcher::function function, const feed_options &options = from_now())
     {
         return watcher::start(raw_, std::move(function), options);
@@ -300,7 +315,7 @@ class space
     meshsync_space *raw_;
 };
 
-/** The concurrent values that a merge function is given; the last writer's is the last. */
+/** The concurrent values that are passed to a merge function. The last writer's value is last. */
 class siblings
 {
   public:
@@ -318,13 +333,16 @@ class siblings
     std::size_t count_;
 };
 
-/** What a merge function shows. Without any show() that is the last writer's value. */
+/** The output of a merge function. If show() is not called, the last writer's value is used. */
 class merged
 {
   public:
     explicit merged(meshsync_merge_out *out) noexcept : out_(out) {}
     void show(const meshsync_sibling &chosen) noexcept { take(chosen.value); }
-    /** Copies a new value. False: it has over 4096 bytes more than all siblings together. */
+    /**
+     * Copies a new value into the output. Returns false if the value does not fit. The capacity is
+     * at least the total size of all siblings plus 4096 bytes.
+     */
     bool show(const value_view &made) noexcept
     {
         meshsync_value value = made.raw();
@@ -350,20 +368,28 @@ class merged
 };
 using merge_function = std::function<void(const siblings &, merged &)>;
 
-/** Options of a node: all members of meshsync_options, and functions of C++ beside those of C. */
+/**
+ * The options of a node: all members of meshsync_options, plus a C++ folder name and log callback.
+ */
 struct options : meshsync_options {
     template <class T, class = std::enable_if_t<detail::is_text<T>>>
     options(const T &where) : folder(std::string_view(where))
     {
         meshsync_options_init(this, sizeof(meshsync_options));
     }
-    /** Of the node; counts unless `path` is set. */
+    /** The node's folder. It is used unless `path` is set. */
     std::string folder;
-    /** Called by any thread of the node with level, component and message, as well as `log`. */
+    /**
+     * Receives the level, component and message of each log line, on any of the node's threads. If
+     * `log` is also set, both are called.
+     */
     std::function<void(std::int32_t, std::string_view, std::string_view)> on_log;
 };
 
-/** One replica of a mesh. Its destructor closes it; in a callback of the node, soon after. */
+/**
+ * One replica in a mesh. The destructor closes the node. If the destructor runs in one of the
+ * node's callbacks, the node is closed asynchronously.
+ */
 class node
 {
   public:
@@ -388,12 +414,12 @@ class node
         }
         return node(std::move(made));
     }
-    /** Begins to talk to peers, on a thread of the node. */
+    /** Starts networking on a thread that the node owns. */
     result<void> start()
     {
         return detail::done([&](auto *error) { return meshsync_node_start(raw(), error); });
     }
-    /** Gives the address with its real port. */
+    /** Listens on an address, and returns that address with its actual port. */
     result<std::string> listen(const std::string &address)
     {
         if (detail::has_null(address)) {
@@ -435,7 +461,7 @@ class node
         }
         return found.status() == MESHSYNC_E_EXISTS ? find(name) : found;
     }
-    /** Joins with a ticket, under a name of its own or that of the ticket. */
+    /** Joins a space with a ticket. If @p name is empty, the name in the ticket is used. */
     result<space> join(const std::string &ticket, std::string_view name = {})
     {
         const detail::name own(name);
@@ -471,14 +497,17 @@ class node
                 [&](auto *out, auto *) { return meshsync_member_at(raw(), i, out); });
         });
     }
-    /** A queue with a descriptor: events of the node, and of one space if it is given. */
+    /** Opens a pollable queue of node events, and of the events of the space @p of if given. */
     result<queue> events(const space &of = space(), const feed_options &options = from_now())
     {
         return detail::give<queue, meshsync_queue *>([&](auto *out, auto *error) {
             return meshsync_queue_open(raw(), of.raw(), &options, out, error);
         });
     }
-    /** Registers a merge function, before the first read. Reading threads call it. */
+    /**
+     * Registers a merge function. Call this before the first read. The function runs on the reading
+     * threads.
+     */
     result<void> merge(std::string_view name, std::uint32_t version, merge_function function)
     {
         inside_->merges.push_back(std::make_unique<merge_function>(std::move(function)));
@@ -488,7 +517,7 @@ class node
         });
     }
 
-    /** Closes the node without waiting, also in its callbacks. @p done may be empty. */
+    /** Closes the node without blocking, which is allowed in callbacks. @p done may be empty. */
     void close_async(std::function<void()> done = {})
     {
         inside_->closed = std::move(done);
@@ -517,7 +546,7 @@ class node
         static void later(inside *node) noexcept
         {
             if (meshsync_node_close_async(node->raw, closed, node) != MESHSYNC_OK) {
-                delete node; /* Closed already. */
+                delete node; /* The node is already closed or closing. */
             }
         }
         static void closed(void *user) noexcept

@@ -1,14 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file node.h
- * @brief One node of a mesh: open it, put it on the network, close it.
+ * @brief Opening, starting, closing, backing up and restoring a node.
  *
- * Threads: any function here may be called from any thread, unless its comment says otherwise.
- * Callbacks run on the network thread (or on the thread that runs the loop), one at a time, and
- * never inside the call that registered them. No callback may let a C++ exception escape; this
- * includes merge, log and allocation functions. Each is called as if it were noexcept, so
- * std::terminate() would end the program. In a forked child process, every call on a node of the
- * parent returns MESHSYNC_E_PROCESS_FORKED (also named MESHSYNC_E_FORKED) and does nothing.
+ * Threads: the functions in this header may be called from any thread unless stated otherwise.
+ * Callbacks run one at a time on the network thread, or on the thread that runs the application's
+ * event loop. A callback never runs inside the call that registered it.
+ *
+ * A callback must not let a C++ exception escape. This includes merge, log and allocation
+ * functions. The library calls each as if it were noexcept, so an exception would end the program
+ * through std::terminate().
+ *
+ * A node cannot be used across fork(). In the child process, every call on one of the parent's
+ * nodes does nothing and returns MESHSYNC_E_PROCESS_FORKED (also named MESHSYNC_E_FORKED).
  */
 #ifndef MESHSYNC_NODE_H
 #define MESHSYNC_NODE_H
@@ -19,26 +23,29 @@
 MESHSYNC_BEGIN_DECLS
 
 /**
- * Open the node in options->path, creating it when it does not exist.
+ * Open the node in the folder options->path. By default, a node that does not exist is created.
  *
- * Starts the writer thread. The node contacts no peer before meshsync_node_start().
+ * This starts the node's writer thread. The node does not contact any peer until
+ * meshsync_node_start() is called.
  *
- * @param[in]  options  Read during the call only.
- * @param[out] node     The new node, or NULL on failure. Release with meshsync_node_close().
+ * @param[in]  options  Used only during the call.
+ * @param[out] node     Receives the node, or NULL on failure. Release it with
+ *                      meshsync_node_close().
  * @param[out] error    May be NULL. Written only on failure.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID        An option is out of range; @p error names it.
- * @retval MESHSYNC_E_UNSUPPORTED    An option is set that only a later version knows.
- * @retval MESHSYNC_E_NOT_FOUND      The folder holds no node and options->create is 0, or the
+ * @retval MESHSYNC_E_INVALID        An option is out of range. @p error names the option.
+ * @retval MESHSYNC_E_UNSUPPORTED    An option is set that only a later release knows.
+ * @retval MESHSYNC_E_NOT_FOUND      The folder contains no node and options->create is 0, or the
  *                                   parent folder does not exist.
- * @retval MESHSYNC_E_STATE          A node was here and is lost, its disk is not mounted, or the
- *                                   file system is remote. A new node is created there only if
- *                                   options->create is 2.
+ * @retval MESHSYNC_E_STATE          The folder once held a node whose files are now missing, its
+ *                                   disk is not mounted, or it is on a remote file system. Set
+ *                                   options->create to 2 to create a new node there anyway.
  * @retval MESHSYNC_E_STORE_LOCKED   Another writer still had the folder open after
  *                                   options->busy_wait_ms.
- * @retval MESHSYNC_E_STORE_VERSION  A newer version wrote the store; nothing was changed.
- * @retval MESHSYNC_E_STORE_CORRUPT  The store is damaged; nothing was changed on disk.
+ * @retval MESHSYNC_E_STORE_VERSION  The store has the format of a later release. It was not
+ *                                   modified.
+ * @retval MESHSYNC_E_STORE_CORRUPT  The store is damaged. It was not modified.
  *
  * @threads Any. Blocks on the disk, never on the network.
  * @since 0.1
@@ -48,12 +55,12 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_open(const meshsyn
                                                                    meshsync_error *error);
 
 /**
- * Start the network on a new thread that the node owns.
+ * Start networking on a new thread, which the node owns. To use the application's event loop
+ * instead, see loop.h.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_STATE      The network was started before, or the node was opened for reading
- *                               only.
- * @retval MESHSYNC_E_RESOURCE   The system has no thread or file descriptors left.
+ * @retval MESHSYNC_E_STATE     The node is already started, or it is read-only.
+ * @retval MESHSYNC_E_RESOURCE  The system is out of threads or file descriptors.
  *
  * @threads Any. Does not block.
  * @since 0.1
@@ -62,53 +69,56 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_start(meshsync_nod
                                                                     meshsync_error *error);
 
 /**
- * Close a node: say goodbye to its peers, finish running writes, release everything. NULL is
- * allowed. No other thread may be inside a call on the node, except threads that wait in a call:
- * commits without an answer return MESHSYNC_E_CANCELLED. The node's spaces, transactions,
- * snapshots, scans, feeds, watches and queues end too; later calls with them or with the node
- * return MESHSYNC_E_CANCELLED.
+ * Close a node. The node notifies its peers, finishes the writes in progress and releases all its
+ * resources. Passing NULL is a harmless no-op.
+ *
+ * No other thread may be inside a call on the node, except for threads that are blocked waiting.
+ * Commits that have no result yet return MESHSYNC_E_CANCELLED. The node's spaces, transactions,
+ * snapshots, scans, feeds, watches and queues are closed with it. Later calls on any of these
+ * handles, or on the node, return MESHSYNC_E_CANCELLED.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_IN_CALLBACK  Called in a callback of this node; nothing happened. Use
- *                                 meshsync_node_close_async() there.
- * @retval MESHSYNC_E_CANCELLED    The node was closed before.
+ * @retval MESHSYNC_E_IN_CALLBACK  The call was made from a callback of this node and did nothing.
+ *                                 Use meshsync_node_close_async() instead.
+ * @retval MESHSYNC_E_CANCELLED    The node is already closed.
  *
- * @threads Any but the network thread. If the node runs on the caller's loop: only while that loop
- * is not running. Blocks until the node is closed, for a few seconds at most.
+ * @threads Any except the network thread. If the node uses the application's event loop, that loop
+ *     must not be running. Blocks until the node is closed, for a few seconds at most.
  * @since 0.1
  */
 MESHSYNC_API meshsync_status meshsync_node_close(meshsync_node *node);
 
-/** Called once when an asynchronous close has finished. The node no longer exists then. */
+/** Called once when an asynchronous close has finished. The node has been freed by then. */
 typedef void (*meshsync_close_fn)(void *user);
 
 /**
- * Close a node without blocking. Use this in callbacks and when the node runs on the caller's loop,
- * which keeps running. @p callback may be NULL.
+ * Close a node without blocking. Use this function in callbacks, and for a node that runs on the
+ * application's event loop. That loop keeps running. @p callback may be NULL.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_STATE  The node is being closed already.
+ * @retval MESHSYNC_E_STATE  The node is already closing.
  *
- * @threads The loop's thread if the node runs on the caller's loop, else any.
+ * @threads The loop's thread if the node runs on the application's event loop, otherwise any.
  * @since 0.1
  */
 MESHSYNC_API meshsync_status meshsync_node_close_async(meshsync_node *node,
                                                        meshsync_close_fn callback, void *user);
 
 /**
- * Close what a forked child has inherited of the parent's nodes: their locks and sockets. Call this
- * in a child that goes on without exec, directly after fork(), before it closes or opens anything.
- * Else the parent's folder stays locked, and its connections open, until the child ends. The parent
- * and its nodes notice nothing. Does nothing in a process that has inherited no node, or has opened
- * one itself.
+ * Release the locks and sockets that a child process has inherited from its parent's nodes.
  *
- * @threads Any. Does not block. Also allowed where only async-signal-safe functions are.
+ * Call this in a child that continues without exec, immediately after fork() and before the child
+ * opens or closes any descriptor. Otherwise the parent's folder stays locked, and its connections
+ * stay open, until the child exits. The parent and its nodes are not affected. The function does
+ * nothing in a process that has inherited no node, or that has opened a node itself.
+ *
+ * @threads Any. Does not block. Async-signal-safe.
  * @since 0.2
  */
 MESHSYNC_API void meshsync_process_forked(void);
 
 /**
- * The node's id: the public key of its device.
+ * Get the node id, which is the public key of the device.
  *
  * @threads Any. Does not block.
  * @since 0.1
@@ -117,16 +127,18 @@ MESHSYNC_API meshsync_status meshsync_node_id(const meshsync_node *node,
                                               uint8_t id[MESHSYNC_NODE_ID_BYTES]);
 
 /**
- * Write a consistent copy of the whole node, with its identity and the addresses of its peers, to a
- * new file (mode 0600). The node keeps working meanwhile.
+ * Write a consistent backup of the whole node to a new file with mode 0600. The backup includes the
+ * node's identity key and the addresses of its peers. The node keeps working during the backup.
  *
- * @param[in] file  A new path, or a stream: a FIFO, a device, "/dev/stdout" or "/dev/fd/N". For a
- *                  stream, the node's folder temporarily needs space for one copy of the store.
+ * @param[in] file  The path of a new file, or a stream: a FIFO, a device, "/dev/stdout" or
+ *                  "/dev/fd/N". For a stream, the node's folder temporarily needs enough free space
+ *                  for one copy of the store.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_EXISTS  The file exists already, or is a directory.
- * @retval MESHSYNC_E_INVALID  The stream is a terminal.
- * @retval MESHSYNC_E_IO      Or MESHSYNC_E_DISK_FULL; no file is left behind.
+ * @retval MESHSYNC_E_EXISTS     The file already exists or is a directory.
+ * @retval MESHSYNC_E_INVALID    The stream is a terminal.
+ * @retval MESHSYNC_E_IO         Writing failed. No file is left behind.
+ * @retval MESHSYNC_E_DISK_FULL  The backup does not fit. No file is left behind.
  *
  * @threads Any. Blocks on the disk.
  * @since 0.1
@@ -136,18 +148,20 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_backup(meshsync_no
                                                                      meshsync_error *error);
 
 /**
- * Restore a node from a backup into an empty or missing folder. The restored node begins a new
- * epoch at its first commit, so changes made after the backup are neither lost nor counted twice.
- * Cursors of the change feed taken before are not valid in the restored node. It dials the peers
- * that it knew, unless release 0.1 or 0.2 made the backup: see meshsync_known_peers().
+ * Restore a node from a backup into a folder that is empty or does not exist.
+ *
+ * The restored node starts a new epoch at its first commit. Changes that the original node
+ * replicated after the backup are therefore neither lost nor applied twice. Change feed cursors of
+ * the original node are not valid in the restored node. The restored node dials the peers that the
+ * original knew, unless the backup was made by release 0.1 or 0.2; see meshsync_known_peers().
  *
  * @param[in] file  A file, or a stream such as a FIFO or "/dev/stdin".
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXISTS         The folder is not empty.
  * @retval MESHSYNC_E_STORE_CORRUPT  The file is damaged or is not a backup.
- * @retval MESHSYNC_E_STORE_VERSION  A newer version made the backup.
- * @retval MESHSYNC_E_IO             Also when @p file is a directory.
+ * @retval MESHSYNC_E_STORE_VERSION  The backup has the format of a later release.
+ * @retval MESHSYNC_E_IO             Reading or writing failed, or @p file is a directory.
  *
  * @threads Any. Blocks on the disk.
  * @since 0.1
@@ -157,12 +171,14 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_restore(const char *fil
                                                                  meshsync_error *error);
 
 /**
- * Count the addresses of peers that the node in a folder remembers for its next start. With none,
- * it syncs only after meshsync_peer_add() or meshsync_node_lan(), or when a peer dials it.
+ * Count the peer addresses that the node in a folder has saved for its next start. A node with no
+ * saved address syncs only after meshsync_peer_add() or meshsync_node_lan(), or when a peer dials
+ * it.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  The folder does not exist.
- * @retval MESHSYNC_E_IO         Or MESHSYNC_E_PERMISSION.
+ * @retval MESHSYNC_E_NOT_FOUND   The folder does not exist.
+ * @retval MESHSYNC_E_IO          Reading failed.
+ * @retval MESHSYNC_E_PERMISSION  The system denied access.
  *
  * @threads Any. Blocks on the disk.
  * @since 0.3
@@ -172,15 +188,17 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_known_peers(const char 
                                                                      meshsync_error *error);
 
 /**
- * Move a store aside that cannot be repaired: data.mdb becomes data.mdb.damaged-1, or the next free
- * number. Nothing is deleted. The identity key stays, so the next node opened in the folder is the
- * same device with an empty store. That node joins its spaces again with a ticket and gets all data
- * from its peers, including its own earlier writes. Its first commit begins a new epoch. Data that
- * only the damaged store had stays in the moved file.
+ * Move a store that cannot be repaired out of the way. This renames data.mdb to data.mdb.damaged-1,
+ * or to the next free number. Nothing is deleted.
+ *
+ * The identity key stays in place, so the next node opened in the folder is the same device with an
+ * empty store. That node must join its spaces again with a ticket. It then receives all data from
+ * its peers, including its own earlier writes. Its first commit starts a new epoch. Data that was
+ * never replicated remains only in the renamed file.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND     The folder holds no store.
- * @retval MESHSYNC_E_STORE_LOCKED  Another writer has the store open.
+ * @retval MESHSYNC_E_NOT_FOUND     The folder contains no store.
+ * @retval MESHSYNC_E_STORE_LOCKED  A writer has the store open.
  *
  * @threads Any. Blocks on the disk.
  * @since 0.1
@@ -189,7 +207,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_set_aside(const char *f
                                                                    meshsync_error *error);
 
 /**
- * Version of the loaded library: the MESHSYNC_VERSION_STRING that it was built with.
+ * Return the release of the loaded library: the MESHSYNC_VERSION_STRING that it was built with.
  *
  * @threads Any. Does not block.
  * @since 0.1
@@ -197,7 +215,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_set_aside(const char *f
 MESHSYNC_API const char *meshsync_version(void);
 
 /**
- * Version of the loaded library as a number: the MESHSYNC_VERSION_NUMBER that it was built with.
+ * Return the release of the loaded library: the MESHSYNC_VERSION_NUMBER that it was built with.
  *
  * @threads Any. Does not block.
  * @since 0.2
@@ -205,8 +223,8 @@ MESHSYNC_API const char *meshsync_version(void);
 MESHSYNC_API int32_t meshsync_version_number(void);
 
 /**
- * Versions of the library, store format, change format, protocol and dependencies, as one line of
- * JSON.
+ * Return one line of JSON with the versions of the library, the store format, the change format,
+ * the protocol and the dependencies.
  *
  * @threads Any. Does not block.
  * @since 0.1

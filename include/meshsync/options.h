@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file options.h
- * @brief Options of a node: folder, limits, hooks. Set them in a struct, or by name from a binding.
+ * @brief The options of meshsync_node_open(), which can be set directly or by name.
  *
- * Threads: the caller owns the options and uses them from one thread at a time.
+ * Threads: the caller owns the options struct and must use it from one thread at a time.
  */
 #ifndef MESHSYNC_OPTIONS_H
 #define MESHSYNC_OPTIONS_H
@@ -12,112 +12,136 @@
 
 MESHSYNC_BEGIN_DECLS
 
-/** How the folder is opened. */
+/** Whether a node is opened for writing or read-only. */
 typedef enum meshsync_mode {
-    MESHSYNC_MODE_WRITE = 0, /**< Opens the folder as its only writer, and creates missing files. */
-    MESHSYNC_MODE_READ = 1   /**< Opens the folder for reading, also while a writer in any process
-                                  has it open. */
+    MESHSYNC_MODE_WRITE = 0, /**< Open the folder as its only writer, and create missing files. */
+    MESHSYNC_MODE_READ = 1   /**< Open the folder read-only. A writer in this or another process may
+                                  have it open at the same time. */
 } meshsync_mode;
 
-/** Severity of a log message. */
+/** The severity of a log message. */
 typedef enum meshsync_log_level {
-    MESHSYNC_LOG_ERROR = 1, /**< Something was lost or stopped. */
-    MESHSYNC_LOG_WARN = 2,  /**< Something is wrong but handled. */
-    MESHSYNC_LOG_INFO = 3,  /**< One line per event of interest. */
-    MESHSYNC_LOG_DEBUG = 4  /**< For finding faults. */
+    MESHSYNC_LOG_ERROR = 1, /**< Data was lost or an activity has stopped. */
+    MESHSYNC_LOG_WARN = 2,  /**< A problem occurred, and the node handled it. */
+    MESHSYNC_LOG_INFO = 3,  /**< A notable event in normal operation. */
+    MESHSYNC_LOG_DEBUG = 4  /**< Details for troubleshooting. */
 } meshsync_log_level;
 
 /**
- * Receives log messages. Any thread of the node may call this function, several at the same time.
- * It must not call the library. component and message are zero-terminated, contain no user data,
- * and are valid only during the call.
+ * Receives log messages. Any of the node's threads may call this function, and calls may be
+ * concurrent. The function must not call the library. The strings component and message are
+ * zero-terminated, contain no user data, and are valid only during the call.
  */
 typedef void (*meshsync_log_fn)(void *user, int32_t level, const char *component,
                                 const char *message);
 
 /**
- * Replaces the C library's allocator for one node. new_size 0 frees the block and returns NULL; ptr
- * NULL allocates a new block; old_size is the exact size of the block. Called from any thread.
+ * Replaces the C library's allocator for one node. If ptr is NULL, the function allocates a new
+ * block. If new_size is 0, it frees the block and returns NULL. Otherwise it resizes the block.
+ * old_size is the exact size of the existing block. Any thread may call this function.
  */
 typedef void *(*meshsync_realloc_fn)(void *user, void *ptr, size_t old_size, size_t new_size);
 
-/** How the node compresses what it sends. 1 to 3 are levels of zstd, used on every link. */
+/**
+ * How the node compresses outgoing data. In addition to these constants, the numbers 1 to 3 select
+ * that zstd level for every link.
+ */
 typedef enum meshsync_compression {
-    MESHSYNC_COMPRESS_AUTO = 0, /**< Level 1, but no compression over loopback and Unix sockets. */
-    MESHSYNC_COMPRESS_NONE = 4  /**< No compression; peers must not send compressed data either. */
+    MESHSYNC_COMPRESS_AUTO = 0, /**< Use zstd level 1, except on loopback and Unix sockets, which
+                                     are not compressed. */
+    MESHSYNC_COMPRESS_NONE = 4  /**< Do not compress. Peers must not send compressed data to this
+                                     node either. */
 } meshsync_compression;
 
-/** What the node exchanges on its own over links that cost money; see meshsync_node_meter(). */
+/** Which data the node exchanges automatically on metered links; see meshsync_node_meter(). */
 typedef enum meshsync_metered {
-    MESHSYNC_METERED_NOT = 0,      /**< Everything: the links cost nothing. The default. */
-    MESHSYNC_METERED_CRITICAL = 1, /**< Critical changes, and notes that other changes exist. */
-    MESHSYNC_METERED_NOTES = 2     /**< Only notes that changes exist. */
+    MESHSYNC_METERED_NOT = 0,      /**< The links are not metered, so all changes are exchanged. */
+    MESHSYNC_METERED_CRITICAL = 1, /**< Exchange critical changes, and only announce the others. */
+    MESHSYNC_METERED_NOTES = 2     /**< Only announce changes. */
 } meshsync_metered;
 
-/** Which addresses this node tells its peers, and accepts from them. */
+/** Which addresses this node advertises to its peers and accepts from them. */
 typedef enum meshsync_exchange {
-    MESHSYNC_EXCHANGE_ALL = 0, /**< A node's own, and those of members of common spaces. */
-    MESHSYNC_EXCHANGE_OWN = 1, /**< Only a node's own addresses. */
-    MESHSYNC_EXCHANGE_NONE = 2 /**< None: the node dials what it was given or finds. */
+    MESHSYNC_EXCHANGE_ALL = 0, /**< Each node's own addresses, and those of other members of common
+                                    spaces. */
+    MESHSYNC_EXCHANGE_OWN = 1, /**< Only each node's own addresses. */
+    MESHSYNC_EXCHANGE_NONE = 2 /**< No addresses. The node dials only addresses that it was given or
+                                    has discovered. */
 } meshsync_exchange;
 
-/** Options of a node. Begin with meshsync_options_init(). */
+/** The options of a node. Initialize the struct with meshsync_options_init(). */
 typedef struct meshsync_options {
-    size_t size;                    /**< Set by meshsync_options_init(), never by hand. */
-    const char *path;               /**< Folder of the node, UTF-8. Required. */
-    meshsync_log_fn log;            /**< Receives log messages; NULL: none. */
-    void *log_user;                 /**< First argument of log. */
-    meshsync_realloc_fn allocate;   /**< Allocates memory; NULL: the C library does. */
-    void *allocate_user;            /**< First argument of allocate. */
-    uint64_t store_map_bytes;       /**< Address space reserved: 1 MiB to 16 TiB, default 64 GiB. */
-    uint64_t store_bytes_max;       /**< Limit of the store on disk; default and maximum:
+    size_t size;                    /**< Set by meshsync_options_init(). Do not change it. */
+    const char *path;               /**< Path of the node's folder, in UTF-8. Required; there is no
+                                         default. */
+    meshsync_log_fn log;            /**< Log callback. The default, NULL, disables it. */
+    void *log_user;                 /**< First argument of `log`. Default NULL. */
+    meshsync_realloc_fn allocate;   /**< Custom allocator. The default, NULL, uses the C
+                                         library's. */
+    void *allocate_user;            /**< First argument of `allocate`. Default NULL. */
+    uint64_t store_map_bytes;       /**< Address space reserved for the store, in bytes: 1 MiB to 16
+                                         TiB. Default 64 GiB. */
+    uint64_t store_bytes_max;       /**< Size limit of the store on disk, in bytes: 512 KiB to
+                                         store_map_bytes. The default, 0, selects
                                          store_map_bytes. */
-    uint64_t memory_bytes_max;      /**< Limit of this node's allocations; 0, the default: none. */
-    uint64_t snapshot_ms_max;       /**< Age at which a snapshot is released; default 60000. */
-    uint64_t busy_wait_ms;          /**< How long opening waits for another writer; default 0. */
-    uint64_t keepalive_ms;          /**< Pause between signs of life to a peer: 100 to 60000,
-                                         default 2000. */
-    uint64_t retry_ms_max;          /**< Longest pause between dials, also after a lack of memory:
-                                         100 to 3600000, default 15000. */
-    uint64_t clock_ahead_ms_max;    /**< Default 60000. Changes stamped further ahead are held back.
-                                         A node refuses commits while its clock is further ahead of
-                                         its peers' clocks. */
-    uint32_t readers_max;           /**< Reader slots of all processes together: 8 to 4096, default
-                                         1024. */
-    int32_t mode;                   /**< enum meshsync_mode; default MESHSYNC_MODE_WRITE. */
-    int32_t log_level;              /**< Most verbose level that is logged; default INFO. */
-    int32_t create;                 /**< 0: the folder must hold a node already. 1, the default: a
-                                         new node is created, except where a node was lost, where
-                                         the folder's disk is missing, or on a remote file system.
-                                         2: a new node is created there too. */
-    uint64_t compression;           /**< 1 to 3, or enum meshsync_compression; default AUTO. */
-    uint64_t send_bytes_per_s;      /**< Limit for changes sent to all peers together: 16 KiB to 1
-                                         TiB; 0: none. */
-    uint64_t send_peer_bytes_per_s; /**< The same limit for each single peer. */
-    uint64_t send_burst_bytes;      /**< Bytes that may be sent at once after a pause: 4 KiB to 1
-                                         TiB; 0: the bytes of one second. */
-    uint64_t send_day_bytes;        /**< Limit for changes sent in one UTC day, counted since the
-                                         node was opened: 64 KiB to 1 TiB; 0: none. */
-    uint64_t send_hours;            /**< Hours in which changes may be sent: bit h (0 to 23) allows
-                                         the hour from h:00 UTC. 0: always. */
-    uint64_t metered;               /**< enum meshsync_metered; default NOT. */
-    uint64_t exchange;              /**< enum meshsync_exchange; default ALL. */
-    uint64_t remember;              /**< 1, the default: the folder keeps the addresses at which
-                                         peers were reached, those at which peers said that they
-                                         listen, and those of tickets; the node dials them after a
-                                         restart. 0: the node keeps none, and deletes those kept
-                                         earlier. */
-    uint64_t history_ms;            /**< 0, the default: only policies make a node forget.
-                                         1000 to 100 years: those of so long stay so, and a started
-                                         node forgets older changes of which nothing lives any more,
-                                         as meshsync_space_compact() does. */
+    uint64_t memory_bytes_max;      /**< Limit on the memory that the node allocates, in bytes: 4
+                                         MiB to 16 TiB. The default, 0, means no limit. */
+    uint64_t snapshot_ms_max;       /**< Age at which a snapshot expires, in milliseconds: 1 ms to 1
+                                         day. Default 60000. */
+    uint64_t busy_wait_ms;          /**< How long opening waits for another writer to close the
+                                         folder, in milliseconds: up to 1 day. Default 0. */
+    uint64_t keepalive_ms;          /**< Interval between heartbeats to a peer, in milliseconds: 100
+                                         to 60000. Default 2000. */
+    uint64_t retry_ms_max;          /**< Maximum backoff between attempts to dial a peer or to
+                                         resume after running out of memory, in milliseconds: 100 to
+                                         3600000. Default 15000. */
+    uint64_t clock_ahead_ms_max;    /**< Tolerated clock skew, in milliseconds: 1 ms to 1 day.
+                                         Default 60000. A received change with a timestamp further
+                                         in the future is held back. The node refuses commits while
+                                         its clock is further ahead of its peers' clocks. */
+    uint32_t readers_max;           /**< Number of reader slots, shared by all processes that open
+                                         the folder: 8 to 4096. Default 1024. */
+    int32_t mode;                   /**< enum meshsync_mode. Default MESHSYNC_MODE_WRITE. */
+    int32_t log_level;              /**< The most verbose enum meshsync_log_level that is logged.
+                                         Default MESHSYNC_LOG_INFO. */
+    int32_t create;                 /**< Whether a missing node is created. 0 never creates one. 1,
+                                         the default, creates one, unless the folder has lost an
+                                         earlier node's files, its disk is not mounted, or it is on
+                                         a remote file system. 2 creates one in those cases too. */
+    uint64_t compression;           /**< enum meshsync_compression, or a zstd level from 1 to 3.
+                                         Default MESHSYNC_COMPRESS_AUTO. */
+    uint64_t send_bytes_per_s;      /**< Rate limit for changes sent to all peers together, in bytes
+                                         per second: 16 KiB to 1 TiB. The default, 0, means no
+                                         limit. */
+    uint64_t send_peer_bytes_per_s; /**< Rate limit for changes sent to each peer, in bytes per
+                                         second: 16 KiB to 1 TiB. The default, 0, means no limit. */
+    uint64_t send_burst_bytes;      /**< Burst size of the two rate limits, in bytes: 4 KiB to 1
+                                         TiB. The default, 0, allows one second's worth. */
+    uint64_t send_day_bytes;        /**< Budget for changes sent per UTC day, in bytes: 64 KiB to 1
+                                         TiB. The count restarts when the node is opened. The
+                                         default, 0, means no limit. */
+    uint64_t send_hours;            /**< Bit mask of the hours in which changes may be sent. Bit h
+                                         (0 to 23) allows the hour that starts at h:00 UTC. The
+                                         default, 0, allows all hours. */
+    uint64_t metered;               /**< enum meshsync_metered. Default MESHSYNC_METERED_NOT. */
+    uint64_t exchange;              /**< enum meshsync_exchange. Default MESHSYNC_EXCHANGE_ALL. */
+    uint64_t remember;              /**< Whether peer addresses are saved in the folder and dialled
+                                         after a restart. 1, the default, saves the addresses at
+                                         which peers were reached, the addresses that peers
+                                         advertised, and the addresses in tickets. 0 saves none and
+                                         deletes those saved earlier. */
+    uint64_t history_ms;            /**< Retention period, in milliseconds: 1 second to 100 years. A
+                                         started node periodically discards obsolete changes that
+                                         are older than this, as meshsync_space_compact() does. With
+                                         the default, 0, only collection policies cause automatic
+                                         compaction. */
 } meshsync_options;
 
 /**
  * Set all options to their defaults.
  *
- * @param[out] options  The caller's memory.
- * @param[in]  size     sizeof(meshsync_options) in the calling program.
+ * @param[out] options  The struct to initialize.
+ * @param[in]  size     sizeof(meshsync_options), as compiled into the calling program.
  *
  * @threads Any. Does not block.
  * @since 0.1
@@ -125,15 +149,17 @@ typedef struct meshsync_options {
 MESHSYNC_API void meshsync_options_init(meshsync_options *options, size_t size);
 
 /**
- * Set one option from text, by the name of its member in meshsync_options. Numbers are decimal;
- * sizes may end in KiB, MiB, GiB or TiB, and options in milliseconds also take a duration such as
- * "1h30min" (meshsync_duration_parse()). The text of `path` is not copied: it must stay valid until
- * the node is opened.
+ * Set one option from text. @p key is the name of a member of meshsync_options, other than the
+ * callbacks and their arguments.
+ *
+ * Numbers are decimal. A size in bytes may end in KiB, MiB, GiB or TiB. An option in milliseconds
+ * also accepts a duration such as "1h30min" (see meshsync_duration_parse()). The value of `path` is
+ * not copied, so it must stay valid until the node is opened.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  No option has that name.
- * @retval MESHSYNC_E_INVALID    The option does not accept this text; @p error says which values it
- *                               accepts.
+ * @retval MESHSYNC_E_NOT_FOUND  There is no option with that name.
+ * @retval MESHSYNC_E_INVALID    The value is invalid for the option. @p error lists the valid
+ *                               values.
  *
  * @threads Any. Does not block.
  * @since 0.1

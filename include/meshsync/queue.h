@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file queue.h
- * @brief A bounded queue of events with a file descriptor. Bindings and event loops can use it
- * instead of callbacks, which run on a thread of the library.
+ * @brief A bounded event queue with a file descriptor that can be polled.
  *
- * Threads: only one thread at a time may take events from a queue. A second call meanwhile returns
- * MESHSYNC_E_STATE. A meshsync_queue_close() meanwhile does nothing: the queue then stays until its
- * node is closed.
+ * Language bindings and event loops can use a queue instead of callbacks, which run on the
+ * library's threads. A queue delivers two kinds of events. Space events come from the change feed
+ * of one space. Node events report everything else, such as peers connecting and alarms.
+ *
+ * Threads: only one thread at a time may take events from a queue. A concurrent call returns
+ * MESHSYNC_E_STATE. A concurrent meshsync_queue_close() does nothing, and the queue then stays open
+ * until its node is closed.
  */
 #ifndef MESHSYNC_QUEUE_H
 #define MESHSYNC_QUEUE_H
@@ -18,15 +21,15 @@
 MESHSYNC_BEGIN_DECLS
 
 /**
- * Most node events that a queue keeps. A full queue drops new node events and then gives
- * MESHSYNC_EVENT_OVERFLOW. Events of a space are never dropped: the queue reads them from the log
- * when the program asks for them.
+ * Maximum number of node events in a queue. A full queue drops new node events and later delivers
+ * MESHSYNC_EVENT_OVERFLOW. Space events are never dropped, because the queue reads them from the
+ * log on demand.
  */
 #define MESHSYNC_QUEUE_EVENTS_MAX 65536
 
 /**
- * Open a queue for the events of the node and of one space. Without a space (NULL) it has node
- * events only.
+ * Open a queue for the events of a node and of one of its spaces. If @p space is NULL, the queue
+ * delivers only node events.
  *
  * @threads Any. Does not block.
  * @since 0.1
@@ -36,9 +39,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_queue_open(
     meshsync_queue **queue, meshsync_error *error);
 
 /**
- * A descriptor that is readable while events wait. Sometimes it is readable without an event;
- * meshsync_queue_next() then returns MESHSYNC_E_TIMEOUT and makes the descriptor unreadable. The
- * queue owns the descriptor: programs may only poll it.
+ * Return a file descriptor that is readable while events are pending. The descriptor can also be
+ * readable spuriously. meshsync_queue_next() then returns MESHSYNC_E_TIMEOUT and resets it. The
+ * queue owns the descriptor, so programs may poll it but must not read or close it.
  *
  * @threads Any.
  * @since 0.1
@@ -47,9 +50,9 @@ MESHSYNC_API int meshsync_queue_fd(const meshsync_queue *queue);
 
 /**
  * Get the next event. Its data stays valid until the next call on this queue. Returns
- * MESHSYNC_E_TIMEOUT when no event came within timeout_ms.
+ * MESHSYNC_E_TIMEOUT if no event arrives within @p timeout_ms.
  *
- * @threads One at a time per queue. Blocks up to timeout_ms.
+ * @threads One at a time per queue. Blocks for up to timeout_ms.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_queue_next(meshsync_queue *queue,
@@ -58,31 +61,33 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_queue_next(meshsync_que
                                                                     meshsync_error *error);
 
 /**
- * End the wait of meshsync_queue_next(), or the next such wait: it returns MESHSYNC_EVENT_WOKEN
- * before all other events. Several calls before that give one event.
+ * Interrupt the current or next call of meshsync_queue_next(). That call returns
+ * MESHSYNC_EVENT_WOKEN ahead of all other events. Repeated wakeups before the event is taken
+ * produce only one event.
  *
  * @retval MESHSYNC_OK
- * @threads Any, also while another thread waits. Not while the queue is being closed. Does not
- * block.
+ * @threads Any, even while another thread is waiting, but not while the queue is being closed. Does
+ *     not block.
  * @since 0.2
  */
 MESHSYNC_API meshsync_status meshsync_queue_wake(meshsync_queue *queue);
 
 /**
- * Start a commit without waiting for its result, which the queue gives as one
- * MESHSYNC_EVENT_COMMITTED. Results are never dropped; closing the queue drops those that were not
- * taken, but not the commits. The transaction ends, whatever this call returns.
+ * Start a commit without waiting for its result. The queue delivers the result as one
+ * MESHSYNC_EVENT_COMMITTED, which is never dropped on overflow. Closing the queue discards the
+ * results that were not taken, but does not cancel the commits. The transaction ends whether or not
+ * this call succeeds.
  *
- * @param[in] options  NULL: durable.
+ * @param[in] options  The options, or NULL to report when the commit is durable on this node.
  * @param[in] queue    Any queue of the same node.
- * @param[in] number   Returned with the event, as event.lsn.
+ * @param[in] number   A number of the caller's choice, which is returned in the event's `lsn`.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_BUSY     Too many commits wait already, or the queue holds
- *                             MESHSYNC_QUEUE_EVENTS_MAX events: take some.
- * @retval MESHSYNC_E_INVALID  The queue is of another node.
- * @threads Any, also while another thread waits for the queue's events. Not while the queue is
- * being closed. Does not block.
+ * @retval MESHSYNC_E_BUSY     Too many commits are already pending, or the queue holds
+ *                             MESHSYNC_QUEUE_EVENTS_MAX events. Take some events and try again.
+ * @retval MESHSYNC_E_INVALID  The queue belongs to another node.
+ * @threads Any, even while another thread is waiting on the queue, but not while the queue is being
+ *     closed. Does not block.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
@@ -90,18 +95,19 @@ meshsync_txn_commit_queued(meshsync_txn *txn, const meshsync_commit_options *opt
                            meshsync_queue *queue, uint64_t number, meshsync_error *error);
 
 /**
- * Do what meshsync_wait() does without blocking: the queue gives the result as one
+ * The non-blocking form of meshsync_wait(). The queue delivers the result as one
  * MESHSYNC_EVENT_REACHED.
  *
  * @param[in] queue   Any queue of the same node.
- * @param[in] number  Returned with the event, as event.lsn.
+ * @param[in] number  A number of the caller's choice, which is returned in the event's `lsn`.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_BUSY         Too many waits are open, or the queue is full: take some events.
+ * @retval MESHSYNC_E_BUSY         Too many waits are pending, or the queue is full. Take some
+ *                                 events and try again.
  * @retval MESHSYNC_E_UNREACHABLE  The node is not started.
- * @retval MESHSYNC_E_INVALID      Not a token of this space, or the queue is of another node.
- * @threads Any, also while another thread waits for the queue's events. Not while the queue is
- * being closed. Reads the store if the token is empty.
+ * @retval MESHSYNC_E_INVALID      The token is malformed, or the queue belongs to another node.
+ * @threads Any, even while another thread is waiting on the queue, but not while the queue is being
+ *     closed. Reads the store if the token is empty.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_queued(
@@ -109,19 +115,19 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_queued(
     meshsync_queue *queue, uint64_t number, meshsync_error *error);
 
 /**
- * Do what meshsync_wait_peer() does without blocking. The other parameters and the errors are those
- * of meshsync_wait_queued().
+ * The non-blocking form of meshsync_wait_peer(). The other parameters and the results are the same
+ * as for meshsync_wait_queued().
  *
- * @param[in] peer  Node id of the peer. Read during the call only.
+ * @param[in] peer  The peer's node id. Used only during the call.
  *
- * @threads As meshsync_wait_queued().
+ * @threads As for meshsync_wait_queued().
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_peer_queued(
     meshsync_space *space, const meshsync_token *token, const uint8_t peer[MESHSYNC_NODE_ID_BYTES],
     uint64_t timeout_ms, meshsync_queue *queue, uint64_t number, meshsync_error *error);
 
-/** Release a queue. NULL is allowed. @threads One at a time per queue. @since 0.1 */
+/** Close a queue. NULL is a no-op. @threads One at a time per queue. @since 0.1 */
 MESHSYNC_API void meshsync_queue_close(meshsync_queue *queue);
 
 MESHSYNC_END_DECLS

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file read.h
- * @brief Consistent reads on the caller's own thread: snapshots, gets, scans, conflicts.
+ * @brief Snapshots, lookups, scans and conflicts. All reads run on the calling thread.
  *
- * Threads: only one thread at a time may use a snapshot and its scans. A second call meanwhile
- * returns MESHSYNC_E_STATE. A close meanwhile does nothing but write a line to the log; the object
- * then stays until its owner is closed: a scan until its snapshot, a snapshot until its node.
- * The next call on a snapshot older than options.snapshot_ms_max releases the snapshot and returns
- * MESHSYNC_E_EXPIRED, so that no reader keeps old pages of the store for ever.
+ * Expiry: a snapshot expires when it is older than meshsync_options.snapshot_ms_max, so that a
+ * reader cannot pin old pages of the store forever. The next call on an expired snapshot releases
+ * its pages and returns MESHSYNC_E_EXPIRED.
  *
- * Lifetimes: the bytes of a value point into the store. They stay as they are until the snapshot is
- * closed, or a call on it returns MESHSYNC_E_EXPIRED. Only until the next call on the snapshot or
- * its scans are valid: keys, contexts, values that a merge function computed, and, in the snapshot
- * of a transaction, the transaction's own writes.
+ * Lifetimes: the bytes of a value point directly into the store. They stay valid until the snapshot
+ * is closed or a call on it returns MESHSYNC_E_EXPIRED. Other data is valid only until the next
+ * call on the snapshot or its scans. This applies to keys, contexts, values computed by a merge
+ * function, and the uncommitted writes in a transaction's snapshot.
+ *
+ * Threads: only one thread at a time may use a snapshot and its scans. A concurrent call returns
+ * MESHSYNC_E_STATE. A concurrent close only logs a warning. The scan then stays open until its
+ * snapshot is closed, or the snapshot until its node is closed.
  */
 #ifndef MESHSYNC_READ_H
 #define MESHSYNC_READ_H
@@ -22,41 +24,51 @@
 
 MESHSYNC_BEGIN_DECLS
 
-/** One of the concurrent values of a path. */
+/** One of the concurrent values at a path. */
 typedef struct meshsync_sibling {
-    meshsync_value value;                   /**< Valid as long as the snapshot. */
-    uint64_t hlc;                           /**< Stamp of the change that wrote it. */
-    uint64_t seq;                           /**< Number of that change in its actor's history. */
-    uint64_t lsn;                           /**< Place of that change in this node's log. */
-    uint8_t actor[MESHSYNC_ACTOR_ID_BYTES]; /**< Actor that wrote it: one epoch of a device. */
-    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< Device that wrote it. */
+    meshsync_value value;                   /**< The value, which is valid as long as the
+                                                 snapshot. */
+    uint64_t hlc;                           /**< Hybrid logical clock (HLC) timestamp of the change
+                                                 that wrote the value. */
+    uint64_t seq;                           /**< Sequence number of that change among its actor's
+                                                 changes. */
+    uint64_t lsn;                           /**< Position (LSN) of that change in this node's
+                                                 log. */
+    uint8_t actor[MESHSYNC_ACTOR_ID_BYTES]; /**< The actor that wrote the value. An actor is one
+                                                 epoch of a device. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The device that wrote the value. */
 } meshsync_sibling;
 
-/** What meshsync_entry.value.reserved says of the value. */
+/**
+ * The values of meshsync_entry.value.reserved, which tell whether the collection's view was
+ * applied.
+ */
 typedef enum meshsync_merge_state {
-    MESHSYNC_MERGE_DONE = 0,   /**< It is what the collection's view shows. */
-    MESHSYNC_MERGE_MISSING = 1 /**< It is the last writer's of several values, because the
-                                    collection's merge function is not registered at this node. */
+    MESHSYNC_MERGE_DONE = 0,   /**< The value is the result of the collection's view. */
+    MESHSYNC_MERGE_MISSING = 1 /**< The collection's merge function is not registered on this node,
+                                    so the value is the last writer's sibling. */
 } meshsync_merge_state;
 
-/** The data at a path. The top of this file says how long its pointers are valid. */
+/**
+ * The data at one path. The comment at the top of this file gives the lifetimes of its pointers.
+ */
 typedef struct meshsync_entry {
-    meshsync_bytes key;      /**< Encoded path, as given or as found by a scan; see
-                                  meshsync_entry_part(). */
-    meshsync_value value;    /**< The value that the collection's view shows, or the sum of a
+    meshsync_bytes key;      /**< The encoded path. Decode it with meshsync_entry_part(). */
+    meshsync_value value;    /**< The value that the collection's view selects, or the sum of a
                                   counter. */
-    meshsync_bytes context;  /**< Names the siblings that this read saw, for conditions of later
-                                  writes. Opaque. */
-    uint32_t siblings_count; /**< Number of concurrent values; more than 1 is a conflict. */
-    int32_t kind;            /**< 0: a value; 1: a counter; 2: a set element; 3: a map or set, which
-                                  exists because it was touched or has content. */
+    meshsync_bytes context;  /**< The opaque causal context, which identifies the siblings that this
+                                  read saw. Pass it in a meshsync_condition. */
+    uint32_t siblings_count; /**< Number of concurrent values. More than 1 is a conflict. */
+    int32_t kind;            /**< 0 for a value, 1 for a counter, 2 for a set element, or 3 for a
+                                  map or set. A map or set exists if it has content or was created
+                                  with meshsync_txn_touch(). */
 } meshsync_entry;
 
 /**
- * Open a snapshot of the current state. It does not change while other writes go on.
+ * Open a snapshot of the current state of a space. Later commits do not affect the snapshot.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_RESOURCE  All reader slots are taken.
+ * @retval MESHSYNC_E_RESOURCE  All reader slots are in use; see meshsync_options.readers_max.
  * @threads Any. Does not block.
  * @since 0.1
  */
@@ -65,7 +77,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_open(meshsync_
                                                                        meshsync_error *error);
 
 /**
- * Release a snapshot and its scans. NULL is allowed.
+ * Close a snapshot and its scans. Passing NULL is a harmless no-op.
  *
  * @threads One at a time per snapshot.
  * @since 0.1
@@ -73,13 +85,14 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_open(meshsync_
 MESHSYNC_API void meshsync_snapshot_close(meshsync_snapshot *snapshot);
 
 /**
- * Get another snapshot of exactly the same state, for another thread. Both are used and closed
- * independently, in any order, and are of the same age.
+ * Open a second snapshot of exactly the same state, for use by another thread. The two snapshots
+ * have the same age. They are used and closed independently, in any order.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXPIRED
- * @retval MESHSYNC_E_INVALID      It is the snapshot of a transaction.
- * @retval MESHSYNC_E_UNSUPPORTED  The store was made on a machine with larger pages of memory.
+ * @retval MESHSYNC_E_INVALID      The snapshot belongs to a transaction.
+ * @retval MESHSYNC_E_UNSUPPORTED  The store was created on a machine with a larger memory page
+ *                                 size.
  * @threads One at a time per snapshot. Does not block.
  * @since 0.2
  */
@@ -88,15 +101,18 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_share(meshsync
                                                                         meshsync_error *error);
 
 /**
- * Make a snapshot show the current state, also after it has expired. While nothing was committed
- * this only begins its age anew, and what it lent stays valid. Else it is like closing the snapshot
- * and opening another one: scans of it return MESHSYNC_E_EXPIRED. A loop that wants the newest
- * state for each read keeps one snapshot and renews it.
+ * Advance a snapshot to the current state, even if it has expired. A loop that needs the latest
+ * state for each read should keep one snapshot and renew it.
+ *
+ * If nothing has been committed since the snapshot was opened, this only resets its age, and the
+ * values borrowed from it stay valid. Otherwise the effect is that of closing the snapshot and
+ * opening a new one, and its existing scans return MESHSYNC_E_EXPIRED.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_STATE    It is held, and there is a newer state. Nothing changed.
- * @retval MESHSYNC_E_INVALID  It is the snapshot of a transaction, or of an earlier version.
- * @retval MESHSYNC_E_RESOURCE All reader slots are taken. The snapshot has expired.
+ * @retval MESHSYNC_E_STATE     A newer state exists, but the snapshot is held by
+ *                              meshsync_snapshot_hold(). The snapshot is unchanged.
+ * @retval MESHSYNC_E_INVALID   The snapshot belongs to a transaction or shows an earlier version.
+ * @retval MESHSYNC_E_RESOURCE  All reader slots are in use. The snapshot is now expired.
  * @threads One at a time per snapshot. Does not block.
  * @since 0.2
  */
@@ -104,14 +120,16 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_renew(meshsync
                                                                         meshsync_error *error);
 
 /**
- * Keep a snapshot from expiring, so that values which it lent stay as they are for longer than
- * options.snapshot_ms_max. The store keeps old pages meanwhile, and grows: meshsync_stats has
- * snapshots_held and snapshot_oldest_ms. Each successful call needs one meshsync_snapshot_let_go();
- * closing the snapshot ends all of them.
+ * Prevent a snapshot from expiring, so that the values borrowed from it stay valid for longer than
+ * meshsync_options.snapshot_ms_max. The store cannot reuse old pages meanwhile, so it grows.
+ * Monitor this with snapshots_held and snapshot_oldest_ms in meshsync_stats.
+ *
+ * Match each successful call with one call of meshsync_snapshot_let_go(). Closing the snapshot
+ * releases all its holds.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXPIRED
- * @retval MESHSYNC_E_INVALID  It is the snapshot of a transaction, which ends with that.
+ * @retval MESHSYNC_E_INVALID  The snapshot belongs to a transaction, and cannot outlive it.
  * @threads One at a time per snapshot. Does not block.
  * @since 0.2
  */
@@ -119,49 +137,57 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_hold(meshsync_
                                                                        meshsync_error *error);
 
 /**
- * End one meshsync_snapshot_hold(). After the last one the snapshot expires as usual, so its next
- * call may return MESHSYNC_E_EXPIRED.
+ * Release one hold taken by meshsync_snapshot_hold(). After the last hold is released, the snapshot
+ * expires as usual, so the next call on it may return MESHSYNC_E_EXPIRED.
  *
- * @threads Any, also while another call uses the snapshot, but not while it is being closed. Does
- *          not block.
+ * @threads Any, even while another call is using the snapshot, but not while the snapshot is being
+ *     closed. Does not block.
  * @since 0.2
  */
 MESHSYNC_API void meshsync_snapshot_let_go(meshsync_snapshot *snapshot);
 
-/** What a snapshot shows. Set size first. */
+/** Identifies the state that a snapshot shows. */
 typedef struct meshsync_snapshot_info {
-    size_t size;                           /**< sizeof, set by the caller. */
-    uint64_t changes;                      /**< Changes accepted. */
-    uint64_t entries;                      /**< Live dots: values, elements, increments. */
-    uint64_t heads;                        /**< Changes that no other change builds on. */
-    uint8_t digest[MESHSYNC_DIGEST_BYTES]; /**< meshsync_digest.digest of this state. */
-    meshsync_token version;                /**< Token for everything that the snapshot has. */
+    size_t size;                           /**< Set this to the sizeof of the struct. */
+    uint64_t changes;                      /**< Number of accepted changes. */
+    uint64_t entries;                      /**< Number of live dots, as in meshsync_digest. */
+    uint64_t heads;                        /**< Number of changes on which no other change
+                                                depends. */
+    uint8_t digest[MESHSYNC_DIGEST_BYTES]; /**< The meshsync_digest.digest of this state. */
+    meshsync_token version;                /**< The version token of this state. */
 } meshsync_snapshot_info;
 
 /**
- * Get the version and the digest of a snapshot: they name what was read, for example in the log of
- * a training run. meshsync_space_digest() and meshsync_space_version() tell of now instead. The
- * snapshot of a transaction tells of the state on which the transaction builds, without its writes.
+ * Get the version and the digest of a snapshot. They identify exactly which data was read, for
+ * example in the log of a training run. For the current state, use meshsync_space_version() and
+ * meshsync_space_digest(). For a transaction's snapshot, the result describes the state without the
+ * transaction's uncommitted writes.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_LIMIT    The snapshot has more than ten concurrent heads, which no token can
- *                             name. version is empty; all other members are set.
- * @retval MESHSYNC_E_UNSUPPORTED  It is the snapshot of an earlier version, which has no digest.
+ * @retval MESHSYNC_E_LIMIT        The snapshot has more than ten concurrent heads, which is too
+ *                                 many for a token. info->version is empty, and all other members
+ *                                 are set.
+ * @retval MESHSYNC_E_UNSUPPORTED  The snapshot shows an earlier version, for which no digest is
+ *                                 stored.
  * @retval MESHSYNC_E_EXPIRED
- * @threads One at a time per snapshot. Reads the store; the time does not grow with the data.
+ * @threads One at a time per snapshot. Reads the store, in a time that does not grow with the
+ *     amount of data.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_get_info(
     meshsync_snapshot *snapshot, meshsync_snapshot_info *info, meshsync_error *error);
 
 /**
- * Get facts about a collection as the snapshot shows it. Its digest names its content.
+ * Get information about a collection as of a snapshot. info->digest identifies the collection's
+ * content.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  The snapshot has no such collection.
- * @retval MESHSYNC_E_UNSUPPORTED  It is the snapshot of an earlier version, which has no digest.
+ * @retval MESHSYNC_E_NOT_FOUND    The collection does not exist in the snapshot.
+ * @retval MESHSYNC_E_UNSUPPORTED  The snapshot shows an earlier version, for which no digest is
+ *                                 stored.
  * @retval MESHSYNC_E_EXPIRED
- * @threads One at a time per snapshot. Reads the store; the time does not grow with the data.
+ * @threads One at a time per snapshot. Reads the store, in a time that does not grow with the
+ *     amount of data.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
@@ -169,16 +195,17 @@ meshsync_snapshot_collection(meshsync_snapshot *snapshot, const char *collection
                              meshsync_collection_info *info, meshsync_error *error);
 
 /**
- * Count the values of a collection whose time to live is over, and which are not deleted yet. The
- * snapshot does not show them, but the collection's digest and number of entries have them. Two
- * snapshots with the same digest and the same count show the same.
+ * Count the values of a collection that have expired but are not yet deleted. The snapshot hides
+ * these values, but the collection's digest and entry count still include them. Two snapshots show
+ * the same content if both the digest and this count are equal.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  The snapshot has no such collection.
- * @retval MESHSYNC_E_UNSUPPORTED  It is the snapshot of an earlier version, which hides none.
- * @retval MESHSYNC_E_EXPIRED
- * @threads One at a time per snapshot. Reads the whole collection, if the node has ever had a value
- *          with a time to live.
+ * @retval MESHSYNC_E_NOT_FOUND    The collection does not exist in the snapshot.
+ * @retval MESHSYNC_E_UNSUPPORTED  The snapshot shows an earlier version, in which expired values
+ *                                 are not hidden.
+ * @retval MESHSYNC_E_EXPIRED      The snapshot itself has expired.
+ * @threads One at a time per snapshot. Reads the whole collection if the node has ever stored a
+ *     value with a time to live.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_ended(meshsync_snapshot *snapshot,
@@ -187,12 +214,13 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_ended(meshsync
                                                                         meshsync_error *error);
 
 /**
- * Count the keys of a collection: the entries of a scan without options. Reads all of them.
+ * Count the keys of a collection. The result is the number of entries that a scan without options
+ * returns.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  The snapshot has no such collection.
+ * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist in the snapshot.
  * @retval MESHSYNC_E_EXPIRED
- * @threads One at a time per snapshot. Reads the store, for a time that grows with the data.
+ * @threads One at a time per snapshot. Reads every key of the collection.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_count(meshsync_snapshot *snapshot,
@@ -201,13 +229,14 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_count(meshsync
                                                                         meshsync_error *error);
 
 /**
- * Read a register, a counter or a field of a map, or check whether a set or map exists.
+ * Read a register, a counter or a map field, or check whether a set or map exists.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND      The path holds nothing, or the collection does not exist.
- *                                   *entry still has a context, which says that nothing was seen.
+ * @retval MESHSYNC_E_NOT_FOUND      The path is empty, or the collection does not exist.
+ *                                   entry->context is still set, and records that no value was
+ *                                   seen.
  * @retval MESHSYNC_E_EXPIRED
- * @retval MESHSYNC_E_STORE_CORRUPT  The record is damaged. Damage never looks like
+ * @retval MESHSYNC_E_STORE_CORRUPT  The record is damaged. Damage is never reported as
  *                                   MESHSYNC_E_NOT_FOUND.
  * @threads One at a time per snapshot. Reads the store.
  * @since 0.1
@@ -219,9 +248,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_get(meshsync_snapshot *
                                                              meshsync_error *error);
 
 /**
- * Get one sibling of the entry that this snapshot's last get or scan step returned. Siblings ascend
- * by (HLC, actor, seq, index), so the last one is the last writer's. Returns MESHSYNC_E_END after
- * the last sibling.
+ * Get a sibling of the entry that the last lookup or scan step on this snapshot returned. Siblings
+ * are in ascending order of (HLC, actor, seq, index), so the last writer's sibling comes last.
+ * Returns MESHSYNC_E_END if the zero-based @p index is past the last sibling.
  *
  * @threads One at a time per snapshot.
  * @since 0.1
@@ -232,11 +261,13 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sibling_at(meshsync_sna
                                                                     meshsync_error *error);
 
 /**
- * Get the time at which the value ends that this snapshot's last get or scan step showed
- * (meshsync_txn_set_ttl()). A snapshot does not show values that had ended when it was opened or
- * renewed. One of an earlier version shows all that were not deleted then.
+ * Get the expiry time of the value that the last lookup or scan step on this snapshot returned; see
+ * meshsync_txn_set_ttl(). A snapshot hides the values that had expired when it was opened or
+ * renewed. A snapshot of an earlier version shows every value that had not been deleted in that
+ * version.
  *
- * @param[out] due_ms  Unix milliseconds; 0: the value has no end.
+ * @param[out] due_ms  Receives the expiry time in Unix milliseconds, or 0 if the value never
+ *                     expires.
  *
  * @threads One at a time per snapshot. Does not block.
  * @since 0.2
@@ -246,7 +277,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_entry_due(meshsync_snap
                                                                    meshsync_error *error);
 
 /**
- * Check whether a set has an element: MESHSYNC_OK if so, else MESHSYNC_E_NOT_FOUND.
+ * Check whether a set contains an element. Returns MESHSYNC_OK if it does, and MESHSYNC_E_NOT_FOUND
+ * if it does not.
  *
  * @threads One at a time per snapshot.
  * @since 0.1
@@ -257,35 +289,40 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_set_contains(meshsync_s
                                                                       meshsync_bytes element,
                                                                       meshsync_error *error);
 
-/** Order of a scan. */
+/** The order of a scan. */
 typedef enum meshsync_direction {
     MESHSYNC_ASCENDING = 0, /**< Smallest key first. */
     MESHSYNC_DESCENDING = 1 /**< Largest key first. */
 } meshsync_direction;
 
 /**
- * Range of a scan. Set size first; zeros mean everything, ascending. "Next part" is the part of
- * each path directly after `below`.
+ * The range and order of a scan. If all members are 0, the scan returns all keys in ascending
+ * order.
+ *
+ * `prefix`, `from` and `until` apply to the child part, which is the part of each path that
+ * directly follows `below`. If `below` is empty, the child part is the key.
  */
 typedef struct meshsync_scan_options {
-    size_t size;           /**< sizeof, set by the caller. */
-    meshsync_path below;   /**< Show only what is below this path: elements of a set, fields of a
-                                map. */
-    meshsync_bytes prefix; /**< The next part begins with these bytes. */
-    meshsync_bytes from;   /**< The next part is at or after this; descending: at or before. */
-    meshsync_bytes until;  /**< The next part is before this; descending: after. */
-    uint64_t limit;        /**< Maximum number of entries; 0: no limit. */
+    size_t size;           /**< Set this to the sizeof of the struct. */
+    meshsync_path below;   /**< Scan only the descendants of this path: the elements of a set or the
+                                fields of a map. */
+    meshsync_bytes prefix; /**< Return only child parts that begin with these bytes. */
+    meshsync_bytes from;   /**< The child part at which the scan starts (inclusive), in scan
+                                order. */
+    meshsync_bytes until;  /**< The child part at which the scan stops (exclusive), in scan
+                                order. */
+    uint64_t limit;        /**< Maximum number of entries, or 0 for no limit. */
     int32_t direction;     /**< enum meshsync_direction. */
-    int32_t deep;          /**< 1: show every leaf below, with its whole path. 0: show each next
-                                part once; a map of a million fields is then one entry, found in one
-                                step. */
+    int32_t deep;          /**< 1 returns every descendant leaf with its full path. 0 returns each
+                                child part once, so that a map with a million fields is one entry
+                                and takes one step. */
 } meshsync_scan_options;
 
 /**
- * Begin an ordered scan of a collection. meshsync_scan_next() returns the entries. Closing the
+ * Begin an ordered scan of a collection. Read the entries with meshsync_scan_next(). Closing the
  * snapshot also closes the scan.
  *
- * @param[in] options  NULL: all keys, ascending.
+ * @param[in] options  The options, or NULL for all keys in ascending order.
  * @threads One at a time per snapshot.
  * @since 0.1
  */
@@ -294,7 +331,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_scan_open(
     meshsync_scan **scan, meshsync_error *error);
 
 /**
- * Get the next entry. Returns MESHSYNC_E_END after the last entry.
+ * Get the next entry of a scan. Returns MESHSYNC_E_END after the last entry.
  *
  * @threads One at a time per snapshot.
  * @since 0.1
@@ -304,20 +341,22 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_scan_next(meshsync_scan
                                                                    meshsync_error *error);
 
 /**
- * Get many entries at once, which costs less for each. Their keys are plain: the part directly
- * after options.below, decoded. They have no context. All of their bytes are valid until the next
- * call of this function for the scan, whatever else is read meanwhile, or until the scan or its
- * snapshot is closed.
+ * Get a batch of entries, which is faster per entry than meshsync_scan_next().
  *
- * @param[out] entries    Room for @p count_max entries.
- * @param[in]  count_max  At least 1.
- * @param[out] count      Number of entries, 1 or more after success. It may be less than
- *                        @p count_max before the end, too. When the call fails, the entries before
- *                        the failure are valid.
+ * The `key` of each entry is the decoded child part (see meshsync_scan_options), not an encoded
+ * path. The entries have no context. Their bytes stay valid until the next call of this function on
+ * the same scan, or until the scan or its snapshot is closed. Other reads do not invalidate them.
+ *
+ * @param[out] entries    An array of @p count_max entries.
+ * @param[in]  count_max  The capacity of @p entries, at least 1.
+ * @param[out] count      Receives the number of entries, which is at least 1 on success. A short
+ *                        batch does not mean that the scan has ended. If the call fails, the
+ *                        entries read before the failure are valid.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_END      There are no more entries; @p count is 0.
- * @retval MESHSYNC_E_INVALID  The scan is deep or of conflicts, so its keys have several parts.
+ * @retval MESHSYNC_E_END      There are no more entries, and @p count is 0.
+ * @retval MESHSYNC_E_INVALID  The scan is a deep scan or a scan of conflicts, whose keys have
+ *                             several parts.
  * @retval MESHSYNC_E_EXPIRED
  * @threads One at a time per snapshot.
  * @since 0.2
@@ -328,7 +367,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_scan_take(meshsync_scan
                                                                    meshsync_error *error);
 
 /**
- * Release a scan before its snapshot. NULL is allowed.
+ * Close a scan and leave its snapshot open. Passing NULL is a harmless no-op.
  *
  * @threads One at a time per snapshot.
  * @since 0.1
@@ -336,9 +375,10 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_scan_take(meshsync_scan
 MESHSYNC_API void meshsync_scan_close(meshsync_scan *scan);
 
 /**
- * Begin a scan of all conflicts: paths of the space that have more than one sibling.
+ * Begin a scan of all conflicts in a space. A conflict is a path with more than one sibling.
  *
- * meshsync_scan_next() returns the entries, meshsync_scan_collection() the collection of each.
+ * Read the entries with meshsync_scan_next(), and the collection of each entry with
+ * meshsync_scan_collection().
  *
  * @threads One at a time per snapshot.
  * @since 0.1
@@ -348,8 +388,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_conflicts_open(meshsync
                                                                         meshsync_error *error);
 
 /**
- * Collection of the entry that the scan returned last, zero-terminated. Valid until the next call
- * on the snapshot or its scans.
+ * Return the collection name of the entry that the scan returned last. The zero-terminated string
+ * is valid until the next call on the snapshot or its scans.
  *
  * @threads One at a time per snapshot.
  * @since 0.1
@@ -357,13 +397,13 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_conflicts_open(meshsync
 MESHSYNC_API const char *meshsync_scan_collection(const meshsync_scan *scan);
 
 /**
- * Decode one part of an encoded path such as meshsync_entry.key. Part 0 is the key.
+ * Decode one part of an encoded path, such as meshsync_entry.key. Part 0 is the key.
  *
- * @param[out] out      The decoded part; the caller gives MESHSYNC_PATH_BYTES_MAX bytes.
- * @param[out] out_len  Bytes written.
+ * @param[out] out      A buffer of MESHSYNC_PATH_BYTES_MAX bytes that receives the decoded part.
+ * @param[out] out_len  Receives the length of the part in bytes.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_END  The path has fewer parts.
+ * @retval MESHSYNC_E_END  @p index is past the last part.
  * @threads Any.
  * @since 0.1
  */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file read.hpp
- * @brief Reads in C++: snapshots, entries, scans and conflicts in loops. read.h says more.
+ * @brief C++ wrappers for snapshots, entries, scans and conflicts. See read.h for details.
  *
- * Threads: one at a time may use a snapshot and what it gave.
+ * Threads: only one thread at a time may use a snapshot and the objects obtained from it.
  */
 #ifndef MESHSYNC_READ_HPP
 #define MESHSYNC_READ_HPP
@@ -26,7 +26,7 @@ inline namespace MESHSYNC_CPP
 namespace detail
 {
 
-/* How each handle ends when nobody ended it otherwise. */
+/* The deleter for owned handles. */
 struct ending {
     void operator()(meshsync_txn *txn) const noexcept { meshsync_txn_abort(txn); }
     void operator()(meshsync_scan *scan) const noexcept { meshsync_scan_close(scan); }
@@ -42,7 +42,7 @@ struct ending {
 };
 template <class Handle> using owned = std::unique_ptr<Handle, ending>;
 
-/* All that a function gives by index, until it says MESHSYNC_E_END. */
+/* Collects the results of call(0), call(1) and so on, until it returns MESHSYNC_E_END. */
 template <class T, class Call> result<std::vector<T>> all(Call &&call)
 {
     std::vector<T> found;
@@ -58,7 +58,7 @@ template <class T, class Call> result<std::vector<T>> all(Call &&call)
     }
 }
 
-/* The iterator of a source that is read once, by step() and current(). */
+/* An input iterator over a source that provides step() and current(). */
 template <class Source> class iterator
 {
   public:
@@ -88,11 +88,11 @@ template <class Source> class iterator
     Source *source_ = nullptr;
 };
 
-/* What a range has to say of its end: a loop must not take a failure for the last item. */
+/* Records why a range ended, so that a loop cannot mistake an error for the end of the data. */
 class range_end
 {
   public:
-    /** MESHSYNC_OK, or why the range ended before all was read. */
+    /** Returns MESHSYNC_OK, or the error that ended the range early. */
     meshsync_status status() const noexcept { return error_.status; }
     const meshsync_error &error() const noexcept { return error_; }
 
@@ -118,8 +118,8 @@ class range_end
 } // namespace detail
 
 /**
- * What is at a path. Its value is valid as long as the snapshot, all else until the next call on the
- * snapshot; read.h names the exceptions.
+ * The data at one path. The value is valid as long as the snapshot, with the exceptions listed in
+ * read.h. The key and context are valid until the next call on the snapshot.
  */
 class entry
 {
@@ -127,9 +127,9 @@ class entry
     explicit entry(const meshsync_entry &raw = {}) noexcept : raw_(raw) {}
     value_view value() const noexcept { return raw_.value; }
     template <class T> result<T> as() const { return value().template as<T>(); }
-    /** More than one value is there, written concurrently. */
+    /** Returns true if the path holds several concurrent values. */
     bool conflict() const noexcept { return raw_.siblings_count > 1; }
-    /** What this read saw, for if_context() and with_context(). */
+    /** Returns the causal context of this read, for if_context() and with_context(). */
     std::string_view context() const noexcept { return detail::view(raw_.context); }
     const meshsync_entry &raw() const noexcept { return raw_; }
 
@@ -138,8 +138,9 @@ class entry
 };
 
 /**
- * An entry of a range, lent until the next step: auto [key, value] takes it apart. key() is the key,
- * or in a scan below a path the part after that path; where() is the whole path.
+ * An entry of a range, valid until the next step. It supports `auto [key, value] = item`. key()
+ * returns the key, or in a scan below a path, the part that follows that path. where() returns the
+ * full path.
  */
 class item : public entry
 {
@@ -168,18 +169,18 @@ class item : public entry
     const meshsync_scan *scan_ = nullptr;
 };
 
-/** What a scan shows; without any of it, all keys. See meshsync_scan_options. */
+/** The range of a scan. The defaults select all keys. See meshsync_scan_options. */
 struct scan_options {
-    path below;              /**< Elements of a set, or fields of a map. */
-    std::string_view prefix; /**< Keys that begin so. */
-    std::string_view from;   /**< Keys from this on. */
-    std::string_view until;  /**< Keys before this. */
-    std::uint64_t limit = 0; /**< Most entries; 0: all. */
-    bool descending = false; /**< Largest key first; `from` is then the largest. */
-    bool deep = false;       /**< All leaves below, with their whole paths. */
+    path below;              /**< Scan the elements of this set or the fields of this map. */
+    std::string_view prefix; /**< Return only keys with this prefix. */
+    std::string_view from;   /**< The key at which the scan starts (inclusive). */
+    std::string_view until;  /**< The key at which the scan stops (exclusive). */
+    std::uint64_t limit = 0; /**< Maximum number of entries, or 0 for no limit. */
+    bool descending = false; /**< Scan in descending order. `from` is then the upper bound. */
+    bool deep = false;       /**< Return every descendant leaf with its full path. */
 };
 
-/** Keys that begin with @p text. */
+/** Selects the keys that begin with @p text. */
 inline scan_options prefix(std::string_view text) noexcept
 {
     scan_options options;
@@ -187,7 +188,7 @@ inline scan_options prefix(std::string_view text) noexcept
     return options;
 }
 
-/** Elements of the set, or fields of the map, at @p where. */
+/** Selects the elements of the set, or the fields of the map, at @p where. */
 inline scan_options below(const path &where) noexcept
 {
     scan_options options;
@@ -195,11 +196,11 @@ inline scan_options below(const path &where) noexcept
     return options;
 }
 
-/** The entries of a scan, or the conflicts of a space, for one loop. */
+/** A single-pass range over the entries of a scan or the conflicts of a space. */
 class entries : public detail::range_end
 {
   public:
-    /** meshsync_scan_open() */
+    /** Scans a collection; see meshsync_scan_open(). */
     entries(meshsync_snapshot *snapshot, std::string_view collection, const scan_options &options)
         : depth_(options.below.size()), deep_(options.deep)
     {
@@ -214,7 +215,7 @@ class entries : public detail::range_end
         raw.deep = options.deep ? 1 : 0;
         open(meshsync_scan_open(snapshot, detail::name(collection), &raw, &opened_, &error_));
     }
-    /** meshsync_conflicts_open() */
+    /** Scans all conflicts; see meshsync_conflicts_open(). */
     explicit entries(meshsync_snapshot *snapshot) : deep_(true)
     {
         open(meshsync_conflicts_open(snapshot, &opened_, &error_));
@@ -223,7 +224,7 @@ class entries : public detail::range_end
     detail::iterator<entries> begin() { return detail::iterator<entries>(this); }
     detail::iterator<entries> end() noexcept { return {}; }
 
-    /* For the iterator. */
+    /* Advances to the next entry. Used by the iterator. */
     bool step()
     {
         meshsync_entry entry{};
@@ -234,7 +235,7 @@ class entries : public detail::range_end
         where_ = path();
         std::uint8_t *at = parts_.data();
         std::size_t len = 0;
-        /* A scan that is not deep shows one part below the path that it was given. */
+        /* A scan that is not deep returns only one part beyond the path `below`. */
         while ((deep_ || where_.size() <= depth_) &&
                meshsync_entry_part(entry.key, static_cast<std::uint32_t>(where_.size()), at,
                                    &len) == MESHSYNC_OK) {
@@ -259,16 +260,16 @@ class entries : public detail::range_end
     bool deep_;
     item item_;
     path where_;
-    /* Room for the last part behind all others. */
+    /* The decoded parts. meshsync_entry_part() needs a full-size buffer after the earlier parts. */
     std::array<std::uint8_t, 2 * MESHSYNC_PATH_BYTES_MAX> parts_;
 };
 
-/** A pinned state of a space: meshsync_snapshot_open(). */
+/** A consistent, read-only view of a space; see meshsync_snapshot_open(). */
 class snapshot
 {
   public:
     explicit snapshot(meshsync_snapshot *raw) noexcept : raw_(raw) {}
-    /** One that the transaction owns: meshsync_txn_snapshot(). */
+    /** Wraps a snapshot that a transaction owns; see meshsync_txn_snapshot(). */
     snapshot(meshsync_snapshot *raw, const meshsync_txn *) noexcept : raw_(raw, {true}) {}
 
     result<entry> get(std::string_view collection, const path &where)
@@ -278,7 +279,7 @@ class snapshot
             return meshsync_get(raw(), detail::name(collection), &at, out, error);
         });
     }
-    /** Whether the set at @p key has @p element. */
+    /** Checks whether the set at @p key contains @p element. */
     result<bool> contains(std::string_view collection, std::string_view key,
                           std::string_view element)
     {
@@ -294,9 +295,9 @@ class snapshot
     {
         return entries(raw(), collection, options);
     }
-    /** All places with more than one value. */
+    /** Returns a range over all paths that hold several concurrent values. */
     entries conflicts() & { return entries(raw()); }
-    /** The concurrent values of what was read last, by get() or a step of a range. */
+    /** Returns the concurrent values of the entry that get() or a range returned last. */
     result<std::vector<meshsync_sibling>> siblings()
     {
         return detail::all<meshsync_sibling>([&](std::uint32_t i) {
@@ -304,18 +305,18 @@ class snapshot
                 [&](auto *out, auto *error) { return meshsync_sibling_at(raw(), i, out, error); });
         });
     }
-    /** Version and digest of what this snapshot shows. */
+    /** Returns the version and digest of this snapshot. */
     result<meshsync_snapshot_info> info()
     {
         return detail::give_sized<meshsync_snapshot_info>(
             [&](auto *out, auto *error) { return meshsync_snapshot_get_info(raw(), out, error); });
     }
-    /** Shows the newest state from now on; what was read before is no longer valid. */
+    /** Advances to the current state. Treat the results of earlier reads as invalid afterwards. */
     result<void> renew()
     {
         return detail::done([&](auto *error) { return meshsync_snapshot_renew(raw(), error); });
     }
-    /** Where the changes begin that this snapshot does not show, for after(). */
+    /** Returns the feed position just after this snapshot, for use with after(). */
     result<meshsync_cursor> cursor()
     {
         return detail::give<meshsync_cursor>(

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file sim.h
- * @brief A whole mesh in one thread: virtual time, network, clocks and stores, from one seed.
+ * @brief A deterministic simulator that runs a whole mesh in one thread, with virtual time and
+ *     fault injection.
  *
- * Use a simulation to test this library and programs that use it. The simulated nodes run the same
- * code as real nodes; only sockets, disks and clocks are virtual. The same seed and the same calls
- * give the same run, byte for byte: compare meshsync_sim_trace(). Link with libmeshsync-sim.
+ * Use the simulator to test this library and programs built on it. Simulated nodes run the same
+ * code as real nodes. Only their sockets, disks and clocks are virtual. The same seed and the same
+ * calls reproduce a run byte for byte, which meshsync_sim_trace() can confirm. Link with
+ * libmeshsync-sim.
  *
- * Threads: only one thread at a time may use a simulation ("the one" below). A simulation starts no
- * threads, and no call blocks.
+ * Threads: only one thread at a time may use a simulation. The function comments abbreviate this
+ * rule as "Exclusive". A simulation starts no threads, and no call blocks.
  */
 #ifndef MESHSYNC_SIM_H
 #define MESHSYNC_SIM_H
@@ -19,41 +21,51 @@
 
 MESHSYNC_BEGIN_DECLS
 
-/** Most nodes of one simulation, clones included. */
+/** Maximum number of nodes in a simulation, including clones. */
 #define MESHSYNC_SIM_NODES_MAX 1024
-/** Most spaces of one simulation. */
+/** Maximum number of spaces in a simulation. */
 #define MESHSYNC_SIM_SPACES_MAX 8
 
-/** A simulated mesh. Its nodes share one or more spaces (meshsync_sim_space_select()). */
+/** A simulated mesh. Its nodes share one or more spaces; see meshsync_sim_space_select(). */
 typedef struct meshsync_sim meshsync_sim;
-/** A transaction being built for a node of a simulation. */
+/** An open transaction on a simulated node. */
 typedef struct meshsync_sim_txn meshsync_sim_txn;
 
-/** Options of a simulation. Begin with meshsync_sim_options_init(). */
+/** The options of a simulation. Initialize the struct with meshsync_sim_options_init(). */
 typedef struct meshsync_sim_options {
-    size_t size;                 /**< Set by meshsync_sim_options_init(), never by hand. */
+    size_t size;                 /**< Set by meshsync_sim_options_init(). Do not change it. */
     uint64_t seed;               /**< Seed of all random choices. Default 1. */
     uint64_t nodes_count;        /**< Number of nodes, 1 to MESHSYNC_SIM_NODES_MAX. Default 3. */
-    uint64_t latency_us_min;     /**< Shortest latency of a link, one way. Default 100. */
-    uint64_t latency_us_max;     /**< Longest latency of a link, one way. Default 20000. */
-    uint64_t commit_us_max;      /**< Longest time of a store's commit. Default 5000. */
-    uint64_t unix_ms;            /**< Wall clock of all nodes at the start. */
+    uint64_t latency_us_min;     /**< Minimum one-way latency of a link, in microseconds. Default
+                                      100. */
+    uint64_t latency_us_max;     /**< Maximum one-way latency of a link, in microseconds. Default
+                                      20000. */
+    uint64_t commit_us_max;      /**< Maximum duration of a store commit, in microseconds. Default
+                                      5000. */
+    uint64_t unix_ms;            /**< Initial wall clock time of all nodes, in Unix milliseconds.
+                                      Default 1700000000000. */
     uint64_t clock_ahead_ms_max; /**< Like meshsync_options.clock_ahead_ms_max. Default 60000. */
-    meshsync_log_fn log;         /**< Receives log messages; component is "node N". May be NULL. */
+    meshsync_log_fn log;         /**< Log callback, or NULL. The component is "node N". */
     void *log_user;              /**< First argument of log. */
     uint64_t keepalive_ms;       /**< Like meshsync_options.keepalive_ms. Default 2000. */
 } meshsync_sim_options;
 
-/** Fill in the defaults; size is sizeof(meshsync_sim_options). @threads Any. @since 0.1 */
+/**
+ * Set all options to their defaults. @p size must be sizeof(meshsync_sim_options).
+ *
+ * @threads Any.
+ * @since 0.1
+ */
 MESHSYNC_API void meshsync_sim_options_init(meshsync_sim_options *options, size_t size);
 
 /**
- * Create a simulation. Its nodes run, have empty stores, and do not know each other.
+ * Create a simulation. Its nodes are running, have empty stores, and do not know each other yet.
  *
- * @param[out] sim  Release with meshsync_sim_free(); NULL on failure.
+ * @param[out] sim  Receives the simulation, or NULL on failure. Release it with
+ *                  meshsync_sim_free().
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID    An option is out of range; @p error names it.
+ * @retval MESHSYNC_E_INVALID  An option is out of range. @p error names the option.
  * @retval MESHSYNC_E_NO_MEMORY
  * @threads Any.
  * @since 0.1
@@ -62,9 +74,10 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_sim_new(const meshsync_sim_options *options, meshsync_sim **sim, meshsync_error *error);
 
 /**
- * Release a simulation. NULL is allowed. The callbacks of unfinished commits are not called.
+ * Free a simulation. The callbacks of unfinished commits are not called. Passing NULL is a harmless
+ * no-op.
  *
- * @threads The one.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API void meshsync_sim_free(meshsync_sim *sim);
@@ -72,135 +85,145 @@ MESHSYNC_API void meshsync_sim_free(meshsync_sim *sim);
 /* --- time --------------------------------------------------------------------------------- */
 
 /**
- * Run the next event: one packet, one timer or one commit.
+ * Run the next event, such as one packet, one timer or one commit.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_END       No event is left.
- * @retval MESHSYNC_E_INTERNAL  A node has a bug and failed; the simulation cannot continue.
- * @threads The one.
+ * @retval MESHSYNC_E_INTERNAL  A node failed because of a bug, and the simulation cannot continue.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_step(meshsync_sim *sim);
 
-/** Run all events of the next ms milliseconds of virtual time. @threads The one. @since 0.1 */
+/**
+ * Advance virtual time by @p ms milliseconds, running all events.
+ *
+ * @threads Exclusive.
+ * @since 0.1
+ */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_run_for(meshsync_sim *sim,
                                                                      uint64_t ms);
 
-/** Virtual microseconds since the simulation began. @threads The one. @since 0.1 */
+/** Return the virtual time since the start, in microseconds. @threads Exclusive. @since 0.1 */
 MESHSYNC_API uint64_t meshsync_sim_now_us(const meshsync_sim *sim);
 
-/** Get a hash of all events so far. @threads The one. @since 0.1 */
+/** Get a hash of all events so far. @threads Exclusive. @since 0.1 */
 MESHSYNC_API void meshsync_sim_trace(meshsync_sim *sim, uint8_t hash[MESHSYNC_DIGEST_BYTES]);
 
-/** Draw a number below bound, for random choices of a test. @threads The one. @since 0.1 */
+/** Return a random number below @p bound, derived from the seed. @threads Exclusive. @since 0.1 */
 MESHSYNC_API uint64_t meshsync_sim_draw(meshsync_sim *sim, uint64_t bound);
 
-/* --- nodes and the space ------------------------------------------------------------------- */
+/* --- nodes and spaces ---------------------------------------------------------------------- */
 
-/** An ordered pair of nodes: the direction from one to the other. */
+/** An ordered pair of nodes, which identifies one direction of a link. */
 typedef struct meshsync_sim_pair {
-    uint32_t from; /**< Number of a node. */
-    uint32_t to;   /**< Number of another node. */
+    uint32_t from; /**< Number of the sending node. */
+    uint32_t to;   /**< Number of the receiving node. */
 } meshsync_sim_pair;
 
 /**
- * Get a node for the code of an application: put, get, scan, commit, queues and statistics work on
- * it as on any node, in virtual time.
+ * Get an ordinary meshsync_node handle for a simulated node, so that application code can run
+ * against it. Writes, reads, scans, queues and statistics work as on a real node, but in virtual
+ * time.
  *
- * Time stands still during a call: a commit returns when it is durable, and what takes longer needs
- * meshsync_sim_run_for(). Calls that wait, and calls for real peers, disks or threads, are
- * MESHSYNC_E_UNSUPPORTED and name what to use. When the simulated process ends
- * (meshsync_sim_crash()), all handles of the node are closed; after the restart get a new one.
+ * Virtual time does not advance during a call. A commit returns when it is durable, and anything
+ * that takes longer, such as replication, needs meshsync_sim_run_for(). Calls that wait, or that
+ * need real peers, disks or threads, fail with MESHSYNC_E_UNSUPPORTED, and the error message names
+ * the function to use instead. When the simulated process exits (see meshsync_sim_crash()), all
+ * handles of the node are closed. Get a new handle after the restart.
  *
- * @param[in]  node  Number of the node. Its first space has the name "sim".
- * @param[out] out   The same node at each call. Owned by the simulation; meshsync_node_close() is
- *                   allowed, and leaves the simulated node as it is.
+ * @param[in]  node  The number of the node. Its first space is named "sim".
+ * @param[out] out   Receives the handle, which is the same on every call. The simulation owns the
+ *                   handle. Closing it with meshsync_node_close() is allowed and does not affect
+ *                   the simulated node.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  There is no such node.
- * @retval MESHSYNC_E_STATE    It is down.
+ * @retval MESHSYNC_E_INVALID  The node does not exist.
+ * @retval MESHSYNC_E_STATE    The node is down.
  * @retval MESHSYNC_E_NO_MEMORY
- * @threads The one, also for all calls on the node.
+ * @threads Exclusive. This also applies to all calls on the returned node.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_node(meshsync_sim *sim, uint32_t node,
                                                                   meshsync_node **out,
                                                                   meshsync_error *error);
-/** Number of nodes. Nodes are numbered from 0. @threads The one. @since 0.1 */
+/** Return the number of nodes, which are numbered from 0. @threads Exclusive. @since 0.1 */
 MESHSYNC_API uint32_t meshsync_sim_nodes_count(const meshsync_sim *sim);
 
-/** 1 if a node is running, else 0. @threads The one. @since 0.1 */
+/** Return 1 if a node is running, otherwise 0. @threads Exclusive. @since 0.1 */
 MESHSYNC_API int32_t meshsync_sim_node_is_up(const meshsync_sim *sim, uint32_t node);
 
-/** Get a node's id. @threads The one. @since 0.1 */
+/** Get a node's id. @threads Exclusive. @since 0.1 */
 MESHSYNC_API meshsync_status meshsync_sim_node_id(const meshsync_sim *sim, uint32_t node,
                                                   uint8_t id[MESHSYNC_NODE_ID_BYTES]);
 
 /**
- * Let a node dial another node from now on, also after restarts.
+ * Make node pair.from dial node pair.to. The setting survives restarts.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  No such node.
- * @threads The one.
+ * @retval MESHSYNC_E_INVALID  A node does not exist, or both nodes are the same.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_dial(meshsync_sim *sim,
                                                                   meshsync_sim_pair pair);
 
 /**
- * Let a node look for others on the local network, like meshsync_node_lan(), also after restarts.
- * All such nodes are on one network. A beacon passes wherever a connection would.
+ * Enable local network discovery on a node, like meshsync_node_lan(). The setting survives
+ * restarts. All such nodes are on one network, and a beacon is delivered unless the link is
+ * partitioned.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  No such node.
- * @threads The one.
+ * @retval MESHSYNC_E_INVALID  The node does not exist.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_lan(meshsync_sim *sim, uint32_t node);
 
 /**
- * Add a node. It runs, has an empty store, and no other node knows it.
+ * Add a node. It is running, has an empty store, and is unknown to the other nodes.
  *
- * @param[out] node  Its number.
+ * @param[out] node  Receives the number of the new node.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_LIMIT  MESHSYNC_SIM_NODES_MAX are there.
- * @threads The one.
+ * @retval MESHSYNC_E_LIMIT  The simulation already has MESHSYNC_SIM_NODES_MAX nodes.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_node_add(meshsync_sim *sim,
                                                                       uint32_t *node,
                                                                       meshsync_error *error);
 /**
- * Remove a node for ever. It ends without notice to its peers and never starts again.
+ * Remove a node permanently. It stops without notifying its peers and never starts again.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  No such node.
- * @threads The one.
+ * @retval MESHSYNC_E_INVALID  The node does not exist.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_retire(meshsync_sim *sim,
                                                                     uint32_t node);
 /**
- * Choose the space that all other functions use: 0 (the default) up to MESHSYNC_SIM_SPACES_MAX - 1.
- * Only meshsync_sim_converged() and meshsync_sim_settle() always check all spaces. A new space
- * begins with meshsync_sim_space_create(); then each node joins it.
+ * Select the space on which the other functions operate: 0 (the default) to MESHSYNC_SIM_SPACES_MAX
+ * - 1. Only meshsync_sim_converged() and meshsync_sim_settle() always check all spaces. To set up a
+ * new space, select it, call meshsync_sim_space_create() on one node, and make the other nodes
+ * join.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  Out of range.
- * @threads The one.
+ * @retval MESHSYNC_E_INVALID  @p space is out of range.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_space_select(meshsync_sim *sim,
                                                                           uint32_t space);
-/** 1 if a node is in the chosen space, else 0. @threads The one. @since 0.1 */
+/** Return 1 if a node is in the selected space, otherwise 0. @threads Exclusive. @since 0.1 */
 MESHSYNC_API int32_t meshsync_sim_space_has(const meshsync_sim *sim, uint32_t node);
 /**
- * Let a node leave the space and erase its data.
+ * Make a node leave the selected space and delete its copy of the data.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_STATE  The node is down or not in the space.
- * @threads The one. Commits at once.
+ * @threads Exclusive. Commits immediately.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_space_leave(meshsync_sim *sim,
@@ -208,12 +231,12 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_space_leave(meshsyn
                                                                          meshsync_error *error);
 
 /**
- * Create the space at a node. It has version 1, so that nodes which play earlier versions can take
- * part; meshsync_space_upgrade() raises it.
+ * Create the selected space on a node. The space has version 1, so that nodes that emulate earlier
+ * releases can join. Use meshsync_space_upgrade() to get version 2.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_STATE  There is one.
- * @threads The one. Commits at once.
+ * @retval MESHSYNC_E_STATE  The space already exists, or the node is down.
+ * @threads Exclusive. Commits immediately.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_space_create(meshsync_sim *sim,
@@ -221,36 +244,36 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_space_create(meshsy
                                                                           meshsync_error *error);
 
 /**
- * Let a node join the space with a ticket from the founder. Needed again after the node lost its
- * disk.
+ * Make a node join the selected space with the founder's ticket. A node that has lost its disk must
+ * join again.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_EXISTS  The node has the space already.
- * @retval MESHSYNC_E_STATE   There is no space, or the node is down.
- * @threads The one. Commits at once.
+ * @retval MESHSYNC_E_EXISTS  The node already has the space.
+ * @retval MESHSYNC_E_STATE   The space does not exist, or the node is down.
+ * @threads Exclusive. Commits immediately.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_space_join(meshsync_sim *sim,
                                                                         uint32_t node,
                                                                         meshsync_error *error);
 
-/** A collection of a simulation. */
+/** The definition of a collection in a simulation. */
 typedef struct meshsync_sim_collection {
-    const char *name; /**< Zero-terminated. */
+    const char *name; /**< The name, zero-terminated. */
     int32_t type;     /**< enum meshsync_collection_type. */
     int32_t view;     /**< enum meshsync_view, except CUSTOM. */
 } meshsync_sim_collection;
 
-/** Create a collection at a node. @threads The one. Commits at once. @since 0.1 */
+/** Create a collection on a node. @threads Exclusive. Commits immediately. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_sim_collection_create(meshsync_sim *sim, uint32_t node,
                                const meshsync_sim_collection *collection, meshsync_error *error);
 
 /**
- * Create a collection with a priority, or change the priority of an existing one, like
+ * Create a collection with a priority, or change the priority of an existing collection, like
  * meshsync_collection_set_priority().
  *
- * @threads The one. Commits at once.
+ * @threads Exclusive. Commits immediately.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_collection_prioritize(
@@ -258,12 +281,13 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_collection_prioriti
     meshsync_priority priority, meshsync_error *error);
 
 /**
- * Set up a mesh in one call. Node 0 creates the space and the collections, the other nodes join,
- * each node dials all nodes with lower numbers, and time runs until all nodes hold the same data.
+ * Set up a mesh in one call. Node 0 creates the space and the collections, and the other nodes
+ * join. Each node dials all nodes with lower numbers. Virtual time then advances until all nodes
+ * have converged.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_TIMEOUT  The nodes did not converge; @p error says which node lacks what.
- * @threads The one.
+ * @retval MESHSYNC_E_TIMEOUT  The nodes did not converge. @p error names two nodes that differ.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
@@ -273,92 +297,98 @@ meshsync_sim_begin(meshsync_sim *sim, const meshsync_sim_collection *collections
 /* --- writing and reading ------------------------------------------------------------------- */
 
 /**
- * Begin a transaction at a node.
+ * Begin a transaction on a node.
  *
- * @param[out] txn  End it with meshsync_sim_txn_commit() or meshsync_sim_txn_abort().
+ * @param[out] txn  Receives the transaction. End it with meshsync_sim_txn_commit() or
+ *                  meshsync_sim_txn_abort().
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_STATE  The node is down or not in the space.
- * @threads The one.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_txn_begin(meshsync_sim *sim,
                                                                        uint32_t node,
                                                                        meshsync_sim_txn **txn);
-/** Like meshsync_txn_put(), but errors appear at the commit. @threads The one. @since 0.1 */
+/**
+ * Like meshsync_txn_put(), but most errors are reported by the commit.
+ *
+ * @threads Exclusive.
+ * @since 0.1
+ */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_sim_txn_put(meshsync_sim_txn *txn, const char *collection, const meshsync_path *path,
                      const meshsync_value *value, const meshsync_condition *condition);
-/** Like meshsync_txn_delete(). @threads The one. @since 0.1 */
+/** Like meshsync_txn_delete(). @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_sim_txn_delete(meshsync_sim_txn *txn, const char *collection, const meshsync_path *path,
                         const meshsync_condition *condition);
-/** Like meshsync_txn_add(). @threads The one. @since 0.1 */
+/** Like meshsync_txn_add(). @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_txn_add(meshsync_sim_txn *txn,
                                                                      const char *collection,
                                                                      const meshsync_path *path,
                                                                      int64_t delta);
-/** Like meshsync_txn_set_add(); the path is key, element. @threads The one. @since 0.1 */
+/** Like meshsync_txn_set_add(). The path is {key, element}. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_txn_set_add(meshsync_sim_txn *txn,
                                                                          const char *collection,
                                                                          const meshsync_path *path);
-/** Like meshsync_txn_set_remove(); the path is key, element. @threads The one. @since 0.1 */
+/** Like meshsync_txn_set_remove(). The path is {key, element}. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_txn_set_remove(
     meshsync_sim_txn *txn, const char *collection, const meshsync_path *path);
-/** Like meshsync_txn_touch(). @threads The one. @since 0.1 */
+/** Like meshsync_txn_touch(). @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_txn_touch(meshsync_sim_txn *txn,
                                                                        const char *collection,
                                                                        const meshsync_path *path);
 
-/** Whether a commit may share a change with other waiting commits. */
+/** Whether a commit may be grouped into one change with other pending commits. */
 typedef enum meshsync_sim_grouping {
     MESHSYNC_SIM_PLAIN = 0,   /**< The commit may share a change with others. */
-    MESHSYNC_SIM_EXPLICIT = 1 /**< The commit gets a change of its own. */
+    MESHSYNC_SIM_EXPLICIT = 1 /**< The commit gets its own change. */
 } meshsync_sim_grouping;
 
 /**
- * Receives the result of a commit, once the commit is durable at its node or has failed.
- * MESHSYNC_E_CANCELLED: the node crashed first, and the outcome is unknown. token is valid only
- * during the call. The function may call the simulation, except meshsync_sim_free(),
+ * Receives the result of a commit when the commit is durable on its node or has failed. The status
+ * MESHSYNC_E_CANCELLED means that the node crashed first and the outcome is unknown. token is valid
+ * only during the call. The callback may call any simulator function except meshsync_sim_free(),
  * meshsync_sim_step() and meshsync_sim_run_for().
  */
 typedef void (*meshsync_sim_commit_fn)(void *user, meshsync_status status,
                                        const meshsync_token *token);
 
 /**
- * Pass a transaction to its node's writer. The result comes when virtual time runs on. The
- * transaction ends, whatever this call returns.
+ * Submit a transaction to its node's writer. The commit completes as virtual time advances. The
+ * transaction ends whether or not this call succeeds.
  *
- * @param[in] callback  May be NULL. Called exactly once if this call returns MESHSYNC_OK.
+ * @param[in] callback  Called exactly once if this call returns MESHSYNC_OK. May be NULL.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_STATE  The node went down after the transaction began.
- * @threads The one.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_sim_txn_commit(meshsync_sim_txn *txn, meshsync_sim_grouping grouping,
                         meshsync_sim_commit_fn callback, void *user);
-/** Drop a transaction. NULL is allowed. @threads The one. @since 0.1 */
+/** Discard a transaction. NULL is a no-op. @threads Exclusive. @since 0.1 */
 MESHSYNC_API void meshsync_sim_txn_abort(meshsync_sim_txn *txn);
 
-/** Pass one put with a string key to the writer. @threads The one. @since 0.1 */
+/** Submit one put with a string key to a node's writer. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_put(meshsync_sim *sim, uint32_t node,
                                                                  const char *collection,
                                                                  const char *key,
                                                                  const meshsync_value *value);
-/** Pass one addition to a counter to the writer. @threads The one. @since 0.1 */
+/** Submit one counter increment to a node's writer. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_incr(meshsync_sim *sim, uint32_t node,
                                                                   const char *collection,
                                                                   const char *key, int64_t delta);
 
 /**
- * Read a path at a node. The pointers of the entry are valid until the next call on the simulation.
+ * Read a path on a node. The entry's pointers are valid until the next call on the simulation.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND
- * @retval MESHSYNC_E_STATE      The node is down or not in the space.
- * @threads The one.
+ * @retval MESHSYNC_E_STATE  The node is down or not in the space.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_get(meshsync_sim *sim, uint32_t node,
@@ -366,24 +396,25 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_get(meshsync_sim *s
                                                                  const meshsync_path *path,
                                                                  meshsync_entry *entry);
 /**
- * Get a sibling of the last read entry; MESHSYNC_E_END after the last.
+ * Get a sibling of the entry that was read last. Returns MESHSYNC_E_END if @p index is past the
+ * last sibling.
  *
- * @threads The one.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_sibling_at(meshsync_sim *sim,
                                                                         uint32_t index,
                                                                         meshsync_sibling *sibling);
-/** Check whether a set has an element. The path is key, element. @threads The one. @since 0.1 */
+/** Like meshsync_set_contains(). The path is {key, element}. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_contains(meshsync_sim *sim,
                                                                       uint32_t node,
                                                                       const char *collection,
                                                                       const meshsync_path *path);
-/** Get the digest of the space at a node, running or not. @threads The one. @since 0.1 */
+/** Get a node's digest of the space, even if the node is down. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_digest(meshsync_sim *sim,
                                                                     uint32_t node,
                                                                     meshsync_digest *digest);
-/** Like meshsync_space_verify(). @threads The one. @since 0.1 */
+/** Like meshsync_space_verify(). @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_verify(meshsync_sim *sim,
                                                                     uint32_t node,
                                                                     meshsync_verify_report *report,
@@ -391,103 +422,116 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_verify(meshsync_sim
 
 /* --- faults ------------------------------------------------------------------------------- */
 
-/** Properties of the direction from one node to another. Set size first; zeros are the defaults. */
+/** The properties of one direction of a link. A member that is 0 selects the default. */
 typedef struct meshsync_sim_link {
-    size_t size;             /**< sizeof, set by the caller. */
-    uint64_t latency_us_min; /**< 0: of the options. */
-    uint64_t latency_us_max; /**< 0: of the options. */
-    uint64_t bytes_per_s;    /**< 0: no limit. */
-    int32_t cut;             /**< 1: nothing passes; sent data waits, as with TCP. */
-    int32_t reserved;        /**< 0. */
-    uint64_t tail_permille;  /**< How many of a thousand packets are much later. */
-    uint64_t tail_us_max;    /**< Longest extra delay of these packets. */
+    size_t size;             /**< Set this to the sizeof of the struct. */
+    uint64_t latency_us_min; /**< Minimum latency in microseconds. The simulation's options give the
+                                  default. */
+    uint64_t latency_us_max; /**< Maximum latency in microseconds. The simulation's options give the
+                                  default. */
+    uint64_t bytes_per_s;    /**< Bandwidth in bytes per second, or 0 for no limit. */
+    int32_t cut;             /**< 1 to partition this direction. Sent data is delayed until the
+                                  partition heals, as with TCP. */
+    int32_t reserved;        /**< Must be 0. */
+    uint64_t tail_permille;  /**< Share of packets that get an extra delay (tail latency), in
+                                  thousandths. */
+    uint64_t tail_us_max;    /**< Maximum extra delay of those packets, in microseconds. */
 } meshsync_sim_link;
 
-/** Set the properties of one direction between two nodes. @threads The one. @since 0.1 */
+/** Set the properties of one direction of a link. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_sim_link_set(meshsync_sim *sim, meshsync_sim_pair pair, const meshsync_sim_link *link);
-/** Cut both directions between two nodes. @threads The one. @since 0.1 */
+/** Partition two nodes from each other in both directions. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_cut(meshsync_sim *sim,
                                                                  meshsync_sim_pair pair);
-/** Open both directions between two nodes again. @threads The one. @since 0.1 */
+/** Heal the partition between two nodes in both directions. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_heal(meshsync_sim *sim,
                                                                   meshsync_sim_pair pair);
-/** Break the connections between two nodes; both nodes notice. @threads The one. @since 0.1 */
+/** Reset the connections between two nodes. Both nodes notice. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_reset(meshsync_sim *sim,
                                                                    meshsync_sim_pair pair);
-/** Break the connections between two nodes; neither node notices. @threads The one. @since 0.1 */
+/**
+ * Break the connections between two nodes without either noticing.
+ *
+ * @threads Exclusive.
+ * @since 0.1
+ */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_half_open(meshsync_sim *sim,
                                                                        meshsync_sim_pair pair);
-/** Change one byte of the next data from one node to the other. @threads The one. @since 0.1 */
+/** Corrupt one byte of the next packet in one direction. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_corrupt(meshsync_sim *sim,
                                                                      meshsync_sim_pair pair);
 
-/** How a node ends. */
+/** How a node crashes. */
 typedef enum meshsync_sim_crash_kind {
-    MESHSYNC_SIM_KILL = 0,        /**< The process ends; its machine resets the connections. The
-                                       peers notice. */
-    MESHSYNC_SIM_POWER = 1,       /**< The machine loses power; the peers do not notice. */
-    MESHSYNC_SIM_KILL_BEFORE = 2, /**< Like KILL, in place of the next commit; queued commits are
+    MESHSYNC_SIM_KILL = 0,        /**< The process is killed. Its machine resets the connections, so
+                                       the peers notice. */
+    MESHSYNC_SIM_POWER = 1,       /**< The machine loses power. The peers are not notified. */
+    MESHSYNC_SIM_KILL_BEFORE = 2, /**< Like KILL, just before the next commit. Queued commits are
                                        lost too. */
     MESHSYNC_SIM_KILL_AFTER = 3   /**< Like KILL, after the next commit is durable but before its
-                                       result is told. */
+                                       result is reported. */
 } meshsync_sim_crash_kind;
 
 /**
- * Crash a node, now or at its next commit. Uncommitted data is lost.
+ * Crash a node, either now or at its next commit. Uncommitted data is lost.
  *
- * @threads The one.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_crash(meshsync_sim *sim, uint32_t node,
                                                                    meshsync_sim_crash_kind kind);
 /**
- * Kill a node at one of the next actions of its store: a put, a removal or a commit.
+ * Schedule a node to be killed at a future store operation. Each put, delete and commit counts as
+ * one operation.
  *
- * @param[in] actions  Which action: 1 is the next one. 0 cancels the plan.
+ * @param[in] actions  The number of the operation, where 1 is the next. 0 cancels a scheduled
+ *                     crash.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_STATE    It is down.
- * @retval MESHSYNC_E_INVALID  No such node.
- * @threads The one.
+ * @retval MESHSYNC_E_STATE    The node is down.
+ * @retval MESHSYNC_E_INVALID  The node does not exist.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_crash_at(meshsync_sim *sim,
                                                                       uint32_t node,
                                                                       uint64_t actions);
-/** Start a node that is down. @threads The one. @since 0.1 */
+/** Start a node that is down. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_restart(meshsync_sim *sim,
                                                                      uint32_t node,
                                                                      meshsync_error *error);
 
-/** Fault of a node's store. */
+/** A fault to inject into a node's store. */
 typedef enum meshsync_sim_store_kind {
-    MESHSYNC_SIM_STORE_GOOD = 0, /**< Nothing. */
+    MESHSYNC_SIM_STORE_GOOD = 0, /**< No fault. */
     MESHSYNC_SIM_STORE_FULL = 1, /**< The store is full. */
     MESHSYNC_SIM_STORE_IO = 2    /**< Commits fail and change nothing. */
 } meshsync_sim_store_kind;
 
-/** Set the fault of a node's store. @threads The one. @since 0.1 */
+/** Inject a fault into a node's store, or clear it. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_sim_store_set(meshsync_sim *sim, uint32_t node, meshsync_sim_store_kind kind);
 
 /**
- * Set the longest time of a node's commits, in us; 0: as in the options.
+ * Set the maximum duration of a node's commits, in microseconds. 0 restores the value from the
+ * simulation's options.
  *
- * @threads The one.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_store_slow(meshsync_sim *sim,
                                                                         uint32_t node,
                                                                         uint64_t commit_us_max);
 /**
- * Limit the memory of a node's two state machines to what they use now plus more_bytes.
+ * Limit the memory of a node's replica and mesh state machines to their current use plus
+ * @p more_bytes.
  *
- * @param[in] more_bytes  UINT64_MAX: no limit.
+ * @param[in] more_bytes  The additional bytes allowed, or UINT64_MAX for no limit.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  No such node.
- * @threads The one.
+ * @retval MESHSYNC_E_INVALID  The node does not exist.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_memory_set(meshsync_sim *sim,
@@ -495,46 +539,48 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_memory_set(meshsync
                                                                         uint64_t more_bytes);
 
 /**
- * Make a node's links metered, like meshsync_node_meter(), also after restarts, and sync the node
- * once, like meshsync_node_sync(). meshsync_sim_settle() makes all links free again.
+ * Set whether a node's links are metered, like meshsync_node_meter(), and optionally start one sync
+ * round, like meshsync_node_sync(). The setting survives restarts. meshsync_sim_settle() turns
+ * metering off on all nodes.
  *
- * @param[in] round_bytes  0: no sync.
+ * @param[in] round_bytes  The byte limit of the sync round, or 0 for no round.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  No such node.
- * @threads The one.
+ * @retval MESHSYNC_E_INVALID  The node does not exist.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_meter(meshsync_sim *sim, uint32_t node,
                                                                    meshsync_metered metered,
                                                                    uint64_t round_bytes);
 
-/** The protocol that a node claims to speak. Set size first. */
+/** Overrides the protocol that a node offers, to emulate an earlier or later release. */
 typedef struct meshsync_sim_protocol {
-    size_t size;          /**< sizeof, set by the caller. */
-    uint64_t version_min; /**< 0: as it is. */
-    uint64_t version_max; /**< 0: as it is. */
+    size_t size;          /**< Set this to the sizeof of the struct. */
+    uint64_t version_min; /**< Lowest protocol version to offer, or 0 for the real one. */
+    uint64_t version_max; /**< Highest protocol version to offer, or 0 for the real one. */
     uint64_t features;    /**< Feature bits that the node offers in addition to its real ones. */
-    uint64_t unknown;     /**< 1: the node sends message types and elements that only later versions
+    uint64_t unknown;     /**< 1 to send message types and elements that only later releases
                                know. */
-    uint64_t lacks;       /**< Feature bits that the node does not know, like an earlier version. */
+    uint64_t lacks;       /**< Feature bits that the node pretends not to know, like an earlier
+                               release. */
 } meshsync_sim_protocol;
 
-/** Set the protocol that a node speaks from its next start on. @threads The one. @since 0.1 */
+/** Set the protocol that a node offers from its next start. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_sim_protocol_set(meshsync_sim *sim, uint32_t node, const meshsync_sim_protocol *protocol);
 
-/** What a node keeps when it loses its disk. */
+/** Whether a node keeps its identity key when it loses its disk. */
 typedef enum meshsync_sim_disk_kind {
-    MESHSYNC_SIM_KEY_KEPT = 0, /**< The identity key: the same device returns without its data. */
-    MESHSYNC_SIM_KEY_LOST = 1  /**< Nothing: the node is a new device. */
+    MESHSYNC_SIM_KEY_KEPT = 0, /**< The key is kept, so the same device returns without its data. */
+    MESHSYNC_SIM_KEY_LOST = 1  /**< The key is lost, so the node becomes a new device. */
 } meshsync_sim_disk_kind;
 
 /**
  * Replace the disk of a node with an empty one and restart the node. The node must join its spaces
  * again.
  *
- * @threads The one.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_disk_lose(meshsync_sim *sim,
@@ -542,124 +588,132 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_disk_lose(meshsync_
                                                                        meshsync_sim_disk_kind kind,
                                                                        meshsync_error *error);
 /**
- * Back up the durable data of a node. This replaces the node's earlier backup.
+ * Back up the durable data of a node, replacing the node's previous backup.
  *
- * @threads The one.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_backup(meshsync_sim *sim,
                                                                     uint32_t node);
 /**
- * Restart a node from its backup; MESHSYNC_E_NOT_FOUND if there is none.
+ * Restart a node from its backup. Returns MESHSYNC_E_NOT_FOUND if it has no backup.
  *
- * @threads The one.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_restore(meshsync_sim *sim,
                                                                      uint32_t node,
                                                                      meshsync_error *error);
 /**
- * Start a second node on a copy of a node's folder: the same device runs twice.
+ * Start a second node on a copy of a node's folder, so that two nodes run with the same identity.
  *
- * @param[out] clone  Number of the new node.
+ * @param[out] clone  Receives the number of the new node.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_LIMIT  MESHSYNC_SIM_NODES_MAX are there.
- * @threads The one.
+ * @retval MESHSYNC_E_LIMIT  The simulation already has MESHSYNC_SIM_NODES_MAX nodes.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_clone(meshsync_sim *sim, uint32_t node,
                                                                    uint32_t *clone,
                                                                    meshsync_error *error);
 
-/** Move a node's wall clock by ms, forward or back. @threads The one. @since 0.1 */
+/** Step a node's wall clock by @p ms, which may be negative. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_clock_jump(meshsync_sim *sim,
                                                                         uint32_t node, int64_t ms);
 /**
- * Let a node's wall clock run ppm millionths too fast from now on; below 0: too slow.
+ * Make a node's wall clock run fast by @p ppm parts per million from now on. A negative value makes
+ * it run slow.
  *
- * @threads The one.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_clock_drift(meshsync_sim *sim,
                                                                          uint32_t node,
                                                                          int32_t ppm);
-/** How far a node's wall clock is ahead of true time, in ms. @threads The one. @since 0.1 */
+/**
+ * Return how far a node's wall clock is ahead of true time, in ms.
+ *
+ * @threads Exclusive.
+ * @since 0.1
+ */
 MESHSYNC_API int64_t meshsync_sim_clock_offset(const meshsync_sim *sim, uint32_t node);
 
-/* --- the end -------------------------------------------------------------------------------- */
+/* --- convergence ---------------------------------------------------------------------------- */
 
 /**
- * Check whether all running nodes of each space hold the same data.
+ * Check whether all running nodes of each space have the same data.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_STATE  Not yet; @p error names two nodes that differ.
- * @threads The one.
+ * @retval MESHSYNC_E_STATE  The nodes have not converged yet. @p error names two nodes that differ.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_converged(meshsync_sim *sim,
                                                                        meshsync_error *error);
 /**
- * End all faults and wait until the mesh converges: links, stores and clocks work again, crashed
- * nodes start, and time runs until all nodes hold the same data.
+ * Clear all faults and run until the mesh converges. This restores all links, stores and clocks,
+ * restarts crashed nodes, and advances virtual time until all nodes have the same data.
  *
- * @param[in] ms_max  Longest virtual time.
+ * @param[in] ms_max  The timeout, in milliseconds of virtual time.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_TIMEOUT  Some nodes still differ; @p error names them.
- * @threads The one.
+ * @retval MESHSYNC_E_TIMEOUT  The nodes did not converge. @p error names two nodes that differ.
+ * @threads Exclusive.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_settle(meshsync_sim *sim,
                                                                     uint64_t ms_max,
                                                                     meshsync_error *error);
 
-/** Counters of a simulation since it began. Set size first. */
+/** Counters of a simulation since its start. */
 typedef struct meshsync_sim_stats {
-    size_t size;              /**< sizeof, set by the caller. */
-    uint64_t events;          /**< Events that ran. */
-    uint64_t bytes;           /**< Bytes that the network carried. */
-    uint64_t connections;     /**< Connections made. */
-    uint64_t cuts;            /**< Directions cut. */
-    uint64_t resets;          /**< Connections broken so that both nodes noticed. */
-    uint64_t half_opens;      /**< Connections broken so that no node noticed. */
-    uint64_t corruptions;     /**< Bytes changed. */
-    uint64_t crashes;         /**< Nodes that crashed. */
-    uint64_t crashes_before;  /**< Crashes in place of a commit. */
-    uint64_t crashes_after;   /**< Crashes right after a commit. */
-    uint64_t powers;          /**< Crashes that the peers did not notice. */
-    uint64_t restarts;        /**< Nodes started again. */
+    size_t size;              /**< Set this to the sizeof of the struct. */
+    uint64_t events;          /**< Events executed. */
+    uint64_t bytes;           /**< Bytes delivered by the network. */
+    uint64_t connections;     /**< Connections established. */
+    uint64_t cuts;            /**< Link directions that were partitioned. */
+    uint64_t resets;          /**< Connections reset, which both nodes noticed. */
+    uint64_t half_opens;      /**< Connections broken without either node noticing. */
+    uint64_t corruptions;     /**< Bytes corrupted. */
+    uint64_t crashes;         /**< Node crashes. */
+    uint64_t crashes_before;  /**< Crashes just before a commit. */
+    uint64_t crashes_after;   /**< Crashes just after a commit. */
+    uint64_t powers;          /**< Power failures. */
+    uint64_t restarts;        /**< Node restarts. */
     uint64_t store_full;      /**< Batches that found the store full. */
     uint64_t store_io;        /**< Batches whose commit failed. */
     uint64_t disks_lost;      /**< Nodes that restarted on an empty disk. */
     uint64_t restores;        /**< Nodes that restarted from a backup. */
-    uint64_t clones;          /**< Nodes that got a clone. */
-    uint64_t clock_jumps;     /**< Wall clocks moved. */
+    uint64_t clones;          /**< Clones started. */
+    uint64_t clock_jumps;     /**< Wall clock steps. */
     uint64_t commits;         /**< Batches committed. */
-    uint64_t commits_refused; /**< Commits answered with an error. */
+    uint64_t commits_refused; /**< Commits that returned an error. */
     uint64_t commits_unknown; /**< Commits whose outcome is unknown. */
     uint64_t changes_in;      /**< Changes accepted from peers. */
-    uint64_t duplicates;      /**< Received changes that the node had already. */
-    uint64_t pending;         /**< Changes received before their causes. */
-    uint64_t rejected;        /**< Changes refused. */
-    uint64_t missing;         /**< Missing causes that nodes asked for. */
-    uint64_t held;            /**< Most changes held back at the same time because of their
-                                   stamps. */
+    uint64_t duplicates;      /**< Received changes that the node already had. */
+    uint64_t pending;         /**< Changes received before their dependencies. */
+    uint64_t rejected;        /**< Received changes that were rejected. */
+    uint64_t missing;         /**< Missing dependencies that nodes requested. */
+    uint64_t held;            /**< Largest sampled number of future-dated changes held back by one
+                                   node. meshsync_sim_get_stats() takes the samples. */
     uint64_t alarms;          /**< Alarms that nodes raised. */
-    uint64_t conflicts;       /**< Ops that left siblings. */
-    uint64_t crashes_at;      /**< Crashes in the middle of a transaction or a start. */
-    uint64_t memory_out;      /**< Steps without enough memory; the state machine restarted. */
-    uint64_t reordered;       /**< Packets that arrived after later packets of other connections. */
-    uint64_t tails;           /**< Packets that were much later than others. */
+    uint64_t conflicts;       /**< Always 0, because the simulator does not count conflicts. */
+    uint64_t crashes_at;      /**< Crashes in the middle of a store transaction or a start. */
+    uint64_t memory_out;      /**< Times that a state machine ran out of memory and restarted. */
+    uint64_t reordered;       /**< Packets that were overtaken by later packets of other
+                                   connections. */
+    uint64_t tails;           /**< Packets that got an extra delay. */
     uint64_t drifts;          /**< Wall clocks that began to drift. */
     uint64_t slow_commits;    /**< Batches committed by a slow store. */
     uint64_t nodes_added;     /**< Nodes added after the start. */
-    uint64_t nodes_retired;   /**< Nodes removed for ever. */
+    uint64_t nodes_retired;   /**< Nodes removed permanently. */
     uint64_t spaces_left;     /**< Times that a node left a space. */
-    uint64_t strangers;       /**< Starts of nodes with another protocol version. */
+    uint64_t strangers;       /**< Starts of nodes with a protocol set by
+                                   meshsync_sim_protocol_set(). */
 } meshsync_sim_stats;
 
-/** Get the statistics. @threads The one. @since 0.1 */
+/** Get the counters of a simulation. @threads Exclusive. @since 0.1 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_get_stats(meshsync_sim *sim,
                                                                        meshsync_sim_stats *stats);
 

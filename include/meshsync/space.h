@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file space.h
- * @brief Spaces and collections: create, find, invite, join, leave.
+ * @brief Creating, joining, leaving and verifying spaces, and defining their collections.
  *
- * Threads: any function here may be called from any thread. Functions that write block until the
- * data is on disk.
+ * Threads: the functions in this header may be called from any thread. Functions that write block
+ * until the data is durable.
  */
 #ifndef MESHSYNC_SPACE_H
 #define MESHSYNC_SPACE_H
@@ -13,45 +13,52 @@
 
 MESHSYNC_BEGIN_DECLS
 
-/** Longest text of a ticket, with its final zero. */
+/** Size of a buffer for the text of a ticket, including the terminating zero. */
 #define MESHSYNC_TICKET_TEXT_BYTES_MAX 4096
 
-/** Facts about a space. Set size first. */
+/** Information about a space. */
 typedef struct meshsync_space_info {
-    size_t size;                             /**< sizeof, set by the caller. */
-    uint8_t id[MESHSYNC_SPACE_ID_BYTES];     /**< The same at every node. */
-    uint8_t founder[MESHSYNC_NODE_ID_BYTES]; /**< Device that created the space. */
-    uint64_t changes;                        /**< Changes that this node holds. */
-    uint64_t entries;                        /**< Live dots: values, elements, and counters or
-                                                  (in version 1) their increments, and control
-                                                  records such as collections and tags. */
-    uint64_t tips;                           /**< Entries of the version vector. */
-    uint64_t heads;                          /**< Changes that no other change builds on. */
-    uint64_t members;                        /**< Admitted devices, including readers. */
-    int32_t joined;                          /**< 0: joined with a ticket; this node's member record
-                                                  does not exist yet. */
-    int32_t left;                            /**< 1: this node left the space and kept its data. */
-    char name[MESHSYNC_NAME_BYTES_MAX + 1];  /**< Name at this node, zero-terminated. */
-    uint8_t reserved[7];                     /**< 0. */
-    uint64_t clashes;                        /**< Collections with a clash; see meshsync_clash. */
-    uint64_t readable_ms;                    /**< Unix milliseconds from which on earlier versions
-                                                  can be read here; 0: all can. See compact.h. */
-    uint64_t space_version;                  /**< 1, or 2: with administrators. See access.h. */
+    size_t size;                             /**< Set this to the sizeof of the struct. */
+    uint8_t id[MESHSYNC_SPACE_ID_BYTES];     /**< The space id, which is the same on every node. */
+    uint8_t founder[MESHSYNC_NODE_ID_BYTES]; /**< The device that created the space. */
+    uint64_t changes;                        /**< Number of changes that this node has. */
+    uint64_t entries;                        /**< Number of live dots. These are values, set
+                                                  elements, counters (their increments in a version
+                                                  1 space), and control records such as collections
+                                                  and tags. */
+    uint64_t tips;                           /**< Number of entries in the version vector. */
+    uint64_t heads;                          /**< Number of changes on which no other change
+                                                  depends. */
+    uint64_t members;                        /**< Number of admitted devices, including readers. */
+    int32_t joined;                          /**< 0 while the node is joining with a ticket and has
+                                                  no member record yet, otherwise 1. */
+    int32_t left;                            /**< 1 if this node has left the space and kept its
+                                                  data. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];  /**< The local name, zero-terminated. */
+    uint8_t reserved[7];                     /**< Always 0. */
+    uint64_t clashes;                        /**< Number of collections with conflicting
+                                                  definitions; see meshsync_clash. */
+    uint64_t readable_ms;                    /**< Earliest time at which this node can read past
+                                                  versions, in Unix milliseconds, or 0 if all are
+                                                  readable. See compact.h. */
+    uint64_t space_version;                  /**< The space version: 1, or 2 for a space with
+                                                  administrators. See access.h. */
 } meshsync_space_info;
 
 /**
- * Create a space. Its name has 1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8. Other nodes may use
- * another name for the same space.
+ * Create a space. @p name must be 1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8. The name is local,
+ * so other nodes may use a different name for the same space.
  *
- * It has version 2, and this device is its administrator (access.h). It has no recovery key, so
- * nobody can take this device's place: meshsync_space_create_with() gives one, and also makes
- * spaces of version 1, which nodes of release 0.1 can join.
+ * The result is a version 2 space with this device as its administrator (see access.h). The space
+ * has no recovery key, so no other device can replace this one if it is lost. Use
+ * meshsync_space_create_with() to get a recovery key, or to create a version 1 space, which nodes
+ * of release 0.1 can join.
  *
- * @param[out] space  Owned by the node.
+ * @param[out] space  Receives the handle, which the node owns.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_EXISTS  Another space of this node has the name.
- * @retval MESHSYNC_E_CLOCK   As for meshsync_txn_commit().
+ * @retval MESHSYNC_E_EXISTS  This node already has a space with that name.
+ * @retval MESHSYNC_E_CLOCK   See meshsync_txn_commit().
  * @threads Any. Blocks on the disk.
  * @since 0.1
  */
@@ -74,8 +81,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_find(meshsync_nod
                                                                     meshsync_error *error);
 
 /**
- * Get a space by its index, from 0, in order of creation. Returns MESHSYNC_E_END after the last
- * space.
+ * Get a space by its zero-based index, in order of creation. Returns MESHSYNC_E_END if @p index is
+ * past the last space.
  *
  * @threads Any. Does not block.
  * @since 0.1
@@ -85,18 +92,19 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_at(meshsync_node 
                                                                   meshsync_space **space);
 
 /**
- * Get the name of a space at this node, zero-terminated, without reading the store.
+ * Get the local name of a space without reading the store.
  *
- * @return Valid until the node is closed. NULL for a handle that is not, or no longer, valid.
+ * @return A zero-terminated string that is valid until the node is closed, or NULL if the handle is
+ *     invalid.
  * @threads Any. Does not block.
  * @since 0.2
  */
 MESHSYNC_API const char *meshsync_space_name(const meshsync_space *space);
 
 /**
- * Get current facts about a space.
+ * Get current information about a space.
  *
- * @threads Any. Blocks on reading the store.
+ * @threads Any. Reads the store.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_get_info(meshsync_space *space,
@@ -104,12 +112,14 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_get_info(meshsync
                                                                         meshsync_error *error);
 
 /**
- * Create a ticket: everybody who has its text may join the space. The ticket contains the addresses
- * on which this node listens now, or listened last.
+ * Create a ticket. Anyone who has the ticket's text can join the space, so keep the text secret.
+ * The ticket contains the addresses on which this node is listening, or last listened. To limit the
+ * number of uses or the rights, use meshsync_invite_create().
  *
- * @param[in]  expires_ms  Unix milliseconds when the ticket expires; 0: never.
- * @param[out] text        The ticket, zero-terminated; the caller gives
- *                         MESHSYNC_TICKET_TEXT_BYTES_MAX bytes. Keep the text secret.
+ * @param[in]  expires_ms  The expiry time in Unix milliseconds, or 0 for a ticket that never
+ *                         expires.
+ * @param[out] text        A buffer of MESHSYNC_TICKET_TEXT_BYTES_MAX bytes that receives the
+ *                         zero-terminated ticket.
  *
  * @threads Any. Blocks on the disk.
  * @since 0.1
@@ -120,20 +130,23 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_invite(meshsync_s
                                                                       meshsync_error *error);
 
 /**
- * Join a space with a ticket. This works offline: data arrives once the node reaches an address of
- * the ticket, or any other member. The node may write at once; other nodes accept its changes when
- * they know the invitation. If the node is still joining and has been refused
- * (meshsync_space_refusal()), a different ticket replaces the earlier one.
+ * Join a space with a ticket.
  *
- * @param[in] name  Name at this node; NULL: the name in the ticket.
+ * Joining works offline. The data arrives once the node reaches an address in the ticket or any
+ * other member. The node may write immediately, and other nodes accept its changes once they have
+ * received the invitation record. If the node is still joining and has been refused (see
+ * meshsync_space_refusal()), joining with a different ticket replaces the earlier ticket.
+ *
+ * @param[in] name  The local name for the space, or NULL to use the name in the ticket.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID      The text is not a ticket, or the ticket has expired.
- * @retval MESHSYNC_E_UNSUPPORTED  A later version made the ticket.
- * @retval MESHSYNC_E_EXISTS       This node has the space, or another space of this name.
- * @retval MESHSYNC_E_REFUSED      This node has the space and has lost its membership, which a new
+ * @retval MESHSYNC_E_UNSUPPORTED  The ticket has the format of a later release.
+ * @retval MESHSYNC_E_EXISTS       This node already has the space, or has another space with that
+ *                                 name.
+ * @retval MESHSYNC_E_REFUSED      This node has the space but has lost its membership, which a new
  *                                 ticket cannot restore.
- * @retval MESHSYNC_E_CLOCK        As for meshsync_txn_commit().
+ * @retval MESHSYNC_E_CLOCK        See meshsync_txn_commit().
  * @threads Any. Blocks on the disk.
  * @since 0.1
  */
@@ -143,17 +156,20 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_join(meshsync_nod
                                                                     meshsync_space **space,
                                                                     meshsync_error *error);
 
-/** What happens to the data of a space that this node leaves. */
+/** Whether a node keeps its copy of a space when it leaves. */
 typedef enum meshsync_leave {
-    MESHSYNC_LEAVE_KEEP = 0, /**< Stop syncing; the data stays, and can still be written. */
-    MESHSYNC_LEAVE_ERASE = 1 /**< Stop syncing and delete the data of this node only. */
+    MESHSYNC_LEAVE_KEEP = 0, /**< Stop syncing. The local data stays and can still be written. */
+    MESHSYNC_LEAVE_ERASE = 1 /**< Stop syncing and delete the local data. Other nodes keep their
+                                  copies. */
 } meshsync_leave;
 
 /**
- * Leave a space. After joining again with a ticket, the node syncs the data that it kept and what
- * was written since. MESHSYNC_LEAVE_ERASE removes the space at once and makes its handle invalid.
- * Deleting its data takes a time that grows with the data; other writes continue meanwhile. If an
- * error or a crash interrupts this, the node deletes the rest later.
+ * Leave a space. If the node later joins again with a ticket, it syncs the data that it kept,
+ * including any writes made in between.
+ *
+ * MESHSYNC_LEAVE_ERASE removes the space immediately and invalidates its handle. The time needed to
+ * delete the data grows with its size, but other writes continue meanwhile. If an error or a crash
+ * interrupts the deletion, the node completes it later.
  *
  * @threads Any. Blocks on the disk.
  * @since 0.1
@@ -163,49 +179,52 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_leave(meshsync_sp
                                                                      meshsync_error *error);
 
 /**
- * How programs disagree on a collection. Two nodes that are not in touch may create the same
- * collection with different types. The type that was created first counts; data written under the
- * other type can still be read.
+ * Flags for conflicting definitions of a collection. Two nodes that are disconnected from each
+ * other can create the same collection with different types. The type that was created first wins.
+ * Data written under the other type can still be read.
  */
 typedef enum meshsync_clash {
     MESHSYNC_CLASH_REGISTER = 2, /**< The collection was also created as a register. */
-    MESHSYNC_CLASH_COUNTER = 4,  /**< Also created as a counter. */
-    MESHSYNC_CLASH_SET = 8,      /**< Also created as a set. */
-    MESHSYNC_CLASH_MAP = 16,     /**< Also created as a map. */
-    MESHSYNC_CLASH_VIEW = 32     /**< The view was changed back, for example by an older program. */
+    MESHSYNC_CLASH_COUNTER = 4,  /**< The collection was also created as a counter. */
+    MESHSYNC_CLASH_SET = 8,      /**< The collection was also created as a set. */
+    MESHSYNC_CLASH_MAP = 16,     /**< The collection was also created as a map. */
+    MESHSYNC_CLASH_VIEW = 32     /**< The view was changed back to an earlier one, for example by an
+                                      older program. */
 } meshsync_clash;
 
-/** Facts about a collection. Set size first. */
+/** Information about a collection. */
 typedef struct meshsync_collection_info {
-    size_t size;                                  /**< sizeof, set by the caller. */
-    uint64_t entries;                             /**< Live dots. */
-    uint8_t digest[MESHSYNC_DIGEST_BYTES];        /**< Equal at nodes with the same live dots. */
+    size_t size;                                  /**< Set this to the sizeof of the struct. */
+    uint64_t entries;                             /**< Number of live dots. */
+    uint8_t digest[MESHSYNC_DIGEST_BYTES];        /**< Content digest. It is equal on nodes that
+                                                       have the same live dots. */
     uint32_t merge_version;                       /**< Version of the custom merge function. */
     int32_t type;                                 /**< enum meshsync_collection_type. */
     int32_t view;                                 /**< enum meshsync_view. */
-    char name[MESHSYNC_NAME_BYTES_MAX + 1];       /**< Zero-terminated. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];       /**< The name, zero-terminated. */
     char merge_name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< Name of the custom merge function, or "". */
-    uint8_t reserved[6];                          /**< 0. */
+    uint8_t reserved[6];                          /**< Always 0. */
     uint64_t priority;                            /**< enum meshsync_priority. */
-    uint64_t clash;                               /**< Sum of values of enum meshsync_clash; 0:
-                                                       none. */
-    uint64_t fields;                              /**< Columns that are set; see
+    uint64_t clash;                               /**< Bitwise OR of enum meshsync_clash flags, or 0
+                                                       if there is no conflict. */
+    uint64_t fields;                              /**< Number of columns; see
                                                        meshsync_collection_set_fields(). */
 } meshsync_collection_info;
 
 /**
- * Create a collection, or change its view. All nodes of the space receive this like data. Nodes
- * give a MESHSYNC_EVENT_ALARM when types clash, and when a view is changed back, for example by an
- * older program that starts.
+ * Create a collection, or change the view of an existing one. The definition replicates to all
+ * nodes of the space like any other write. Nodes raise MESHSYNC_EVENT_ALARM if types conflict, or
+ * if a view is changed back to an earlier one, as can happen when an older program starts.
  *
- * @param[in] type   enum meshsync_collection_type.
- * @param[in] view   enum meshsync_view; must be LWW except for registers and maps.
- * @param[in] merge_name     Name of the merge function with MESHSYNC_VIEW_CUSTOM, else NULL.
- * @param[in] merge_version  Version of the merge function.
+ * @param[in] type           enum meshsync_collection_type.
+ * @param[in] view           enum meshsync_view. Counters and sets require MESHSYNC_VIEW_LWW.
+ * @param[in] merge_name     The name of the merge function for MESHSYNC_VIEW_CUSTOM, otherwise
+ *                           NULL.
+ * @param[in] merge_version  The version of the merge function.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  A name or number is out of range.
- * @retval MESHSYNC_E_TYPE     The collection exists with another type.
+ * @retval MESHSYNC_E_INVALID  A name is invalid or a number is out of range.
+ * @retval MESHSYNC_E_TYPE     The collection exists with a different type.
  * @threads Any. Blocks on the disk.
  * @since 0.1
  */
@@ -214,14 +233,15 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_create(
     meshsync_view view, const char *merge_name, uint32_t merge_version, meshsync_error *error);
 
 /**
- * Create a collection if it is missing; one that exists with this type stays as it is, whatever its
- * view. So a program can call this at each start, without changing back what a newer one changed.
- * In a space that was joined, call it after meshsync_space_wait_synced(): before that the node does
- * not know which collections exist.
+ * Create a collection if it does not exist. An existing collection of the same type is left
+ * unchanged, even if its view differs. A program can therefore call this at every start without
+ * reverting a change that a newer program made. In a joined space, call
+ * meshsync_space_wait_synced() first, because until then the node does not know which collections
+ * exist.
  *
- * Takes and returns the same as meshsync_collection_create().
+ * The parameters and results are the same as for meshsync_collection_create().
  *
- * @threads Any. Blocks on the disk if the collection is missing.
+ * @threads Any. Blocks on the disk if the collection does not exist.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_ensure(
@@ -229,16 +249,18 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_ensure(
     meshsync_view view, const char *merge_name, uint32_t merge_version, meshsync_error *error);
 
 /**
- * Set how urgent the changes of a collection are. Nodes use the priority when a link, a rate or a
- * budget does not let them send all changes at once. It is part of the collection's schema, which
- * replicates. A change has the priority of the most urgent collection that it touches. All its
- * causes get the same priority, because a change is visible only after its causes. So an urgent
- * change overtakes only changes that its author had not seen, and other spaces. Put data that must
- * never wait for bulk data into a space of its own.
+ * Set the priority of a collection. Nodes send changes in order of priority when a slow link, a
+ * rate limit or a budget prevents them from sending everything at once. The priority is part of the
+ * collection's schema and replicates with it.
+ *
+ * A change takes the highest priority of the collections that it writes to. Its causal dependencies
+ * inherit that priority, because a change becomes visible only after them. An urgent change can
+ * therefore overtake only changes that its author had not seen, and changes in other spaces. Put
+ * data that must never wait for bulk data in a separate space.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID    A name or number is out of range.
- * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
+ * @retval MESHSYNC_E_INVALID    The name is invalid or the priority is out of range.
+ * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist.
  * @threads Any. Blocks on the disk.
  * @since 0.1
  */
@@ -246,44 +268,49 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_collection_set_priority(meshsync_space *space, const char *collection,
                                  meshsync_priority priority, meshsync_error *error);
 
-/** For meshsync_policy.history_ms: only what lives is kept. */
+/** A value for meshsync_policy.history_ms: retain no history, only the current (live) values. */
 #define MESHSYNC_HISTORY_LIVE UINT64_C(1)
-/** For meshsync_policy.history_ms: compacting leaves the collection alone. */
+/** A value for meshsync_policy.history_ms: retain all history, and never compact the collection. */
 #define MESHSYNC_HISTORY_ALL UINT64_MAX
 
 /**
- * What holds for a collection at all nodes. Set size first; zeros mean nothing special.
+ * The policy of a collection, which applies on all nodes: its delete guard, default time to live
+ * and retention period. A policy of all zeros has no effect.
  *
- * The guard protects from mass deletion by mistake. A node refuses a commit that would remove more
- * than guard_keys keys of the collection, and more than guard_percent of them, together with what
- * the same node removed in the last ten minutes. meshsync_commit_options.mass says that it is
- * meant. Of sets each element counts, and of maps each field. Others apply what such a commit
- * removed, and give a MESHSYNC_EVENT_GUARD.
+ * The delete guard protects against accidental mass deletion. A node refuses a commit that would
+ * delete both more than guard_keys keys and more than guard_percent percent of the collection's
+ * keys. The count includes the keys that the same node deleted in the last ten minutes. Each set
+ * element and each map field counts as one key. Set meshsync_commit_options.mass to override the
+ * guard. Other nodes apply such a deletion and raise MESHSYNC_EVENT_GUARD.
  */
 typedef struct meshsync_policy {
-    size_t size;            /**< sizeof, set by the caller. */
-    uint64_t guard_keys;    /**< So many may always go; 0: there is no guard. */
-    uint64_t guard_percent; /**< And so many of a hundred, up to 99; 0: 50. */
-    uint64_t ttl_ms;        /**< Values that are put from now on end after so long, unless their
-                                 transaction says otherwise (meshsync_txn_set_ttl()); 0: never. */
-    uint64_t history_ms; /**< Earlier versions of the collection stay readable for so long; started
-                                 nodes forget older ones, unless their option history_ms says more.
-                                 Or one of the two values above. 0: each node decides. */
+    size_t size;            /**< Set this to the sizeof of the struct. */
+    uint64_t guard_keys;    /**< Number of keys that may always be deleted, or 0 to disable the
+                                 guard. */
+    uint64_t guard_percent; /**< Percentage of keys that a deletion must also exceed to be refused:
+                                 1 to 99. 0 selects the default, 50. */
+    uint64_t ttl_ms;        /**< Time to live in milliseconds for values that are put from now on,
+                                 or 0 for none. meshsync_txn_set_ttl() overrides it. */
+    uint64_t history_ms;    /**< Retention period in milliseconds, or MESHSYNC_HISTORY_LIVE or
+                              MESHSYNC_HISTORY_ALL. Started nodes discard older versions of the
+                              collection, unless their own history_ms option is longer. With 0, each
+                              node uses its own setting. */
 } meshsync_policy;
 
 /**
- * Set the policy of a collection. It is a record of its own, which replicates; of policies that two
- * places set concurrently the last one counts. Versions before this function ignore it.
+ * Set the policy of a collection. The policy is a control record that replicates. If two nodes set
+ * it concurrently, the last writer wins. Nodes of release 0.1 ignore policies.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID      A name or number is out of range, or a new guard_percent comes
- *                                 without guard_keys.
- * @retval MESHSYNC_E_NOT_FOUND    There is no such collection.
- * @retval MESHSYNC_E_TYPE         Counters and sets have no time to live.
- * @retval MESHSYNC_E_REFUSED      This device lacks a right, or the space is strict and it is no
- *                                 administrator. A refusal is reported before a missing collection.
- * @retval MESHSYNC_E_UNSUPPORTED  The history is to be limited, and the space keeps all for good.
- * @threads Any. Blocks on the disk if the policy is new.
+ * @retval MESHSYNC_E_INVALID      The name is invalid, a number is out of range, or a new
+ *                                 guard_percent is set without guard_keys.
+ * @retval MESHSYNC_E_NOT_FOUND    The collection does not exist.
+ * @retval MESHSYNC_E_TYPE         ttl_ms is set for a counter or set collection.
+ * @retval MESHSYNC_E_REFUSED      This device does not have all rights, or the space is strict and
+ *                                 the device is not an administrator. This error takes precedence
+ *                                 over MESHSYNC_E_NOT_FOUND.
+ * @retval MESHSYNC_E_UNSUPPORTED  history_ms limits the history, but the space cannot be compacted.
+ * @threads Any. Blocks on the disk if the policy changes.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
@@ -291,41 +318,43 @@ meshsync_collection_set_policy(meshsync_space *space, const char *collection,
                                const meshsync_policy *policy, meshsync_error *error);
 
 /**
- * Get the policy of a collection.
+ * Get the policy of a collection. If none was set, all members except `size` are 0.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
- * @threads Any. Blocks on reading the store.
+ * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist.
+ * @threads Any. Reads the store.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_get_policy(
     meshsync_space *space, const char *collection, meshsync_policy *policy, meshsync_error *error);
 
-/** A column of a collection. Set size first. */
+/** The definition of one column of a collection. */
 typedef struct meshsync_field {
-    size_t size;                                  /**< sizeof, set by the caller. */
-    char name[MESHSYNC_NAME_BYTES_MAX + 1];       /**< Zero-terminated, not empty. */
-    char type[MESHSYNC_FIELD_TYPE_BYTES_MAX + 1]; /**< Zero-terminated. The library does not read
-                                                        it: programs agree on names, as those of
-                                                        meshsync_dtype_name(), "str", "time". */
+    size_t size;                                  /**< Set this to the sizeof of the struct. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];       /**< The name, zero-terminated and not empty. */
+    char type[MESHSYNC_FIELD_TYPE_BYTES_MAX + 1]; /**< The type name, zero-terminated. The library
+                                                       does not interpret it. By convention it is a
+                                                       result of meshsync_dtype_name(), "str" or
+                                                       "time". */
 } meshsync_field;
 
 /**
- * Set the columns that the values of a collection have, for programs that store rows in it. They
- * are part of the schema, which replicates. Rows name columns by place, so columns only grow at
- * their end. Of columns that two places set concurrently the last set counts.
+ * Define the columns of a collection whose values are rows. The columns are part of the schema and
+ * replicate with it. Rows refer to columns by position, so new columns can only be appended. If two
+ * nodes set the columns concurrently, the last writer wins.
  *
- * The library does not hold values to them. Nodes of versions before this function drop the columns
- * when they change the collection's view or priority: set them when a program starts.
+ * The library does not check values against the columns. A node of release 0.1 drops the columns
+ * when it changes the collection's view or priority, so a program should set them at every start.
  *
- * @param[in] fields  All columns, those that are there already first, all with the same size.
+ * @param[in] fields  All columns, beginning with the existing ones. Every element must have the
+ *                    same `size`.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID    A name is malformed or there twice, or a column that the collection
- *                               has is missing or changed; @p error names it.
- * @retval MESHSYNC_E_LIMIT      There are more than MESHSYNC_FIELDS_MAX.
- * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
- * @threads Any. Blocks on the disk if the columns are new.
+ * @retval MESHSYNC_E_INVALID    A name is malformed or duplicated, or an existing column is missing
+ *                               or changed. @p error names the column.
+ * @retval MESHSYNC_E_LIMIT      There are more than MESHSYNC_FIELDS_MAX columns.
+ * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist.
+ * @threads Any. Blocks on the disk if the columns change.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_set_fields(
@@ -333,11 +362,12 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_set_fields(
     size_t fields_count, meshsync_error *error);
 
 /**
- * Get a column of a collection by its index, from 0. Returns MESHSYNC_E_END after the last column.
+ * Get a column of a collection by its zero-based index.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
- * @threads Any. Blocks on reading the store.
+ * @retval MESHSYNC_E_END        @p index is past the last column.
+ * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist.
+ * @threads Any. Reads the store.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_field_at(meshsync_space *space,
@@ -347,87 +377,92 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_field_at(mes
                                                                              meshsync_error *error);
 
 /**
- * Get a collection by its index, from 0, in order of names. Returns MESHSYNC_E_END after the last
- * collection.
+ * Get a collection by its zero-based index, in order of name. Returns MESHSYNC_E_END if @p index is
+ * past the last collection.
  *
- * @threads Any. Blocks on reading the store.
+ * @threads Any. Reads the store.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_at(
     meshsync_space *space, uint32_t index, meshsync_collection_info *info, meshsync_error *error);
 
 /**
- * Find a collection by its name, in a time that does not grow with the number of collections.
+ * Find a collection by name. This is a direct lookup that does not iterate over the collections.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID    The name is out of range.
- * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
- * @threads Any. Blocks on reading the store.
+ * @retval MESHSYNC_E_INVALID    The name is empty, too long or not UTF-8.
+ * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist.
+ * @threads Any. Reads the store.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_collection_find(meshsync_space *space, const char *collection,
                          meshsync_collection_info *info, meshsync_error *error);
 
-/** A summary of a space by which two nodes compare their data. Set size first. */
+/** A summary of a space, which two nodes can compare to check that they have converged. */
 typedef struct meshsync_digest {
-    size_t size;                           /**< sizeof, set by the caller. */
-    uint64_t changes;                      /**< Changes accepted. */
-    uint64_t entries;                      /**< Live dots. */
+    size_t size;                           /**< Set this to the sizeof of the struct. */
+    uint64_t changes;                      /**< Number of accepted changes. */
+    uint64_t entries;                      /**< Number of live dots. */
     uint8_t clock[MESHSYNC_DIGEST_BYTES];  /**< Hash of the version vector. */
-    uint8_t digest[MESHSYNC_DIGEST_BYTES]; /**< Hash of the version vector and of the state. */
+    uint8_t digest[MESHSYNC_DIGEST_BYTES]; /**< Hash of the version vector and the state. */
 } meshsync_digest;
 
 /**
- * Get the digest of a space. It is equal at two nodes exactly when they hold the same accepted
- * changes and the same state.
+ * Get the digest of a space. Two nodes have equal digests if and only if they have the same
+ * accepted changes and the same state.
  *
- * @threads Any. Blocks on reading the store, for a time that does not grow with the data.
+ * @threads Any. Reads the store, in a time that does not grow with the amount of data.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_digest(meshsync_space *space,
                                                                       meshsync_digest *digest,
                                                                       meshsync_error *error);
 
-/** Result of a verification. Set size first. */
+/** The result of meshsync_space_verify(). */
 typedef struct meshsync_verify_report {
-    size_t size;                /**< sizeof, set by the caller. */
-    uint64_t changes;           /**< Changes checked: hash, chain, causes, root. */
-    uint64_t signatures;        /**< Signatures checked. */
-    uint64_t ops;               /**< Ops replayed. */
-    uint64_t leaves;            /**< Leaves compared with the replay. */
-    uint64_t damaged_changes;   /**< Changes that fail a check. */
-    uint64_t damaged_leaves;    /**< Leaves that fail their checksum or differ. */
-    uint64_t damaged_indexes;   /**< Index, vector, head or digest entries that differ. */
+    size_t size;                /**< Set this to the sizeof of the struct. */
+    uint64_t changes;           /**< Number of changes whose hash, chain, dependencies and root were
+                                     checked. */
+    uint64_t signatures;        /**< Number of signatures checked. */
+    uint64_t ops;               /**< Number of ops replayed. */
+    uint64_t leaves;            /**< Number of leaves (the stored state of one path) compared with
+                                     the replay. */
+    uint64_t damaged_changes;   /**< Number of changes that failed a check. */
+    uint64_t damaged_leaves;    /**< Number of leaves that failed their checksum or differ from the
+                                     replay. */
+    uint64_t damaged_indexes;   /**< Number of incorrect index, version vector, head or digest
+                                     entries. */
     uint64_t first_damaged_lsn; /**< LSN of the first damaged change, or 0. */
 } meshsync_verify_report;
 
 /**
- * Rebuild the state of a space from the log in memory-bounded steps, compare it with the stored
- * state, and check every hash and signature.
+ * Check the integrity of a space. This replays the log in steps of bounded memory, compares the
+ * result with the stored state, and checks every hash and signature.
  *
- * @retval MESHSYNC_OK               Everything agrees.
- * @retval MESHSYNC_E_STORE_CORRUPT  Something differs; @p report says what.
- * @threads Any. Blocks for a time that grows with the data; commits go on.
+ * @retval MESHSYNC_OK               No damage was found.
+ * @retval MESHSYNC_E_STORE_CORRUPT  Damage was found. @p report has the details.
+ * @threads Any. Blocks for a time that grows with the amount of data. Commits continue meanwhile.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_space_verify(meshsync_space *space, meshsync_verify_report *report, meshsync_error *error);
 
 /**
- * Receives the progress of a long call, in thousandths, each time the number changes.
+ * Receives the progress of a long call, in thousandths, whenever that number changes.
  *
- * It runs on the calling thread, during the call. Any result but 0 cancels the work.
+ * The function runs on the calling thread. It returns 0 to continue, or any other value to cancel
+ * the call.
  */
 typedef int32_t (*meshsync_progress_fn)(void *user, uint32_t permille);
 
 /**
- * Does the same as meshsync_space_verify(), and reports its progress.
+ * Like meshsync_space_verify(), but with a progress callback.
  *
- * @param[in] progress  Receives the progress; may be NULL.
+ * @param[in] progress  The callback, or NULL.
  *
- * @retval MESHSYNC_E_CANCELLED  @p progress cancelled the work; @p report has the results so far.
- * @threads Any. Blocks for a time that grows with the data; commits go on.
+ * @retval MESHSYNC_E_CANCELLED  @p progress cancelled the call. @p report has the results so far.
+ * @threads Any. Blocks for a time that grows with the amount of data. Commits continue meanwhile.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status

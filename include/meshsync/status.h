@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file status.h
- * @brief Status codes and the error text that goes with one call.
+ * @brief Status codes and error messages.
  *
- * Threads: every function here may be called from any thread.
+ * Threads: the functions in this header may be called from any thread.
  */
 #ifndef MESHSYNC_STATUS_H
 #define MESHSYNC_STATUS_H
@@ -15,73 +15,81 @@
 MESHSYNC_BEGIN_DECLS
 
 /**
- * Outcome of a call: 0 is success, everything else is negative. The range says where the cause
- * lies: -1 to -99 in the call, -100 to -199 in this machine, -200 to -299 at a peer, -900 and below
- * in this library.
+ * The result of a call: 0 for success, or a negative error code. The range of the code indicates
+ * where the cause lies: -1 to -99 in the call, -100 to -199 on this machine, -200 to -299 at a
+ * peer, and -900 and below in this library.
  */
 typedef int32_t meshsync_status;
 
-/** Every status: X(name, number, words). Numbers are never reused (tests/abi/status.golden). */
+/**
+ * The table of all status codes, as X(name, number, description). Numbers are never reused.
+ *
+ * MESHSYNC_E_FORGOTTEN means that compaction has discarded the requested history (compact.h).
+ * MESHSYNC_E_EXPIRED refers to the age of a snapshot, not to a value's time to live.
+ * MESHSYNC_E_FORKED refers to fork(), not to a forked history.
+ */
 #define MESHSYNC_STATUS_MAP(X)                                                                     \
     X(MESHSYNC_OK, 0, "success")                                                                   \
     X(MESHSYNC_E_INVALID, -1, "invalid argument")                                                  \
     X(MESHSYNC_E_NOT_FOUND, -2, "not found")                                                       \
     X(MESHSYNC_E_EXISTS, -3, "already exists")                                                     \
-    X(MESHSYNC_E_LIMIT, -4, "over a documented limit")                                             \
-    X(MESHSYNC_E_STATE, -5, "not possible in this state")                                          \
-    X(MESHSYNC_E_CONFLICT, -6, "condition of the write does not hold")                             \
-    X(MESHSYNC_E_UNSUPPORTED, -7, "not supported by this version")                                 \
+    X(MESHSYNC_E_LIMIT, -4, "limit exceeded")                                                      \
+    X(MESHSYNC_E_STATE, -5, "not allowed in this state")                                           \
+    X(MESHSYNC_E_CONFLICT, -6, "write condition failed")                                           \
+    X(MESHSYNC_E_UNSUPPORTED, -7, "not supported by this release")                                 \
     X(MESHSYNC_E_FORKED, -8, "handle belongs to the parent process")                               \
     X(MESHSYNC_E_IN_CALLBACK, -9, "would deadlock in a callback")                                  \
-    X(MESHSYNC_E_BUSY, -10, "too much in flight, try again")                                       \
-    X(MESHSYNC_E_TIMEOUT, -11, "time ran out, outcome unknown")                                    \
-    X(MESHSYNC_E_CANCELLED, -12, "cancelled by closing")                                           \
-    X(MESHSYNC_E_EXPIRED, -13, "snapshot is over its maximum age")                                 \
+    X(MESHSYNC_E_BUSY, -10, "busy, try again")                                                     \
+    X(MESHSYNC_E_TIMEOUT, -11, "timed out, outcome unknown")                                       \
+    X(MESHSYNC_E_CANCELLED, -12, "closed or cancelled")                                            \
+    X(MESHSYNC_E_EXPIRED, -13, "snapshot has expired")                                             \
     X(MESHSYNC_E_TYPE, -14, "wrong type for this collection")                                      \
     X(MESHSYNC_E_END, -15, "no more items")                                                        \
     X(MESHSYNC_E_READ_ONLY, -16, "opened for reading only")                                        \
-    X(MESHSYNC_E_FORGOTTEN, -17, "no longer kept here")                                            \
+    X(MESHSYNC_E_FORGOTTEN, -17, "history was discarded by compaction")                            \
     X(MESHSYNC_E_NO_MEMORY, -100, "out of memory")                                                 \
-    X(MESHSYNC_E_IO, -101, "input or output error")                                                \
+    X(MESHSYNC_E_IO, -101, "input/output error")                                                   \
     X(MESHSYNC_E_DISK_FULL, -102, "disk full")                                                     \
-    X(MESHSYNC_E_STORE_FULL, -103, "cap of the store reached")                                     \
+    X(MESHSYNC_E_STORE_FULL, -103, "store size limit reached")                                     \
     X(MESHSYNC_E_STORE_CORRUPT, -104, "store is damaged")                                          \
     X(MESHSYNC_E_STORE_LOCKED, -105, "store is open for writing elsewhere")                        \
     X(MESHSYNC_E_STORE_VERSION, -106, "store has a newer format")                                  \
     X(MESHSYNC_E_PERMISSION, -107, "permission denied by the system")                              \
-    X(MESHSYNC_E_CLOCK, -108, "clock of this machine is implausible")                              \
+    X(MESHSYNC_E_CLOCK, -108, "system clock is implausible")                                       \
     X(MESHSYNC_E_RESOURCE, -109, "out of descriptors, threads or reader slots")                    \
     X(MESHSYNC_E_UNREACHABLE, -200, "peer cannot be reached")                                      \
-    X(MESHSYNC_E_PROTOCOL, -201, "peer broke the protocol")                                        \
+    X(MESHSYNC_E_PROTOCOL, -201, "peer violated the protocol")                                     \
     X(MESHSYNC_E_AUTH, -202, "peer could not be authenticated")                                    \
     X(MESHSYNC_E_REFUSED, -203, "refused")                                                         \
     X(MESHSYNC_E_INTERNAL, -900, "internal error, the node has stopped")
 
 /**
- * The codes of MESHSYNC_STATUS_MAP as constants. Programs should accept codes that they
- * do not know.
+ * The codes of MESHSYNC_STATUS_MAP as constants. Later releases may add codes, so programs should
+ * tolerate unknown ones.
  */
 enum meshsync_status_code {
-    MESHSYNC_E_PROCESS_FORKED = -8, /**< A clearer name of MESHSYNC_E_FORKED. */
+    MESHSYNC_E_PROCESS_FORKED = -8, /**< A clearer name for MESHSYNC_E_FORKED. */
 #define MESHSYNC_STATUS_ENUM(name, number, words) name = number,
     MESHSYNC_STATUS_MAP(MESHSYNC_STATUS_ENUM)
 #undef MESHSYNC_STATUS_ENUM
 };
 
-/** Longest message in a meshsync_error, in bytes with its final zero. */
+/** Size of the message buffer in a meshsync_error, including the terminating zero. */
 #define MESHSYNC_ERROR_MESSAGE_BYTES_MAX 248
 
 /**
- * Says in words why a call failed. The caller owns this struct; calls write it only on failure.
+ * Describes why a call failed. The caller owns this struct, and a call writes it only on failure.
  */
 typedef struct meshsync_error {
     meshsync_status status;                         /**< The status that the call returned. */
     int32_t system_errno;                           /**< The errno that caused the failure, or 0. */
-    char message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< UTF-8, zero-terminated, no secrets. */
+    char message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< The error message in UTF-8,
+                                                         zero-terminated. It never contains
+                                                         secrets. */
 } meshsync_error;
 
 /**
- * A short English description of a status, never NULL.
+ * Return a short English description of a status. The result is a static string, never NULL.
  *
  * @threads Any. Does not block.
  * @since 0.1
@@ -89,8 +97,8 @@ typedef struct meshsync_error {
 MESHSYNC_API const char *meshsync_strerror(meshsync_status status);
 
 /**
- * The name of a status, such as "MESHSYNC_E_LIMIT", never NULL. MESHSYNC_E_PROCESS_FORKED gives its
- * older name, "MESHSYNC_E_FORKED".
+ * Return the name of a status, such as "MESHSYNC_E_LIMIT". The result is a static string, never
+ * NULL. For MESHSYNC_E_PROCESS_FORKED it is the older name, "MESHSYNC_E_FORKED".
  *
  * @threads Any. Does not block.
  * @since 0.1

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file sync.h
- * @brief Peers, members and versions: listen, dial, see what peers hold, wait for a version.
+ * @brief Networking and replication: listening, dialling, discovery, peer status, and waiting for
+ *     versions.
  *
- * Threads: any function here may be called from any thread.
+ * Threads: the functions in this header may be called from any thread unless stated otherwise.
  */
 #ifndef MESHSYNC_SYNC_H
 #define MESHSYNC_SYNC_H
@@ -12,21 +13,25 @@
 
 MESHSYNC_BEGIN_DECLS
 
-/** Longest address text, "host:port", "[v6]:port" or "unix:/path", with its final zero. */
+/**
+ * Size of a buffer for an address ("host:port", "[v6]:port" or "unix:/path"), including the
+ * terminating zero.
+ */
 #define MESHSYNC_ADDRESS_BYTES_MAX 300
 
 /**
- * Listen on an address. The node must have been started. With port 0 the system chooses a port; if
- * the node listened in its last run, it first tries that port again, so that its peers find it.
+ * Listen for peers on an address. The node must be started. If the port is 0, the system chooses
+ * one. In that case a node that listened in its previous run first tries its previous port, so that
+ * its peers can find it again.
  *
- * @param[out] bound  May be NULL. The address with its real port; the caller gives
- *                    MESHSYNC_ADDRESS_BYTES_MAX bytes.
+ * @param[out] bound  A buffer of MESHSYNC_ADDRESS_BYTES_MAX bytes that receives the address with
+ *                    its actual port. May be NULL.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID   The text is not an address, or its host name is unknown.
- * @retval MESHSYNC_E_STATE     Not started.
- * @retval MESHSYNC_E_RESOURCE  The system refused; @p error says why.
- * @threads Any. Blocks while a host name is looked up, but not for numeric addresses.
+ * @retval MESHSYNC_E_INVALID   The address is malformed, or its host name cannot be resolved.
+ * @retval MESHSYNC_E_STATE     The node is not started.
+ * @retval MESHSYNC_E_RESOURCE  A system call failed. @p error gives the reason.
+ * @threads Any. Blocks while a host name is resolved, but not for a numeric address.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_listen(meshsync_node *node,
@@ -34,27 +39,30 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_listen(meshsync_no
                                                                      char *bound,
                                                                      meshsync_error *error);
 
-/** The default multicast group by which nodes of a local network find each other. */
+/** The default IPv4 multicast group for discovery on the local network. */
 #define MESHSYNC_LAN_GROUP "239.255.77.83:17483"
-/** The same for IPv6: an unregistered, link-local group. */
+/** The default IPv6 multicast group for discovery. It is link-local and not registered. */
 #define MESHSYNC_LAN_GROUP_V6 "[ff12::8000:4d53]:17483"
 
 /**
- * Start to look for nodes of the same spaces on the local network, by multicast, until the node
- * closes. Nodes never do this without this call. The node must have been started. Its beacons tell
- * where it listens. Only nodes that know a common space can read that; others see random bytes and
- * a rounded number of spaces. The node dials the nodes that it finds while it has few peers.
+ * Enable discovery on the local network until the node is closed. Discovery is off by default. The
+ * node must be started.
  *
- * @param[in] group      A multicast group, "a.b.c.d:port" or "[ff12::x]:port". NULL: both
- *                       MESHSYNC_LAN_GROUP and MESHSYNC_LAN_GROUP_V6, if the machine has IPv4 and
- *                       IPv6.
- * @param[in] interface  Name or address of the only interface to use. NULL: all interfaces that
- *                       support multicast except loopback, also those that appear later.
+ * The node multicasts beacons that advertise where it listens. Only nodes that share a space with
+ * it can read a beacon. Other observers see random bytes and a rounded count of its spaces. While
+ * the node has few peers, it dials the nodes that it discovers.
+ *
+ * @param[in] group      A multicast group, as "a.b.c.d:port" or "[ff12::x]:port". NULL selects
+ *                       MESHSYNC_LAN_GROUP and MESHSYNC_LAN_GROUP_V6, as far as the machine
+ *                       supports IPv4 and IPv6.
+ * @param[in] interface  The name or address of the only interface to use. NULL selects all
+ *                       multicast interfaces except loopback, including those that appear later.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID   @p group is not a multicast group, or @p interface does not exist.
- * @retval MESHSYNC_E_STATE     Not started, closing, or done already.
- * @retval MESHSYNC_E_RESOURCE  The system refused; @p error says why.
+ * @retval MESHSYNC_E_STATE     The node is not started or is closing, or discovery is already
+ *                              enabled.
+ * @retval MESHSYNC_E_RESOURCE  A system call failed. @p error gives the reason.
  * @threads Any. Does not block.
  * @since 0.1
  */
@@ -64,27 +72,31 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_lan(meshsync_node 
                                                                   meshsync_error *error);
 
 /**
- * Start to ask the router for ports that lead to this node's listening sockets, by NAT-PMP or UPnP,
- * so that peers beyond the router can dial the node. IPv4 only. Nodes never do this without this
- * call. The node must have been started; sockets opened later get ports too. For each port the node
- * gives an event (MESHSYNC_EVENT_MAPPED; open a queue before this call to miss none) and tells its
- * peers the new address. It renews each port in time, and returns it to the router at an orderly
- * close.
+ * Enable port mapping with NAT-PMP or UPnP, so that peers outside the local network can dial this
+ * node. Port mapping is off by default and supports only IPv4. The node must be started.
  *
- * Needs libnatpmp or miniupnpc. This call loads them if the library was built with their headers. A
- * separate thread uses them. When a router does not answer, meshsync_node_close() waits no longer
- * than for peers, and the thread ends some seconds later.
+ * The node requests a mapping for each listening socket, including sockets opened later. For each
+ * mapping, it raises MESHSYNC_EVENT_MAPPED and advertises the new address to its peers. Open a
+ * queue before this call so that no event is missed. The node renews the mappings before they
+ * expire, and removes them when it is closed normally.
  *
- * @param[in] gateway  NULL: the router of the default route by NAT-PMP, else a router that answers
- *                     on the local network by UPnP. "a.b.c.d": this router, by NAT-PMP.
- *                     "http://host:port/path": the UPnP device described at this address.
+ * This feature needs libnatpmp or miniupnpc. If meshsync was built with their headers, this call
+ * loads them and uses them on a separate thread. If a router does not respond,
+ * meshsync_node_close() waits no longer than it does for peers, and that thread exits a few seconds
+ * later.
  *
- * @retval MESHSYNC_OK             The request has begun; events tell whether the router agrees.
- * @retval MESHSYNC_E_UNSUPPORTED  The library was built without support for both, or this machine
- *                                 has neither.
- * @retval MESHSYNC_E_INVALID      @p gateway has none of these forms.
- * @retval MESHSYNC_E_STATE        Not started, closing, or done already.
- * @retval MESHSYNC_E_RESOURCE     The system refused; @p error says why.
+ * @param[in] gateway  The router to use: "a.b.c.d" for NAT-PMP, or "http://host:port/path" for the
+ *                     URL of a UPnP device description. NULL tries NAT-PMP on the default gateway,
+ *                     and then any router on the local network that answers UPnP.
+ *
+ * @retval MESHSYNC_OK             The request has started. Events report whether the router grants
+ *                                 it.
+ * @retval MESHSYNC_E_UNSUPPORTED  Neither library was available at build time, or neither is
+ *                                 installed.
+ * @retval MESHSYNC_E_INVALID      @p gateway is malformed.
+ * @retval MESHSYNC_E_STATE        The node is not started or is closing, or port mapping is already
+ *                                 enabled.
+ * @retval MESHSYNC_E_RESOURCE     A system call failed. @p error gives the reason.
  * @threads Any. Does not block.
  * @since 0.1
  */
@@ -93,10 +105,12 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_map_ports(meshsync
                                                                         meshsync_error *error);
 
 /**
- * Dial a peer, and dial it again whenever the session ends, after growing pauses with random
- * jitter. The node's folder keeps the addresses at which peers were reached; the node dials them
- * again after a restart. In a mesh of more than nine nodes, a session that neither side needs ends
- * after some seconds. The peer then shows as idle, and is dialled again when it is needed.
+ * Dial a peer, and redial it whenever the session ends, with exponential backoff and jitter. The
+ * node saves the addresses at which it reached peers and dials them again after a restart (see
+ * meshsync_options.remember).
+ *
+ * In a mesh of more than nine nodes, a session that neither side needs is closed after a few
+ * seconds. The peer is then listed as idle, and is dialled again when it is needed.
  *
  * @threads Any. Does not block.
  * @since 0.1
@@ -106,63 +120,66 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_peer_add(meshsync_node 
                                                                   meshsync_error *error);
 
 /**
- * Stop dialling an address and end the session made through it.
+ * Stop dialling an address, and close the session that was established through it.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  The node does not dial this address.
- * @threads Any. Does not block: the session ends a little later.
+ * @retval MESHSYNC_E_NOT_FOUND  The node is not dialling this address.
+ * @threads Any. Does not block. The session is closed shortly after the call.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_peer_remove(meshsync_node *node,
                                                                      const char *address,
                                                                      meshsync_error *error);
 
-/** State of a peer. */
+/** The state of the connection to a peer. */
 typedef enum meshsync_peer_state {
-    MESHSYNC_PEER_IDLE = 0,     /**< Not connected; the node will dial again. */
+    MESHSYNC_PEER_IDLE = 0,     /**< Not connected. The node will dial again. */
     MESHSYNC_PEER_DIALING = 1,  /**< Connecting. */
-    MESHSYNC_PEER_GREETING = 2, /**< Handshake. */
-    MESHSYNC_PEER_SYNCING = 3,  /**< In session, fetching. */
-    MESHSYNC_PEER_LIVE = 4,     /**< In session, nothing left to fetch. If there is no common space,
-                                     last_error_text says so. */
-    MESHSYNC_PEER_REFUSED = 5   /**< In session, but every common space has a refusal: see
+    MESHSYNC_PEER_GREETING = 2, /**< Performing the handshake. */
+    MESHSYNC_PEER_SYNCING = 3,  /**< Connected and fetching changes. */
+    MESHSYNC_PEER_LIVE = 4,     /**< Connected, with nothing left to fetch. If the nodes share no
+                                     space, last_error_text says so. */
+    MESHSYNC_PEER_REFUSED = 5   /**< Connected, but access is refused in every common space; see
                                      meshsync_peer_refusal_at(). Programs built against a release
-                                     before 0.3 get MESHSYNC_PEER_SYNCING instead. */
+                                     before 0.3 see MESHSYNC_PEER_SYNCING instead. */
 } meshsync_peer_state;
 
-/** What this node knows of a peer. Set size first. */
+/** The status of a peer, as this node sees it. */
 typedef struct meshsync_peer_info {
-    size_t size;                              /**< sizeof, set by the caller. */
-    uint64_t rtt_us;                          /**< Smoothed round-trip time; 0: unknown. */
-    uint64_t lag_changes;                     /**< Changes of this node that the peer does not hold
-                                                   durably; UINT64_MAX: unknown, as for peers that
-                                                   are away. */
-    uint64_t behind_changes;                  /**< Known changes that the peer holds and this node
-                                                   lacks. */
-    uint64_t last_heard_ms;                   /**< Unix ms; 0: never. */
-    uint64_t bytes_in;                        /**< Received from the peer in this session. */
-    uint64_t bytes_out;                       /**< Sent to the peer in this session. */
+    size_t size;                              /**< Set this to the sizeof of the struct. */
+    uint64_t rtt_us;                          /**< Smoothed round-trip time in microseconds, or 0 if
+                                                   unknown. */
+    uint64_t lag_changes;                     /**< Number of changes on this node that the peer has
+                                                   not stored durably. UINT64_MAX if unknown, as for
+                                                   an offline peer. */
+    uint64_t behind_changes;                  /**< Number of changes that the peer is known to have
+                                                   and this node lacks. */
+    uint64_t last_heard_ms;                   /**< When the peer was last heard from, in Unix
+                                                   milliseconds, or 0 for never. */
+    uint64_t bytes_in;                        /**< Bytes received from the peer in this session. */
+    uint64_t bytes_out;                       /**< Bytes sent to the peer in this session. */
     uint64_t spaces;                          /**< Number of common spaces. */
     int32_t state;                            /**< enum meshsync_peer_state. */
-    int32_t outbound;                         /**< 1: this node dialled the peer. */
+    int32_t outbound;                         /**< 1 if this node dialled the peer. */
     meshsync_status last_error;               /**< Why the last attempt or session ended, or
-                                                   MESHSYNC_E_REFUSED if no space is synced. */
-    int32_t has_id;                           /**< 1: id is known. */
-    uint8_t id[MESHSYNC_NODE_ID_BYTES];       /**< Its node id. */
+                                                   MESHSYNC_E_REFUSED if no space is being
+                                                   synced. */
+    int32_t has_id;                           /**< 1 if `id` is known. */
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];       /**< The node id. */
     char address[MESHSYNC_ADDRESS_BYTES_MAX]; /**< The peer's address, zero-terminated. */
-    char last_error_text[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< last_error in words. */
-    uint8_t reserved[4];                                    /**< 0. */
-    uint64_t in_bytes_per_s;  /**< Measured speed of the link from the peer, when it sent much; 0:
-                                   unknown. */
-    uint64_t out_bytes_per_s; /**< The same for the direction to the peer. */
-    uint64_t space_version;   /**< Highest version of spaces that both nodes can share; 0: there is
-                                   no session. */
+    char last_error_text[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< The message for last_error. */
+    uint8_t reserved[4];                                    /**< Always 0. */
+    uint64_t in_bytes_per_s;  /**< Throughput from the peer in bytes per second, measured during
+                                   large transfers, or 0 if unknown. */
+    uint64_t out_bytes_per_s; /**< Throughput to the peer in bytes per second, or 0 if unknown. */
+    uint64_t space_version;   /**< The highest space version that both nodes support, or 0 if there
+                                   is no session. */
     uint64_t refusals;        /**< Number of refusals in this session. Since 0.3. */
 } meshsync_peer_info;
 
 /**
- * Get a peer by its index, from 0. Returns MESHSYNC_E_END after the last peer. The list may change
- * between calls.
+ * Get a peer by its zero-based index. Returns MESHSYNC_E_END if @p index is past the last peer. The
+ * list may change between calls.
  *
  * @threads Any. Does not block.
  * @since 0.1
@@ -171,49 +188,59 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_peer_at(meshsync_node *
                                                                  uint32_t index,
                                                                  meshsync_peer_info *info);
 
-/** Why a device is not sent the data of a space. Later releases may add reasons. */
+/** The reason why a device is refused the data of a space. Later releases may add reasons. */
 typedef enum meshsync_refusal_reason {
     MESHSYNC_REFUSAL_NONE = 0,           /**< The device is admitted. */
-    MESHSYNC_REFUSAL_NOT_SYNCED = 1,     /**< It has joined, but not yet synced with a member. */
-    MESHSYNC_REFUSAL_UNSPECIFIED = 2,    /**< The peer gave no reason, as releases before 0.3. */
+    MESHSYNC_REFUSAL_NOT_SYNCED = 1,     /**< The device has joined but has not yet synced with a
+                                              member. */
+    MESHSYNC_REFUSAL_UNSPECIFIED = 2,    /**< The peer gave no reason. Releases before 0.3 never
+                                              give one. */
     MESHSYNC_REFUSAL_STILL_JOINING = 3,  /**< The refusing node does not know the members yet. */
-    MESHSYNC_REFUSAL_UNKNOWN_DEVICE = 4, /**< The refusing node has no record of its admission. */
-    MESHSYNC_REFUSAL_OUTDATED = 5,       /**< Its release does not support the space version. */
-    MESHSYNC_REFUSAL_TICKET_UNKNOWN = 6, /**< The refusing node has no record of its ticket. */
-    MESHSYNC_REFUSAL_PENDING = 7,        /**< Its limited-use ticket needs a member's decision. */
-    MESHSYNC_REFUSAL_TICKET_USED_UP = 8, /**< Its ticket has admitted all the devices it may. */
-    MESHSYNC_REFUSAL_TICKET_EXPIRED = 9, /**< Its ticket has expired. */
-    MESHSYNC_REFUSAL_TICKET_WITHDRAWN = 10, /**< Its ticket was withdrawn. */
-    MESHSYNC_REFUSAL_INVITER = 11,          /**< The maker of its ticket may not invite. */
-    MESHSYNC_REFUSAL_REMOVED = 12,          /**< An administrator removed it. */
+    MESHSYNC_REFUSAL_UNKNOWN_DEVICE = 4, /**< The refusing node has no record of the device's
+                                              admission. */
+    MESHSYNC_REFUSAL_OUTDATED = 5,       /**< The device's release does not support the space
+                                              version. */
+    MESHSYNC_REFUSAL_TICKET_UNKNOWN = 6, /**< The refusing node has no record of the device's
+                                              ticket. */
+    MESHSYNC_REFUSAL_PENDING = 7,        /**< The device has a limited-use ticket and is waiting for
+                                              a member to admit it. */
+    MESHSYNC_REFUSAL_TICKET_USED_UP = 8, /**< The device's ticket has no uses left. */
+    MESHSYNC_REFUSAL_TICKET_EXPIRED = 9, /**< The device's ticket has expired. */
+    MESHSYNC_REFUSAL_TICKET_WITHDRAWN = 10, /**< The device's ticket was withdrawn. */
+    MESHSYNC_REFUSAL_INVITER = 11,          /**< The issuer of the device's ticket lacks the invite
+                                                 right. */
+    MESHSYNC_REFUSAL_REMOVED = 12,          /**< An administrator revoked the device. */
     MESHSYNC_REFUSAL_LEFT = 13              /**< This device has left the space. */
 } meshsync_refusal_reason;
 
-/** Whose judgement a refusal is. */
+/** Which side determined a refusal. */
 typedef enum meshsync_refusal_direction {
-    MESHSYNC_REFUSED_HERE = 1,   /**< This node's, by its own records. */
-    MESHSYNC_REFUSED_BY_PEER = 2 /**< A peer's. This node cannot verify the reason. */
+    MESHSYNC_REFUSED_HERE = 1,   /**< This node, from its own records. */
+    MESHSYNC_REFUSED_BY_PEER = 2 /**< A peer. This node cannot verify the reason. */
 } meshsync_refusal_direction;
 
-/** A refusal of a peer by this node, or of this node. Set size first. */
+/** A refusal of access to a space. Either a peer or this node is the refused device. */
 typedef struct meshsync_refusal {
-    size_t size;                                    /**< sizeof, set by the caller. */
+    size_t size;                                    /**< Set this to the sizeof of the struct. */
     int32_t reason;                                 /**< enum meshsync_refusal_reason. */
     int32_t direction;                              /**< enum meshsync_refusal_direction. */
-    uint8_t peer[MESHSYNC_NODE_ID_BYTES];           /**< The peer involved; zeros if none is. */
-    char space[MESHSYNC_NAME_BYTES_MAX + 1];        /**< Local name of the space. */
-    uint8_t reserved[7];                            /**< 0. */
-    char message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< The cause and the remedy. */
+    uint8_t peer[MESHSYNC_NODE_ID_BYTES];           /**< The peer involved, or zeros if there is
+                                                         none. */
+    char space[MESHSYNC_NAME_BYTES_MAX + 1];        /**< The local name of the space. */
+    uint8_t reserved[7];                            /**< Always 0. */
+    char message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< A message that states the cause and the
+                                                         remedy. */
 } meshsync_refusal;
 
 /**
- * Get a refusal in the session with a peer by its index, from 0. Each common space has up to two,
- * one for each direction. Both nodes reconsider them whenever their records change.
+ * Get a refusal in the session with a peer, by its zero-based index. Each common space has at most
+ * two refusals, one in each direction. Both nodes re-evaluate the refusals whenever their control
+ * records change.
  *
- * @param[in] peer  Its node id, as in meshsync_peer_info.
+ * @param[in] peer  The peer's node id, as in meshsync_peer_info.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_END  The index is after the last refusal, or there is no such session.
+ * @retval MESHSYNC_E_END  @p index is past the last refusal, or there is no session with this peer.
  * @threads Any. Reads the store.
  * @since 0.3
  */
@@ -222,13 +249,13 @@ meshsync_peer_refusal_at(meshsync_node *node, const uint8_t peer[MESHSYNC_NODE_I
                          uint32_t index, meshsync_refusal *refusal);
 
 /**
- * Get the reason why this device is not admitted to a space, or MESHSYNC_REFUSAL_NONE and an empty
- * message. The node need not be started: the last reason that a peer gave survives a restart. Waits
- * that time out give the same message.
+ * Get the reason why this device is not admitted to a space. If it is admitted, the reason is
+ * MESHSYNC_REFUSAL_NONE and the message is empty. The node need not be started, because the last
+ * reason that a peer gave is saved across restarts. A wait that times out reports the same message.
  *
- * Commits fail with MESHSYNC_E_REFUSED once the device has verified its removal, or has lost the
- * membership that its ticket gave it. In all other cases they succeed, the first one logs a
- * warning, and they reach other devices once this one is admitted.
+ * Commits fail with MESHSYNC_E_REFUSED once the device has verified its own revocation, or has lost
+ * the membership that its ticket gave it. In all other cases commits succeed, although the first
+ * one logs a warning. They reach other devices once this device is admitted.
  *
  * @threads Any. Reads the store.
  * @since 0.3
@@ -238,48 +265,50 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_refusal(meshsync_
                                                                        meshsync_error *error);
 
 /**
- * Get the static name of a reason, such as "ticket-expired".
+ * Return the name of a refusal reason as a static string, such as "ticket-expired".
  *
  * @threads Any.
  * @since 0.3
  */
 MESHSYNC_API const char *meshsync_refusal_name(int32_t reason);
 
-/** State of a member of the mesh, as this node sees it. */
+/** The state of a mesh member according to this node's failure detector (SWIM). */
 typedef enum meshsync_member_state {
-    MESHSYNC_MEMBER_ALIVE = 1,   /**< This node, or others that would report its silence, hear from
-                                      the member. */
-    MESHSYNC_MEMBER_SUSPECT = 2, /**< The member is silent, but can still prove that it is alive. */
-    MESHSYNC_MEMBER_DEAD = 3,    /**< The member stayed silent. */
-    MESHSYNC_MEMBER_LEFT = 4     /**< The member said goodbye. */
+    MESHSYNC_MEMBER_ALIVE = 1,   /**< The member responds to this node, or to other nodes that
+                                      monitor it. */
+    MESHSYNC_MEMBER_SUSPECT = 2, /**< The member has stopped responding, but can still refute the
+                                      suspicion. */
+    MESHSYNC_MEMBER_DEAD = 3,    /**< The member did not refute the suspicion in time. */
+    MESHSYNC_MEMBER_LEFT = 4     /**< The member announced that it was shutting down. */
 } meshsync_member_state;
 
-/** Bytes for all known addresses of one member, separated by spaces. */
+/** Size of the buffer for a member's addresses, which are separated by spaces. */
 #define MESHSYNC_MEMBER_ADDRESSES_BYTES_MAX 1200
 
-/** What this node knows of a member. Set size first. */
+/** The status of a mesh member, as this node sees it. */
 typedef struct meshsync_member_info {
-    size_t size;          /**< sizeof, set by the caller. */
-    uint64_t since_ms;    /**< Unix ms when this node saw the member enter this state. */
-    uint64_t incarnation; /**< The member raises this when it returns, or proves that it is alive;
-                               0: unknown. */
+    size_t size;          /**< Set this to the sizeof of the struct. */
+    uint64_t since_ms;    /**< When this node saw the member enter its state, in Unix
+                               milliseconds. */
+    uint64_t incarnation; /**< A number that the member increments when it returns or refutes a
+                               suspicion, or 0 if unknown. */
     int32_t state;        /**< enum meshsync_member_state. */
-    int32_t in_session;   /**< 1: this node has a session with the member. */
-    int32_t self;         /**< 1: the member is this node. */
-    int32_t reserved;     /**< 0. */
-    uint8_t id[MESHSYNC_NODE_ID_BYTES];                  /**< Its node id. */
-    char addresses[MESHSYNC_MEMBER_ADDRESSES_BYTES_MAX]; /**< Known addresses; may be empty. */
-    char reason[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];       /**< Why the member is not alive, in
-                                                              words. */
+    int32_t in_session;   /**< 1 if this node has a session with the member. */
+    int32_t self;         /**< 1 if the member is this node. */
+    int32_t reserved;     /**< Always 0. */
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];                  /**< The node id. */
+    char addresses[MESHSYNC_MEMBER_ADDRESSES_BYTES_MAX]; /**< The known addresses, or "". */
+    char reason[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];       /**< A message that explains why the member
+                                                              is not alive. */
 } meshsync_member_info;
 
 /**
- * Get a member of the mesh by its index, from 0. Members are this node and all nodes that have a
- * common space with it, whether or not they have a session. Dead members and those that left stay
- * listed for up to two days. The list may change between calls.
+ * Get a member of the mesh by its zero-based index. The members are this node and all nodes that
+ * share a space with it, whether or not they are connected to it. Members that are dead or have
+ * left stay listed for up to two days. The list may change between calls.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_END  The index is after the last member, or the node was not started.
+ * @retval MESHSYNC_E_END  @p index is past the last member, or the node is not started.
  * @threads Any. Does not block.
  * @since 0.1
  */
@@ -288,17 +317,19 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_member_at(meshsync_node
                                                                    meshsync_member_info *info);
 
 /**
- * Say whether this node's links cost money, as on a mobile network or a satellite.
+ * Set whether this node's links are metered, as on a mobile or satellite network.
  *
- * While they do, peers and this node send each other only notes that changes exist. With
- * MESHSYNC_METERED_CRITICAL they also send critical changes, with all causes of these
- * (meshsync_collection_set_priority()). Notes are gathered for 10 s, and signs of life are sent
- * once a minute. All other changes wait for meshsync_node_sync(), or for a call of this function
- * with MESHSYNC_METERED_NOT. New sessions are compressed unless compression is off. Peers with a
- * version older than this function still send new changes.
+ * On metered links, this node and its peers announce new changes instead of sending them. With
+ * MESHSYNC_METERED_CRITICAL, they still send critical changes and their causal dependencies (see
+ * meshsync_collection_set_priority()). All other changes wait until meshsync_node_sync() is called,
+ * or until this function is called with MESHSYNC_METERED_NOT.
+ *
+ * To save traffic, announcements are batched for 10 seconds, heartbeats are sent once a minute, and
+ * new sessions are compressed unless compression is disabled. Peers whose release does not support
+ * metering still send new changes.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  Not a value of the enum.
+ * @retval MESHSYNC_E_INVALID  @p metered is out of range.
  * @threads Any. Does not block.
  * @since 0.1
  */
@@ -306,33 +337,36 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_meter(meshsync_nod
                                                                     meshsync_metered metered,
                                                                     meshsync_error *error);
 
-/** Result of meshsync_node_sync(). Set size first. */
+/** The result of meshsync_node_sync(). */
 typedef struct meshsync_sync_report {
-    size_t size;        /**< sizeof, set by the caller. */
-    uint64_t in_bytes;  /**< Received bytes of changes, as on the wire. */
-    uint64_t out_bytes; /**< Sent bytes of changes. */
-    uint64_t peers;     /**< Number of peers. */
-    int32_t more;       /**< 1: some changes are left; the next round continues with them. */
-    int32_t reserved;   /**< 0. */
+    size_t size;        /**< Set this to the sizeof of the struct. */
+    uint64_t in_bytes;  /**< Bytes of changes received, as counted on the wire. */
+    uint64_t out_bytes; /**< Bytes of changes sent. */
+    uint64_t peers;     /**< Number of peers in the round. */
+    int32_t more;       /**< 1 if changes remain for the next round. */
+    int32_t reserved;   /**< Always 0. */
 } meshsync_sync_report;
 
 /**
- * Sync a metered node once: with one peer after the other, most valuable changes first, until both
- * have the same changes or @p bytes_max is reached. Received changes stay, and the next round does
- * not fetch them again.
+ * Run one sync round on a metered node. The node syncs with one peer after another, highest
+ * priority first, until both sides have the same changes or @p bytes_max is reached. Received
+ * changes are kept, so the next round does not fetch them again.
  *
- * @param[in]  bytes_max   Most bytes of changes to receive, and most to send. The change that
- *                         reaches the limit is still completed. 0: no limit.
- * @param[in]  timeout_ms  Longest duration. When it ends, the result is MESHSYNC_OK if there was a
- *                         peer.
- * @param[out] report      May be NULL.
+ * @param[in]  bytes_max   The limit on bytes of changes in each direction, or 0 for no limit. The
+ *                         change that crosses the limit is still transferred completely.
+ * @param[in]  timeout_ms  The maximum duration of the round, up to one day. Reaching it is not an
+ *                         error if there was a peer to sync with.
+ * @param[out] report      Receives the result. May be NULL.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_STATE        The node is not started, or not metered: then it syncs by itself.
- * @retval MESHSYNC_E_BUSY         Another call syncs the node now.
- * @retval MESHSYNC_E_TIMEOUT      There was no peer that supports this (protocol feature bit 8).
- * @retval MESHSYNC_E_UNREACHABLE  The network restarted meanwhile, as when the store is full.
- * @threads Any but the network thread. Blocks up to timeout_ms.
+ * @retval MESHSYNC_E_STATE        The node is not started, or it is not metered and therefore syncs
+ *                                 continuously.
+ * @retval MESHSYNC_E_BUSY         Another sync round is in progress.
+ * @retval MESHSYNC_E_TIMEOUT      No peer that supports sync rounds (protocol feature bit 8) was
+ *                                 reached.
+ * @retval MESHSYNC_E_UNREACHABLE  Networking restarted during the round, or a peer's changes could
+ *                                 not be stored because the store or disk is full.
+ * @threads Any except the network thread. Blocks for up to timeout_ms.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_sync(meshsync_node *node,
@@ -342,9 +376,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_sync(meshsync_node
                                                                    meshsync_error *error);
 
 /**
- * Get the current version: a token for everything that this node holds of the space. The token is
- * valid at every node of the space. Returns MESHSYNC_E_LIMIT when the space has more than ten
- * concurrent heads, because one token cannot name them.
+ * Get a token for the current version of a space, which covers all changes that this node has. The
+ * token is valid on every node of the space. Returns MESHSYNC_E_LIMIT if the space has more than
+ * ten concurrent heads, which is too many for a token.
  *
  * @threads Any. Reads the store.
  * @since 0.1
@@ -354,18 +388,20 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_version(meshsync_
                                                                        meshsync_error *error);
 
 /**
- * Wait until this node holds a version durably. With k of 1 or more, also wait until k peers hold
- * each change of the version durably.
+ * Wait until this node has stored a version durably. If @p k is 1 or more, also wait until each
+ * change of the version is stored durably on k peers.
  *
- * @param[in] token       NULL or empty: the current version.
- * @param[in] timeout_ms  0: answer at once.
+ * @param[in] token       The version to wait for. NULL or an empty token selects the current
+ *                        version.
+ * @param[in] timeout_ms  The timeout in milliseconds, or 0 to check without waiting.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_TIMEOUT      The time is up; the token stays valid.
- * @retval MESHSYNC_E_UNREACHABLE  k is 1 or more, and the node is not started.
- * @retval MESHSYNC_E_INVALID      Not a token of this space.
- * @threads Any but the network thread; with timeout_ms 0 any, also in callbacks. Blocks up to
- * timeout_ms.
+ * @retval MESHSYNC_E_TIMEOUT      The timeout expired. The token stays valid, so the wait can be
+ *                                 repeated.
+ * @retval MESHSYNC_E_UNREACHABLE  @p k is 1 or more, but the node is not started.
+ * @retval MESHSYNC_E_INVALID      The token is malformed.
+ * @threads Any except the network thread. With a timeout of 0, any thread, even in a callback.
+ *     Blocks for up to timeout_ms.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait(meshsync_space *space,
@@ -374,24 +410,24 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait(meshsync_space *sp
                                                               meshsync_error *error);
 
 /**
- * Wait until this node and one particular peer hold a version durably. With timeout_ms 0 this
- * answers at once whether they do.
+ * Wait until both this node and one specific peer have stored a version durably.
  *
- * Only the peer's own word counts, which it gives in a session with this node. Its last
- * word stays valid after the session, until this node closes.
+ * Only an acknowledgement from the peer itself counts, so the peer needs a direct session with this
+ * node. Its last acknowledgement stays valid after the session ends, until this node is closed.
  *
- * @param[in] token       NULL or empty: the current version.
- * @param[in] peer        Its node id, as in meshsync_peer_info and meshsync_member_info. This
- *                        node's own id is allowed.
- * @param[in] timeout_ms  0: answer at once.
+ * @param[in] token       The version to wait for. NULL or an empty token selects the current
+ *                        version.
+ * @param[in] peer        The peer's node id, as in meshsync_peer_info and meshsync_member_info. It
+ *                        may be this node's own id.
+ * @param[in] timeout_ms  The timeout in milliseconds, or 0 to check without waiting.
  *
- * @retval MESHSYNC_OK             Both hold it.
- * @retval MESHSYNC_E_TIMEOUT      Not in time, or not as far as this node knows; the token stays
- *                                 valid.
+ * @retval MESHSYNC_OK             Both nodes have the version.
+ * @retval MESHSYNC_E_TIMEOUT      The timeout expired before both nodes were known to have the
+ *                                 version. The token stays valid.
  * @retval MESHSYNC_E_UNREACHABLE  The node is not started.
- * @retval MESHSYNC_E_INVALID      Not a token of this space.
- * @threads Any but the network thread; with timeout_ms 0 any, also in callbacks. Blocks up to
- * timeout_ms.
+ * @retval MESHSYNC_E_INVALID      The token is malformed.
+ * @threads Any except the network thread. With a timeout of 0, any thread, even in a callback.
+ *     Blocks for up to timeout_ms.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_peer(
@@ -399,20 +435,25 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_peer(
     uint64_t timeout_ms, meshsync_error *error);
 
 /**
- * Wait until this node holds a version, and k peers vouch for its content: since then each has
- * shown the same digest for the same changes, and no peer in session shows another. Peers compare
- * when nothing was written for 2 seconds. A node that joined a compacted space has taken one
- * member's word for what was forgotten; with k = 2 a second one confirms it.
+ * Wait until this node has a version and @p k peers have confirmed its content. A peer confirms the
+ * content by reporting the same digest for the same changes after this node has the version. In
+ * addition, no connected peer may report a different digest. Peers compare digests once nothing has
+ * been written for 2 seconds.
  *
- * @param[in] token       NULL or empty: the current version.
- * @param[in] timeout_ms  0: answer at once.
+ * A node that joins a compacted space has to trust one member about the compacted changes. Waiting
+ * with k = 2 makes a second member confirm the result.
+ *
+ * @param[in] token       The version to wait for. NULL or an empty token selects the current
+ *                        version.
+ * @param[in] timeout_ms  The timeout in milliseconds, or 0 to check without waiting.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_TIMEOUT      The time is up. The message names a peer whose content differs.
- * @retval MESHSYNC_E_UNREACHABLE  k is 1 or more, and the node is not started.
- * @retval MESHSYNC_E_INVALID      Not a token of this space.
- * @threads Any but the network thread; with timeout_ms 0 any, also in callbacks. Blocks up to
- * timeout_ms.
+ * @retval MESHSYNC_E_TIMEOUT      The timeout expired. If a peer's content differs, @p error names
+ *                                 that peer.
+ * @retval MESHSYNC_E_UNREACHABLE  @p k is 1 or more, but the node is not started.
+ * @retval MESHSYNC_E_INVALID      The token is malformed.
+ * @threads Any except the network thread. With a timeout of 0, any thread, even in a callback.
+ *     Blocks for up to timeout_ms.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_agreed(meshsync_space *space,
@@ -422,14 +463,15 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_agreed(meshsync_sp
                                                                      meshsync_error *error);
 
 /**
- * Wait until a space that was joined has its first data: all that one peer had, with the
- * collections. Returns at once for a space that was created here, or joined in an earlier run. On a
- * loop, MESHSYNC_EVENT_SYNCED of a queue tells the same.
+ * Wait for the initial sync of a joined space. The initial sync is complete when this node has all
+ * the changes that one peer had, including the collection definitions. The call returns immediately
+ * for a space that this node created, or joined in an earlier run. In an event loop, wait for
+ * MESHSYNC_EVENT_SYNCED on a queue instead.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_TIMEOUT      No peer gave it in time.
- * @retval MESHSYNC_E_UNREACHABLE  There is no data yet, and the node is not started.
- * @threads Any but the network thread. Blocks up to timeout_ms.
+ * @retval MESHSYNC_E_TIMEOUT      The initial sync did not complete in time.
+ * @retval MESHSYNC_E_UNREACHABLE  The initial sync is not complete, and the node is not started.
+ * @threads Any except the network thread. Blocks for up to timeout_ms.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_wait_synced(meshsync_space *space,
@@ -437,14 +479,15 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_wait_synced(meshs
                                                                            meshsync_error *error);
 
 /**
- * Write a token as base64url text. @p out must have room for 2 * MESHSYNC_TOKEN_BYTES_MAX bytes.
+ * Format a token as zero-terminated base64url text. @p out must hold 2 * MESHSYNC_TOKEN_BYTES_MAX
+ * bytes.
  *
  * @threads Any.
  * @since 0.1
  */
 MESHSYNC_API void meshsync_token_format(const meshsync_token *token, char *out);
 /**
- * Read a token from the text that meshsync_token_format() wrote.
+ * Parse a token from the text that meshsync_token_format() produces.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID  The text is not a token.

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file undo.h
- * @brief Taking a mistake back: a commit, what a device wrote, or everything since a version.
+ * @brief Undoing a commit, the writes of one device, or everything since a version.
  *
- * Threads: any function here may be called from any thread.
+ * Threads: the function in this header may be called from any thread.
  */
 #ifndef MESHSYNC_UNDO_H
 #define MESHSYNC_UNDO_H
@@ -13,69 +13,82 @@
 MESHSYNC_BEGIN_DECLS
 
 /**
- * What is taken back: the changes for which all that is set here holds. Set size first, the rest to
- * zero, and at least one of commit, to, device and since. Only read during the call.
+ * Selects the changes to undo. A change is selected if it matches every criterion that is set. At
+ * least one of commit, to, device and since must be set. Set unused members to zero. The struct is
+ * used only during the call.
  */
 typedef struct meshsync_undo_selection {
-    size_t size;           /**< sizeof, set by the caller. */
-    const char *commit;    /**< Version token of a commit, as meshsync_token_format() writes it. One
-                                that names several commits means all of them, not their causes. Not
-                                together with to, device, since and until. */
-    const char *to;        /**< A version, in any form that meshsync_snapshot_open_at() takes: what
-                                came to this node after it. */
-    const uint8_t *device; /**< MESHSYNC_NODE_ID_BYTES: what this device wrote. */
-    const char *since;     /**< What was stamped at or after this time, */
-    const char *until;     /**< and before this one. Forms as for meshsync_snapshot_open_at(). */
-    const char *collection; /**< Only what was done in this collection, */
-    meshsync_bytes prefix;  /**< and to keys that begin with these bytes. */
-    const char *why;        /**< For the lineage: why it is taken back. */
-    int32_t dry_run;        /**< 1: write nothing, only report. */
+    size_t size;            /**< Set this to the sizeof of the struct. */
+    const char *commit;     /**< Select the commit with this version token, as formatted by
+                                meshsync_token_format(). A token with several heads selects all of
+                                them, but not their dependencies. Cannot be combined with to,
+                                device, since or until. */
+    const char *to;         /**< Select the changes that reached this node after this version, given
+                                in any form that meshsync_snapshot_open_at() accepts. */
+    const uint8_t *device;  /**< Select the changes written by this device (MESHSYNC_NODE_ID_BYTES
+                                bytes). */
+    const char *since;      /**< Select the changes with a timestamp at or after this time, given in
+                                a format of meshsync_time_parse(). */
+    const char *until;      /**< Select the changes with a timestamp before this time. */
+    const char *collection; /**< Undo only the writes to this collection. */
+    meshsync_bytes prefix;  /**< Undo only the writes to keys that begin with these bytes. */
+    const char *why;        /**< The reason for the undo, which is recorded in its lineage. */
+    int32_t dry_run;        /**< 1 to compute the report without writing anything. */
     int32_t reserved;       /**< Must be 0. */
-    uint64_t mass;          /**< 1: override the delete guards. @since 0.3 */
+    uint64_t mass;          /**< 1 to override the delete guards. @since 0.3 */
 } meshsync_undo_selection;
 
-/** What was done, or with dry_run would be. A key, an element and a field are a path each. */
+/**
+ * The result of an undo, or the predicted result of a dry run. Each key, set element and map field
+ * counts as one path.
+ */
 typedef struct meshsync_undo_report {
-    size_t size;       /**< sizeof, set by the caller. */
-    uint64_t changes;  /**< Selected changes with data in the collection and prefix. */
-    uint64_t changed;  /**< Paths where something was taken away or brought back. */
-    uint64_t restored; /**< Of these: paths where something came back. */
-    uint64_t left;     /**< Paths that were left as they are, because newer writes stand. */
-    uint64_t lost;     /**< Paths whose earlier value was erased or has expired. */
-    uint64_t added;    /**< Of those changed: counters that had been removed, and got their numbers
-                            back by adding them. If another node undoes the same before the two
-                            meet, they are added twice; undoing it once more mends that. */
-    uint64_t commits;  /**< Commits that were written: one for up to MESHSYNC_TXN_OPS_MAX ops. */
-    meshsync_token version; /**< Version that the last of them made; empty: there was none. */
+    size_t size;       /**< Set this to the sizeof of the struct. */
+    uint64_t changes;  /**< Number of selected changes that wrote to the collection and prefix. */
+    uint64_t changed;  /**< Number of paths where a value was removed or restored. */
+    uint64_t restored; /**< Number of changed paths where an earlier value was restored. */
+    uint64_t left;     /**< Number of paths left unchanged because they have newer writes. */
+    uint64_t lost;     /**< Number of paths whose earlier value was erased or has expired. */
+    uint64_t added;    /**< Number of changed paths that are deleted counters restored by adding
+                            their value again. If another node concurrently undoes the same changes,
+                            the value is added twice. Repeating the undo after the nodes have synced
+                            corrects this. */
+    uint64_t commits;  /**< Number of commits written. Each has at most MESHSYNC_TXN_OPS_MAX ops. */
+    meshsync_token version; /**< The version that the last commit created, or an empty token if
+                                 nothing was written. */
 } meshsync_undo_report;
 
 /**
- * Take changes back everywhere: work out here what their paths would hold without them, and commit
- * the difference. Other nodes get an ordinary change, also those of earlier versions.
+ * Undo changes on all nodes. This node computes what the affected paths would hold without the
+ * selected changes, and commits the difference. The result replicates as an ordinary change, which
+ * nodes of earlier releases also apply.
  *
- * The result is a replay of the changes that are still in effect, so newer writes and deletes stay.
- * Erased values never come back. Collections, members and invitations are left alone. The commits
- * say in their lineage, in the note "undo", what they undid. Undoing them switches the changes on
- * again.
+ * The outcome equals a replay of the changes that remain in effect, so newer writes and deletes are
+ * kept. Erased values are never restored. Collections, members and invitations are not affected.
+ * Each commit of the undo records the selection in its lineage, in a note named "undo". Undoing
+ * those commits puts the original changes back in effect.
  *
- * A large undo is several commits, so readers can see a part of it. When it fails, what was
- * committed stays; call it again, and it goes on.
+ * A large undo takes several commits, so readers may see a partial result. If the call fails, the
+ * commits already made are kept, and repeating the call completes the undo.
  *
- * @param[out] report  May be NULL. Also written when the call fails after the first commit.
+ * @param[out] report  Written on success, and also if the call fails after the first commit. May be
+ *                     NULL.
  *
- * @retval MESHSYNC_OK           Also when there was nothing to do.
- * @retval MESHSYNC_E_INVALID    The selection is empty or contradicts itself, or a version or a
- *                               time is malformed or from before the space existed.
- * @retval MESHSYNC_E_NOT_FOUND  No such collection, or a change that is not at this node.
- * @retval MESHSYNC_E_FORGOTTEN  This node has compacted the space since, so that what a change had
- *                               replaced may be gone. Nothing was written; @p error says from when
- *                               on changes can be taken back.
- * @retval MESHSYNC_E_REFUSED    A delete guard refuses the removals, also in a dry run, and nothing
- *                               was written: set mass. Or this device lacks a right.
- * @retval MESHSYNC_E_LIMIT      What belongs to one path does not fit in one commit.
- * @retval MESHSYNC_E_CONFLICT   Other writers were faster at one path, again and again.
- * @threads Any. Blocks on the disk, for a time that grows with the paths that the changes touched.
- *          Needs 128 KiB of stack, as meshsync_txn_commit().
+ * @retval MESHSYNC_OK           The changes were undone, or there was nothing to do.
+ * @retval MESHSYNC_E_INVALID    The selection is empty or contradictory, or a version or time is
+ *                               malformed or predates the space.
+ * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist, or this node lacks a selected
+ *                               change.
+ * @retval MESHSYNC_E_FORGOTTEN  Compaction may have discarded the values that a selected change had
+ *                               superseded. Nothing was written. @p error gives the earliest time
+ *                               from which changes can be undone.
+ * @retval MESHSYNC_E_REFUSED    This device lacks a required right, or a delete guard refused the
+ *                               undo and nothing was written. Guards also apply in a dry run. Set
+ *                               selection->mass to override them.
+ * @retval MESHSYNC_E_LIMIT      The writes for a single path do not fit in one commit.
+ * @retval MESHSYNC_E_CONFLICT   Concurrent writes to one path made the undo fail repeatedly.
+ * @threads Any. Blocks on the disk, for a time that grows with the number of affected paths. Needs
+ *     128 KiB of stack, like meshsync_txn_commit().
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file value.hpp
- * @brief What calls in C++ take and give: results, values, paths.
+ * @brief The basic types of the C++ interface: results, values and paths.
  *
- * Threads: nothing here has state.
+ * Threads: the functions in this header are stateless.
  */
 #ifndef MESHSYNC_VALUE_HPP
 #define MESHSYNC_VALUE_HPP
@@ -20,8 +20,9 @@
 
 #include <meshsync/meshsync.h>
 
-/* Where a program is compiled in part without exceptions, the parts have classes of their own: a
- * loop that should throw must not get the code of one that cannot. */
+/* The inline namespace depends on whether exceptions are enabled. If a program mixes both kinds of
+ * translation units, the linker therefore cannot replace a throwing loop with a non-throwing
+ * one. */
 #ifdef __cpp_exceptions
 #define MESHSYNC_CPP throwing
 #else
@@ -36,7 +37,7 @@ inline namespace MESHSYNC_CPP
 namespace detail
 {
 
-/* Filled by a call that fails. */
+/* An error struct with an initialized status, to be filled in by a failing call. */
 struct words : meshsync_error {
     words() noexcept { status = MESHSYNC_OK; }
     words(meshsync_status failed, std::string_view why) noexcept : meshsync_error{}
@@ -44,7 +45,7 @@ struct words : meshsync_error {
         status = failed;
         (void)why.copy(message, sizeof message - 1);
     }
-    /* Whether the call went well. Some calls return a status without words. */
+    /* Returns true on success. Supplies a generic message for calls that fail without one. */
     bool good(meshsync_status returned) noexcept
     {
         if (returned != MESHSYNC_OK && status != returned) {
@@ -65,8 +66,8 @@ inline std::string_view view(const meshsync_bytes &bytes) noexcept
                           : std::string_view(reinterpret_cast<const char *>(bytes.data), bytes.len);
 }
 
-/* A name with the zero that C wants at its end. The library refuses names that are too long or have
- * a zero inside, so they must not become good ones here. */
+/* A zero-terminated copy of a name. A name that is too long or contains a zero byte stays invalid
+ * in the copy, so that the library rejects it instead of seeing a truncated name. */
 class name
 {
   public:
@@ -85,7 +86,7 @@ class name
 
 template <class T>
 inline constexpr bool is_text = std::is_convertible_v<const T &, std::string_view>;
-/* Letters are no numbers: put(…, 'a') does not compile. */
+/* Character types are excluded, so that put(…, 'a') does not compile. */
 template <class T>
 inline constexpr bool is_number =
     std::is_arithmetic_v<T> && !std::is_same_v<T, char> && !std::is_same_v<T, wchar_t> &&
@@ -94,7 +95,9 @@ inline constexpr bool is_number =
 } // namespace detail
 
 #ifdef __cpp_exceptions
-/** What result::value() throws when the call has failed, and a range that cannot be read on. */
+/**
+ * The exception that result::value() throws for a failed call, and that a range throws on an error.
+ */
 class failure : public std::exception
 {
   public:
@@ -109,8 +112,9 @@ class failure : public std::exception
 #endif
 
 /**
- * What a call gave, or why it failed. Test it, then use * and ->, as with std::optional; or take
- * value(), which throws, and exists only where exceptions do.
+ * The value that a call returned, or its error. Test the result and then use * and ->, as with
+ * std::optional. Alternatively call value(), which throws on an error and exists only if exceptions
+ * are enabled.
  */
 template <class T> class [[nodiscard]] result
 {
@@ -141,17 +145,17 @@ template <class T> class [[nodiscard]] result
     }
 #endif
 
-    /** MESHSYNC_OK, or why the call failed. */
+    /** Returns MESHSYNC_OK, or the status of the failure. */
     meshsync_status status() const noexcept
     {
         return *this ? MESHSYNC_OK : error().status;
     }
-    /** Nothing is there. All other failures mean that this is not known. */
+    /** Returns true for MESHSYNC_E_NOT_FOUND. No other error implies that the data is absent. */
     bool missing() const noexcept
     {
         return status() == MESHSYNC_E_NOT_FOUND;
     }
-    /** Only after a failure. */
+    /** Returns the error. Call this only if the call failed. */
     const meshsync_error &error() const noexcept
     {
         return *std::get_if<1>(&state_);
@@ -169,7 +173,7 @@ template <class T> class [[nodiscard]] result
     std::variant<T, meshsync_error> state_;
 };
 
-/** Of calls that give nothing. */
+/** The result of a call that returns no value. */
 template <> class [[nodiscard]] result<void> : public result<std::monostate>
 {
   public:
@@ -180,7 +184,7 @@ template <> class [[nodiscard]] result<void> : public result<std::monostate>
 namespace detail
 {
 
-/* Makes a T of what a call of the C library writes into a Raw. */
+/* Calls a C function that writes a Raw, and converts that output to a T. */
 template <class T, class Raw = T, class Call> result<T> give(Call &&call)
 {
     Raw out{};
@@ -191,7 +195,7 @@ template <class T, class Raw = T, class Call> result<T> give(Call &&call)
     return T(std::move(out));
 }
 
-/* The same for the structs that begin with their size. */
+/* Like give(), for sized structs. */
 template <class T, class Call> result<T> give_sized(Call &&call)
 {
     return give<T>([&](T *out, meshsync_error *error) {
@@ -209,8 +213,9 @@ template <class Call> result<void> done(Call &&call)
 } // namespace detail
 
 /**
- * A value to write, or one that was read. Like std::string_view it does not own its bytes. Numbers,
- * bool, nullptr and texts convert by themselves; for others there are bytes(), json(), msgpack().
+ * A value to write, or a value that was read. Like std::string_view, it does not own its bytes.
+ * Numbers, bool, nullptr and strings convert implicitly. For other types, use bytes(), json() or
+ * msgpack().
  */
 class value_view
 {
@@ -241,13 +246,14 @@ class value_view
         return static_cast<meshsync_value_type>(raw_.type);
     }
     const meshsync_value &raw() const noexcept { return raw_; }
-    /** A number over INT64_MAX, which cannot be written. */
+    /** Returns true for an integer above INT64_MAX, which cannot be written. */
     bool too_large() const noexcept { return raw_.type == TOO_LARGE; }
 
     /**
-     * The value as bool, a number, std::string_view or std::string: MESHSYNC_E_TYPE when it is
-     * something else, MESHSYNC_E_LIMIT when a whole number does not fit. A text is what has bytes,
-     * JSON and msgpack included; type() tells them apart.
+     * Converts the value to bool, a number, std::string_view or std::string. Fails with
+     * MESHSYNC_E_TYPE if the value has another type, and with MESHSYNC_E_LIMIT if an integer does
+     * not fit in T. Every type that holds bytes, including JSON and MessagePack, converts to a
+     * string. Use type() to tell them apart.
      */
     template <class T> result<T> as() const
     {
@@ -271,7 +277,8 @@ class value_view
                 return number;
             }
         } else {
-            static_assert(std::is_constructible_v<T, std::string_view>, "no type of a value");
+            static_assert(std::is_constructible_v<T, std::string_view>,
+                          "a value cannot convert to T");
             if (raw_.type == MESHSYNC_VALUE_STRING || raw_.type == MESHSYNC_VALUE_BYTES ||
                 raw_.type >= MESHSYNC_VALUE_JSON) {
                 return T(detail::view(raw_.bytes));
@@ -285,13 +292,13 @@ class value_view
     meshsync_value raw_;
 };
 
-/** Bytes without further meaning. */
+/** Makes a BYTES value. The data is not copied. */
 inline value_view bytes(const void *data, std::size_t len) noexcept
 {
     return meshsync_value_bytes(data, len);
 }
 
-/** JSON text. Its syntax is not checked. */
+/** Makes a JSON value. The text is neither copied nor validated. */
 inline value_view json(std::string_view text) noexcept
 {
     meshsync_value value{};
@@ -300,15 +307,15 @@ inline value_view json(std::string_view text) noexcept
     return value;
 }
 
-/** One canonical msgpack value. */
+/** Makes a MSGPACK value from canonical bytes, which are not copied. */
 inline value_view msgpack(const void *data, std::size_t len) noexcept
 {
     return meshsync_value_msgpack(data, len);
 }
 
 /**
- * A key, or a key and the fields below it: "key", or {"key", "field", "field"}. It does not own the
- * texts.
+ * A key, optionally followed by nested fields: "key" or {"key", "field", "subfield"}. A path does
+ * not own its strings.
  */
 class path
 {
@@ -324,7 +331,7 @@ class path
             add(part);
         }
     }
-    /* Only the parts that are there: the others were never set. */
+    /* Copies only the parts in use, because the others are uninitialized. */
     path(const path &other) noexcept : count_(other.count_)
     {
         (void)std::copy_n(other.parts_, count_, parts_);
@@ -338,10 +345,10 @@ class path
         return *this;
     }
 
-    /** Adds a part at the end. */
+    /** Appends a part. */
     path &add(std::string_view part) noexcept
     {
-        /* One part too many stays, so that the library refuses the path. */
+        /* Keep one excess part, so that the library rejects a path that is too long. */
         count_ = count_ < MESHSYNC_PATH_PARTS_MAX ? count_ + 1 : MESHSYNC_PATH_PARTS_MAX + 1;
         parts_[count_ - 1] = detail::bytes(part);
         return *this;
@@ -358,7 +365,7 @@ class path
     std::size_t count_ = 0;
 };
 
-/** The text form of a version, for meshsync_token_parse(). */
+/** Formats a version token as text, which meshsync_token_parse() accepts. */
 inline std::string text(const meshsync_token &version)
 {
     char out[2 * MESHSYNC_TOKEN_BYTES_MAX];
@@ -366,7 +373,7 @@ inline std::string text(const meshsync_token &version)
     return out;
 }
 
-/** The text form of a cursor, for meshsync_cursor_parse(). */
+/** Formats a cursor as text, which meshsync_cursor_parse() accepts. */
 inline std::string text(const meshsync_cursor &cursor)
 {
     char out[2 * MESHSYNC_CURSOR_BYTES_MAX];

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file version.h
- * @brief Versions of a space: tags, the state at an earlier version, and who changed a path, when
- * and why.
+ * @brief Reading earlier versions of a space, tagging versions, and listing the history of a path.
  *
- * Threads: only one thread at a time may use a history. A second call meanwhile returns
+ * Threads: only one thread at a time may use a meshsync_history. A concurrent call returns
  * MESHSYNC_E_STATE.
  */
 #ifndef MESHSYNC_VERSION_H
@@ -16,28 +15,31 @@
 MESHSYNC_BEGIN_DECLS
 
 /**
- * Open a snapshot of what this node held at an earlier version. All functions of read.h accept it,
- * but for meshsync_snapshot_renew(), meshsync_snapshot_get_info() and
- * meshsync_snapshot_collection(). meshsync_snapshot_cursor() is the place from which a feed gives
- * all that came later. Collections have the type and the view that they had then.
+ * Open a snapshot of a space as it was at an earlier version. Collections have the type and view
+ * that they had at that version.
  *
- * @param[in] version  One of
- *                     - a version token, as meshsync_token_format() writes it: what this node held
- *                       when it had just got all changes that the token names;
- *                     - a time in any form of meshsync_time_parse();
- *                     - the name of a tag. An existing tag such as "20260701" wins over the time.
+ * The snapshot works with all functions in read.h except meshsync_snapshot_renew(),
+ * meshsync_snapshot_get_info(), meshsync_snapshot_collection() and meshsync_snapshot_ended(). A
+ * feed that starts at its meshsync_snapshot_cursor() returns all later changes.
+ *
+ * @p version has one of these forms:
+ * - A version token, as formatted by meshsync_token_format(). The snapshot shows this node's state
+ *   just after it had received all the changes in the token.
+ * - A time, in any format that meshsync_time_parse() accepts.
+ * - The name of a tag. An existing tag takes precedence over a time with the same spelling, such as
+ *   "20260701".
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID    @p version has none of these forms, or is a time before the space
  *                               was created.
- * @retval MESHSYNC_E_NOT_FOUND  This node does not have the tag, or a change that the tag or token
- *                               names, or the space existed at that time and came to this node
- *                               later.
- * @retval MESHSYNC_E_FORGOTTEN  This node has compacted the space since, and no tag holds the
- *                               version (see compact.h). @p error says from when on it has all.
- * @retval MESHSYNC_E_CONFLICT   Two nodes made tags of this name at the same time, of different
+ * @retval MESHSYNC_E_NOT_FOUND  This node lacks the tag, lacks a change that the tag or token
+ *                               refers to, or had not yet received the space at that time.
+ * @retval MESHSYNC_E_FORGOTTEN  Compaction has discarded the version on this node, and no tag
+ *                               retains it (see compact.h). @p error gives the earliest readable
+ *                               time.
+ * @retval MESHSYNC_E_CONFLICT   Two nodes concurrently created tags with this name for different
  *                               data.
- * @threads Any. Reads the store. For a time, also the log back to then.
+ * @threads Any. Reads the store. If @p version is a time, also reads the log back to that time.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
@@ -45,23 +47,25 @@ meshsync_snapshot_open_at(meshsync_space *space, const char *version, meshsync_s
                           meshsync_error *error);
 
 /**
- * Name a version of a space, for all its nodes: reads at the tag show the same everywhere. A tag is
- * one small change. It never changes; an alias can be moved from one tag to another.
+ * Create a tag, which gives a version of a space a name. Reading at a tag returns the same data on
+ * every node. A tag is stored as one small change and is immutable. For a name that can be moved,
+ * use meshsync_tag_alias().
  *
- * @param[in] name     1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8, and nothing that can be a
- *                     version token or a time.
- * @param[in] version  What the tag names, as for meshsync_snapshot_open_at(). NULL: all that this
- *                     node has now.
- * @param[in] note     Text of at most MESHSYNC_TAG_NOTE_BYTES_MAX bytes for people. NULL: none.
- * @param[out] token   May be NULL. A node that has this version has the tag, and all that it needs.
+ * @param[in]  name     1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8. The name must not look like a
+ *                      version token or a time.
+ * @param[in]  version  The version to tag, in a form that meshsync_snapshot_open_at() accepts, or
+ *                      NULL for this node's current state.
+ * @param[in]  note     A description of at most MESHSYNC_TAG_NOTE_BYTES_MAX bytes, or NULL.
+ * @param[out] token    Receives the version that created the tag. A node that has this version can
+ *                      read at the tag. May be NULL.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_EXISTS   There is a tag or alias of this name.
- * @retval MESHSYNC_E_INVALID  @p name or @p note is malformed, or @p version is no version.
- * @retval MESHSYNC_E_NOT_FOUND  As for meshsync_snapshot_open_at().
- * @retval MESHSYNC_E_FORGOTTEN  The same.
- * @threads Any. Blocks until the tag is durable here. With a token or a time as @p version it also
- *          reads all data of the space.
+ * @retval MESHSYNC_E_EXISTS     A tag or alias with this name already exists.
+ * @retval MESHSYNC_E_INVALID    @p name, @p note or @p version is malformed.
+ * @retval MESHSYNC_E_NOT_FOUND  See meshsync_snapshot_open_at().
+ * @retval MESHSYNC_E_FORGOTTEN  See meshsync_snapshot_open_at().
+ * @threads Any. Blocks until the tag is durable on this node. If @p version is a token or a time,
+ *     also reads all data of the space.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
@@ -69,18 +73,19 @@ meshsync_tag_create(meshsync_space *space, const char *name, const char *version
                     meshsync_token *token, meshsync_error *error);
 
 /**
- * Let a name stand for a tag, or for another alias. An alias that exists is moved: readers that
- * open it from now on, and at other nodes as soon as they get this change, read the other version.
+ * Create an alias for a tag or for another alias, or move an existing alias. Snapshots that are
+ * opened at the alias from now on show the new target. Other nodes follow as soon as they receive
+ * this change.
  *
- * @param[in] name    As for meshsync_tag_create().
- * @param[in] of      Name of a tag or alias that is here.
- * @param[out] token  May be NULL.
+ * @param[in]  name   The name of the alias. The rules are the same as for meshsync_tag_create().
+ * @param[in]  of     The target, which is the name of a tag or alias that this node has.
+ * @param[out] token  Receives the version that this call created. May be NULL.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_EXISTS     @p name is a tag, and tags never change.
- * @retval MESHSYNC_E_NOT_FOUND  There is no tag or alias @p of.
- * @retval MESHSYNC_E_INVALID    @p name is malformed, or would stand for itself.
- * @threads Any. Blocks until it is durable here.
+ * @retval MESHSYNC_E_EXISTS     @p name is a tag, and tags cannot be moved.
+ * @retval MESHSYNC_E_NOT_FOUND  The target does not exist.
+ * @retval MESHSYNC_E_INVALID    @p name is malformed, or the alias would form a cycle.
+ * @threads Any. Blocks until the alias is durable on this node.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_alias(meshsync_space *space,
@@ -89,15 +94,15 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_alias(meshsync_spac
                                                                    meshsync_error *error);
 
 /**
- * Delete a tag or an alias. No data goes: what the tag named can be read at a token or a time, as
- * long as nobody compacts the space.
+ * Delete a tag or an alias. No data is deleted. The tagged version can still be read by token or
+ * time until the space is compacted.
  *
- * @param[out] token  May be NULL.
+ * @param[out] token  Receives the version that this call created. May be NULL.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  There is none of this name.
- * @retval MESHSYNC_E_STATE      An alias stands for it, which @p error names.
- * @threads Any. Blocks until it is durable here.
+ * @retval MESHSYNC_E_NOT_FOUND  There is no tag or alias with this name.
+ * @retval MESHSYNC_E_STATE      An alias still points to this name. @p error names the alias.
+ * @threads Any. Blocks until the deletion is durable on this node.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_delete(meshsync_space *space,
@@ -105,28 +110,29 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_delete(meshsync_spa
                                                                     meshsync_token *token,
                                                                     meshsync_error *error);
 
-/** A tag or an alias. Set size first. */
+/** A tag or an alias. */
 typedef struct meshsync_tag {
-    size_t size;            /**< sizeof, set by the caller. */
-    uint64_t hlc;           /**< When it was made or moved: Unix milliseconds are hlc >> 16. */
-    meshsync_token version; /**< Version from which on the space has it. */
-    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< Device that made or moved it. */
-    uint8_t digest[MESHSYNC_DIGEST_BYTES];  /**< Of all data of the version; zeros for an alias. */
-    char device_name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< Name of the device in the space, or "". */
-    char name[MESHSYNC_NAME_BYTES_MAX + 1];        /**< Zero-terminated. */
-    char of[MESHSYNC_NAME_BYTES_MAX + 1];       /**< What an alias stands for; "": this is a tag. */
-    char note[MESHSYNC_TAG_NOTE_BYTES_MAX + 1]; /**< Zero-terminated; "": none. */
-    int32_t clash; /**< 1: two nodes made it at the same time, of different data. Nobody can read
-                        it: delete it, and give each version a name of its own. */
+    size_t size;            /**< Set this to the sizeof of the struct. */
+    uint64_t hlc;           /**< HLC timestamp of its creation or last move. hlc >> 16 is Unix
+                                 milliseconds. */
+    meshsync_token version; /**< The version that created or last moved it. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The device that created or last moved it. */
+    uint8_t digest[MESHSYNC_DIGEST_BYTES];  /**< Digest of the tagged data. Zeros for an alias. */
+    char device_name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< That device's name in the space, or "". */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];        /**< The name, zero-terminated. */
+    char of[MESHSYNC_NAME_BYTES_MAX + 1];          /**< The target of an alias, or "" for a tag. */
+    char note[MESHSYNC_TAG_NOTE_BYTES_MAX + 1];    /**< The note, zero-terminated, or "". */
+    int32_t clash; /**< 1 if two nodes concurrently created this tag for different data. Such a tag
+                        cannot be read. Delete it, and tag each version under its own name. */
 } meshsync_tag;
 
 /**
- * Get the next tag or alias in the order of names.
+ * Iterate over the tags and aliases of a space in order of name.
  *
- * @param[in] after  Name of the last one; "": begin.
+ * @param[in] after  The name that the previous call returned, or "" for the first call.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_END  There are no more.
+ * @retval MESHSYNC_E_END  There are no more tags or aliases.
  * @threads Any. Reads the store.
  * @since 0.2
  */
@@ -135,25 +141,26 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_next(meshsync_space
                                                                   meshsync_tag *tag,
                                                                   meshsync_error *error);
 
-/** What meshsync_tag_check() found. Set size first. */
+/** The result of meshsync_tag_check(). */
 typedef struct meshsync_tag_report {
-    size_t size;      /**< sizeof, set by the caller. */
-    uint64_t entries; /**< Values, increments and the like that were looked at. */
-    uint8_t digest[MESHSYNC_DIGEST_BYTES];   /**< Of what this node shows at the tag. */
-    uint8_t expected[MESHSYNC_DIGEST_BYTES]; /**< Of what the tag's maker had. */
+    size_t size;      /**< Set this to the sizeof of the struct. */
+    uint64_t entries; /**< Number of entries read, such as values and counter increments. */
+    uint8_t digest[MESHSYNC_DIGEST_BYTES];   /**< Digest of the data that this node reads at the
+                                                  tag. */
+    uint8_t expected[MESHSYNC_DIGEST_BYTES]; /**< Digest that the tag's creator recorded. */
 } meshsync_tag_report;
 
 /**
- * Prove that this node shows at a tag exactly what the tag's maker had: every value is read as it
- * is there, and the digest of all compared with that in the tag.
+ * Verify that this node reads exactly the data that was tagged. This reads every value at the tag,
+ * computes their digest, and compares it with the digest stored in the tag.
  *
- * @param[in] name    Of a tag, or an alias.
- * @param[out] report  Also written for MESHSYNC_E_CONFLICT with different digests.
+ * @param[in]  name    The name of a tag or alias.
+ * @param[out] report  Written on success, and also if the digests differ.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_CONFLICT   The digests differ, or two tags have this name.
- * @retval MESHSYNC_E_NOT_FOUND  There is no such tag here, or this node lacks some of its changes.
- * @threads Any. Reads all data of the space: about a second for each million values.
+ * @retval MESHSYNC_E_CONFLICT   The digests differ, or two concurrent tags have this name.
+ * @retval MESHSYNC_E_NOT_FOUND  This node lacks the tag or some of the tagged changes.
+ * @threads Any. Reads all data of the space, which takes about a second per million values.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_check(meshsync_space *space,
@@ -161,43 +168,49 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_check(meshsync_spac
                                                                    meshsync_tag_report *report,
                                                                    meshsync_error *error);
 
-/** What a change did at a path, or below it. */
+/** One op of a change that affected the requested path or one of its descendants. */
 typedef struct meshsync_history_op {
-    meshsync_bytes key;   /**< Encoded path; see meshsync_entry_part(). A CLEAR may stand at a path
-                               above the one asked for, because it removes all that is below. */
-    meshsync_value value; /**< PUT: the value. ADD: the number added, as INT. Else NIL. */
-    int32_t type;         /**< enum meshsync_event_type, from PUT to OTHER, or ERASED. */
-    int32_t reserved;     /**< 0. */
+    meshsync_bytes key;   /**< The encoded path; see meshsync_entry_part(). A CLEAR deletes a whole
+                               subtree, so its path may be an ancestor of the requested path. */
+    meshsync_value value; /**< The value of a PUT, the increment of an ADD as an INT, otherwise
+                               NIL. */
+    int32_t type;         /**< enum meshsync_event_type: one of PUT to OTHER, or ERASED. */
+    int32_t reserved;     /**< Always 0. */
 } meshsync_history_op;
 
-/** One change of a history. Set size first. Its pointers are valid until the next call. */
+/**
+ * One change in the history of a path. Its pointers are valid until the next call on the history.
+ */
 typedef struct meshsync_history_change {
-    size_t size;                     /**< sizeof, set by the caller. */
-    uint64_t hlc;                    /**< Its stamp: Unix milliseconds are hlc >> 16. */
-    uint64_t lsn;                    /**< Place in this node's log. */
-    meshsync_token version;          /**< Version that the change made. */
-    const char *device_name;         /**< Name of the device in the space; "": it has none. */
-    const meshsync_lineage *lineage; /**< Why it was made, and from what. */
-    const meshsync_history_op *ops;  /**< What it did here, in the order of paths. */
-    size_t ops_count;                /**< Number of ops. */
-    uint8_t actor[MESHSYNC_ACTOR_ID_BYTES]; /**< Actor that wrote it: one epoch of a device. */
-    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< Device that wrote it. */
-    int32_t local;                          /**< 1: this node wrote it. */
-    int32_t reserved;                       /**< 0. */
-    int32_t excluded; /**< 1: the change does not count, as its device had no right to make it. */
-    int32_t reserved_end; /**< 0. */
+    size_t size;                            /**< Set this to the sizeof of the struct. */
+    uint64_t hlc;                           /**< HLC timestamp of the change. hlc >> 16 is Unix
+                                          milliseconds. */
+    uint64_t lsn;                           /**< Position (LSN) of the change in this node's log. */
+    meshsync_token version;                 /**< The version that the change created. */
+    const char *device_name;                /**< The writing device's name in the space, or "". */
+    const meshsync_lineage *lineage;        /**< The lineage of the change. */
+    const meshsync_history_op *ops;         /**< The ops that affected the path, in path order. */
+    size_t ops_count;                       /**< Number of ops. */
+    uint8_t actor[MESHSYNC_ACTOR_ID_BYTES]; /**< The actor that wrote the change. An actor is one
+                                                 epoch of a device. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The device that wrote the change. */
+    int32_t local;                          /**< 1 if this node wrote the change. */
+    int32_t reserved;                       /**< Always 0. */
+    int32_t excluded; /**< 1 if the change has no effect because its device was not authorized to
+                           make it. */
+    int32_t reserved_end; /**< Always 0. */
 } meshsync_history_change;
 
 /**
- * Begin to read the history of a path: a register, a counter, a whole set or map, an element or a
- * field. Deleted paths have theirs, too. Changes that are committed later are not shown, and nor
- * are those that were forgotten (compact.h).
+ * Open the history of a path. The path may be a register, a counter, a whole set or map, a set
+ * element or a map field, and it may have been deleted. The history omits changes that are
+ * committed after this call, and changes that compaction has discarded (see compact.h).
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  No such collection.
- * @retval MESHSYNC_E_LIMIT      Over a million elements or fields were written below the path: ask
- *                               for one of them.
- * @threads Any. Reads the store, for a time that grows with the number of elements or fields.
+ * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist.
+ * @retval MESHSYNC_E_LIMIT      More than a million elements or fields were written under the path.
+ *                               Request the history of one of them instead.
+ * @threads Any. Reads the store, in a time that grows with the number of elements or fields.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_history_open(meshsync_space *space,
@@ -207,19 +220,21 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_history_open(meshsync_s
                                                                       meshsync_error *error);
 
 /**
- * Get the next change, from the newest to the oldest in the order of this node's log.
+ * Get the next change of a history. Changes are returned newest first, in the order of this node's
+ * log.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_END            There are no more.
- * @retval MESHSYNC_E_STORE_CORRUPT  A record of the log is damaged. A running node gets it back
- *                                   from a peer; then call again.
- * @threads One at a time per history. Reads the store; the time does not grow with the log.
+ * @retval MESHSYNC_E_END            There are no more changes.
+ * @retval MESHSYNC_E_STORE_CORRUPT  A log record is damaged. A running node repairs it from a peer,
+ *                                   after which the call can be repeated.
+ * @threads One at a time per history. Reads the store, in a time that does not grow with the length
+ *     of the log.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_history_next(
     meshsync_history *history, meshsync_history_change *change, meshsync_error *error);
 
-/** Release a history. NULL is allowed. @threads One at a time per history. @since 0.2 */
+/** Close a history. NULL is a no-op. @threads One at a time per history. @since 0.2 */
 MESHSYNC_API void meshsync_history_close(meshsync_history *history);
 
 MESHSYNC_END_DECLS

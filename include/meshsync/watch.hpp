@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file watch.hpp
- * @brief Events in C++: in loops, one by one, or as calls of a function. watch.h says more.
+ * @brief C++ wrappers for feeds, queues and watches. See watch.h and queue.h for details.
  *
- * Threads: one at a time may use a feed or queue. Watchers call on the network thread.
+ * Threads: only one thread at a time may use a feed or queue. Watch callbacks run on the network
+ * thread.
  */
 #ifndef MESHSYNC_WATCH_HPP
 #define MESHSYNC_WATCH_HPP
@@ -23,7 +24,10 @@ namespace meshsync
 inline namespace MESHSYNC_CPP
 {
 
-/** An event of a space or node, lent until the next one: event->type, event->device and so on. */
+/**
+ * An event of a space or node, valid until the next event is read. The arrow operator gives access
+ * to the members of meshsync_event, as in event->type.
+ */
 class event
 {
   public:
@@ -34,7 +38,7 @@ class event
     {
         return raw_->collection == nullptr ? std::string_view() : raw_->collection;
     }
-    /** The key, or with an index a field below it. */
+    /** Returns one part of the event's path. Part 0 is the key, and the others are fields. */
     std::string key(std::uint32_t index = 0) const
     {
         std::uint8_t part[MESHSYNC_PATH_BYTES_MAX];
@@ -48,18 +52,18 @@ class event
     const meshsync_event *raw_;
 };
 
-/** Where events begin and which are shown: meshsync_feed_options, all from the beginning. */
+/** A meshsync_feed_options with its size set. The defaults start at the beginning of the feed. */
 struct feed_options : meshsync_feed_options {
     feed_options() noexcept : meshsync_feed_options{} { size = sizeof(meshsync_feed_options); }
 };
-/** Only what happens from now on. */
+/** Selects only new events. */
 inline feed_options from_now() noexcept
 {
     feed_options options;
     options.from_now = 1;
     return options;
 }
-/** What came after an event or snapshot, also one of before a restart. */
+/** Selects the events after a cursor from an event or a snapshot. Cursors survive restarts. */
 inline feed_options after(const meshsync_cursor &cursor) noexcept
 {
     feed_options options;
@@ -81,17 +85,17 @@ inline meshsync_status next(meshsync_queue *queue, std::uint64_t wait_ms, meshsy
 }
 } // namespace detail
 
-/** The events of one loop. */
+/** A single-pass range over events. */
 template <class Handle> class event_range : public detail::range_end
 {
   public:
     event_range(Handle *source, milliseconds wait) noexcept : source_(source), wait_(wait) {}
     detail::iterator<event_range> begin() { return detail::iterator<event_range>(this); }
     detail::iterator<event_range> end() noexcept { return {}; }
-    /* For the iterator. */
+    /* Advances to the next event. Used by the iterator. */
     bool step()
     {
-        current_ = event(&event_); /* Which is elsewhere when the range was moved. */
+        current_ = event(&event_); /* The address changes if the range is moved. */
         return went_on(detail::next(source_, detail::count(wait_), &event_, &error_),
                        MESHSYNC_E_TIMEOUT);
     }
@@ -104,12 +108,12 @@ template <class Handle> class event_range : public detail::range_end
     event current_;
 };
 
-/** Events to take one by one: a feed of a space, or a queue of a node with a descriptor. */
+/** The common part of a feed and a queue, which are both sources of events. */
 template <class Handle> class event_source
 {
   public:
     explicit event_source(Handle *raw) noexcept : raw_(raw) {}
-    /** A loop over the events; it ends when none came for the time given. */
+    /** Returns a range over the events. The range ends when no event arrives within @p wait. */
     event_range<Handle> within(milliseconds wait = milliseconds(0)) { return {raw(), wait}; }
     Handle *raw() const noexcept { return raw_.get(); }
 
@@ -118,18 +122,18 @@ template <class Handle> class event_source
 };
 using feed = event_source<meshsync_feed>;
 
-/** Events of a node, and of what was asked of it: transaction::commit_queued(). */
+/** A queue of node events, space events, and the results of transaction::commit_queued(). */
 class queue : public event_source<meshsync_queue>
 {
   public:
     using event_source::event_source;
-    /** To poll for reading, never to read. */
+    /** Returns a file descriptor to poll for readability. Do not read from it. */
     int fd() const noexcept { return meshsync_queue_fd(raw()); }
-    /** From any thread: a loop over the events gets MESHSYNC_EVENT_WOKEN. */
+    /** Delivers MESHSYNC_EVENT_WOKEN to the queue's reader. Any thread may call this. */
     void wake() noexcept { (void)meshsync_queue_wake(raw()); }
 };
 
-/** Calls a function for each event, until it is destroyed or its node closes. */
+/** Calls a function for each event, until the watcher is destroyed or its node is closed. */
 class watcher
 {
   public:
@@ -146,7 +150,7 @@ class watcher
                 meshsync_watch_start(space, &options, &told, kept.get(), &made.raw_, &error))) {
             return error;
         }
-        (void)kept.release(); /* The last event frees it. */
+        (void)kept.release(); /* The MESHSYNC_EVENT_END callback frees it. */
         return made;
     }
     watcher(watcher &&other) noexcept
@@ -159,7 +163,9 @@ class watcher
         std::swap(raw_, other.raw_);
         return *this;
     }
-    /** The function is not running when this returns, and is not called again. */
+    /**
+     * Stops the watch. It waits for a callback on another thread, and no further callback follows.
+     */
     ~watcher()
     {
         if (shared_ != nullptr) {
@@ -171,7 +177,8 @@ class watcher
 
   private:
     struct shared {
-        std::recursive_mutex mutex; /* A function may destroy its own watch. */
+        std::recursive_mutex mutex; /* Recursive, because the callback may destroy its own
+                                       watcher. */
         function call;
         bool stopped = false;
     };

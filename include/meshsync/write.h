@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file write.h
- * @brief Transactions: several writes that become visible at once, here and at every replica.
+ * @brief Transactions, single writes, and constructors for values.
  *
- * Threads: only one thread at a time may use a transaction and its snapshot. A second call
- * meanwhile does nothing and returns MESHSYNC_E_STATE. Different threads may use different
- * transactions at the same time. Functions copy the bytes that they are given. A failed write
- * leaves the transaction unchanged.
+ * The writes of a transaction become visible atomically, on this node and on every replica. The
+ * write functions copy the bytes that they are given. A write that fails leaves the transaction
+ * unchanged.
+ *
+ * Threads: only one thread at a time may use a transaction and its snapshot. A concurrent call does
+ * nothing and returns MESHSYNC_E_STATE. Different threads may use different transactions at the
+ * same time.
  */
 #ifndef MESHSYNC_WRITE_H
 #define MESHSYNC_WRITE_H
@@ -15,68 +18,79 @@
 
 MESHSYNC_BEGIN_DECLS
 
-/** A path: parts[0] is the key, the parts after it are fields. */
+/** A path within a collection. parts[0] is the key, and any further parts are nested map fields. */
 typedef struct meshsync_path {
-    const meshsync_bytes *parts; /**< 1 to MESHSYNC_PATH_PARTS_MAX parts. */
+    const meshsync_bytes *parts; /**< An array of 1 to MESHSYNC_PATH_PARTS_MAX parts. */
     size_t parts_count;          /**< Number of parts. */
 } meshsync_path;
 
-/** Condition of a write. The writer checks it again at commit. */
+/**
+ * The condition of a write. It is checked again at commit. Conditions are evaluated against this
+ * node's state only, so they cannot prevent a concurrent write on another node.
+ */
 typedef enum meshsync_condition_kind {
-    MESHSYNC_IF_ANY = 0,      /**< Always write. Replaces all siblings present at commit. */
-    MESHSYNC_IF_ABSENT = 1,   /**< Write only if the path holds nothing. */
-    MESHSYNC_IF_CONTEXT = 2,  /**< Write only if the path still holds exactly what the context
-                                   saw. */
-    MESHSYNC_WITH_CONTEXT = 3 /**< Always write, but replace only the siblings that the context
-                                   saw. */
+    MESHSYNC_IF_ANY = 0,      /**< Always write, and supersede all siblings that are present at
+                                   commit. */
+    MESHSYNC_IF_ABSENT = 1,   /**< Write only if the path is empty. */
+    MESHSYNC_IF_CONTEXT = 2,  /**< Compare and swap: write only if the path still holds exactly the
+                                   siblings in the context. */
+    MESHSYNC_WITH_CONTEXT = 3 /**< Always write, but supersede only the siblings in the context. */
 } meshsync_condition_kind;
 
-/** A condition, with the context from an earlier read (meshsync_entry.context). */
+/** A write condition, with the causal context of an earlier read. */
 typedef struct meshsync_condition {
-    meshsync_bytes context; /**< Used by the two kinds with a context. Opaque. */
+    meshsync_bytes context; /**< A meshsync_entry.context, for MESHSYNC_IF_CONTEXT and
+                                 MESHSYNC_WITH_CONTEXT. */
     int32_t kind;           /**< enum meshsync_condition_kind. */
-    int32_t reserved;       /**< 0. */
+    int32_t reserved;       /**< Must be 0. */
 } meshsync_condition;
 
-/** When a commit returns. Set size first; zeros are the defaults. */
+/** Options for a commit. A member that is 0 selects the default. */
 typedef struct meshsync_commit_options {
-    size_t size;         /**< sizeof, set by the caller. */
-    uint64_t timeout_ms; /**< Longest time to wait for peers; 0: 30000. */
-    int32_t ack;         /**< enum meshsync_ack, or k >= 1 peers. */
-    int32_t reserved;    /**< 0. */
-    uint64_t mass;       /**< 1: whatever the transaction removes is meant: no guard refuses it. */
+    size_t size;         /**< Set this to the sizeof of the struct. */
+    uint64_t timeout_ms; /**< How long to wait for peers, in milliseconds. Default 30000. */
+    int32_t ack;         /**< An enum meshsync_ack, or the number of peers (1 or more) to wait
+                              for. */
+    int32_t reserved;    /**< Must be 0. */
+    uint64_t mass;       /**< 1 to override the delete guards; see meshsync_policy. */
 } meshsync_commit_options;
 
-/** A text of the application's own about a commit. */
+/** An application-defined annotation of a commit. */
 typedef struct meshsync_note {
-    const char *name; /**< UTF-8; not "why", "job", "run" or "in". */
-    const char *text; /**< UTF-8. */
+    const char *name; /**< The name, in UTF-8. "why", "job", "run" and "in" are reserved. */
+    const char *text; /**< The value, in UTF-8. */
 } meshsync_note;
 
 /**
- * Why a commit was made, and from what. It stands in the signed change and reaches every replica;
- * meshsync_history_next() shows it. Set size first; NULL and 0 mean: not said. All texts are UTF-8,
- * and together at most MESHSYNC_LINEAGE_BYTES_MAX encoded bytes.
+ * The lineage (provenance) of a commit: why it was made and which inputs it was derived from. The
+ * lineage is part of the signed change and reaches every replica. meshsync_history_next() returns
+ * it.
+ *
+ * Members that are NULL or 0 are omitted. All strings are UTF-8, and together they must not exceed
+ * MESHSYNC_LINEAGE_BYTES_MAX encoded bytes.
  */
 typedef struct meshsync_lineage {
-    size_t size;                /**< sizeof, set by the caller. */
-    const char *why;            /**< A sentence for people. */
-    const char *job;            /**< The program or pipeline that writes. */
-    const char *run;            /**< Which run of the job. */
-    const char *const *inputs;  /**< What the data was made from: each
-                                    "space/collection/key@version" or a URI. */
+    size_t size;                /**< Set this to the sizeof of the struct. */
+    const char *why;            /**< A human-readable reason, like a commit message. */
+    const char *job;            /**< The program or pipeline that made the commit. */
+    const char *run;            /**< An identifier for the run of that job. */
+    const char *const *inputs;  /**< The sources of the data, each as "space/collection/key@version"
+                                     or as a URI. */
     size_t inputs_count;        /**< Number of inputs. */
-    const meshsync_note *notes; /**< Further texts, with names of your own. */
+    const meshsync_note *notes; /**< Further annotations, under names that the application
+                                     chooses. */
     size_t notes_count;         /**< Number of notes. */
 } meshsync_lineage;
 
 /**
  * Begin a transaction on the current state of a space.
  *
- * @param[out] txn  End it with meshsync_txn_commit(), _commit_async() or _abort().
+ * @param[out] txn  Receives the transaction. End it with meshsync_txn_commit(),
+ *                  meshsync_txn_commit_async(), meshsync_txn_commit_queued() or
+ *                  meshsync_txn_abort().
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_READ_ONLY
+ * @retval MESHSYNC_E_READ_ONLY  The node is read-only.
  * @threads Any. Does not block.
  * @since 0.1
  */
@@ -85,15 +99,17 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_begin(meshsync_spac
                                                                    meshsync_error *error);
 
 /**
- * Set a register, or a field of a map.
+ * Set a register or a map field.
  *
- * @param[in] condition  NULL: MESHSYNC_IF_ANY.
+ * @param[in] condition  The write condition, or NULL for MESHSYNC_IF_ANY.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  No such collection.
- * @retval MESHSYNC_E_TYPE       The collection has another type, or the path has another depth.
- * @retval MESHSYNC_E_INVALID    Key, value or context is malformed.
- * @retval MESHSYNC_E_LIMIT      Path, value or transaction is over its limit.
+ * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist.
+ * @retval MESHSYNC_E_TYPE       The collection is not a register or a map, or the path has the
+ *                               wrong number of parts. A register needs one part, and a map needs
+ *                               at least two.
+ * @retval MESHSYNC_E_INVALID    The path, value or context is malformed.
+ * @retval MESHSYNC_E_LIMIT      The path, value or transaction exceeds its limit.
  * @threads One at a time per transaction. Does not block.
  * @since 0.1
  */
@@ -102,9 +118,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_put(
     const meshsync_value *value, const meshsync_condition *condition, meshsync_error *error);
 
 /**
- * Remove the data at a path: a register, a counter, a whole set, a map, or a part of a map with
- * everything below. Concurrent writes survive; a removed counter keeps only numbers that are added
- * concurrently. Removing from an empty path is not an error.
+ * Delete the data at a path: a register, a counter, a whole set, a whole map, or a map field with
+ * all its descendants. Concurrent writes survive the delete. A deleted counter keeps only
+ * concurrent increments. Deleting an empty path is not an error.
+ *
+ * The old values remain in the history. To destroy them, use meshsync_erase().
  *
  * @threads One at a time per transaction. Does not block.
  * @since 0.1
@@ -114,7 +132,8 @@ meshsync_txn_delete(meshsync_txn *txn, const char *collection, const meshsync_pa
                     const meshsync_condition *condition, meshsync_error *error);
 
 /**
- * Add to a counter; delta may be negative. The sum wraps beyond 64 bits.
+ * Add @p delta, which may be negative, to a counter. The counter is a key of a counter collection
+ * or a field of a map. The sum wraps around on 64-bit overflow.
  *
  * @threads One at a time per transaction. Does not block.
  * @since 0.1
@@ -126,7 +145,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_add(meshsync_txn *t
                                                                  meshsync_error *error);
 
 /**
- * Put an element into a set.
+ * Add an element to a set.
  *
  * @threads One at a time per transaction. Does not block.
  * @since 0.1
@@ -138,7 +157,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_set_add(meshsync_tx
                                                                      meshsync_error *error);
 
 /**
- * Take an element out of a set. A concurrent addition wins.
+ * Remove an element from a set. A concurrent addition of the same element wins.
  *
  * @threads One at a time per transaction. Does not block.
  * @since 0.1
@@ -160,17 +179,20 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_touch(meshsync_txn 
                                                                    const meshsync_path *path,
                                                                    meshsync_error *error);
 
-/** A time to live: the value has no end, whatever the policy of its collection says. */
+/** A time to live that makes values never expire, regardless of the collection's policy. */
 #define MESHSYNC_TTL_NONE UINT64_MAX
 
 /**
- * Give the values that this transaction puts from now on a time to live, counted from each put by
- * this node's clock. When it is over no read of now shows the value, at any node, and a running
- * node deletes it for all. Counters and elements of sets have none: the commit fails with
- * MESHSYNC_E_TYPE if the time to live would apply to nothing but them. See docs/guides/ttl.md.
+ * Set the time to live (TTL) of the values that this transaction puts from now on. The TTL runs
+ * from each put, by this node's clock. Once a value has expired, reads of the current state no
+ * longer return it on any node, and a running node deletes it for all replicas. See
+ * docs/guides/ttl.md.
  *
- * @param[in] ttl_ms  Or MESHSYNC_TTL_NONE. 0: as the policy of each collection says, which is how
- *                    a transaction begins.
+ * Counters and set elements cannot expire. The commit fails with MESHSYNC_E_TYPE if they are the
+ * only writes to which the TTL would apply.
+ *
+ * @param[in] ttl_ms  The TTL in milliseconds, or MESHSYNC_TTL_NONE. The initial setting, 0, uses
+ *                    the policy of each collection.
  *
  * @threads One at a time per transaction. Does not block.
  * @since 0.2
@@ -180,9 +202,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_set_ttl(meshsync_tx
                                                                      meshsync_error *error);
 
 /**
- * The same with the moment at which the values end. The last call of the two counts.
+ * Like meshsync_txn_set_ttl(), but with an absolute expiry time. A call of either function replaces
+ * the setting of the other.
  *
- * @param[in] due_ms  Unix milliseconds. 0: as the policy of each collection says.
+ * @param[in] due_ms  The expiry time in Unix milliseconds, or 0 to use the policy of each
+ *                    collection.
  *
  * @threads One at a time per transaction. Does not block.
  * @since 0.2
@@ -192,16 +216,16 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_set_due(meshsync_tx
                                                                      meshsync_error *error);
 
 /**
- * Say why this transaction is committed, and from what its data was made. The last call counts. The
- * commit then gets a change of its own instead of sharing one with other commits, which costs some
- * speed when many threads commit.
+ * Attach a lineage to a transaction, replacing any earlier one. A commit with a lineage gets its
+ * own change instead of sharing one with concurrent commits. This reduces throughput somewhat when
+ * many threads commit.
  *
- * @param[in] lineage  Copied. NULL: say nothing.
+ * @param[in] lineage  The lineage, which is copied, or NULL for none.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  A text is not UTF-8, an input is empty, or a note's name is reserved
- *                             or there twice.
- * @retval MESHSYNC_E_LIMIT    It is over MESHSYNC_LINEAGE_BYTES_MAX.
+ * @retval MESHSYNC_E_INVALID  A string is not UTF-8, an input is empty, or a note's name is
+ *                             reserved or duplicated.
+ * @retval MESHSYNC_E_LIMIT    The lineage exceeds MESHSYNC_LINEAGE_BYTES_MAX.
  * @threads One at a time per transaction. Does not block.
  * @since 0.2
  */
@@ -209,8 +233,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage, meshsync_error *error);
 
 /**
- * Get a snapshot of the space that includes the writes of this transaction, also later ones. All
- * functions of read.h accept it. The transaction owns the snapshot: do not close it.
+ * Get a snapshot that includes the transaction's uncommitted writes, even those made after this
+ * call. Read it with the functions in read.h. The transaction owns the snapshot, so do not close
+ * it.
  *
  * @threads One at a time per transaction. Does not block.
  * @since 0.1
@@ -220,31 +245,35 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_snapshot(meshsync_t
                                                                       meshsync_error *error);
 
 /**
- * Commit a transaction. The transaction ends, whatever the result is. If no other write is running,
- * the calling thread does the work itself and needs 128 KiB of stack.
+ * Commit a transaction. The transaction ends whether or not the commit succeeds. If no other write
+ * is in progress, the commit runs on the calling thread, which needs 128 KiB of stack.
  *
- * @param[in]  options  NULL: durable.
- * @param[out] token    May be NULL. The version that the commit made; empty if there was nothing to
- *                      write.
+ * @param[in]  options  The options, or NULL to return when the commit is durable on this node.
+ * @param[out] token    Receives the version that the commit created, or an empty token if there was
+ *                      nothing to write. May be NULL.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_CONFLICT    A condition does not hold; nothing was written.
- * @retval MESHSYNC_E_TYPE        Nothing was written: the time to live applied only to counters or
- *                                sets.
- * @retval MESHSYNC_E_TIMEOUT     The commit is durable at this node, but fewer than k peers
- *                                confirmed it in time. @p token is set and stays valid.
- * @retval MESHSYNC_E_UNREACHABLE The options ask for k peers, and the node is not started.
- * @retval MESHSYNC_E_REFUSED     Nothing was written: a collection's guard does not let so much go
- *                                (meshsync_policy). If it is meant, commit with options.mass.
- * @retval MESHSYNC_E_STORE_FULL  Or MESHSYNC_E_DISK_FULL: nothing was written. Deletes still work.
- * @retval MESHSYNC_E_CLOCK       Nothing was written: this machine's clock is more than
- *                                options.clock_ahead_ms_max ahead of the median of its peers'
- *                                clocks (at least two), so peers would hold the change back. Set
- *                                the clock, then try again.
- * @retval MESHSYNC_E_IN_CALLBACK Called in a callback; the transaction has ended. Use
- *                                meshsync_txn_commit_async() there.
- * @threads Any but the network thread. Blocks on the disk, and on peers if the options ask for
- * them.
+ * @retval MESHSYNC_E_CONFLICT     A write condition failed. Nothing was written.
+ * @retval MESHSYNC_E_TYPE         The time to live applied only to counters or sets. Nothing was
+ *                                 written.
+ * @retval MESHSYNC_E_TIMEOUT      The commit is durable on this node, but too few peers
+ *                                 acknowledged it in time. @p token is set and valid.
+ * @retval MESHSYNC_E_UNREACHABLE  options->ack asks for peers, but the node is not started.
+ * @retval MESHSYNC_E_REFUSED      This device lacks a required right, or a delete guard refused the
+ *                                 commit (see meshsync_policy). Nothing was written. Set
+ *                                 options->mass to override a guard.
+ * @retval MESHSYNC_E_STORE_FULL   The store has reached its size limit. Nothing was written.
+ *                                 Deletes are still possible.
+ * @retval MESHSYNC_E_DISK_FULL    The disk is full. Nothing was written. Deletes are still
+ *                                 possible.
+ * @retval MESHSYNC_E_CLOCK        This machine's clock is ahead of the median clock of at least two
+ *                                 peers by more than meshsync_options.clock_ahead_ms_max, so peers
+ *                                 would hold the change back. Nothing was written. Correct the
+ *                                 clock and try again.
+ * @retval MESHSYNC_E_IN_CALLBACK  The call was made from a callback. Use
+ *                                 meshsync_txn_commit_async() instead.
+ * @threads Any except the network thread. Blocks on the disk, and on peers if options->ack asks for
+ *     them.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
@@ -253,18 +282,18 @@ meshsync_txn_commit(meshsync_txn *txn, const meshsync_commit_options *options,
 
 /**
  * Receives the result of an asynchronous commit. token and error are valid only during the call.
- * Runs on the node's writer thread or network thread, and must not block.
+ * The function runs on the node's writer thread or network thread, and must not block.
  */
 typedef void (*meshsync_commit_fn)(void *user, meshsync_status status, const meshsync_token *token,
                                    const meshsync_error *error);
 
 /**
- * Start a commit without waiting for its result; many commits may run at the same time. The
- * transaction ends, whatever this call returns. The callback is called exactly once if the call
- * returns MESHSYNC_OK, else never.
+ * Start a commit without waiting for its result. Many commits may be in progress at once. The
+ * transaction ends whether or not this call succeeds. @p callback is called exactly once if this
+ * call returns MESHSYNC_OK, and never otherwise.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_BUSY  Too many commits wait already (docs/reference/limits.md).
+ * @retval MESHSYNC_E_BUSY  Too many commits are already pending (see docs/reference/limits.md).
  * @threads Any. Does not block.
  * @since 0.1
  */
@@ -273,7 +302,7 @@ meshsync_txn_commit_async(meshsync_txn *txn, const meshsync_commit_options *opti
                           meshsync_commit_fn callback, void *user, meshsync_error *error);
 
 /**
- * Drop a transaction without writing anything. NULL is allowed.
+ * Discard a transaction without writing anything. Passing NULL is a harmless no-op.
  *
  * @threads One at a time per transaction. Does not block.
  * @since 0.1
@@ -281,14 +310,17 @@ meshsync_txn_commit_async(meshsync_txn *txn, const meshsync_commit_options *opti
 MESHSYNC_API void meshsync_txn_abort(meshsync_txn *txn);
 
 /**
- * Set one register durably, in a transaction of its own. Such calls from several threads share one
- * change and one sync to disk. This is also true of the five functions below it, which copy what
- * they are given and fail like the function of a transaction that they are named after, or like
- * meshsync_txn_commit().
+ * Set one register and commit durably.
  *
- * @param[out] token  May be NULL. The version that the write made; empty if it failed.
+ * This function and the next five are autocommit shortcuts: each runs one write in its own
+ * transaction. They copy their arguments, and can return any error of the corresponding transaction
+ * function or of meshsync_txn_commit(). Concurrent calls from several threads share one change and
+ * one disk sync.
  *
- * @threads Any but the network thread. Blocks on the disk.
+ * @param[out] token  Receives the version that the write created, or an empty token on failure. May
+ *                    be NULL.
+ *
+ * @threads Any except the network thread. Blocks on the disk.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
@@ -296,9 +328,9 @@ meshsync_put(meshsync_space *space, const char *collection, meshsync_bytes key,
              const meshsync_value *value, meshsync_token *token, meshsync_error *error);
 
 /**
- * Set one field of a map durably. For fields below fields use meshsync_txn_put().
+ * Set one top-level field of a map and commit durably. For nested fields, use meshsync_txn_put().
  *
- * @threads Any but the network thread. Blocks on the disk.
+ * @threads Any except the network thread. Blocks on the disk.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_put_field(
@@ -306,10 +338,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_put_field(
     const meshsync_value *value, meshsync_token *token, meshsync_error *error);
 
 /**
- * Remove all that a key holds, durably: a register, a counter, a whole set or map. Concurrent
- * writes survive. A key that holds nothing is not an error, and makes no version.
+ * Delete a key and commit durably. The key may hold a register, a counter, a set or a map.
+ * Concurrent writes survive the delete. Deleting an empty key is not an error and creates no
+ * version.
  *
- * @threads Any but the network thread. Blocks on the disk.
+ * @threads Any except the network thread. Blocks on the disk.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_delete(meshsync_space *space,
@@ -319,10 +352,10 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_delete(meshsync_space *
                                                                 meshsync_error *error);
 
 /**
- * Add to one counter durably; delta may be negative. After an error that leaves the outcome
- * unknown, such as MESHSYNC_E_IO, read the counter before you add again.
+ * Add @p delta, which may be negative, to one counter and commit durably. After an error that
+ * leaves the outcome unknown, such as MESHSYNC_E_IO, read the counter before you retry.
  *
- * @threads Any but the network thread. Blocks on the disk.
+ * @threads Any except the network thread. Blocks on the disk.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_add(meshsync_space *space,
@@ -331,50 +364,61 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_add(meshsync_space *spa
                                                              meshsync_token *token,
                                                              meshsync_error *error);
 
-/** Put one element into a set durably. @threads Any but the network thread. @since 0.2 */
+/**
+ * Add one element to a set and commit durably.
+ *
+ * @threads Any except the network thread. Blocks on the disk.
+ * @since 0.2
+ */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_set_add(meshsync_space *space, const char *collection, meshsync_bytes key,
                  meshsync_bytes element, meshsync_token *token, meshsync_error *error);
-/** Take one element out of a set durably. @threads Any but the network thread. @since 0.2 */
+/**
+ * Remove one element from a set and commit durably.
+ *
+ * @threads Any except the network thread. Blocks on the disk.
+ * @since 0.2
+ */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_set_remove(meshsync_space *space, const char *collection, meshsync_bytes key,
                     meshsync_bytes element, meshsync_token *token, meshsync_error *error);
 
 /**
- * The bytes of a zero-terminated text. They are not copied.
+ * Return the bytes of a zero-terminated string, without the terminator. They are not copied.
  *
  * @threads Any. Does not block.
  * @since 0.1
  */
 MESHSYNC_API meshsync_bytes meshsync_bytes_of(const char *text);
-/** A STRING value. The text is not copied. @threads Any. @since 0.1 */
+/** Make a STRING value. The text is not copied. @threads Any. @since 0.1 */
 MESHSYNC_API meshsync_value meshsync_value_string(const char *text);
-/** A BYTES value. The data is not copied. @threads Any. @since 0.1 */
+/** Make a BYTES value. The data is not copied. @threads Any. @since 0.1 */
 MESHSYNC_API meshsync_value meshsync_value_bytes(const void *data, size_t len);
-/** An INT value. @threads Any. @since 0.1 */
+/** Make an INT value. @threads Any. @since 0.1 */
 MESHSYNC_API meshsync_value meshsync_value_int(int64_t number);
-/** A FLOAT value. @threads Any. @since 0.2 */
+/** Make a FLOAT value. @threads Any. @since 0.2 */
 MESHSYNC_API meshsync_value meshsync_value_float(double number);
-/** A BOOL value: 0 is false, all else is true. @threads Any. @since 0.2 */
+/** Make a BOOL value. Any nonzero argument is true. @threads Any. @since 0.2 */
 MESHSYNC_API meshsync_value meshsync_value_bool(int32_t truth);
-/** A NIL value. @threads Any. @since 0.2 */
+/** Make a NIL value. @threads Any. @since 0.2 */
 MESHSYNC_API meshsync_value meshsync_value_nil(void);
-/** A JSON value. The text is not copied, and its syntax not checked. @threads Any. @since 0.2 */
+/** Make a JSON value. The text is neither copied nor validated. @threads Any. @since 0.2 */
 MESHSYNC_API meshsync_value meshsync_value_json(const char *text);
-/** A MSGPACK value of canonical bytes. They are not copied. @threads Any. @since 0.2 */
+/** Make a MSGPACK value from canonical bytes, which are not copied. @threads Any. @since 0.2 */
 MESHSYNC_API meshsync_value meshsync_value_msgpack(const void *data, size_t len);
 /**
- * Make a MSGPACK value of msgpack as other libraries write it. Stored values are canonical, so that
- * equal values have equal bytes: this sorts the keys of maps, shortens numbers and lengths, and
- * widens floats.
+ * Make a MSGPACK value from MessagePack data that need not be canonical, such as the output of
+ * another library. Stored values are canonical so that equal values have equal bytes. The
+ * conversion sorts map keys, uses the shortest encoding for integers and lengths, and widens floats
+ * to 64 bits.
  *
- * @param[out] out    Memory for the canonical form; the caller gives 2 * len bytes.
- * @param[out] value  Its bytes are in @p out.
+ * @param[out] out    A buffer of 2 * len bytes that receives the canonical form.
+ * @param[out] value  Receives the value, whose bytes point into @p out.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  The data is not one msgpack value, or has no canonical form: a text
- *                             is not UTF-8, or a key of a map is no text or is there twice.
- * @retval MESHSYNC_E_LIMIT    The data is over MESHSYNC_VALUE_BYTES_MAX.
+ * @retval MESHSYNC_E_INVALID  The data is not exactly one MessagePack value, a string is not UTF-8,
+ *                             or a map key is duplicated or is not a string.
+ * @retval MESHSYNC_E_LIMIT    The data exceeds MESHSYNC_VALUE_BYTES_MAX.
  * @threads Any. Does not block.
  * @since 0.2
  */

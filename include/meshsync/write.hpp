@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file write.hpp
- * @brief Transactions in C++. write.h says more.
+ * @brief The C++ wrapper for transactions. See write.h for details.
  *
- * Threads: one at a time may use a transaction.
+ * Threads: only one thread at a time may use a transaction.
  */
 #ifndef MESHSYNC_WRITE_HPP
 #define MESHSYNC_WRITE_HPP
@@ -31,25 +31,26 @@ inline std::uint64_t count(milliseconds time) noexcept
 }
 } // namespace detail
 
-/** Write only if nothing is there. */
+/** Makes a write succeed only if the path is empty. */
 inline meshsync_condition if_absent() noexcept
 {
     return {{}, MESHSYNC_IF_ABSENT, 0};
 }
-/** Write only if exactly what was seen is still there. */
+/** Makes a write succeed only if the path is unchanged since the read that returned @p context. */
 inline meshsync_condition if_context(std::string_view context) noexcept
 {
     return {detail::bytes(context), MESHSYNC_IF_CONTEXT, 0};
 }
-/** Replace only what was seen. */
+/** Makes a write supersede only the siblings seen by the read that returned @p context. */
 inline meshsync_condition with_context(std::string_view context) noexcept
 {
     return {detail::bytes(context), MESHSYNC_WITH_CONTEXT, 0};
 }
 
 /**
- * Several writes that become visible at once, or not at all. The first that fails is remembered:
- * nothing is written then, and commit() says why. Without commit() nothing is written either.
+ * A set of writes that are committed atomically. The transaction remembers the first write that
+ * fails. commit() then writes nothing and returns that error. Destroying a transaction without
+ * committing it discards its writes.
  */
 class transaction
 {
@@ -66,7 +67,13 @@ class transaction
             return meshsync_txn_put(raw(), name, at, &value.raw(), &only, error);
         });
     }
-    /** Removes all that is at a path and below. */
+    /**
+     * Deletes a path and its descendants, like meshsync_txn_delete().
+     *
+     * Warning: this is an ordinary delete, named after the erase() of standard containers. The old
+     * values remain in the history. In C and Python, "erase" destroys values irreversibly. To do
+     * that from C++, call meshsync_erase().
+     */
     transaction &erase(std::string_view collection, const path &where,
                        const meshsync_condition &only = {})
     {
@@ -74,7 +81,7 @@ class transaction
             return meshsync_txn_delete(raw(), name, at, &only, error);
         });
     }
-    /** Adds to a counter. */
+    /** Adds @p delta to a counter. */
     transaction &add(std::string_view collection, const path &where, std::int64_t delta = 1)
     {
         return write(collection, where, [&](auto *name, auto *at, auto *error) {
@@ -96,7 +103,7 @@ class transaction
                                            error);
         });
     }
-    /** Makes an empty map or set. */
+    /** Creates an empty map or set. */
     transaction &touch(std::string_view collection, const path &where)
     {
         return write(collection, where, [&](auto *name, auto *at, auto *error) {
@@ -104,7 +111,7 @@ class transaction
         });
     }
 
-    /** Says why, and from what, the commit is made. */
+    /** Attaches a lineage, which records why the commit was made and from which inputs. */
     transaction &explain(const meshsync_lineage &lineage)
     {
         if (error_.status == MESHSYNC_OK) {
@@ -114,8 +121,9 @@ class transaction
     }
 
     /**
-     * The values that it puts from now on end after so long: meshsync_txn_set_ttl(). Zero selects
-     * the collection's policy. A negative time makes the commit fail with MESHSYNC_E_INVALID.
+     * Sets the time to live of the values that are put from now on; see meshsync_txn_set_ttl().
+     * Zero selects the collection's policy. A negative time makes the commit fail with
+     * MESHSYNC_E_INVALID.
      */
     transaction &ttl(milliseconds time) noexcept
     {
@@ -128,14 +136,14 @@ class transaction
         return *this;
     }
 
-    /** Says that all it removes is meant, however much: no guard refuses it. */
+    /** Overrides the delete guards for this transaction. */
     transaction &mass() noexcept
     {
         mass_ = 1;
         return *this;
     }
 
-    /** The space with the writes of this transaction. */
+    /** Returns a snapshot that includes the transaction's uncommitted writes. */
     result<snapshot> pin()
     {
         meshsync_snapshot *made = nullptr;
@@ -147,9 +155,10 @@ class transaction
     }
 
     /**
-     * Gives the version that the commit made. @p ack is MESHSYNC_ACK_DURABLE, MESHSYNC_ACK_QUEUED, or
-     * a number of peers. With peers MESHSYNC_E_TIMEOUT means that the commit is durable here;
-     * version() names it.
+     * Commits the transaction and returns the version that it created. @p ack is
+     * MESHSYNC_ACK_DURABLE, MESHSYNC_ACK_QUEUED, or a number of peers. If waiting for peers fails
+     * with MESHSYNC_E_TIMEOUT, the commit is still durable on this node, and version() returns its
+     * version.
      */
     result<meshsync_token> commit(std::int32_t ack = MESHSYNC_ACK_DURABLE,
                                   milliseconds timeout = milliseconds(30000))
@@ -162,7 +171,7 @@ class transaction
         raw_.reset();
         return error_;
     }
-    /** Calls @p done with the result later, on a thread of the library. It must not block. */
+    /** Starts the commit. @p done receives the result on a library thread and must not block. */
     result<void> commit_async(std::function<void(const result<meshsync_token> &)> done,
                               std::int32_t ack = MESHSYNC_ACK_DURABLE,
                               milliseconds timeout = milliseconds(30000))
@@ -180,7 +189,7 @@ class transaction
         raw_.reset();
         return error_;
     }
-    /** The result is an event of @p queue, with @p number in event->lsn. */
+    /** Starts the commit. The result arrives in @p queue, with @p number in event->lsn. */
     result<void> commit_queued(meshsync_queue *queue, std::uint64_t number,
                                std::int32_t ack = MESHSYNC_ACK_DURABLE,
                                milliseconds timeout = milliseconds(30000))
@@ -194,7 +203,7 @@ class transaction
         raw_.reset();
         return error_;
     }
-    /** What commit() made. */
+    /** Returns the version that commit() created. */
     const meshsync_token &version() const noexcept { return version_; }
     meshsync_txn *raw() const noexcept { return raw_.get(); }
 

@@ -1,97 +1,123 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* All limits of the library that are not part of the public interface, with unit and reason. The
- * public ones are in meshsync/types.h and meshsync/options.h; docs/reference/limits.md lists them
- * all. */
+/* Internal limits of the library. The public limits are in meshsync/types.h and meshsync/options.h.
+ * The rows of docs/reference/limits.md are generated from this file, so each constant needs its own
+ * one-line comment directly above it. */
 #ifndef MSY_BASE_LIMITS_H
 #define MSY_BASE_LIMITS_H
 
 #if __SIZEOF_POINTER__ < 8
-#error "meshsync needs a 64-bit system: LMDB's files have another form on 32 bits, and small maps"
+#error "meshsync needs a 64-bit system: 32-bit LMDB has a different file format and small maps"
 #endif
 
 #include <meshsync/types.h>
 
-/* Wire: one change with its header, tables and framing; the transaction cap plus its overhead. */
+/* ---- Changes and control records ---- */
+
+/* Maximum size of a full change, in bytes: the transaction limit plus headers and tables. */
 #define MSY_CHANGE_FULL_BYTES_MAX (MESHSYNC_TXN_BYTES_MAX + (1u << 20))
-/* Wire: the same when it is trimmed, where each op may carry 50 bytes of salt and hash. */
+/* Maximum size of any change, in bytes. Trimming can add 50 bytes of salt and hash per op. */
 #define MSY_CHANGE_BYTES_MAX (MSY_CHANGE_FULL_BYTES_MAX + 50u * MESHSYNC_TXN_OPS_MAX + 16u)
-/* Wire: causes named by one change; above it a merge change comes first. */
+/* Maximum dependencies of one change. With more heads, a merge change is written first. */
 #define MSY_CHANGE_HEADS_MAX 64
-/* Wire: collections touched by one change. */
+/* Maximum number of collections that one change writes to. */
 #define MSY_CHANGE_COLLECTIONS_MAX 256
-/* Wire: actors and foreign changes named in the tables of one change. */
+/* Maximum number of other changes whose ops one change supersedes. */
 #define MSY_CHANGE_REFS_MAX 65536
-/* Wire: ops, and dots killed, by one change. */
+/* Maximum number of ops in one change. */
 #define MSY_CHANGE_OPS_MAX MESHSYNC_TXN_OPS_MAX
+/* Maximum number of dots that one change supersedes. */
 #define MSY_CHANGE_KILLS_MAX (1u << 18)
-/* Wire: the largest seq that a change can have. */
+/* Largest sequence number of a change. */
 #define MSY_SEQ_MAX (UINT64_C(1) << 53)
-/* Wire: nesting of msgpack values, empty ones included. */
+/* Maximum nesting depth of a MessagePack value. Empty containers count as a level. */
 #define MSY_MSGPACK_DEPTH_MAX 32
-/* Wire: lineage carried by one change, in bytes. */
+/* Maximum size of the lineage in one change, in bytes. */
 #define MSY_CHANGE_META_BYTES_MAX MESHSYNC_LINEAGE_BYTES_MAX
-/* Wire: last changes that a decision about a device names, its parts of collections, and labels. */
+/* Maximum number of tips in the cutoff of one access decision. */
 #define MSY_DECISION_TIPS_MAX 65536
+/* Maximum length of the list `parts` in an access decision. The list has no effect yet. */
 #define MSY_DECISION_PARTS_MAX 64
+/* Maximum length of the list `labels` in an access decision. The list has no effect yet. */
 #define MSY_DECISION_LABELS_MAX 16
-/* Tag: last changes that name a version: one for each device of the space, and for each fork. */
+/* Maximum number of tips in a tagged version. Each device and each fork needs one. */
 #define MSY_CUT_TIPS_MAX 65536
-/* Tag: aliases that lead to one another before a tag comes. */
+/* Maximum length of a chain of aliases that leads to a tag. */
 #define MSY_TAG_ALIASES_MAX 8
-/* Commit: plain commits that wait together become one change up to these. */
+
+/* ---- Committing and applying changes ---- */
+
+/* Maximum number of ops up to which group commit combines commits into one change. */
 #define MSY_GROUP_OPS_MAX 4096
+/* Maximum size up to which group commit combines commits into one change, in bytes. */
 #define MSY_GROUP_BYTES_MAX 65536
-/* Commit: ops that one LMDB transaction takes in, so that its dirty pages stay bounded. */
+/* Maximum number of ops batched into one store transaction. This bounds its dirty pages. */
 #define MSY_BATCH_OPS_MAX 131072
-/* Commit: ops of a path that are looked at for dead values that a write names, too. */
+/* Maximum earlier ops of a path that a write searches for superseded values to reference. */
 #define MSY_SUPERSEDE_OPS_MAX 64
-/* Clock: stamps further ahead than this are held, in ms. */
+/* Default clock skew beyond which a future-dated change is held back, in milliseconds. */
 #define MSY_HLC_AHEAD_MS_MAX 60000
-/* Fork: changes whose paths are made anew at once; for more the whole state is compared. */
+/* Maximum changes whose paths are rebuilt after a fork. With more, all state is compared. */
 #define MSY_FORKED_CHANGES_MAX 4096
-/* Pending: changes that wait for causes or proof, bytes in all and per actor. */
+/* Maximum total size of the received changes that cannot be applied yet, in bytes. */
 #define MSY_PENDING_BYTES_MAX (32u << 20)
+/* Maximum size of one actor's received changes that cannot be applied yet, in bytes. */
 #define MSY_PENDING_ACTOR_BYTES_MAX (8u << 20)
-/* Access: changes of one member record or invitation that are looked at, the newest first. */
+/* Maximum number of changes to one member record or invitation that are read, newest first. */
 #define MSY_ACCESS_PAST_MAX 1024
-/* Access: devices that are noted to be let in; others are looked for when these are in. */
+/* Maximum number of devices queued for admission. Others are found when these are admitted. */
 #define MSY_GUESTS_MAX 64
-/* Leaf: siblings of one path; concurrent writers beyond it are an alarm, not a loss. */
+
+/* ---- Storage and queries ---- */
+
+/* Number of siblings at one path that is considered excessive. Nothing enforces it. */
 #define MSY_LEAF_ENTRIES_WARN 1000
-/* Leaf: payloads up to this many bytes live in the leaf, larger ones in the log only. */
+/* Largest payload stored inline in a leaf, in bytes. Larger ones are stored only in the log. */
 #define MSY_LEAF_INLINE_BYTES_MAX 256
-/* Store: large payloads remembered as those whose checksums were right, 16 bytes each. */
+/* Number of 16-byte slots in the cache of large payloads whose checksums were verified. */
 #define MSY_SOUND_PARTS_MAX 16384
-/* Diff: paths in memory at once, 24 bytes each; for more the changes are read again. */
+/* Maximum paths that a diff holds in memory, at 24 bytes each. More require another pass. */
 #define MSY_DIFF_PATHS_MAX (1u << 20)
-/* Undo: paths that are listed at once; for more, whole collections are looked through. */
+/* Maximum number of paths that an undo lists. With more, it scans whole collections. */
 #define MSY_UNDO_PATHS_MAX (1u << 18)
-/* Handles of one process that are open at once: nodes, spaces, transactions and the like. */
+
+/* ---- Process resources ---- */
+
+/* Maximum number of open handles (nodes, spaces, transactions and so on) in one process. */
 #define MSY_HANDLES_MAX (1u << 20)
-/* Descriptors from this number on stay open in a forked child; systems rarely allow as many. */
+/* File descriptors at or above this number stay open in a forked child. Few systems reach it. */
 #define MSY_DESCRIPTORS_MAX (1 << 20)
 
-/* Network: one message, and what one session may hold of outgoing bytes. */
+/* ---- Network ---- */
+
+/* Maximum size of one network message, in bytes. */
 #define MSY_MESSAGE_BYTES_MAX (MSY_CHANGE_BYTES_MAX + 64u)
-/* Network: the same for peers that take no trimmed changes. */
+/* Maximum size of a message to a peer that does not accept trimmed changes, in bytes. */
 #define MSY_MESSAGE_FULL_BYTES_MAX (MSY_CHANGE_FULL_BYTES_MAX + 64u)
+/* Maximum send backlog of one session, in bytes, not counting one maximum-size message. */
 #define MSY_SESSION_OUT_BYTES_MAX (4u << 20)
-/* Network: sessions, spaces in one session, addresses remembered. */
+/* Maximum number of sessions of one node. */
 #define MSY_SESSIONS_MAX 512
+/* Maximum number of spaces in one session. */
 #define MSY_SESSION_SPACES_MAX 4096
+/* Maximum number of peer addresses that a node tracks. */
 #define MSY_ADDRESSES_MAX 1024
+/* Size of a buffer for an address, in bytes, including the terminating zero. */
 #define MSY_ADDRESS_BYTES_MAX 300
-/* Network: a handshake must end, and a silent peer be given up, after these, in ms. */
+/* Timeout of a handshake, in milliseconds. */
 #define MSY_HANDSHAKE_MS_MAX 5000
+/* Default heartbeat interval, in milliseconds. */
 #define MSY_KEEPALIVE_MS 2000
+/* Silence after which a peer is dropped at the default heartbeat interval, in milliseconds. */
 #define MSY_PEER_SILENT_MS_MAX 8000
-/* Network: back-off between tries to reach a peer, in ms. */
+/* Initial backoff between attempts to dial a peer, in milliseconds. */
 #define MSY_DIAL_BACKOFF_MS_MIN 100
+/* Default maximum backoff between attempts to dial a peer, in milliseconds. */
 #define MSY_DIAL_BACKOFF_MS_MAX 15000
-/* Network: credit of one catch-up stream in bytes, at first and at most, and what one turn reads
- * from the store. */
+/* Initial flow control window of a catch-up stream, in bytes. */
 #define MSY_STREAM_CREDIT_BYTES (1u << 20)
+/* Maximum flow control window of a catch-up stream, in bytes. */
 #define MSY_STREAM_CREDIT_BYTES_MAX (8u << 20)
+/* Bytes that a node reads from the store for one peer before it turns to other work. */
 #define MSY_SERVE_TURN_BYTES (256u << 10)
 
 #endif
