@@ -195,7 +195,7 @@ meshsync_status meshsync_options_set(meshsync_options *options, const char *key,
     } else if (!option_parse(option, value, &number)) {
         return msy_fail(
             error, MESHSYNC_E_INVALID, "option %s: \"%.64s\" is not a decimal number%s", key, value,
-            option->kind == MSY_OPTION_BYTES ? "with optional KiB, MiB, GiB or TiB" : "");
+            option->kind == MSY_OPTION_BYTES ? " with optional KiB, MiB, GiB or TiB" : "");
     }
     status = option_check(option, number, error);
     if (status == MESHSYNC_OK) {
