@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements a node's allocator, with its memory limit and fault injection. */
 #include "base/alloc.h"
 
 #include <stdbool.h>
@@ -26,7 +27,7 @@ void msy_alloc_init(struct msy_alloc *alloc, msy_realloc_fn fn, void *user, size
     alloc->bytes_max = bytes_max;
 }
 
-/* Counts down to the allocation that must fail in a test. */
+/* Fault injection: counts down fail_at, and returns true if this allocation must fail. */
 static bool alloc_must_fail(struct msy_alloc *alloc)
 {
     uint64_t left = __atomic_load_n(&alloc->fail_at, __ATOMIC_RELAXED);
@@ -42,8 +43,8 @@ static bool alloc_must_fail(struct msy_alloc *alloc)
     return false;
 }
 
-/* Counts bytes against the limit before the allocation, so that two threads cannot both use the
- * last bytes. */
+/* Charges bytes against the limit before allocating, so that two threads cannot both take the last
+ * free bytes. Returns false if the limit would be exceeded. */
 static bool alloc_charge(struct msy_alloc *alloc, size_t bytes)
 {
     size_t used = __atomic_load_n(&alloc->bytes_used, __ATOMIC_RELAXED);

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The allocator of all parts of a node. Because all memory goes through one function, an
- * application can use its own allocator, a memory limit can be enforced, and tests can let the n-th
- * allocation fail.
- */
+/* The allocator that all parts of a node use. Because all memory goes through one function, an
+ * application can supply its own allocator, a memory limit can be enforced, and tests can make the
+ * nth allocation fail. */
 #ifndef MSY_BASE_ALLOC_H
 #define MSY_BASE_ALLOC_H
 
@@ -12,27 +10,28 @@
 
 #include <meshsync/status.h>
 
-/* new_size 0 frees the block and returns NULL; ptr NULL allocates; old_size is the exact size.
- * Returns NULL when there is no memory; the old block then stays valid. Called from any thread. */
+/* Allocates a block if ptr is NULL, frees it and returns NULL if new_size is 0, and otherwise
+ * resizes it. old_size is the exact size of the block. Returns NULL if memory runs out, and the old
+ * block then stays valid. Any thread may call this function. */
 typedef void *(*msy_realloc_fn)(void *user, void *ptr, size_t old_size, size_t new_size);
 
 struct msy_alloc {
     msy_realloc_fn fn;
     void *user;
-    size_t bytes_max;  /* Limit; 0: none. */
+    size_t bytes_max;  /* Memory limit, or 0 for none. */
     size_t bytes_used; /* Updated atomically. */
-    uint64_t fail_at;  /* Tests: the fail_at-th allocation from now fails; 0 never. */
-    int fail_for_ever; /* Tests: all later allocations fail too. */
+    uint64_t fail_at;  /* For tests: if nonzero, the fail_at-th allocation from now fails. */
+    int fail_for_ever; /* For tests: after that failure, all later allocations fail too. */
 };
 
-/* fn NULL: uses the C library's allocator. */
+/* If fn is NULL, the C library's allocator is used. */
 void msy_alloc_init(struct msy_alloc *alloc, msy_realloc_fn fn, void *user, size_t bytes_max);
-/* Allocates zeroed memory. NULL: no memory. size must not be 0. */
+/* Allocates zeroed memory. Returns NULL if memory runs out. size must not be 0. */
 void *msy_new(struct msy_alloc *alloc, size_t size);
-/* Allocates a zeroed array. NULL: no memory, or count * size overflows. */
+/* Allocates a zeroed array. Returns NULL if memory runs out or count * size overflows. */
 void *msy_new_array(struct msy_alloc *alloc, size_t count, size_t size);
-/* Changes the size of a block and keeps its content. A new part is not zeroed. NULL: no memory; ptr
- * stays valid. */
+/* Resizes a block and keeps its content. Added bytes are not zeroed. Returns NULL if memory runs
+ * out, and ptr then stays valid. */
 void *msy_resize(struct msy_alloc *alloc, void *ptr, size_t old_size, size_t new_size);
 /* Frees a block. ptr may be NULL. size must be the allocated size. */
 void msy_free(struct msy_alloc *alloc, void *ptr, size_t size);

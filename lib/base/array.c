@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Grows dynamic arrays, and moves their items for insertion and removal. */
 #include "base/array.h"
 
 #include <string.h>
 
-enum { ARRAY_FIRST_BYTES = 128 }; /* Most arrays stay short, and there are many. */
+enum { ARRAY_FIRST_BYTES = 128 }; /* Small, because most of the many arrays stay short. */
 
 bool msy_array_more(struct msy_alloc *alloc, void *array, uint32_t *cap, uint32_t count,
                     size_t item_bytes)
@@ -16,7 +17,8 @@ bool msy_array_more(struct msy_alloc *alloc, void *array, uint32_t *cap, uint32_
     if (grown_cap > UINT32_MAX) {
         return false;
     }
-    memcpy(&items, array, sizeof items); /* It has another type in its owner. */
+    memcpy(&items, array, sizeof items); /* Copied, because the caller's pointer has another
+                                            type. */
     items = msy_resize(alloc, items, *cap * item_bytes, grown_cap * item_bytes);
     if (items == NULL) {
         return false;

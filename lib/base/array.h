@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Growing and sorted arrays. Whoever owns an array keeps the pointer, the count of items, and the
- * cap, which is how many items have room. item_bytes is the size of one item.
- */
+/* Helpers for dynamic and sorted arrays. The owner of an array stores its pointer, its item count
+ * and its capacity (cap, in items). item_bytes is the size of one item. */
 #ifndef MSY_BASE_ARRAY_H
 #define MSY_BASE_ARRAY_H
 
@@ -10,33 +8,32 @@
 
 #include "base/alloc.h"
 
-/* msy_array_grow() for an array that is full. */
+/* The slow path of msy_array_grow(), which reallocates the array. */
 bool msy_array_more(struct msy_alloc *alloc, void *array, uint32_t *cap, uint32_t count,
                     size_t item_bytes);
 
-/*
- * Makes room for count items. `array` is the address of the pointer to the items, which may move.
- * New items are not zeroed. False: no memory, and the array is as before.
- */
+/* Ensures capacity for count items. `array` is the address of the pointer to the items, which may
+ * move. New items are not zeroed. Returns false and leaves the array unchanged if memory runs
+ * out. */
 static inline bool msy_array_grow(struct msy_alloc *alloc, void *array, uint32_t *cap,
                                   uint32_t count, size_t item_bytes)
 {
     return count <= *cap || msy_array_more(alloc, array, cap, count, item_bytes);
 }
 
-/* Opens a gap for one item at index `at`, for which there must be room. The caller raises the
+/* Opens a gap for one item at index `at`. The caller ensures the capacity and increments the
  * count. */
 void msy_array_open(void *items, uint32_t count, uint32_t at, size_t item_bytes);
-/* Closes the gap that removing the item at index `at` leaves. The caller lowers the count. */
+/* Removes the item at index `at` by closing the gap. The caller decrements the count. */
 void msy_array_close(void *items, uint32_t count, uint32_t at, size_t item_bytes);
 
-/* Below 0: the item stands before the key; 0: it is the one; above 0: it stands behind. */
+/* Returns a negative value if item sorts before key, 0 if it matches, and a positive value
+ * otherwise. */
 typedef int (*msy_array_order_fn)(const void *item, const void *key);
 
-/*
- * Searches a sorted array for a key. *at: the index of the first item that does not stand before
- * the key, which is where the key belongs. Inline, so that no search pays for a call of `order`.
- */
+/* Binary search. Returns true if the key is found. Sets *at to the index of the first item that
+ * does not sort before the key, which is the insertion point. Inline, so that the compiler can also
+ * inline `order`. */
 static inline bool msy_array_find(const void *items, uint32_t count, size_t item_bytes,
                                   const void *key, msy_array_order_fn order, uint32_t *at)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and decodes base64url, and encodes hexadecimal. buf.h declares these functions. */
 #include "base/buf.h"
 
 static const char base64_alphabet[] =
@@ -28,7 +29,7 @@ size_t msy_base64url_encode(char *out, const void *data, size_t n)
     return (size_t)(at - out);
 }
 
-/* The six bits of a letter; 64 for other characters. */
+/* Returns the 6-bit value of a base64url character, or 64 for any other character. */
 static uint32_t base64_bits(char letter)
 {
     if (letter >= 'A' && letter <= 'Z') {
@@ -69,7 +70,7 @@ bool msy_base64url_decode(const char *text, size_t text_len, uint8_t *out, size_
         }
     }
     if (held != 0) {
-        return false; /* No two texts may mean the same bytes. */
+        return false; /* Unused bits must be zero, so that the encoding is unique. */
     }
     *out_len = len;
     return true;

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the growable byte buffer, struct msy_buf. */
 #include "base/buf.h"
 
 #include <string.h>
 
-/* Size of the first block, so that short buffers do not grow byte by byte. */
+/* Minimum capacity, so that short buffers do not grow in tiny steps. */
 enum { BUF_CAP_MIN = 64 };
 
 void msy_buf_init(struct msy_buf *buf, struct msy_alloc *alloc, size_t max)

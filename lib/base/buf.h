@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Bytes: a growing buffer with a fixed maximum, a bounded read cursor, and big-endian and varint
- * integers. A varint is LEB128, 7 bits a byte, least first, shortest form only.
- */
+/* Utilities for byte strings: a growable buffer with a size limit, a bounds-checked read cursor,
+ * integer and text encodings, and CRC32C. A varint is unsigned LEB128 (7 bits per byte, least
+ * significant group first), and only its shortest form is valid. */
 #ifndef MSY_BASE_BUF_H
 #define MSY_BASE_BUF_H
 
@@ -17,16 +16,16 @@ struct msy_buf {
     uint8_t *data; /* Owned. */
     size_t len;
     size_t cap;
-    size_t max; /* Growing beyond this gives MESHSYNC_E_LIMIT. */
+    size_t max; /* Size limit. Growing beyond it fails with MESHSYNC_E_LIMIT. */
     struct msy_alloc *alloc;
-    meshsync_status failed; /* Of the record since msy_buf_begin(): its first failure. */
+    meshsync_status failed; /* The first failure since msy_buf_begin(), or MESHSYNC_OK. */
 };
 
 void msy_buf_init(struct msy_buf *buf, struct msy_alloc *alloc, size_t max);
 void msy_buf_fini(struct msy_buf *buf);
 /* Empties the buffer and keeps its memory. */
 void msy_buf_reset(struct msy_buf *buf);
-/* Makes room for n more bytes at data + len. After E_LIMIT or E_NO_MEMORY the buffer is
+/* Ensures capacity for n more bytes at data + len. On E_LIMIT or E_NO_MEMORY, the content is
  * unchanged. */
 meshsync_status msy_buf_reserve(struct msy_buf *buf, size_t n);
 meshsync_status msy_buf_append(struct msy_buf *buf, const void *data, size_t n);
@@ -36,8 +35,10 @@ meshsync_status msy_buf_append_be32(struct msy_buf *buf, uint32_t value);
 meshsync_status msy_buf_append_be64(struct msy_buf *buf, uint64_t value);
 meshsync_status msy_buf_append_varint(struct msy_buf *buf, uint64_t value);
 /*
- * A record is appended whole or not at all: what is appended between its begin, which returns where
- * it starts, and its end needs no checks. Records do not nest.
+ * msy_buf_begin() and msy_buf_end() append a record atomically, so the appends between them need no
+ * error checks. msy_buf_begin() returns the record's start offset. If an append failed,
+ * msy_buf_end() truncates the buffer to that offset and returns the first error. Records cannot be
+ * nested.
  */
 static inline size_t msy_buf_begin(struct msy_buf *buf)
 {
@@ -49,7 +50,7 @@ static inline meshsync_status msy_buf_end(struct msy_buf *buf, size_t start)
     buf->len = buf->failed == MESHSYNC_OK ? buf->len : start;
     return buf->failed;
 }
-/* Drops the first n bytes, n <= len. */
+/* Removes the first n bytes. n must not exceed len. */
 void msy_buf_consume(struct msy_buf *buf, size_t n);
 meshsync_bytes msy_buf_bytes(const struct msy_buf *buf);
 
@@ -57,7 +58,7 @@ void msy_put_be16(uint8_t *out, uint16_t value);
 void msy_put_be32(uint8_t *out, uint32_t value);
 void msy_put_be64(uint8_t *out, uint64_t value);
 uint16_t msy_get_be16(const uint8_t *in);
-/* Inline, because a function call would cost more than comparing keys. */
+/* Inline, because key comparisons use it and a call would cost more than the comparison. */
 static inline uint32_t msy_get_be32(const uint8_t *in)
 {
     return (uint32_t)in[0] << 24 | (uint32_t)in[1] << 16 | (uint32_t)in[2] << 8 | in[3];
@@ -66,20 +67,20 @@ static inline uint64_t msy_get_be64(const uint8_t *in)
 {
     return (uint64_t)msy_get_be32(in) << 32 | msy_get_be32(in + 4);
 }
-/* Longest varint: ten groups of 7 bits hold 64. */
+/* Maximum size of a varint: 64 bits need ten 7-bit groups. */
 enum { MSY_VARINT_BYTES_MAX = 10 };
-/* Writes at most MSY_VARINT_BYTES_MAX bytes, returns how many. */
+/* Writes a varint of at most MSY_VARINT_BYTES_MAX bytes and returns its length. */
 size_t msy_put_varint(uint8_t *out, uint64_t value);
 
-/* A cursor reads bytes. When bytes are missing or malformed, a function returns false and marks the
- * cursor as failed. A failed cursor stays failed and gives zeros. */
+/* A read position in a byte string. If the input is truncated or malformed, a read function returns
+ * false and marks the cursor as failed. All later reads also fail and produce zeros. */
 struct msy_cursor {
     const uint8_t *at;
     const uint8_t *end;
     bool failed;
 };
 
-/* The functions that store reads use most are inline. */
+/* The cursor functions on the store's hot read path are inline. */
 static inline void msy_cursor_init(struct msy_cursor *cursor, meshsync_bytes bytes)
 {
     cursor->at = bytes.data;
@@ -93,8 +94,8 @@ static inline size_t msy_cursor_left(const struct msy_cursor *cursor)
     return cursor->failed || cursor->at == cursor->end ? 0 : (size_t)(cursor->end - cursor->at);
 }
 
-/* Returns a pointer to the next n bytes, n > 0. NULL if there are fewer; the cursor has then
- * failed. */
+/* Consumes n bytes (n > 0) and returns a pointer to them. If fewer are left, marks the cursor as
+ * failed and returns NULL. */
 static inline const uint8_t *msy_cursor_take(struct msy_cursor *cursor, size_t n)
 {
     if (cursor->failed || n > msy_cursor_left(cursor)) {
@@ -137,28 +138,32 @@ bool msy_cursor_be64(struct msy_cursor *cursor, uint64_t *out);
 bool msy_cursor_bytes(struct msy_cursor *cursor, size_t n, meshsync_bytes *out);
 bool msy_cursor_copy(struct msy_cursor *cursor, void *out, size_t n);
 
-/* Compares like memcmp; if one is a prefix of the other, the shorter comes first. */
+/* Compares like memcmp(). If one string is a prefix of the other, the shorter sorts first. */
 int msy_bytes_compare(meshsync_bytes a, meshsync_bytes b);
 bool msy_bytes_equal(meshsync_bytes a, meshsync_bytes b);
-/* True for well-formed UTF-8 without surrogates and overlong forms. */
+/* Returns true for well-formed UTF-8, which has no surrogates or overlong forms. */
 bool msy_utf8_valid(meshsync_bytes bytes);
-/* Copies text so that it is safe on a terminal: control characters (C0, C1, DEL, bidirectional
- * formatting, line and paragraph separators) become \u001B, bytes that are not UTF-8 \x9B. What
- * does not fit into size bytes, at least 1, is cut between characters. */
+/*
+ * Copies text and escapes it for safe display on a terminal. Control characters (C0, C1, DEL,
+ * bidirectional formatting, line and paragraph separators) are written in the form \u001B. Bytes
+ * that are not valid UTF-8 are written in the form \x9B. Output that does not fit in size bytes is
+ * truncated at a character boundary. size must be at least 1.
+ */
 void msy_text_escape(const char *text, char *out, size_t size);
 
-/* CRC32C (Castagnoli), with hardware support if the processor has it. Begin with 0. */
+/* Updates a CRC32C (Castagnoli) checksum, in hardware if possible. Start with a crc of 0. */
 uint32_t msy_crc32c(uint32_t crc, const void *data, size_t n);
-/* The same without hardware support, for other machines and for tests. */
+/* The software implementation of msy_crc32c(), for other processors and for tests. */
 uint32_t msy_crc32c_portable(uint32_t crc, const void *data, size_t n);
 
-/* base64url without padding. out has room for (n + 2) / 3 * 4 + 1 bytes; zero-terminated. */
+/* Writes zero-terminated base64url without padding, and returns its length. out must hold (n + 2) /
+ * 3 * 4 + 1 bytes. */
 size_t msy_base64url_encode(char *out, const void *data, size_t n);
-/* Strict: only letters of the alphabet, no padding, unused bits zero. False when the text is
- * malformed or out is too small. */
+/* Decodes base64url strictly: no padding, no characters outside the alphabet, and no unused bits
+ * set. Returns false if the text is malformed or out is too small. */
 bool msy_base64url_decode(const char *text, size_t text_len, uint8_t *out, size_t out_max,
                           size_t *out_len);
-/* Lower-case hex, zero-terminated: out has room for 2 n + 1. */
+/* Writes zero-terminated, lower-case hexadecimal. out must hold 2 * n + 1 bytes. */
 void msy_hex_encode(char *out, const void *data, size_t n);
 
 static inline meshsync_bytes msy_bytes(const void *data, size_t len)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the integer encodings, cursor reads, comparisons and UTF-8 functions of buf.h. */
 #include "base/buf.h"
 
 #include <stdio.h>
@@ -63,14 +64,14 @@ bool msy_cursor_varint_long(struct msy_cursor *cursor, uint64_t *out)
     *out = 0;
     for (size_t i = 0; i < count; i++) {
         uint8_t byte = at[i];
-        /* The tenth byte holds only the last bit. */
+        /* The tenth byte can hold only bit 63. */
         if (i == MSY_VARINT_BYTES_MAX - 1 && byte > 1) {
             break;
         }
         value |= (uint64_t)(byte & 0x7Fu) << (7 * i);
         if ((byte & 0x80u) == 0) {
             if (i > 0 && byte == 0) {
-                break; /* A shorter form exists. */
+                break; /* Not the shortest form. */
             }
             cursor->at += i + 1;
             *out = value;
@@ -124,8 +125,9 @@ bool msy_bytes_equal(meshsync_bytes a, meshsync_bytes b)
     return a.len == b.len && (a.len == 0 || memcmp(a.data, b.data, a.len) == 0);
 }
 
-/* Length of the well-formed character that starts at data, 0 when there is none. The ranges of the
- * second byte keep out overlong forms, surrogates and what is above U+10FFFF. */
+/* Returns the length of the well-formed UTF-8 character at data, or 0 if it is malformed. The
+ * allowed range of the second byte excludes overlong forms, surrogates and code points above
+ * U+10FFFF. */
 static size_t utf8_length(const uint8_t *data, size_t left)
 {
     uint8_t lead = data[0];
@@ -170,7 +172,7 @@ bool msy_utf8_valid(meshsync_bytes bytes)
     return true;
 }
 
-/* Unicode's categories Cc, Zl and Zp and its property Bidi_Control. */
+/* Returns true for the Unicode categories Cc, Zl and Zp and the property Bidi_Control. */
 static bool text_is_control(uint32_t code)
 {
     return code < 0x20 || (code >= 0x7f && code <= 0x9f) || code == 0x61c || code == 0x200e ||

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Built with CALL_CFLAGS of mk/flags.mk. */
+/* Calls the application's callbacks. This file is compiled with CALL_CFLAGS (mk/flags.mk), which
+ * omits unwind tables; call.h explains why. */
 #include "base/call.h"
 
 void *msy_call_realloc(meshsync_realloc_fn fn, void *user, void *ptr, size_t old_size,

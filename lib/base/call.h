@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Calls functions of the application. A C++ exception must not pass through C code, because locks
- * would stay locked and the loop would break. So these functions are compiled without the tables
- * that exceptions need, and C++ ends the program here with std::terminate(), as in a noexcept
- * function.
+ * Wrappers through which the library calls the application's callbacks. A C++ exception must not
+ * unwind through C code, because it would leave locks held and corrupt the event loop. These
+ * wrappers are therefore compiled without unwind tables. An exception that reaches one calls
+ * std::terminate(), as in a noexcept function.
  */
 #ifndef MSY_BASE_CALL_H
 #define MSY_BASE_CALL_H

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Computes CRC32C checksums, with SSE4.2 instructions or with a portable table lookup. */
 #include "base/buf.h"
 
 #include <string.h>
@@ -8,9 +9,10 @@
 #endif
 
 /*
- * Row p holds the checksum of the 8-byte block (least byte first) that is zero but for its nibble
- * p. The checksum is linear, so that of a block is the sum of its 16 nibbles' rows: 1 KiB of tables
- * stays in the first cache, unlike 8 KiB with one row for each byte.
+ * Entry [p][v] is the checksum of the little-endian 8-byte block whose nibble p is v and whose
+ * other nibbles are zero. A CRC is linear, so a block's checksum is the XOR of the entries for its
+ * 16 nibbles. These tables take 1 KiB and stay in the L1 cache, whereas per-byte tables would take
+ * 8 KiB.
  */
 static const uint32_t crc32c_rows[16][16] = {
     {0x00000000, 0x493C7D27, 0x9278FA4E, 0xDB448769, 0x211D826D, 0x6821FF4A, 0xB3657823, 0xFA590504,
@@ -84,7 +86,7 @@ uint32_t msy_crc32c_portable(uint32_t crc, const void *data, size_t n)
         }
     }
     for (; n > 0; n--, at++) {
-        /* One byte is the last of a block: rows 14 and 15. */
+        /* Treat a single byte as the last byte of a block, which uses rows 14 and 15. */
         uint32_t byte = (sum ^ *at) & 0xFFu;
         sum = sum >> 8 ^ crc32c_rows[14][byte & 0xFu] ^ crc32c_rows[15][byte >> 4];
     }

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses dates and times in ISO 8601, RFC 3339 and RFC 5322 formats, and formats them as ISO
+ * 8601. */
 #include "base/date.h"
 
 #include <stdio.h>
@@ -10,7 +12,7 @@ enum { DATE_EPOCH_DAYS = 719468 };
 
 /* ---- Calendar ---- */
 
-/* Days since 1970-01-01. Month 13 is January of the next year. */
+/* Returns the days since 1970-01-01. Month 13 is January of the next year. */
 static int date_days(int year, int month, int day)
 {
     const int years = month <= 2 ? year - 1 : year;
@@ -19,7 +21,7 @@ static int date_days(int year, int month, int day)
            1 - DATE_EPOCH_DAYS;
 }
 
-/* 0 is Monday. */
+/* Returns the day of the week, where 0 is Monday. */
 static int date_weekday(int days)
 {
     return (days + 3) % 7;
@@ -81,7 +83,8 @@ static bool date_take(const char **at, const char *word)
     return found;
 }
 
-/* Reads one of the three-letter names. Returns its position from 1, or 0. */
+/* Reads one of the three-letter names in `names`. Returns its one-based position, or 0 if none
+ * matches. */
 static int date_name(const char **at, const char *names)
 {
     for (int position = 1; *names != '\0'; position++, names += 3) {
@@ -98,7 +101,7 @@ uint64_t msy_date_fraction(const char **at, uint64_t unit_ms)
     const char *point = *at;
     const size_t count = *point == '.' || *point == ',' ? date_digits(point + 1) : 0;
     uint64_t ms = 0;
-    for (size_t i = count; i > 0; i--) { /* From the last digit, which is exact at any length. */
+    for (size_t i = count; i > 0; i--) { /* Working backwards is exact for any number of digits. */
         ms = (ms + (uint64_t)(point[i] - '0') * unit_ms) / 10;
     }
     *at += count > 0 ? count + 1 : 0;
@@ -107,8 +110,8 @@ uint64_t msy_date_fraction(const char **at, uint64_t unit_ms)
 
 /* ---- Parts of a time ---- */
 
-/* 2026-07-01, 2026-182 and 2026-W27-3, each also without hyphens. A month or week without a day
- * means its first day, and no time of day may follow. */
+/* Reads an ISO 8601 date: 2026-07-01, 2026-182 or 2026-W27-3, with or without hyphens. A month or
+ * week without a day means its first day, and must not be followed by a time. */
 static bool date_iso(const char **at, int *days)
 {
     int year = 0;
@@ -138,7 +141,8 @@ static bool date_iso(const char **at, int *days)
     return period >= 1 && day >= 1 && day <= 7 && *days < date_first_monday(year + 1);
 }
 
-/* "Wed, 01 Jul 2026" of RFC 5322. A weekday is optional, but must be the right one. */
+/* Reads an RFC 5322 date such as "Wed, 01 Jul 2026". The weekday is optional, but must be correct
+ * if present. */
 static bool date_mail(const char **at, int *days)
 {
     int year = 0;
@@ -156,7 +160,7 @@ static bool date_mail(const char **at, int *days)
            (weekday == 0 || weekday - 1 == date_weekday(*days));
 }
 
-/* hh, hh:mm or hh:mm:ss, also without colons. The last part may have a fraction. */
+/* Reads hh, hh:mm or hh:mm:ss, with or without colons. The last part may have a fraction. */
 static bool date_clock(const char **at, int64_t *ms)
 {
     int part = 0;
@@ -178,7 +182,8 @@ static bool date_clock(const char **at, int64_t *ms)
     return !end_of_day || *ms == MSY_DAY_MS;
 }
 
-/* Z, UTC, UT, GMT, +hh:mm, +hhmm or +hh, perhaps after a space; or nothing, which means UTC. */
+/* Reads a time zone after an optional space: Z, UTC, UT, GMT, +hh:mm, +hhmm or +hh. A missing zone
+ * means UTC. */
 static bool date_zone(const char **at, int64_t *ms)
 {
     int hours = 0;
@@ -204,7 +209,7 @@ static bool date_unix(const char *digits, uint64_t *ms)
 {
     const size_t count = date_digits(digits);
     for (size_t i = 0; i < count; i++) {
-        if (*ms > (UINT64_MAX >> 16) / 10) { /* Timestamps have 48 bits for the time. */
+        if (*ms > (UINT64_MAX >> 16) / 10) { /* An HLC timestamp holds only 48 bits of time. */
             return false;
         }
         *ms = *ms * 10 + (uint64_t)(digits[i] - '0');

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses durations, written either with unit names ("1h30min") or in ISO 8601 ("PT1H30M"). */
 #include "base/duration.h"
 
 #include <string.h>
@@ -9,7 +10,7 @@
 #define DURATION_YEAR_MS UINT64_C(31557600000) /* 365.25 days. */
 #define DURATION_MS_MAX (100 * DURATION_YEAR_MS)
 
-/* In the order in which they are written. */
+/* The units, in the order in which they must be written. */
 enum duration_unit { YEAR, MONTH, WEEK, DAY, HOUR, MINUTE, SECOND, MILLISECOND, UNITS };
 
 static const uint64_t duration_unit_ms[UNITS] = {
@@ -23,7 +24,7 @@ static bool duration_is_digit(char c)
     return c >= '0' && c <= '9';
 }
 
-/* Reads the letter of an ISO 8601 unit. UNITS: there is none. */
+/* Reads the letter of an ISO 8601 unit. Returns UNITS if there is none. */
 static int duration_iso_unit(const char **at, bool after_t)
 {
     static const char letters[] = "YMWDHMS";
@@ -36,8 +37,8 @@ static int duration_iso_unit(const char **at, bool after_t)
     return UNITS;
 }
 
-/* Reads the name of a unit. "m" counts as a month, unless its neighbours show that it means
- * minutes: 1h30m, 5m30s. first is the largest unit that may still come. */
+/* Reads the name of a unit. "m" means months, unless the adjacent units show that it means minutes,
+ * as in 1h30m or 5m30s. first is the largest unit that is still allowed. */
 static int duration_named_unit(const char **at, int first)
 {
     static const char names[UNITS][4] = {"y", "m", "w", "d", "h", "min", "s", "ms"};
@@ -51,7 +52,7 @@ static int duration_named_unit(const char **at, int first)
                                                                                         : unit;
 }
 
-/* Adds the number at text, which is in units of unit_ms. False: the sum is too large. */
+/* Adds the number at text, in units of unit_ms, to *ms. Returns false if the sum is too large. */
 static bool duration_add(const char *text, uint64_t unit_ms, uint64_t *ms)
 {
     uint64_t whole = 0;
@@ -65,7 +66,8 @@ static bool duration_add(const char *text, uint64_t unit_ms, uint64_t *ms)
     return *ms <= DURATION_MS_MAX;
 }
 
-/* Returns the end of the number at text. Outside ISO 8601, "1,500" may mean 1500: no comma. */
+/* Returns the end of the number at text. A decimal comma is accepted only in ISO 8601, because
+ * elsewhere "1,500" may mean 1500. */
 static const char *duration_number_end(const char *text, bool iso)
 {
     const char *end = text + strspn(text, "0123456789");
@@ -75,7 +77,7 @@ static const char *duration_number_end(const char *text, bool iso)
     return end;
 }
 
-/* Returns what is wrong with a series of numbers with units, or NULL. */
+/* Parses a series of numbers with units. Returns NULL on success, or a description of the error. */
 static const char *duration_parts(const char *at, uint64_t *ms)
 {
     const bool iso = *at == 'P';

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A seeded pseudorandom number generator (xoshiro256**). It is not cryptographically secure. */
 #include "base/entropy.h"
 
 static uint64_t prng_rotate(uint64_t value, unsigned bits)
@@ -6,7 +7,7 @@ static uint64_t prng_rotate(uint64_t value, unsigned bits)
     return value << bits | value >> (64 - bits);
 }
 
-/* splitmix64: spreads a seed of few bits over the state, which then is never all zero. */
+/* Expands the seed with SplitMix64, which guarantees that the state is not all zero. */
 void msy_prng_init(struct msy_prng *prng, uint64_t seed)
 {
     for (size_t i = 0; i < 4; i++) {
@@ -37,12 +38,12 @@ uint64_t msy_prng_below(struct msy_prng *prng, uint64_t bound)
     if (bound < 2) {
         return 0;
     }
-    /* 2^64 modulo bound. Without the values below this number, all results are equally likely. */
+    /* skip is 2^64 modulo bound. Rejecting values below it removes the modulo bias. */
     uint64_t skip = (0 - bound) % bound;
     uint64_t value;
     do {
         value = msy_prng_next(prng);
-    } while (value < skip); /* Each round ends the loop with a chance above one half. */
+    } while (value < skip); /* Each attempt succeeds with a probability above 1/2. */
     return value % bound;
 }
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Randomness. Keys, nonces and tags come from the entropy port, which is the system in production
- * and the seed in a simulation. Jitter and samples come from a prng, which the port has seeded.
- */
+/* Sources of randomness. Keys, nonces and tags come from an entropy source, which is the operating
+ * system in production and the seed in a simulation. Jitter and random samples come from a
+ * pseudorandom number generator (PRNG) that is seeded from the entropy source. */
 #ifndef MSY_BASE_ENTROPY_H
 #define MSY_BASE_ENTROPY_H
 
@@ -20,10 +19,10 @@ struct msy_prng {
 
 void msy_prng_init(struct msy_prng *prng, uint64_t seed);
 uint64_t msy_prng_next(struct msy_prng *prng);
-/* Uniform in [0, bound), bound > 0, without modulo bias. */
+/* Returns a uniformly distributed number in [0, bound). bound must be positive. */
 uint64_t msy_prng_below(struct msy_prng *prng, uint64_t bound);
 void msy_prng_fill(struct msy_prng *prng, void *out, size_t n);
-/* Makes an entropy port from a prng, for simulations and tests. */
+/* Wraps a PRNG as an entropy source, for simulations and tests. */
 struct msy_entropy msy_prng_entropy(struct msy_prng *prng);
 
 #endif

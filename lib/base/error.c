@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Formats error messages, and counts or reports failed assertions. */
 #include "base/error.h"
 
 #include <stdarg.h>
@@ -8,7 +9,7 @@
 
 #include "base/buf.h"
 
-/* Number of failed assertions in this process; never decreases. */
+/* Number of failed assertions in this process. It never decreases. */
 static uint64_t assert_failures;
 
 static void error_write(meshsync_error *error, meshsync_status status, int errno_value,
@@ -17,7 +18,7 @@ static void error_write(meshsync_error *error, meshsync_status status, int errno
 static void error_write(meshsync_error *error, meshsync_status status, int errno_value,
                         const char *format, va_list args)
 {
-    /* Longer than the message, so that a character that is cut here never reaches it. */
+    /* Longer than the message, so that a character that vsnprintf() truncates is never copied. */
     char text[sizeof error->message + 4];
     error->status = status;
     error->system_errno = errno_value;
@@ -47,10 +48,10 @@ meshsync_status msy_fail_errno(meshsync_error *error, meshsync_status status, in
     error_write(error, status, errno_value, format, args);
     va_end(args);
 
-    /* strerror is not thread-safe. The GNU form of strerror_r returns the words. */
+    /* strerror() is not thread-safe. The GNU strerror_r() returns a pointer to the description. */
     char scratch[96];
-    const char *words = strerror_r(errno_value, scratch, sizeof scratch);
-    (void)msy_fail(error, status, "%s: %s", error->message, words);
+    const char *description = strerror_r(errno_value, scratch, sizeof scratch);
+    (void)msy_fail(error, status, "%s: %s", error->message, description);
     error->system_errno = errno_value;
     return status;
 }
@@ -62,10 +63,10 @@ void msy_error_clear(meshsync_error *error)
     }
 }
 
-void msy_assert_abort(const char *words, const char *file, int line)
+void msy_assert_abort(const char *description, const char *file, int line)
 {
-    /* Only test and simulator builds call this, from MSY_ASSERT with MSY_ASSERT_ABORTS. */
-    (void)fprintf(stderr, "%s:%d: assertion failed: %s\n", file, line, words);
+    /* Only builds with MSY_ASSERT_ABORTS, which are test and simulator builds, call this. */
+    (void)fprintf(stderr, "%s:%d: assertion failed: %s\n", file, line, description);
     abort();
 }
 

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An interface for sharing work between threads; node/hash_thread.c implements it. A job is divided into
- * chunks. Any thread may do any chunk, in any order, but each only once. So chunks must write to
- * separate memory, and no result may depend on the thread. Without a helper, start does the whole
- * job.
+ * An interface for running a job in parallel on helper threads, implemented in node/hash_thread.c.
+ *
+ * A job is divided into chunks. Each chunk runs exactly once, on any thread and in any order.
+ * Chunks must therefore write to separate memory, and no result may depend on the thread. If the
+ * helper is NULL, msy_helper_start() runs the whole job itself.
  */
 #ifndef MSY_BASE_HELPER_H
 #define MSY_BASE_HELPER_H
@@ -14,10 +15,10 @@
 typedef void (*msy_helper_fn)(void *user, uint32_t chunk);
 
 struct msy_helper {
-    /* Begins a job with chunks 0 to chunks - 1. Only one job may run at a time. user must stay
-     * valid until finish. */
+    /* Starts a job with chunks 0 to chunks - 1. Only one job may run at a time. user must stay
+     * valid until finish() returns. */
     void (*start)(void *self, msy_helper_fn run, void *user, uint32_t chunks);
-    /* Does the remaining chunks, and waits for those that other threads are doing. */
+    /* Runs the remaining chunks, and waits for the chunks that other threads are running. */
     void (*finish)(void *self);
     void *self;
 };
@@ -34,7 +35,7 @@ static inline void msy_helper_start(const struct msy_helper *helper, msy_helper_
     }
 }
 
-/* Must follow each start, even if start did the whole job. */
+/* Must be called after each msy_helper_start(), even if that call ran the whole job. */
 static inline void msy_helper_finish(const struct msy_helper *helper)
 {
     if (helper != NULL) {

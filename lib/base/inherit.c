@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps a lock-free bitmap of the file descriptors that a forked child must close. */
 #include "base/inherit.h"
 
 #include <stdatomic.h>
@@ -10,25 +11,27 @@
 
 enum { INHERIT_WORD_BITS = 64, INHERIT_WORDS = MSY_DESCRIPTORS_MAX / INHERIT_WORD_BITS };
 
-static _Atomic uint64_t inherit_noted[INHERIT_WORDS]; /* A bit for each descriptor. */
-static _Atomic int32_t inherit_pid; /* Whose notes they are; negative: that process begins now. */
+static _Atomic uint64_t inherit_noted[INHERIT_WORDS]; /* One bit per descriptor. */
+static _Atomic int32_t inherit_pid; /* The process that owns the bitmap. It is negated while that
+                                       process is resetting the bitmap. */
 
 static void inherit_close_word(int word, uint64_t bits)
 {
     for (int fd = word * INHERIT_WORD_BITS; bits != 0; fd++, bits >>= 1) {
         if ((bits & 1) != 0) {
-            (void)close(fd); /* The parent has its own copy. */
+            (void)close(fd); /* The parent keeps its own copy. */
         }
     }
 }
 
-/* Begins the notes of this process, if it has none yet. closes: closes what the parent noted. */
+/* Resets the bitmap and claims it for this process, unless this process already owns it. If closes
+ * is true, also closes the descriptors that the parent had registered. */
 static void inherit_begin(bool closes)
 {
     int32_t pid = (int32_t)getpid();
     int32_t found = atomic_load(&inherit_pid);
     while (found != pid) {
-        if (found == -pid) { /* Another thread is doing it, which takes microseconds. */
+        if (found == -pid) { /* Spin: another thread's reset takes only microseconds. */
             found = atomic_load(&inherit_pid);
         } else if (atomic_compare_exchange_weak(&inherit_pid, &found, -pid)) {
             for (int i = 0; i < INHERIT_WORDS; i++) {
@@ -59,11 +62,11 @@ void msy_inherit_close(int fd)
         return;
     }
     if (fd < MSY_DESCRIPTORS_MAX) {
-        /* First, because another thread may get this number as soon as it is free. */
+        /* Clear the bit first, because another thread may reuse the number once it is closed. */
         (void)atomic_fetch_and(&inherit_noted[fd / INHERIT_WORD_BITS],
                                ~(UINT64_C(1) << fd % INHERIT_WORD_BITS));
     }
-    (void)close(fd); /* Nothing that could fail was written through it. */
+    (void)close(fd); /* Errors are irrelevant, because no unflushed data depends on this. */
 }
 
 void msy_inherit_drop_all(void)

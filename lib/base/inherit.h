@@ -1,17 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A forked child inherits the parent's descriptors. A lock lasts, and a connection stays open,
- * until the last process has closed its copy. So descriptors that hold a lock or a socket are noted
- * here, for the child to close (meshsync_process_forked()). There is no lock, because a process may
- * fork while another thread runs this code.
+ * A registry of the file descriptors that a forked child must close; see meshsync_process_forked().
+ *
+ * A child inherits its parent's descriptors. A file lock is held, and a connection stays open,
+ * until the last process has closed its copy. Descriptors of locks and sockets are therefore
+ * registered here. The registry uses no mutex, because a process may fork while another thread is
+ * running this code.
  */
 #ifndef MSY_BASE_INHERIT_H
 #define MSY_BASE_INHERIT_H
 
-/* Notes an open descriptor, which msy_inherit_close() must then close. -1 is allowed. */
+/* Registers an open descriptor, which must later be closed with msy_inherit_close(). -1 is
+ * ignored. */
 void msy_inherit_note(int fd);
 void msy_inherit_close(int fd);
-/* In a forked child: closes what the parent had noted. Else this does nothing. */
+/* In a forked child, closes the descriptors that the parent had registered. Otherwise does
+ * nothing. */
 void msy_inherit_drop_all(void);
 
 #endif

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Formats and escapes log messages, and passes them to the application's callback. */
 #include "base/log.h"
 
 #include <stdarg.h>
@@ -8,7 +9,7 @@
 #include "base/buf.h"
 #include "base/call.h"
 
-/* Longer messages are cut, because a message is one line of a log. */
+/* Longer messages are truncated, because each message is one line of a log. */
 enum { LOG_MESSAGE_BYTES_MAX = 512 };
 
 void msy_log_write(const struct msy_log *log, int32_t level, const char *component,
@@ -18,7 +19,7 @@ void msy_log_write(const struct msy_log *log, int32_t level, const char *compone
         return;
     }
     char message[LOG_MESSAGE_BYTES_MAX];
-    char text[sizeof message + 4]; /* A character that is cut here does not reach message. */
+    char text[sizeof message + 4]; /* Longer, so that a truncated character is never copied. */
     va_list args;
     va_start(args, format);
     int wrote = vsnprintf(text, sizeof text, format, args);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes log messages to the application's function, if there is one. Messages contain no user
- * data. */
+/* Sends log messages to the application's callback, if it has set one. Messages must not contain
+ * user data. */
 #ifndef MSY_BASE_LOG_H
 #define MSY_BASE_LOG_H
 
@@ -11,7 +11,8 @@ enum msy_log_level { MSY_LOG_ERROR = 1, MSY_LOG_WARN = 2, MSY_LOG_INFO = 3, MSY_
 struct msy_log {
     void (*fn)(void *user, int32_t level, const char *component, const char *message);
     void *user;
-    int32_t level_max; /* More verbose messages are not formatted. */
+    int32_t level_max; /* Messages that are more verbose than this are dropped without
+                          formatting. */
 };
 
 void msy_log_write(const struct msy_log *log, int32_t level, const char *component,

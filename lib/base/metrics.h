@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * How the rows of MESHSYNC_STATS_MAP are counted. Each machine has a member for each of them, and
- * meshsync_node_stats() shows the sum of the machines: a new one is a row there, and the line
- * that counts.
- */
+/* Macros that expand the rows of MESHSYNC_STATS_MAP. Each state machine has one member per
+ * statistic, and meshsync_node_stats() reports the sum over the state machines. To add a statistic,
+ * add a row to that table and the code that updates the member. */
 #ifndef MSY_BASE_METRICS_H
 #define MSY_BASE_METRICS_H
 
@@ -11,7 +9,7 @@
 
 #define MSY_STATS_MEMBER(name, kind, words) uint64_t name;
 
-/* Adds what *one counted to *sum; of current values *sum keeps its own. */
+/* Adds the counters of *one to *sum. The gauges of *sum are left unchanged. */
 #define MSY_STATS_ADD(name, kind, words) MSY_STATS_ADD_##kind(name)
 #define MSY_STATS_ADD_TOTAL(name) sum->name += one->name;
 #define MSY_STATS_ADD_NOW(name)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Transfers a file that root created to the owner of the node's folder. */
 #include "base/owner.h"
 
 #include <fcntl.h>
@@ -16,9 +17,10 @@ void msy_owner_follow(int folder_fd, const char *name)
     if (fd < 0) {
         return;
     }
-    /* A file with a second name may be one of root's that another user linked into this folder. */
+    /* Skip hard links, because another user may have linked one of root's files into this
+     * folder. */
     if (fstat(fd, &file) == 0 && S_ISREG(file.st_mode) && file.st_uid == 0 && file.st_nlink == 1) {
-        /* Seen later if it fails. */
+        /* A failure shows up later, when the owner opens the file. */
         (void)fchownat(fd, "", folder.st_uid, folder.st_gid, AT_EMPTY_PATH);
     }
     (void)close(fd);

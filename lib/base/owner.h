@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps the right owner of a node's files when root runs a command in another user's folder. */
+/* Preserves the ownership of a node's files when root runs a command in another user's folder. */
 #ifndef MSY_BASE_OWNER_H
 #define MSY_BASE_OWNER_H
 
-/* Call this after creating a file. If root created it in another user's folder, the file gets the
- * folder's owner, who could not open it otherwise. Does not open the file, because closing it again
- * would release the locks that this process has on it. */
+/* Call this after creating a file. If root created the file in another user's folder, this gives
+ * the file to the folder's owner, who could not open it otherwise. The file is opened only with
+ * O_PATH, because closing an ordinary descriptor would release this process's locks on the file. */
 void msy_owner_follow(int folder_fd, const char *name);
 
 #endif

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes, validates and decodes paths in the order-preserving format that path.h describes. */
 #include "base/path.h"
 
 #include <string.h>
@@ -9,7 +10,7 @@ bool msy_path_append(uint8_t *out, size_t *len, size_t max, meshsync_bytes part)
 {
     size_t at = *len;
     while (part.len > 0) {
-        /* Most parts have no zero, and are copied whole. */
+        /* Most parts contain no zero byte and are copied in one step. */
         const uint8_t *zero = memchr(part.data, PATH_ESCAPE, part.len);
         size_t run = zero == NULL ? part.len : (size_t)(zero - part.data) + 1;
         if (at > max || max - at < run + (zero == NULL ? 0 : 1)) {
@@ -45,7 +46,7 @@ size_t msy_path_first_bytes(meshsync_bytes path)
 {
     size_t at = 0;
     while (at < path.len) {
-        /* Most bytes are not zero, and memchr skips them fast. */
+        /* Most bytes are not zero, and memchr() skips them quickly. */
         const uint8_t *zero = memchr(path.data + at, PATH_ESCAPE, path.len - at);
         if (zero == NULL) {
             return 0;
@@ -100,7 +101,7 @@ bool msy_path_next(meshsync_bytes *path, uint8_t *scratch, meshsync_bytes *part)
     for (size_t i = 0; i < first - 2; i++) {
         scratch[len++] = path->data[i];
         if (path->data[i] == PATH_ESCAPE) {
-            i++; /* The mark was checked above. */
+            i++; /* Skip the 0xFF, which msy_path_first_bytes() has validated. */
         }
     }
     *part = (meshsync_bytes){scratch, len};

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tables of state machines: they list the states that may follow each state. */
+/* Transition tables for state machines. Each row lists the states that may follow one state. */
 #ifndef MSY_BASE_SM_H
 #define MSY_BASE_SM_H
 

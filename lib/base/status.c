@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Looks up the name and description of a status code. */
 #include <meshsync/status.h>
 
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Names of actors, changes and ops, and the hybrid clock's stamps. */
+/* The identifiers of actors, ops and changes. */
 #ifndef MSY_CLOCK_DOT_H
 #define MSY_CLOCK_DOT_H
 
@@ -12,18 +12,18 @@ struct msy_actor {
     uint8_t id[MESHSYNC_ACTOR_ID_BYTES];
 };
 
-/* The unique name of an op. */
+/* A dot uniquely identifies an op by its change (actor and sequence number) and its index. */
 struct msy_dot {
     struct msy_actor actor;
     uint64_t seq;
     uint32_t index;
 };
 
-/* The name of a change: used for tips of a vector, causes and heads. */
+/* Identifies a change. Version vector entries, causal dependencies and heads all use this type. */
 struct msy_tip {
     struct msy_actor actor;
     uint64_t seq;
-    uint8_t hash[32]; /* Change hash; if only a prefix is known, the rest is zero. */
+    uint8_t hash[32]; /* The change's hash. If only a prefix is known, the rest is zero. */
 };
 
 static inline int msy_actor_compare(const struct msy_actor *a, const struct msy_actor *b)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the hybrid logical clock (HLC). */
 #include "clock/hlc.h"
 
 enum { HLC_COUNTER_BITS = 16 };
@@ -16,7 +17,7 @@ uint64_t msy_hlc_ms(uint64_t stamp)
 uint64_t msy_hlc_next(struct msy_hlc *hlc, uint64_t wall_ms)
 {
     uint64_t wall = msy_hlc_make(wall_ms, 0);
-    /* Adding one lets a full counter carry into the milliseconds. */
+    /* Adding 1 makes a counter overflow carry into the milliseconds. */
     hlc->last = wall > hlc->last ? wall : hlc->last + 1;
     return hlc->last;
 }

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and decodes the set reconciliation sketch that sketch.h describes, and estimates the size
+ * of a set difference. */
 #include "clock/sketch.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-/* The first symbols are not used for the estimate, because nearly all items fall on them. */
-enum { SKETCH_GUESS_FROM = 2 };
+/* The estimate skips the first symbols, because nearly all items map to them. */
+enum { SKETCH_ESTIMATE_FROM = 2 };
 
 static const uint64_t sketch_check_salt = UINT64_C(0x6D73792073706F74);
 static const uint64_t sketch_step_odd = UINT64_C(0x9E3779B97F4A7C15);
@@ -24,9 +26,10 @@ static uint32_t sketch_check(uint64_t item)
 }
 
 /*
- * Where an item falls after symbol at: on symbol i with probability 2 / (i + 2). The gap that gives
- * this is (at + 1.5) (1 / sqrt(u) - 1) for a uniform u; the greater of two uniform numbers is
- * distributed like that square root, and needs no floating point.
+ * Returns the next symbol after `at` to which an item maps. An item maps to symbol i with
+ * probability 2 / (i + 2). That requires a gap of (at + 1.5) * (1 / sqrt(u) - 1) for a uniform u.
+ * The maximum of two uniform numbers has the same distribution as sqrt(u), which avoids floating
+ * point.
  */
 static uint32_t sketch_next(uint64_t *state, uint32_t at)
 {
@@ -69,8 +72,8 @@ static int sketch_compare(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* True if exactly one item is left on a symbol. */
-static bool sketch_single(const struct msy_sketch_symbol *symbol)
+/* Returns true if the symbol contains exactly one item. */
+static bool sketch_is_pure(const struct msy_sketch_symbol *symbol)
 {
     return (symbol->count == 1 || symbol->count == UINT8_MAX) &&
            symbol->check == sketch_check(symbol->sum);
@@ -83,11 +86,11 @@ bool msy_sketch_open(struct msy_sketch_symbol *symbols, uint32_t count,
     uint32_t found = 0;
     uint32_t before = 0;
     *items_count = 0;
-    do { /* Ends, because each round finds an item, and there are at most as many as symbols. */
+    do { /* Terminates, because each pass finds an item, and at most count items are accepted. */
         before = found;
         for (uint32_t i = count; i-- > 0;) {
             struct msy_sketch_symbol single = symbols[i];
-            if (!sketch_single(&single)) {
+            if (!sketch_is_pure(&single)) {
                 continue;
             }
             if (found == count) {
@@ -110,30 +113,29 @@ bool msy_sketch_open(struct msy_sketch_symbol *symbols, uint32_t count,
     }
     for (uint32_t i = 1; i < found; i++) {
         if (items[i - 1].item == items[i].item) {
-            return false; /* The item was added twice, which no set allows. */
+            return false; /* A set cannot contain an item twice. */
         }
     }
     *items_count = found;
     return true;
 }
 
-/*
- * The count of symbol i is a sum of one item in (i + 2) / 2, with signs: its mean is 2 surplus /
- * (i + 2), and its variance 2 i / (i + 2)^2 for each item that differs.
- */
+/* Each differing item adds +1 or -1 to the count of symbol i with probability 2 / (i + 2). The
+ * count therefore has the mean 2 * surplus / (i + 2), and a variance of 2 * i / (i + 2)^2 per
+ * differing item. The observed variance gives the estimate. */
 uint32_t msy_sketch_guess(const struct msy_sketch_symbol *symbols, uint32_t count, int64_t surplus)
 {
     const uint64_t guess_max = UINT32_MAX / 4;
     uint64_t least = (uint64_t)(surplus < 0 ? -surplus : surplus);
     uint64_t sum = 0;
-    for (uint32_t i = SKETCH_GUESS_FROM; i < count; i++) {
+    for (uint32_t i = SKETCH_ESTIMATE_FROM; i < count; i++) {
         int64_t near = 2 * surplus / ((int64_t)i + 2);
-        /* The number nearest to the mean that equals the count modulo 256. */
+        /* Counts are stored modulo 256, so take the congruent number nearest to the mean. */
         int64_t value = near + (int8_t)(uint8_t)((uint64_t)symbols[i].count - (uint64_t)near);
         int64_t apart = value * ((int64_t)i + 2) - 2 * surplus;
         sum += (uint64_t)(apart * apart) / (2 * (uint64_t)i);
     }
-    uint64_t guess = count > SKETCH_GUESS_FROM ? sum / (count - SKETCH_GUESS_FROM) : 0;
+    uint64_t guess = count > SKETCH_ESTIMATE_FROM ? sum / (count - SKETCH_ESTIMATE_FROM) : 0;
     guess = guess < least ? least : guess;
     return (uint32_t)(guess < guess_max ? guess : guess_max);
 }

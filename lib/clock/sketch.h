@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A sketch of a set of 64-bit items (a rateless invertible Bloom lookup table). It is a stream of
- * symbols. To find the differences from its own set, a receiver needs about one and a half symbols
- * for each differing item, however large the sets are. More symbols can be requested later, because
- * they do not change the first ones. Only integers are used, so that every machine makes the same
- * symbols.
+ * A sketch for reconciling two sets of 64-bit items: a rateless invertible Bloom lookup table
+ * (IBLT).
+ *
+ * A sketch is a stream of symbols. To find the differences from its own set, a receiver needs about
+ * 1.5 symbols per differing item, regardless of the size of the sets. It can request more symbols
+ * later, because they do not change the earlier ones. Only integer arithmetic is used, so that
+ * every machine computes the same symbols.
  */
 #ifndef MSY_CLOCK_SKETCH_H
 #define MSY_CLOCK_SKETCH_H
@@ -12,33 +14,34 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A symbol sums the items that fall on it: by exclusive or, except the count. */
+/* A symbol combines the items that map to it. sum and check are combined by XOR. */
 struct msy_sketch_symbol {
     uint64_t sum;
-    uint32_t check; /* 24 bits. */
-    uint8_t count;  /* Modulo 256. */
+    uint32_t check; /* XOR of the items' 24-bit checksums. */
+    uint8_t count;  /* Number of items, modulo 256. */
 };
 
 /* An item that is in only one of two sets. */
 struct msy_sketch_item {
     uint64_t item;
-    uint32_t added; /* 1: in the added set; 0: in the removed set. */
+    uint32_t added; /* 1 if the item is in the added set, 0 if it is in the removed set. */
     uint32_t index; /* Free for the caller's use. */
 };
 
-/* msy_sketch_put() adds an item to the first count symbols of a sketch, msy_sketch_take() removes
- * it. */
+/* msy_sketch_put() adds an item to the first count symbols of a sketch, and msy_sketch_take()
+ * removes it. */
 void msy_sketch_put(struct msy_sketch_symbol *symbols, uint32_t count, uint64_t item);
 void msy_sketch_take(struct msy_sketch_symbol *symbols, uint32_t count, uint64_t item);
 
-/* Finds the items in the difference of two sketches, and destroys the difference. items has room
- * for count items; the results ascend. False: there are too few symbols, or they are not a valid
- * difference. */
+/* Decodes the difference of two sketches into items, in ascending order. This overwrites the
+ * symbols. items must hold count entries. Returns false if there are too few symbols or they are
+ * not a valid difference. */
 bool msy_sketch_open(struct msy_sketch_symbol *symbols, uint32_t count,
                      struct msy_sketch_item *items, uint32_t *items_count);
 
-/* Estimates in how many items two sets differ, from the first count (at least 4) symbols of their
- * difference. surplus: how many more items were added than removed. At most UINT32_MAX / 4. */
+/* Estimates the number of items in which two sets differ, from the first count symbols of their
+ * difference. count must be at least 4. surplus is the number of items added minus the number
+ * removed. The result is at most UINT32_MAX / 4. */
 uint32_t msy_sketch_guess(const struct msy_sketch_symbol *symbols, uint32_t count, int64_t surplus);
 
 #endif

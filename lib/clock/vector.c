@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements version vectors as sorted arrays of tips. */
 #include "clock/vector.h"
 
 #include <string.h>

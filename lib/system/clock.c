@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the system's monotonic clock and wall clock. */
 #include "system/clock.h"
 
 static uint64_t clock_ms(clockid_t clock)
 {
     struct timespec now = {0};
-    (void)clock_gettime(clock, &now); /* Never fails for these two clocks. */
+    (void)clock_gettime(clock, &now); /* This cannot fail for the two clocks used here. */
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
@@ -35,7 +36,7 @@ uint64_t msy_clock_unix_ms(void)
 struct timespec msy_clock_timespec(uint64_t mono_ms)
 {
     uint64_t seconds = mono_ms / 1000;
-    /* A limit of a million years, which the C library can handle without overflow. */
+    /* Clamp to about a million years, which the C library handles without overflow. */
     const uint64_t seconds_max = (uint64_t)1 << 45;
     struct timespec at = {.tv_sec = (time_t)(seconds > seconds_max ? seconds_max : seconds),
                           .tv_nsec = (long)(mono_ms % 1000) * 1000000};

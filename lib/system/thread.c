@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Starts threads, protects application threads from signals and cancellation, and detects forks. */
 #include "system/thread.h"
 
 #include <signal.h>
@@ -11,7 +12,7 @@
 
 enum { FORK_PAGE_BYTES = 4096, FORK_MARK = 0x6d657368 };
 
-/* All signals except those that an error of the thread itself raises. */
+/* Fills set with all signals except those that a fault in the thread itself raises. */
 static void thread_signals(sigset_t *set)
 {
     static const int faults[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGABRT};
@@ -30,11 +31,10 @@ meshsync_status msy_thread_start(pthread_t *thread, const char *name, bool detac
     if (result != 0) {
         return msy_fail_errno(
             error, MESHSYNC_E_RESOURCE, result,
-            "no thread for %s: is their number or the address space limited (ulimit -u, -v)?",
-            name);
+            "cannot start thread %s: check the process and memory limits (ulimit -u, -v)", name);
     }
     thread_signals(&blocked);
-    /* Sets the signal mask before the thread runs, so that the caller's mask stays unchanged. */
+    /* Set the signal mask as an attribute, so that the caller's own mask stays unchanged. */
     result = pthread_attr_setsigmask_np(&attributes, &blocked);
     if (result == 0 && detached) {
         result = pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
@@ -46,8 +46,7 @@ meshsync_status msy_thread_start(pthread_t *thread, const char *name, bool detac
     if (result != 0) {
         return msy_fail_errno(
             error, MESHSYNC_E_RESOURCE, result,
-            "no thread for %s: is their number or the address space limited (ulimit -u, -v)?",
-            name);
+            "cannot start thread %s: check the process and memory limits (ulimit -u, -v)", name);
     }
     if (!detached) {
         (void)pthread_setname_np(*thread, name); /* For debuggers only. */
@@ -61,7 +60,7 @@ void msy_thread_guard(struct msy_thread_guard *guard)
     guard->pipes = false;
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &guard->cancel);
     thread_signals(&blocked);
-    (void)pthread_sigmask(SIG_BLOCK, &blocked, &guard->signals); /* Arguments are valid. */
+    (void)pthread_sigmask(SIG_BLOCK, &blocked, &guard->signals); /* Cannot fail. */
 }
 
 void msy_thread_guard_files(struct msy_thread_guard *guard)
@@ -72,7 +71,7 @@ void msy_thread_guard_files(struct msy_thread_guard *guard)
     (void)sigaddset(&writing, SIGXFSZ);
     (void)sigaddset(&writing, SIGPIPE);
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &guard->cancel);
-    (void)pthread_sigmask(SIG_BLOCK, &writing, &guard->signals); /* As above. */
+    (void)pthread_sigmask(SIG_BLOCK, &writing, &guard->signals); /* Cannot fail. */
 }
 
 void msy_thread_unguard(const struct msy_thread_guard *guard)
@@ -87,7 +86,7 @@ void msy_thread_unguard(const struct msy_thread_guard *guard)
         (void)sigaddset(&raised, SIGPIPE);
     }
     while (sigtimedwait(&raised, NULL, &now) > 0) {
-        /* Drop the signal: the write that raised it has failed, and its error was handled. */
+        /* Discard the signal. The write that raised it has failed, and that error was handled. */
     }
     (void)pthread_sigmask(SIG_SETMASK, &guard->signals, NULL);
     (void)pthread_setcancelstate(guard->cancel, NULL);
