@@ -1,26 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * What the application of a simulated node is told. Its node ends with the process of the simulated
- * one, while a call of the application may still run; it is then freed after the call.
- */
+/* Passes a simulated node's results and events to the application's node handle. That handle is
+ * closed when the simulated process exits. If an application call is still running then, it is
+ * freed after the call returns. */
 #include "couple/couple.h"
 #include "sim/cluster.h"
 
 void msy_sim_app_finish(struct msy_sim_node *node)
 {
     if (node->app != NULL && node->app_ended && node->app_calls == 0) {
-        msy_node_finish(node->app); /* Calls `closing` of its simulation. */
+        msy_node_finish(node->app); /* This calls simulation.closing. */
     }
 }
 
 void msy_sim_app_answer(struct msy_sim_node *node, struct msy_sim_work *work,
                         const struct msy_replica_effect *effect)
 {
-    struct msy_work *asked = work->asked;
+    struct msy_work *request = work->asked;
     work->asked = NULL;
-    node->app_calls += 1; /* The answer may be a callback, in which the process ends. */
-    msy_work_done(asked, effect);
-    asked->release(asked);
+    node->app_calls += 1; /* The result may run a callback that crashes the node. */
+    msy_work_done(request, effect);
+    request->release(request);
     node->app_calls -= 1;
     msy_sim_app_finish(node);
 }

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Opens the node that an application gets: its calls go to the writer of a simulated node, on
- * virtual time.
- */
+/* Implements meshsync_sim_node(), which opens an ordinary node handle for a simulated node. Calls
+ * on the handle go to the simulated writer and use virtual time. */
 #include <string.h>
 
 #include "base/error.h"
@@ -19,7 +17,8 @@ static uint64_t app_unix_ms(void *user)
     return msy_sim_node_unix_ms(user);
 }
 
-/* Copies work for the writer, which may still need it when the application's node is gone. */
+/* Copies a work item, because the writer may still need it after the application's node is
+ * freed. */
 static meshsync_status app_copy(const struct msy_work *asked, struct msy_sim_work *work)
 {
     const struct msy_request *request = &asked->request;
@@ -35,7 +34,7 @@ static meshsync_status app_copy(const struct msy_work *asked, struct msy_sim_wor
     work->request.intents_count = request->intents_count;
     work->request.explicit_txn = request->explicit_txn;
     work->event = asked->event;
-    work->event.early = 0; /* Answers come after the commit. */
+    work->event.early = 0; /* Report the result only after the commit. */
     work->event.request = &work->request;
     work->event.bytes = msy_bytes(work->bytes.data, meta_at);
     if (work->bytes.len > meta_at) {
@@ -75,12 +74,12 @@ static void app_call(void *user, struct msy_work *asked)
         asked->release(asked);
     }
     while (!atomic_load(&answer->done)) {
-        msy_sim_writer_run(node); /* Work before this goes first. */
+        msy_sim_writer_run(node); /* Earlier work items run first. */
     }
     if (node->up && node->work_first == NULL && node->landing_count == 0) {
-        node->writer_token += 1; /* The queued event of the writer has nothing left to do. */
+        node->writer_token += 1; /* Invalidate the writer's queued event, which has no work left. */
     }
-    node->app_calls -= 1; /* The caller still uses the node, so it is not freed here. */
+    node->app_calls -= 1; /* Do not free the node here, because the caller is still using it. */
 }
 
 static void app_get_stats(void *user, struct msy_replica_stats *stats)
@@ -104,7 +103,7 @@ static void app_cancel(struct msy_sim_node *node, struct msy_sim_work *work)
 static void app_closing(void *user)
 {
     struct msy_sim_node *node = user;
-    node->app_ended = false; /* Being freed. */
+    node->app_ended = false; /* The node is being freed. */
     for (uint32_t i = 0; i < node->landing_count; i++) {
         app_cancel(node, node->landing[i]);
     }

@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What arrives over the network: it is told to the mesh machine of the node. */
+/* Delivers simulated network events (connections, packets and beacons) to a node's mesh state
+ * machine. */
 #include <string.h>
 
 #include "sim/cluster.h"
 
-/* The port of the first connection, and how many packets a full flow reports at a time. */
+/* The first ephemeral port, and the number of packets between two backlog reports. */
 enum { ARRIVE_PORT_FIRST = 50000, ARRIVE_DRAINED_EVERY = 4 };
 
 static void arrive_link_down(struct meshsync_sim *sim, const struct msy_sim_end *end,
-                             const char *words)
+                             const char *reason)
 {
     struct msy_mesh_event event = {.type = MSY_MESH_LINK_DOWN,
                                    .link = end->link,
                                    .status = MESHSYNC_E_UNREACHABLE,
-                                   .text = words};
+                                   .text = reason};
     msy_sim_node_mesh(sim->nodes[end->node], &event);
 }
 
@@ -28,12 +29,12 @@ void msy_sim_arrive_beacon(struct meshsync_sim *sim, const struct msy_sim_event 
     }
     msy_sim_address(from->index, 0, host, sizeof host);
     *strrchr(host, ':') = '\0';
-    struct msy_mesh_event said = {.type = heard ? MSY_MESH_BEACON_IN : MSY_MESH_BEACON_FROM,
-                                  .text = host};
+    struct msy_mesh_event received = {.type = heard ? MSY_MESH_BEACON_IN : MSY_MESH_BEACON_FROM,
+                                      .text = host};
     if (heard) {
-        said.bytes = msy_bytes(from->beacon, from->beacon_len);
+        received.bytes = msy_bytes(from->beacon, from->beacon_len);
     }
-    msy_sim_node_mesh(node, &said);
+    msy_sim_node_mesh(node, &received);
 }
 
 static void arrive_on_connect(struct meshsync_sim *sim, struct msy_sim_connection *connection)
@@ -60,7 +61,7 @@ static void arrive_on_connect(struct meshsync_sim *sim, struct msy_sim_connectio
     struct msy_mesh_event event = {.type = MSY_MESH_LINK_UP, .accepted = 1, .text = address};
     here->life = node->life;
     here->link = node->link_next;
-    connection->flows[1].due_us = sim->now_us + back_us; /* No data overtakes the answer. */
+    connection->flows[1].due_us = sim->now_us + back_us; /* No data may overtake the accept. */
     node->link_next += 2;
     here->state = MSY_SIM_END_UP;
     event.link = here->link;
@@ -69,7 +70,7 @@ static void arrive_on_connect(struct meshsync_sim *sim, struct msy_sim_connectio
     msy_sim_node_mesh(node, &event);
 }
 
-static void arrive_on_answer(struct meshsync_sim *sim, struct msy_sim_connection *connection)
+static void arrive_on_accept(struct meshsync_sim *sim, struct msy_sim_connection *connection)
 {
     char address[MESHSYNC_ADDRESS_BYTES_MAX];
     struct msy_mesh_event event = {
@@ -82,10 +83,10 @@ static void arrive_on_answer(struct meshsync_sim *sim, struct msy_sim_connection
     msy_sim_node_mesh(sim->nodes[connection->ends[0].node], &event);
 }
 
-/* Tells the node how many bytes are unsent, like a socket: those that the network has not taken
- * yet. */
-static void arrive_tell_drained(struct meshsync_sim *sim, struct msy_sim_connection *connection,
-                                uint32_t side)
+/* Reports the send backlog to the node, as a socket would. The backlog is the bytes not yet
+ * delivered. */
+static void arrive_report_backlog(struct meshsync_sim *sim, struct msy_sim_connection *connection,
+                                  uint32_t side)
 {
     struct msy_mesh_event event = {.type = MSY_MESH_LINK_DRAINED,
                                    .link = connection->ends[side].link,
@@ -95,7 +96,7 @@ static void arrive_tell_drained(struct meshsync_sim *sim, struct msy_sim_connect
     }
 }
 
-/* Handles a packet that reached a missing end. */
+/* Answers a packet for a closed endpoint with a reset, unless the machine is off or partitioned. */
 static void arrive_refuse(struct meshsync_sim *sim, struct msy_sim_connection *connection,
                           uint32_t side)
 {
@@ -137,21 +138,22 @@ static void arrive_deliver(struct meshsync_sim *sim, struct msy_sim_connection *
         struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES,
                                        .link = end->link,
                                        .bytes = msy_bytes(flow->bytes.data, piece->len)};
-        /* The step may send on this connection, so the bytes that it reads must not move. */
-        struct msy_buf lent = flow->bytes;
+        /* The step may send on this connection, which must not move the bytes that it is
+         * reading. */
+        struct msy_buf borrowed = flow->bytes;
         msy_buf_init(&flow->bytes, &sim->alloc, MSY_SIM_FLOW_BYTES_MAX);
         msy_sim_node_mesh(sim->nodes[end->node], &event);
         if (msy_sim_net_find(sim, id) == NULL) {
-            msy_buf_fini(&lent);
+            msy_buf_fini(&borrowed);
             return;
         }
-        msy_buf_consume(&lent, piece->len);
+        msy_buf_consume(&borrowed, piece->len);
         if (flow->bytes.len > 0 &&
-            msy_buf_append(&lent, flow->bytes.data, flow->bytes.len) != MESHSYNC_OK) {
+            msy_buf_append(&borrowed, flow->bytes.data, flow->bytes.len) != MESHSYNC_OK) {
             msy_sim_break(sim, MESHSYNC_E_NO_MEMORY, "a connection's bytes");
         }
         msy_buf_fini(&flow->bytes);
-        flow->bytes = lent;
+        flow->bytes = borrowed;
     }
     if (piece->last && msy_sim_net_find(sim, id) != NULL && msy_sim_net_alive(sim, end)) {
         struct msy_sim_end gone = *end;
@@ -161,7 +163,7 @@ static void arrive_deliver(struct meshsync_sim *sim, struct msy_sim_connection *
         return;
     }
     if (flow->bytes.len == 0 || flow->count % ARRIVE_DRAINED_EVERY == 0) {
-        arrive_tell_drained(sim, connection, side);
+        arrive_report_backlog(sim, connection, side);
     }
 }
 
@@ -172,7 +174,7 @@ static void arrive_on_flow(struct meshsync_sim *sim, struct msy_sim_connection *
     uint64_t id = connection->id;
     flow->scheduled = false;
     if (flow->count == 0 || msy_sim_net_path(sim, connection, side)->cut) {
-        return; /* A cut: continue when the direction is open again. */
+        return; /* After a partition, msy_sim_net_resume() continues the flow. */
     }
     struct msy_sim_piece piece = flow->pieces[flow->first];
     flow->first += 1;
@@ -204,7 +206,7 @@ void msy_sim_arrive(struct meshsync_sim *sim, const struct msy_sim_event *event)
     }
     switch (event->type) {
     case MSY_SIM_CONNECT: arrive_on_connect(sim, connection); return;
-    case MSY_SIM_ANSWER: arrive_on_answer(sim, connection); return;
+    case MSY_SIM_ANSWER: arrive_on_accept(sim, connection); return;
     case MSY_SIM_FLOW: arrive_on_flow(sim, connection, event->side); return;
     case MSY_SIM_BROKEN: arrive_on_broken(sim, connection, event->side); return;
     case MSY_SIM_TIMER:
@@ -213,6 +215,6 @@ void msy_sim_arrive(struct meshsync_sim *sim, const struct msy_sim_event *event)
     case MSY_SIM_BACK:
     case MSY_SIM_BEACON:
     case MSY_SIM_HEARD:
-    case MSY_SIM_WRITER: return; /* Not an event of the network. */
+    case MSY_SIM_WRITER: return; /* These are not connection events. */
     }
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates and frees a simulation, runs its event loop, and adds and removes nodes. */
 #include "sim/cluster.h"
 
 #include <string.h>
@@ -36,7 +37,7 @@ static meshsync_status sim_options_read(meshsync_sim_options *to, const meshsync
         return MESHSYNC_OK;
     }
     if (from->size == 0 || from->size > sizeof *to) {
-        return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "options of %zu bytes", from->size);
+        return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "options: unsupported size %zu", from->size);
     }
     memcpy(to, from, from->size);
     to->size = sizeof *to;
@@ -45,7 +46,7 @@ static meshsync_status sim_options_read(meshsync_sim_options *to, const meshsync
                         (unsigned long long)to->nodes_count, MESHSYNC_SIM_NODES_MAX);
     }
     if (to->latency_us_min > to->latency_us_max || to->latency_us_max > SIM_LATENCY_US_MAX) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "latency %llu to %llu us",
+        return msy_fail(error, MESHSYNC_E_INVALID, "invalid latency range %llu to %llu us",
                         (unsigned long long)to->latency_us_min,
                         (unsigned long long)to->latency_us_max);
     }
@@ -84,7 +85,7 @@ meshsync_status meshsync_sim_new(const meshsync_sim_options *options, meshsync_s
     msy_alloc_init(&alloc, NULL, NULL, 0);
     struct meshsync_sim *sim = msy_new(&alloc, sizeof *sim);
     if (sim == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "a simulation");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     sim->alloc = alloc;
     sim->options = read;
@@ -92,7 +93,7 @@ meshsync_status meshsync_sim_new(const meshsync_sim_options *options, meshsync_s
     msy_prng_init(&sim->draws, ~read.seed);
     msy_sim_queue_init(&sim->queue, &sim->alloc);
     msy_buf_init(&sim->trace_bytes, &sim->alloc, 2 * MSY_SIM_TRACE_BYTES);
-    sim->verified = msy_sig_cache_new(&sim->alloc, SIM_VERIFIED_SLOTS); /* NULL: slower. */
+    sim->verified = msy_sig_cache_new(&sim->alloc, SIM_VERIFIED_SLOTS); /* NULL only costs speed. */
     status = msy_sim_net_init(sim);
     for (uint64_t i = 0; i < read.nodes_count && status == MESHSYNC_OK; i++) {
         status = sim_add_node(sim, error);
@@ -208,7 +209,7 @@ meshsync_status meshsync_sim_run_for(meshsync_sim *sim, uint64_t ms)
             return status;
         }
     }
-    msy_sim_break(sim, MESHSYNC_E_LIMIT, "events without end");
+    msy_sim_break(sim, MESHSYNC_E_LIMIT, "too many events in one run");
     return MESHSYNC_E_INTERNAL;
 }
 

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What all parts of a simulation share: chance, time, the trace, and finding a node. */
+/* Helpers that all parts of the simulator share: random numbers, scheduling, the trace hash, node
+ * lookup and clocks. */
 #include <stdio.h>
 #include <string.h>
 
 #include "sim/cluster.h"
 
-void msy_sim_break(struct meshsync_sim *sim, meshsync_status status, const char *words)
+void msy_sim_break(struct meshsync_sim *sim, meshsync_status status, const char *message)
 {
     if (sim->failed == MESHSYNC_OK) {
         sim->failed = status;
-        (void)snprintf(sim->failed_words, sizeof sim->failed_words, "%s", words);
+        (void)snprintf(sim->failed_words, sizeof sim->failed_words, "%s", message);
     }
 }
 
@@ -29,7 +30,7 @@ void msy_sim_at(struct meshsync_sim *sim, struct msy_sim_event *event, uint64_t 
 
 /* --- the trace ----------------------------------------------------------------------------- */
 
-static void sim_trace_fold(struct meshsync_sim *sim)
+static void sim_trace_flush(struct meshsync_sim *sim)
 {
     meshsync_bytes parts[2] = {{sim->trace, sizeof sim->trace}, msy_buf_bytes(&sim->trace_bytes)};
     uint8_t folded[MSY_HASH_BYTES];
@@ -51,7 +52,7 @@ void msy_sim_trace_add(struct meshsync_sim *sim, uint32_t what, uint32_t node, c
     while (len > 0 && status == MESHSYNC_OK) {
         size_t n = len < MSY_SIM_TRACE_BYTES ? len : MSY_SIM_TRACE_BYTES;
         if (sim->trace_bytes.len >= MSY_SIM_TRACE_BYTES) {
-            sim_trace_fold(sim);
+            sim_trace_flush(sim);
         }
         status = msy_buf_append(&sim->trace_bytes, at, n);
         at += n;
@@ -61,13 +62,13 @@ void msy_sim_trace_add(struct meshsync_sim *sim, uint32_t what, uint32_t node, c
         msy_sim_break(sim, status, "trace");
     }
     if (sim->trace_bytes.len >= MSY_SIM_TRACE_BYTES) {
-        sim_trace_fold(sim);
+        sim_trace_flush(sim);
     }
 }
 
 void meshsync_sim_trace(meshsync_sim *sim, uint8_t hash[MESHSYNC_DIGEST_BYTES])
 {
-    sim_trace_fold(sim);
+    sim_trace_flush(sim);
     memcpy(hash, sim->trace, MESHSYNC_DIGEST_BYTES);
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Faults that a test can cause in a simulation. */
+/* Fault injection: partitions, crashes, store errors, lost disks, clones and clock errors. */
 #include <string.h>
 
 #include "base/error.h"
@@ -52,19 +52,19 @@ meshsync_status meshsync_sim_link_set(meshsync_sim *sim, meshsync_sim_pair pair,
 static meshsync_status fault_both(meshsync_sim *sim, meshsync_sim_pair pair, bool cut)
 {
     for (uint32_t i = 0; i < 2; i++) {
-        meshsync_sim_pair way = {i == 0 ? pair.from : pair.to, i == 0 ? pair.to : pair.from};
-        if (!fault_pair(sim, way)) {
+        meshsync_sim_pair direction = {i == 0 ? pair.from : pair.to, i == 0 ? pair.to : pair.from};
+        if (!fault_pair(sim, direction)) {
             return MESHSYNC_E_INVALID;
         }
-        struct msy_sim_path *path = &sim->paths[way.from][way.to];
+        struct msy_sim_path *path = &sim->paths[direction.from][direction.to];
         if (path->cut == cut) {
             continue;
         }
         path->cut = cut;
-        fault_trace(sim, cut ? 'x' : 'h', way);
+        fault_trace(sim, cut ? 'x' : 'h', direction);
         sim->stats.cuts += cut ? 1 : 0;
         if (!cut) {
-            msy_sim_net_resume(sim, way.from, way.to);
+            msy_sim_net_resume(sim, direction.from, direction.to);
         }
     }
     return MESHSYNC_OK;
@@ -214,7 +214,7 @@ meshsync_status meshsync_sim_restart(meshsync_sim *sim, uint32_t node, meshsync_
     }
     if (found->up || found->retired) {
         return msy_fail(error, MESHSYNC_E_STATE, "node %u is %s", node,
-                        found->up ? "up" : "gone for ever");
+                        found->up ? "up" : "retired");
     }
     meshsync_status status = msy_sim_node_start(found, error);
     sim->stats.restarts += status == MESHSYNC_OK ? 1 : 0;
@@ -254,7 +254,7 @@ static meshsync_status fault_replace(struct msy_sim_node *node, struct msy_store
     return msy_sim_node_start(node, error);
 }
 
-/* Stops a node and gives it a new key from seed. */
+/* Stops a node and gives it the identity key derived from seed. */
 static meshsync_status fault_key(struct msy_sim_node *node, const uint8_t seed[MSY_SIGN_SEED_BYTES],
                                  meshsync_error *error)
 {
@@ -320,7 +320,7 @@ meshsync_status meshsync_sim_backup(meshsync_sim *sim, uint32_t node)
     return status;
 }
 
-/* Gives a restored store a new id, so that it refuses cursors of the old one. */
+/* Gives a restored store a new id, so that it rejects the cursors of the old store. */
 static meshsync_status fault_rename_store(struct meshsync_sim *sim, struct msy_store *store)
 {
     uint8_t id[16];
@@ -356,7 +356,7 @@ meshsync_status meshsync_sim_restore(meshsync_sim *sim, uint32_t node, meshsync_
     }
     if (status != MESHSYNC_OK) {
         msy_store_close(store);
-        return msy_fail(error, status, "the backup of node %u", node);
+        return msy_fail(error, status, "cannot restore node %u", node);
     }
     sim->stats.restores += 1;
     return fault_replace(found, store, error);
@@ -373,7 +373,7 @@ meshsync_status meshsync_sim_clone(meshsync_sim *sim, uint32_t node, uint32_t *c
     }
     meshsync_status status = msy_store_memory_clone(found->store, &store);
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "the store of node %u", node);
+        return msy_fail(error, status, "cannot clone node %u", node);
     }
     status = msy_sim_node_new(sim, found->seed, store, &made, error);
     if (status != MESHSYNC_OK) {

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The network: connections that behave like TCP. Bytes arrive in order or not at all, and a cut
- * delays them. A missing end answers with a reset, if its machine runs and the direction is open.
- */
+/* The simulated network, whose connections behave like TCP. Bytes arrive in order or not at all,
+ * and a partition delays them. A closed endpoint answers with a reset, provided that its machine is
+ * on and the link is not partitioned. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -51,8 +50,8 @@ struct msy_sim_connection *msy_sim_net_find(struct meshsync_sim *sim, uint64_t i
     return connection->id == id ? connection : NULL;
 }
 
-/* Takes a free slot for a new connection. The id contains the slot's number. Ids grow and are never
- * reused. */
+/* Allocates a slot for a new connection. Ids increase and are never reused, and the slot index is
+ * the id modulo the number of slots. */
 static struct msy_sim_connection *net_new(struct meshsync_sim *sim)
 {
     for (uint32_t i = 0; i < sim->connections_cap; i++) {
@@ -103,7 +102,6 @@ void msy_sim_net_arrange(struct meshsync_sim *sim, const struct msy_sim_connecti
     msy_sim_at(sim, &event, delay_us);
 }
 
-/* Frees the slot when both ends are gone and no data can arrive. */
 void msy_sim_net_settle(struct meshsync_sim *sim, struct msy_sim_connection *connection)
 {
     if (connection->ends[0].state == MSY_SIM_END_GONE &&
@@ -209,7 +207,8 @@ static void net_append(struct meshsync_sim *sim, struct msy_sim_connection *conn
     uint64_t wire_us = path->bytes_per_s == 0 ? 0 : bytes.len * 1000000 / path->bytes_per_s;
     flow->free_at_us = start_us + wire_us;
     uint64_t due_us = flow->free_at_us + msy_sim_net_latency(sim, path);
-    flow->due_us = due_us > flow->due_us ? due_us : flow->due_us; /* Keep the order. */
+    flow->due_us = due_us > flow->due_us ? due_us : flow->due_us; /* Packets must arrive in
+                                                                     order. */
     struct msy_sim_piece piece = {sim->now_us, flow->due_us, (uint32_t)bytes.len, last};
     flow->pieces[flow->first + flow->count] = piece;
     flow->count += 1;
@@ -248,10 +247,10 @@ void msy_sim_net_close(struct msy_sim_node *node, uint32_t link)
 
 /* --- breaking -------------------------------------------------------------------------------- */
 
-void msy_sim_net_drop_node(struct msy_sim_node *node, bool told)
+void msy_sim_net_drop_node(struct msy_sim_node *node, bool reset)
 {
     struct meshsync_sim *sim = node->sim;
-    /* Backwards, because settling may free this slot. */
+    /* Iterate backwards, because msy_sim_net_settle() may free the current slot. */
     for (uint32_t i = sim->active_count; i > 0; i--) {
         struct msy_sim_connection *connection = &sim->connections[sim->active[i - 1]];
         for (uint32_t k = 0; connection->id != 0 && k < 2; k++) {
@@ -260,7 +259,8 @@ void msy_sim_net_drop_node(struct msy_sim_node *node, bool told)
                 continue;
             }
             end->state = MSY_SIM_END_GONE;
-            if (told && !connection->forgotten && connection->ends[1 - k].state == MSY_SIM_END_UP &&
+            if (reset && !connection->forgotten &&
+                connection->ends[1 - k].state == MSY_SIM_END_UP &&
                 !msy_sim_net_path(sim, connection, k)->cut) {
                 msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 1 - k,
                                     msy_sim_net_latency(sim, msy_sim_net_path(sim, connection, k)));
@@ -280,14 +280,14 @@ void msy_sim_net_resume(struct meshsync_sim *sim, uint32_t from, uint32_t to)
                 flow->scheduled || flow->count == 0) {
                 continue;
             }
-            flow->scheduled = true; /* Data that was sent during the cut is sent again. */
+            flow->scheduled = true; /* Retransmit the data that the partition delayed. */
             msy_sim_net_arrange(sim, connection, MSY_SIM_FLOW, k,
                                 msy_sim_between(sim, 1, NET_RETRY_US_MAX));
         }
     }
 }
 
-uint32_t msy_sim_net_break(struct meshsync_sim *sim, uint32_t a, uint32_t b, bool told)
+uint32_t msy_sim_net_break(struct meshsync_sim *sim, uint32_t a, uint32_t b, bool reset)
 {
     uint32_t broken = 0;
     for (uint32_t i = 0; i < sim->active_count; i++) {
@@ -300,12 +300,13 @@ uint32_t msy_sim_net_break(struct meshsync_sim *sim, uint32_t a, uint32_t b, boo
             continue;
         }
         broken += 1;
-        if (told) {
+        if (reset) {
             msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 0, 1);
             msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 1, 1);
             continue;
         }
-        /* A router between the nodes forgot the connection: all data is lost without notice. */
+        /* Simulate a router that drops the connection's state, so that all data is lost
+         * silently. */
         for (uint32_t k = 0; k < 2; k++) {
             msy_buf_reset(&connection->flows[k].bytes);
             connection->flows[k].count = 0;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One node of a simulation: opens, stops and steps its two state machines. */
+/* Starts, stops and steps the replica and mesh state machines of one simulated node. */
 #include <stdio.h>
 #include <string.h>
 
@@ -8,8 +8,9 @@
 #include "log/log.h"
 #include "sim/cluster.h"
 
-/* Waits after a state machine had no memory (lib/net/bounds.h, MSY_RESTART_MS_MIN and _MAX). */
-enum { SIM_LINK_FIRST = 2, SIM_ANEW_US_MIN = 200000, SIM_ANEW_US_MAX = 30000000 };
+/* The backoff after running out of memory matches MSY_RESTART_MS_MIN and MSY_RESTART_MS_MAX in
+ * lib/net/bounds.h. */
+enum { SIM_LINK_FIRST = 2, SIM_RESTART_US_MIN = 200000, SIM_RESTART_US_MAX = 30000000 };
 
 static void node_log(void *user, int32_t level, const char *component, const char *message)
 {
@@ -31,13 +32,13 @@ meshsync_status msy_sim_node_new(struct meshsync_sim *sim, const uint8_t seed[MS
     struct msy_sim_path *paths = NULL;
     meshsync_status status = MESHSYNC_OK;
     if (sim->nodes_count == MESHSYNC_SIM_NODES_MAX) {
-        status = msy_fail(error, MESHSYNC_E_LIMIT, "there are %d nodes", MESHSYNC_SIM_NODES_MAX);
+        status = msy_fail(error, MESHSYNC_E_LIMIT, "the limit is %d nodes", MESHSYNC_SIM_NODES_MAX);
         goto out;
     }
     node = msy_new(&sim->alloc, sizeof *node);
     paths = msy_new_array(&sim->alloc, MESHSYNC_SIM_NODES_MAX, sizeof *paths);
     if (node == NULL || paths == NULL) {
-        status = msy_fail(error, MESHSYNC_E_NO_MEMORY, "a node");
+        status = msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
         goto out;
     }
     node->sim = sim;
@@ -124,17 +125,17 @@ meshsync_status msy_sim_node_find_spaces(struct msy_sim_node *node)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Simulated meshes are too small for sketches, so half of their nodes are told to use them
- * anyway. */
+/* Simulated meshes are too small to trigger sketches, so half of the nodes get a lower
+ * threshold. */
 static uint32_t node_sketches(const struct msy_sim_node *node)
 {
     enum { NODE_SKETCH_TIPS = 2 };
     return node->index % 2 == 0 ? NODE_SKETCH_TIPS : 0;
 }
 
-/* For the same reason, with every other seed two of three nodes fetch from several peers early, in
- * small parts. */
-static bool node_shares(const struct msy_sim_node *node)
+/* Simulated data is too small to trigger parallel fetches. With odd seeds, two thirds of the nodes
+ * therefore use a small part size. */
+static bool node_fetches_parallel(const struct msy_sim_node *node)
 {
     return node->sim->options.seed % 2 == 1 && node->index % 3 != 0;
 }
@@ -161,7 +162,7 @@ static meshsync_status node_open(struct msy_sim_node *node, meshsync_error *erro
                                               .features = node->protocol.features,
                                               .lacks = node->protocol.lacks,
                                               .sketch_tips_min = node_sketches(node),
-                                              .part_bytes = node_shares(node) ? 2000 : 0,
+                                              .part_bytes = node_fetches_parallel(node) ? 2000 : 0,
                                               .unknown = node->protocol.unknown != 0},
                                     .clock_ahead_ms_max = sim->options.clock_ahead_ms_max,
                                     .retry_ms_max = MSY_DIAL_BACKOFF_MS_MAX};
@@ -185,7 +186,7 @@ static meshsync_status node_open(struct msy_sim_node *node, meshsync_error *erro
     return status;
 }
 
-static void node_tell_dial(struct msy_sim_node *node, uint32_t to)
+static void node_add_peer(struct msy_sim_node *node, uint32_t to)
 {
     char address[MESHSYNC_ADDRESS_BYTES_MAX];
     struct msy_mesh_event event = {.type = MSY_MESH_PEER_ADD, .text = address};
@@ -193,7 +194,7 @@ static void node_tell_dial(struct msy_sim_node *node, uint32_t to)
     msy_sim_node_mesh(node, &event);
 }
 
-static void node_tell_lan(struct msy_sim_node *node)
+static void node_start_lan(struct msy_sim_node *node)
 {
     struct msy_mesh_event event = {.type = MSY_MESH_LAN};
     msy_sim_node_mesh(node, &event);
@@ -201,10 +202,10 @@ static void node_tell_lan(struct msy_sim_node *node)
 
 void msy_sim_node_look(struct msy_sim_node *node)
 {
-    bool looked = node->on_lan;
+    bool was_enabled = node->on_lan;
     node->on_lan = true;
-    if (node->up && !looked) {
-        node_tell_lan(node);
+    if (node->up && !was_enabled) {
+        node_start_lan(node);
     }
 }
 
@@ -247,15 +248,15 @@ meshsync_status msy_sim_node_start(struct msy_sim_node *node, meshsync_error *er
     msy_sim_address(node->index, MSY_SIM_PORT, address, sizeof address);
     msy_sim_node_mesh(node, &listening);
     for (uint32_t i = 0; i < node->dials_count && node->up; i++) {
-        node_tell_dial(node, node->dials[i]);
+        node_add_peer(node, node->dials[i]);
     }
     if (node->on_lan && node->up) {
-        node_tell_lan(node);
+        node_start_lan(node);
     }
     return MESHSYNC_OK;
 }
 
-void msy_sim_node_stop(struct msy_sim_node *node, bool told)
+void msy_sim_node_stop(struct msy_sim_node *node, bool reset)
 {
     if (!node->up) {
         return;
@@ -263,11 +264,11 @@ void msy_sim_node_stop(struct msy_sim_node *node, bool told)
     struct msy_mesh_stats stats;
     msy_mesh_get_stats(node->mesh, &stats);
     if (stats.changes_in + stats.changes_out != 0) {
-        node->anew_wait_us = 0; /* The node worked meanwhile, so it has memory again. */
+        node->anew_wait_us = 0; /* The node has made progress, so reset the backoff. */
     }
     node->up = false;
     node->life += 1;
-    node->powered = told;
+    node->powered = reset;
     node->crash_armed = false;
     msy_store_memory_fail_at(node->store, 0);
     msy_store_memory_lose(node->store);
@@ -277,7 +278,7 @@ void msy_sim_node_stop(struct msy_sim_node *node, bool told)
     node->mesh = NULL;
     node->replica = NULL;
     msy_sim_app_machine(node);
-    msy_sim_net_drop_node(node, told);
+    msy_sim_net_drop_node(node, reset);
     msy_sim_work_cancel(node);
 }
 
@@ -293,12 +294,12 @@ meshsync_status msy_sim_node_dial(struct msy_sim_node *node, uint32_t to)
     }
     node->dials[node->dials_count++] = to;
     if (node->up) {
-        node_tell_dial(node, to);
+        node_add_peer(node, to);
     }
     return MESHSYNC_OK;
 }
 
-/* --- the mesh machine ------------------------------------------------------------------------ */
+/* --- the mesh state machine ------------------------------------------------------------------ */
 
 static void node_wake_at(struct msy_sim_node *node, uint64_t at_ms)
 {
@@ -311,7 +312,7 @@ static void node_wake_at(struct msy_sim_node *node, uint64_t at_ms)
     node->timer_at_ms = at_ms;
     node->timer_token += 1;
     event.token = node->timer_token;
-    /* Like the timers of a real loop, this one fires a little late, never at the same instant. */
+    /* Like a real event loop's timer, this timer always fires slightly late. */
     msy_sim_at(node->sim, &event, wait_ms * 1000 + msy_sim_between(node->sim, 1, 999));
 }
 
@@ -333,17 +334,17 @@ static void node_submit(struct msy_sim_node *node, const struct msy_mesh_effect 
     msy_sim_work_push(node, work);
 }
 
-static void node_alarm(struct msy_sim_node *node, const char *words)
+static void node_alarm(struct msy_sim_node *node, const char *message)
 {
     node->alarms += 1;
     node->sim->stats.alarms += 1;
-    msy_sim_trace_add(node->sim, 'A', node->index, words, strlen(words));
+    msy_sim_trace_add(node->sim, 'A', node->index, message, strlen(message));
     if (node->sim->hooks.alarm != NULL) {
-        node->sim->hooks.alarm(node->sim->hooks.user, node->index, words);
+        node->sim->hooks.alarm(node->sim->hooks.user, node->index, message);
     }
 }
 
-/* Sends the beacon after the step that asked for it. */
+/* Schedules a beacon for after the current step. */
 static void node_beacon_due(struct msy_sim_node *node)
 {
     struct msy_sim_event event = {.type = MSY_SIM_BEACON, .node = node->index, .life = node->life};
@@ -385,7 +386,7 @@ void msy_sim_node_mesh(struct msy_sim_node *node, struct msy_mesh_event *event)
     event->unix_ms = msy_sim_node_unix_ms(node);
     meshsync_status status = msy_mesh_step(node->mesh, event, &node->mesh_effects, &timer_at_ms);
     if (status == MESHSYNC_E_INTERNAL) {
-        msy_sim_break(node->sim, status, "the mesh machine");
+        msy_sim_break(node->sim, status, "the mesh state machine failed");
     }
     if (status == MESHSYNC_E_NO_MEMORY && !node->anew_due) {
         struct msy_sim_event anew = {.type = MSY_SIM_ANEW, .node = node->index, .life = node->life};
@@ -400,15 +401,15 @@ void msy_sim_node_mesh(struct msy_sim_node *node, struct msy_mesh_event *event)
     node_wake_at(node, timer_at_ms);
 }
 
-/* Waits like a real node (msy_network_restart). Without the wait, a node without memory for its
- * sessions would dial all its peers again and again. */
+/* Schedules a restart with backoff, like msy_network_restart() in a real node. Without the backoff,
+ * a node that lacks memory for its sessions would redial all its peers in a tight loop. */
 static void node_wait_for_memory(struct msy_sim_node *node)
 {
     uint64_t now_us = node->sim->now_us;
-    bool soon = node->anew_at_us != 0 && now_us - node->anew_at_us < SIM_ANEW_US_MAX;
-    uint64_t wait_us = node->anew_wait_us == 0 ? SIM_ANEW_US_MIN : node->anew_wait_us * 2;
+    bool soon = node->anew_at_us != 0 && now_us - node->anew_at_us < SIM_RESTART_US_MAX;
+    uint64_t wait_us = node->anew_wait_us == 0 ? SIM_RESTART_US_MIN : node->anew_wait_us * 2;
     struct msy_sim_event back = {.type = MSY_SIM_BACK, .node = node->index, .life = node->life};
-    wait_us = wait_us < SIM_ANEW_US_MAX ? wait_us : SIM_ANEW_US_MAX;
+    wait_us = wait_us < SIM_RESTART_US_MAX ? wait_us : SIM_RESTART_US_MAX;
     node->anew_wait_us = soon ? wait_us : 0;
     node->anew_at_us = now_us;
     msy_sim_at(node->sim, &back, node->anew_wait_us + 1);
@@ -437,7 +438,7 @@ void msy_sim_node_timer(struct msy_sim_node *node, uint64_t token)
 {
     struct msy_mesh_event event = {.type = MSY_MESH_TICK};
     if (token != node->timer_token) {
-        return; /* The timer was moved. */
+        return; /* The timer was rescheduled. */
     }
     node->timer_at_ms = UINT64_MAX;
     msy_sim_node_mesh(node, &event);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the simulator's event queue as a binary min-heap. */
 #include "sim/queue.h"
 
 #include <string.h>

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The queue of future events, ordered by (time, number). Events of the same time run in the order
- * in which they were added, so that a run depends only on its seed.
- */
+/* The simulator's queue of future events, ordered by time. Events with the same time run in the
+ * order in which they were added, which keeps runs deterministic. */
 #ifndef MSY_SIM_QUEUE_H
 #define MSY_SIM_QUEUE_H
 
@@ -12,17 +10,17 @@
 #include "base/alloc.h"
 
 enum msy_sim_event_type {
-    MSY_SIM_TIMER = 1,   /* The mesh machine of node wants to be stepped; token. */
-    MSY_SIM_SECOND = 2,  /* The replica machine's tick. */
-    MSY_SIM_WRITER = 3,  /* The writer of node takes its waiting work. */
-    MSY_SIM_CONNECT = 4, /* The first packet of connection token arrives. */
-    MSY_SIM_ANSWER = 5,  /* The answer to the first packet arrives. */
-    MSY_SIM_FLOW = 6,    /* A packet of direction `side` of connection token arrives. */
-    MSY_SIM_BROKEN = 7,  /* End `side` of connection token notices that the connection is broken. */
-    MSY_SIM_ANEW = 8,    /* node stops, because a state machine had no memory. */
-    MSY_SIM_BEACON = 9,  /* node sends a beacon. */
-    MSY_SIM_HEARD = 10,  /* node hears the beacon of node `side`. */
-    MSY_SIM_BACK = 11    /* node starts again after a state machine had no memory. */
+    MSY_SIM_TIMER = 1,   /* The mesh state machine's timer fires, if token is still current. */
+    MSY_SIM_SECOND = 2,  /* The replica state machine's once-per-second tick. */
+    MSY_SIM_WRITER = 3,  /* The node's writer runs its waiting work items. */
+    MSY_SIM_CONNECT = 4, /* The connection request for connection `token` arrives. */
+    MSY_SIM_ANSWER = 5,  /* The acceptance of connection `token` reaches the dialler. */
+    MSY_SIM_FLOW = 6,    /* A packet from endpoint `side` of connection `token` arrives. */
+    MSY_SIM_BROKEN = 7,  /* Endpoint `side` notices that connection `token` is broken. */
+    MSY_SIM_ANEW = 8,    /* The node stops, because a state machine ran out of memory. */
+    MSY_SIM_BEACON = 9,  /* The node sends a beacon. */
+    MSY_SIM_HEARD = 10,  /* The node receives the beacon of node number `side`. */
+    MSY_SIM_BACK = 11    /* The node restarts after running out of memory. */
 };
 
 struct msy_sim_event {
@@ -30,7 +28,7 @@ struct msy_sim_event {
     uint64_t number;
     enum msy_sim_event_type type;
     uint32_t node;
-    uint32_t life; /* Life of the node. Events of an earlier life are ignored. */
+    uint32_t life; /* The node's incarnation. Events for an earlier incarnation are ignored. */
     uint32_t side;
     uint64_t token;
 };
@@ -44,9 +42,9 @@ struct msy_sim_queue {
 
 void msy_sim_queue_init(struct msy_sim_queue *queue, struct msy_alloc *alloc);
 void msy_sim_queue_fini(struct msy_sim_queue *queue);
-/* Adds an event and sets its number. */
+/* Adds an event and assigns it the next sequence number. */
 meshsync_status msy_sim_queue_push(struct msy_sim_queue *queue, const struct msy_sim_event *event);
-/* Gets the next event and leaves it in the queue. False when the queue is empty. */
+/* Copies the next event without removing it. Returns false if the queue is empty. */
 bool msy_sim_queue_peek(const struct msy_sim_queue *queue, struct msy_sim_event *event);
 void msy_sim_queue_pop(struct msy_sim_queue *queue);
 

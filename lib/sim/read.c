@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the store of a simulated node, running or not. */
+/* Reads the store of a simulated node, whether or not the node is running. */
 #include <string.h>
 
 #include "base/error.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transactions of a simulation: intents for a node's writer. */
+/* The simulator's transaction functions, which collect writes and submit them to a node's
+ * writer. */
 #include <string.h>
 
 #include "base/path.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The end of a simulation: all faults end, and all nodes must converge. */
+/* Checks convergence, and settles a simulation by clearing all faults and running until the nodes
+ * converge. */
 #include <string.h>
 
 #include "base/error.h"
@@ -19,7 +20,7 @@ static meshsync_status settle_compare(meshsync_sim *sim, meshsync_error *error)
         }
         meshsync_status status = meshsync_sim_digest(sim, i, &digest);
         if (status != MESHSYNC_OK) {
-            return msy_fail(error, status, "the digest of node %u", i);
+            return msy_fail(error, status, "cannot read the digest of node %u", i);
         }
         if (any && memcmp(first.digest, digest.digest, sizeof first.digest) != 0) {
             return msy_fail(error, MESHSYNC_E_STATE,
@@ -102,7 +103,7 @@ static bool settle_idle(const struct meshsync_sim *sim)
 
 meshsync_status meshsync_sim_settle(meshsync_sim *sim, uint64_t ms_max, meshsync_error *error)
 {
-    meshsync_error words = {0};
+    meshsync_error inner = {0};
     meshsync_status status = settle_repair(sim, error);
     uint64_t until_us = sim->now_us + ms_max * 1000;
     while (status == MESHSYNC_OK) {
@@ -114,12 +115,12 @@ meshsync_status meshsync_sim_settle(meshsync_sim *sim, uint64_t ms_max, meshsync
         if (!settle_idle(sim) && !last) {
             continue;
         }
-        status = meshsync_sim_converged(sim, &words);
+        status = meshsync_sim_converged(sim, &inner);
         if (status == MESHSYNC_OK) {
             return MESHSYNC_OK;
         }
         if (status == MESHSYNC_E_STATE) {
-            status = last ? msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", words.message) : MESHSYNC_OK;
+            status = last ? msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", inner.message) : MESHSYNC_OK;
         }
     }
     return status;

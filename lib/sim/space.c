@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Spaces of a simulation: creates spaces, tickets and collections, and lets nodes join. */
+/* Creates the spaces, tickets and collections of a simulation, and makes nodes join, leave and
+ * compact. */
 #include <string.h>
 
 #include "base/error.h"
@@ -8,12 +9,16 @@
 #include "sim/cluster.h"
 #include "wire/msgpack_check.h"
 
-enum { SPACE_BEGIN_MS_MAX = 60000, SPACE_RECORD_BYTES_MAX = 1024, SPACE_FORGET_STEPS_MAX = 100000 };
+enum {
+    SPACE_BEGIN_MS_MAX = 60000,
+    SPACE_RECORD_BYTES_MAX = 1024,
+    SPACE_COMPACT_STEPS_MAX = 100000
+};
 
 static const char space_names[MESHSYNC_SIM_SPACES_MAX][8] = {"sim",  "sim1", "sim2", "sim3",
                                                              "sim4", "sim5", "sim6", "sim7"};
 
-/* Commits one control record (docs/internals/format.md, section 7) at once. */
+/* Commits one control record (docs/internals/format.md, section 7) immediately. */
 static meshsync_status space_put_record(struct msy_sim_node *node, const char *word,
                                         meshsync_bytes name, const struct msy_buf *record,
                                         meshsync_error *error)
@@ -57,7 +62,7 @@ static meshsync_status space_record_numbers(struct msy_buf *record, const uint64
     return status;
 }
 
-/* Creates the ticket that all nodes join with, and records its invitation. */
+/* Creates the ticket with which all nodes join, and commits its invitation record. */
 static meshsync_status space_invite(struct msy_sim_node *node, meshsync_error *error)
 {
     static const uint64_t numbers[4] = {1, 0, 0, 0}; /* Version, role, expiry, uses. */
@@ -110,7 +115,7 @@ meshsync_status meshsync_sim_space_create(meshsync_sim *sim, uint32_t node, mesh
     struct msy_sim_node *found = NULL;
     meshsync_status status = space_node(sim, node, &found, error);
     if (status == MESHSYNC_OK && sim->has_space[sim->chosen]) {
-        status = msy_fail(error, MESHSYNC_E_STATE, "there is a space");
+        status = msy_fail(error, MESHSYNC_E_STATE, "the space already exists");
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -137,7 +142,7 @@ meshsync_status meshsync_sim_space_join(meshsync_sim *sim, uint32_t node, meshsy
         status = msy_fail(error, MESHSYNC_E_STATE, "there is no space");
     }
     if (status == MESHSYNC_OK && found->space != 0) {
-        status = msy_fail(error, MESHSYNC_E_EXISTS, "node %u has the space", node);
+        status = msy_fail(error, MESHSYNC_E_EXISTS, "node %u already has the space", node);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -171,17 +176,17 @@ meshsync_status meshsync_sim_space_leave(meshsync_sim *sim, uint32_t node, meshs
     return status;
 }
 
-static bool space_goes_on(struct msy_replica_limiter *brake)
+static bool space_never_enough(struct msy_replica_limiter *brake)
 {
     (void)brake;
-    return false; /* A step has bounds of its own. */
+    return false; /* Each step already has its own limits. */
 }
 
 meshsync_status msy_sim_forget(struct meshsync_sim *sim, uint32_t node, uint64_t lsn,
                                meshsync_error *error)
 {
     struct msy_sim_node *found = NULL;
-    struct msy_replica_limiter brake = {.enough = space_goes_on};
+    struct msy_replica_limiter brake = {.enough = space_never_enough};
     meshsync_status status = space_node(sim, node, &found, error);
     if (status == MESHSYNC_OK && found->space == 0) {
         status = msy_fail(error, MESHSYNC_E_STATE, "node %u is not in the space", node);
@@ -193,9 +198,9 @@ meshsync_status msy_sim_forget(struct meshsync_sim *sim, uint32_t node, uint64_t
                                           .lsn = lsn,
                                           .ask_bytes = 1,
                                           .limiter = &brake};
-        status = i < SPACE_FORGET_STEPS_MAX
-                     ? msy_sim_writer_now(found, &event, &left, error)
-                     : msy_fail(error, MESHSYNC_E_LIMIT, "node %u forgets without an end", node);
+        status = i < SPACE_COMPACT_STEPS_MAX ? msy_sim_writer_now(found, &event, &left, error)
+                                             : msy_fail(error, MESHSYNC_E_LIMIT,
+                                                        "compaction on node %u does not end", node);
     }
     return status;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The work that waits for the writer of a node, and its answers. */
+/* The queue of work items for a simulated node's writer, and the delivery of their results. */
 #include "sim/cluster.h"
 
-/* Longest time of a writer's work, without the sync of the disk. */
+/* Maximum duration of a batch, not counting the disk sync. */
 enum { WORK_US_MAX = 200 };
 
 struct msy_sim_work *msy_sim_work_new(struct msy_sim_node *node)
@@ -39,7 +39,7 @@ static void work_after(struct msy_sim_node *node, uint64_t us_max)
     msy_sim_at(node->sim, &event, msy_sim_between(node->sim, 1, us_max));
 }
 
-/* The longest time that a sync of the disk takes. */
+/* Returns the maximum duration of a disk sync. */
 static uint64_t work_sync_us(const struct msy_sim_node *node)
 {
     return node->commit_us_max != 0 ? node->commit_us_max : node->sim->options.commit_us_max;
@@ -51,8 +51,8 @@ void msy_sim_work_arrange(struct msy_sim_node *node)
     if (node->writer_due || node->work_first == NULL) {
         return;
     }
-    /* Batches that may be forwarded early wait for the disk later, and the other events here write
-     * nothing by themselves. */
+    /* Run these events soon. A batch that is forwarded early waits for the disk afterwards, and the
+     * other two event types write nothing themselves. */
     const struct msy_replica_event *first = &node->work_first->event;
     bool soon = first->early != 0 || first->type == MSY_REPLICA_TICK ||
                 first->type == MSY_REPLICA_SAVE_PEER;
@@ -67,7 +67,7 @@ void msy_sim_work_sync(struct msy_sim_node *node)
 void msy_sim_work_push(struct msy_sim_node *node, struct msy_sim_work *work)
 {
     if (node->work_count >= MSY_SIM_WORK_MAX) {
-        msy_sim_break(node->sim, MESHSYNC_E_LIMIT, "a writer that is given too much");
+        msy_sim_break(node->sim, MESHSYNC_E_LIMIT, "too many pending work items");
     }
     work->event.id = ++node->id_next;
     work->next = NULL;
@@ -119,7 +119,7 @@ void msy_sim_work_cancel(struct msy_sim_node *node)
         msy_sim_work_free(node, node->landing[i]);
     }
     node->landing_count = 0;
-    /* A callback may add work for other nodes, but not for this one, which is down. */
+    /* A callback may add work for other nodes, but not for this node, which is down. */
     while (node->work_first != NULL) {
         struct msy_sim_work *work = msy_sim_work_take(node);
         if (work->event.type == MSY_REPLICA_COMMIT) {

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The writer of a node: takes its waiting work into one commit of the replica machine, and then
- * answers. If received changes were forwarded before the commit, time passes until the disk has
- * synced. Until then no node sees the commit, and a crash loses it.
+ * The writer of a simulated node. It applies the waiting work items in one commit of the replica
+ * state machine and then delivers their results.
+ *
+ * If received changes were forwarded before the commit, virtual time passes until the disk sync
+ * completes. Until then the commit is invisible, and a crash loses it.
  */
 #include <string.h>
 
@@ -10,7 +12,7 @@
 #include "couple/couple.h"
 #include "sim/cluster.h"
 
-/* Work whose changes may be forwarded before the commit. */
+/* The ids of the work items whose changes may be forwarded before the commit. */
 struct writer_early {
     uint64_t ids[MSY_SIM_BATCH_MAX];
     uint32_t count;
@@ -33,10 +35,10 @@ static void writer_trace(struct msy_sim_node *node, const struct msy_replica_eff
     msy_sim_trace_add(node->sim, 'T', node->index, effect->tip.hash, sizeof effect->tip.hash);
 }
 
-/* Tells the mesh machine what follows from an effect. work: the work that the effect answers; may
- * be NULL. */
-static void writer_tell_mesh(struct msy_sim_node *node, const struct msy_replica_effect *effect,
-                             const struct msy_sim_work *work)
+/* Passes an effect on to the mesh state machine. work is the work item that the effect completes,
+ * or NULL. */
+static void writer_notify_mesh(struct msy_sim_node *node, const struct msy_replica_effect *effect,
+                               const struct msy_sim_work *work)
 {
     struct msy_mesh_event event;
     uint64_t submit_id = work != NULL ? work->submit : 0;
@@ -56,7 +58,7 @@ static void writer_received(struct msy_sim_node *node, const struct msy_replica_
     if (work != NULL && work->asked != NULL) {
         msy_sim_app_answer(node, work, effect);
     } else {
-        writer_tell_mesh(node, effect, work);
+        writer_notify_mesh(node, effect, work);
     }
 }
 
@@ -73,8 +75,8 @@ static void writer_perform(struct msy_sim_node *node, const struct msy_replica_e
             msy_sim_work_answer(node, work, effect->status, &effect->tip);
         }
         return;
-    case MSY_REPLICA_VERIFIED:       /* writer_tell_early() has performed this. */
-    case MSY_REPLICA_QUEUED: return; /* Simulations do not use this. */
+    case MSY_REPLICA_VERIFIED:       /* writer_forward_early() has already handled this. */
+    case MSY_REPLICA_QUEUED: return; /* The simulator does not use this effect. */
     case MSY_REPLICA_RECEIVED: writer_received(node, effect, work); return;
     case MSY_REPLICA_COMMITTED:
         if (sim->hooks.committed != NULL) {
@@ -99,11 +101,12 @@ static void writer_perform(struct msy_sim_node *node, const struct msy_replica_e
         }
         return;
     }
-    writer_tell_mesh(node, effect, NULL);
+    writer_notify_mesh(node, effect, NULL);
 }
 
-/* Performs the effects of a commit. batch: the work of each event; may be NULL. */
-static void writer_tell(struct msy_sim_node *node, struct msy_sim_work **batch, uint32_t count)
+/* Performs the effects of a commit. batch holds the work item of each event, and may be NULL. */
+static void writer_perform_all(struct msy_sim_node *node, struct msy_sim_work **batch,
+                               uint32_t count)
 {
     uint32_t life = node->life;
     msy_sim_app_show(node);
@@ -130,8 +133,8 @@ static bool writer_may_fail(meshsync_status status)
            status == MESHSYNC_E_NO_MEMORY;
 }
 
-/* Handles a failed commit: answers the waiting work with the error, and restarts the node from its
- * durable data, like a process that closed all its sessions. */
+/* Handles a failed commit. It completes the batch with the error, and restarts the node from its
+ * durable data, which closes all its sessions. */
 static void writer_failed(struct msy_sim_node *node, struct msy_sim_work **batch, uint32_t count,
                           meshsync_status status)
 {
@@ -170,24 +173,24 @@ static void writer_note_early(void *user, const struct msy_replica_effects *effe
     }
 }
 
-/* Forwards the changes, whatever the result of the commit is. */
-static void writer_tell_early(struct msy_sim_node *node, struct msy_sim_work **batch,
-                              uint32_t count, const struct writer_early *early)
+/* Forwards verified changes early, before the result of the commit is known. */
+static void writer_forward_early(struct msy_sim_node *node, struct msy_sim_work **batch,
+                                 uint32_t count, const struct writer_early *early)
 {
     for (uint32_t i = 0; i < early->count; i++) {
         for (uint32_t k = 0; k < count; k++) {
             if (batch[k]->event.id == early->ids[i]) {
                 struct msy_replica_effect effect = {.type = MSY_REPLICA_VERIFIED,
                                                     .space = batch[k]->event.space};
-                writer_tell_mesh(node, &effect, batch[k]);
+                writer_notify_mesh(node, &effect, batch[k]);
             }
         }
     }
 }
 
-/* Steps the replica machine with the peers' time that the mesh machine knows, like the writer
- * thread of a real node. early: NULL, or gets the changes that may be forwarded before the commit
- * is durable. */
+/* Steps the replica state machine, after giving it the mesh state machine's estimate of the peers'
+ * time, as a real writer thread does. If early is not NULL, it receives the work items whose
+ * changes may be forwarded before the commit is durable. */
 static meshsync_status writer_step(struct msy_sim_node *node,
                                    const struct msy_replica_event *events, uint32_t count,
                                    struct writer_early *early)
@@ -223,15 +226,16 @@ static void writer_crash(struct msy_sim_node *node, struct msy_sim_work **batch,
     msy_sim_app_end(node);
 }
 
-/* Answers all waiting work, because the commit is durable. */
-static void writer_land(struct msy_sim_node *node, struct msy_sim_work **batch, uint32_t count)
+/* Makes the commit durable and delivers the results of the batch. */
+static void writer_make_durable(struct msy_sim_node *node, struct msy_sim_work **batch,
+                                uint32_t count)
 {
     uint32_t life = node->life;
     msy_store_memory_land(node->store);
-    writer_tell(node, batch, count);
+    writer_perform_all(node, batch, count);
     for (uint32_t i = 0; i < count; i++) {
         if (batch[i] != NULL) {
-            msy_sim_work_free(node, batch[i]); /* A tick has no answer. */
+            msy_sim_work_free(node, batch[i]); /* A tick has no result. */
         }
     }
     if (node->life == life) {
@@ -239,7 +243,7 @@ static void writer_land(struct msy_sim_node *node, struct msy_sim_work **batch, 
     }
 }
 
-/* Ends a batch whose result is known. */
+/* Finishes a batch whose status is known. */
 static void writer_end(struct msy_sim_node *node, struct msy_sim_work **batch, uint32_t count,
                        meshsync_status status)
 {
@@ -256,7 +260,7 @@ static void writer_end(struct msy_sim_node *node, struct msy_sim_work **batch, u
     node->sim->stats.commits += 1;
     node->sim->stats.slow_commits += node->commit_us_max != 0 ? 1 : 0;
     if (!node->crash_armed) {
-        writer_land(node, batch, count);
+        writer_make_durable(node, batch, count);
         return;
     }
     if (node->crash_kind == MESHSYNC_SIM_KILL_AFTER) {
@@ -265,7 +269,7 @@ static void writer_end(struct msy_sim_node *node, struct msy_sim_work **batch, u
     writer_crash(node, batch, count);
 }
 
-/* Ends a batch after the disk has synced, or has failed to. */
+/* Finishes a batch after its disk sync has succeeded or failed. */
 static void writer_synced(struct msy_sim_node *node)
 {
     struct msy_sim_work *batch[MSY_SIM_BATCH_MAX] = {NULL};
@@ -312,7 +316,7 @@ void msy_sim_writer_run(struct msy_sim_node *node)
     node->landing_count = count;
     node->landing_status = status;
     msy_sim_work_sync(node);
-    writer_tell_early(node, batch, count, &early);
+    writer_forward_early(node, batch, count, &early);
 }
 
 meshsync_status msy_sim_writer_now(struct msy_sim_node *node, struct msy_replica_event *event,
@@ -332,7 +336,7 @@ meshsync_status msy_sim_writer_now(struct msy_sim_node *node, struct msy_replica
         } else {
             writer_failed(node, NULL, 0, status);
         }
-        return msy_fail(error, status, "the store of node %u", node->index);
+        return msy_fail(error, status, "commit failed on node %u", node->index);
     }
     node->sim->stats.commits += 1;
     for (uint32_t i = 0; i < node->replica_effects.count; i++) {
@@ -347,6 +351,6 @@ meshsync_status msy_sim_writer_now(struct msy_sim_node *node, struct msy_replica
             }
         }
     }
-    writer_tell(node, NULL, 0);
+    writer_perform_all(node, NULL, 0);
     return status;
 }
