@@ -40,11 +40,11 @@ static void write_offline(meshsync_node *nodes[2], meshsync_space *spaces[2])
     check(meshsync_space_invite(spaces[0], 0, ticket, &error), "invite", &error);
     check(meshsync_space_join(nodes[1], ticket, NULL, &spaces[1], &error), "join", &error);
     for (int i = 0; i < 2; i++) {
-        const meshsync_value wish = meshsync_value_string(wishes[i]);
+        const meshsync_value spec = meshsync_value_string(wishes[i]);
         check(meshsync_collection_ensure(spaces[i], "plans", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW,
                                          NULL, 0, &error),
               "collection", &error);
-        check(meshsync_put(spaces[i], "plans", meshsync_bytes_of("dinner"), &wish, NULL, &error),
+        check(meshsync_put(spaces[i], "plans", meshsync_bytes_of("dinner"), &spec, NULL, &error),
               "put", &error);
     }
 }

@@ -292,9 +292,9 @@ typedef struct meshsync_policy {
     uint64_t ttl_ms;        /**< Time to live in milliseconds for values that are put from now on,
                                  or 0 for none. meshsync_txn_set_ttl() overrides it. */
     uint64_t history_ms;    /**< Retention period in milliseconds, or MESHSYNC_HISTORY_LIVE or
-                              MESHSYNC_HISTORY_ALL. Started nodes discard older versions of the
-                              collection, unless their own history_ms option is longer. With 0, each
-                              node uses its own setting. */
+                                 MESHSYNC_HISTORY_ALL. Started nodes discard older versions of the
+                                 collection, unless their own history_ms option is longer. With 0,
+                                 each node uses its own setting. */
 } meshsync_policy;
 
 /**

@@ -20,15 +20,15 @@ MESHSYNC_BEGIN_DECLS
 typedef struct meshsync_undo_selection {
     size_t size;            /**< Set this to the sizeof of the struct. */
     const char *commit;     /**< Select the commit with this version token, as formatted by
-                                meshsync_token_format(). A token with several heads selects all of
-                                them, but not their dependencies. Cannot be combined with to,
-                                device, since or until. */
+                                 meshsync_token_format(). A token with several heads selects all of
+                                 them, but not their dependencies. Cannot be combined with to,
+                                 device, since or until. */
     const char *to;         /**< Select the changes that reached this node after this version, given
-                                in any form that meshsync_snapshot_open_at() accepts. */
+                                 in any form that meshsync_snapshot_open_at() accepts. */
     const uint8_t *device;  /**< Select the changes written by this device (MESHSYNC_NODE_ID_BYTES
-                                bytes). */
+                                 bytes). */
     const char *since;      /**< Select the changes with a timestamp at or after this time, given in
-                                a format of meshsync_time_parse(). */
+                                 a format of meshsync_time_parse(). */
     const char *until;      /**< Select the changes with a timestamp before this time. */
     const char *collection; /**< Undo only the writes to this collection. */
     meshsync_bytes prefix;  /**< Undo only the writes to keys that begin with these bytes. */

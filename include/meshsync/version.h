@@ -184,7 +184,7 @@ typedef struct meshsync_history_op {
 typedef struct meshsync_history_change {
     size_t size;                            /**< Set this to the sizeof of the struct. */
     uint64_t hlc;                           /**< HLC timestamp of the change. hlc >> 16 is Unix
-                                          milliseconds. */
+                                                 milliseconds. */
     uint64_t lsn;                           /**< Position (LSN) of the change in this node's log. */
     meshsync_token version;                 /**< The version that the change created. */
     const char *device_name;                /**< The writing device's name in the space, or "". */

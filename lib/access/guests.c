@@ -112,7 +112,7 @@ static meshsync_status guests_find_dependent(struct guests *at)
 /* The causal dependencies of the change at LSN `top`. */
 struct guests_trace {
     uint64_t top;
-    uint64_t floor;               /* All records up to this LSN are treated as dependencies. */
+    uint64_t oldest;              /* All records up to this LSN are treated as dependencies. */
     bool cause[GUESTS_TRACE_MAX]; /* Indexed by distance from `top`. */
     struct msy_change_header header;
 };
@@ -144,7 +144,7 @@ static meshsync_status guests_trace_change(const struct guests *at, struct guest
     /* A local change depends on every earlier record. A stub does not list its dependencies, so
      * assume the same for it. */
     if ((record.flags & MSY_RECORD_LOCAL) != 0 || msy_record_is_stub(&record)) {
-        trace->floor = lsn;
+        trace->oldest = lsn;
         return MESHSYNC_OK;
     }
     if (msy_change_parse_header(record.change, header, &unused, &signature, &unused) !=
@@ -175,7 +175,7 @@ static meshsync_status guests_compare(const struct guests *at, uint32_t key)
     }
     meshsync_status status = MESHSYNC_OK;
     trace->top = perms->source.records[perms->tickets[key].withdrawn - 1].lsn;
-    trace->floor = trace->top > GUESTS_TRACE_MAX ? trace->top - GUESTS_TRACE_MAX : 0;
+    trace->oldest = trace->top > GUESTS_TRACE_MAX ? trace->top - GUESTS_TRACE_MAX : 0;
     trace->cause[0] = true;
     uint64_t next = trace->top; /* The marks at this LSN and above are final. */
     for (uint32_t i = 0; i < perms->source.records_count && status == MESHSYNC_OK; i++) {
@@ -184,14 +184,14 @@ static meshsync_status guests_compare(const struct guests *at, uint32_t key)
             record->compared) {
             continue;
         }
-        for (; next > record->lsn && record->lsn > trace->floor && status == MESHSYNC_OK; next--) {
+        for (; next > record->lsn && record->lsn > trace->oldest && status == MESHSYNC_OK; next--) {
             if (trace->cause[trace->top - next]) {
                 status = guests_trace_change(at, trace, next);
             }
         }
         record->compared = status == MESHSYNC_OK;
         record->late = record->lsn > trace->top ||
-                       (record->lsn > trace->floor && !trace->cause[trace->top - record->lsn]);
+                       (record->lsn > trace->oldest && !trace->cause[trace->top - record->lsn]);
     }
     msy_free(perms->alloc, trace, sizeof *trace);
     return status;

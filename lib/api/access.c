@@ -113,15 +113,15 @@ static void access_format(struct msy_store_txn *txn, const meshsync_space *space
 static meshsync_status access_read_ticket(meshsync_node *node, struct msy_store_txn *txn,
                                           uint32_t space, meshsync_access *access)
 {
-    struct msy_perms *judge = NULL;
+    struct msy_perms *perms = NULL;
     struct msy_guests_ticket ticket;
-    meshsync_status status = msy_spaces_borrow_perms(node, txn, space, &judge);
-    if (status == MESHSYNC_OK && judge != NULL) {
-        if (msy_guests_ticket(judge, access->device, &ticket)) {
+    meshsync_status status = msy_spaces_borrow_perms(node, txn, space, &perms);
+    if (status == MESHSYNC_OK && perms != NULL) {
+        if (msy_guests_ticket(perms, access->device, &ticket)) {
             memcpy(access->ticket, ticket.key, sizeof access->ticket);
         }
-        status = msy_guests_find(judge, txn, space, MSY_GUESTS_LATE, NULL);
-        access->withdrawn = msy_guests_has(judge, MSY_GUESTS_LATE, access->device) ? 1 : 0;
+        status = msy_guests_find(perms, txn, space, MSY_GUESTS_LATE, NULL);
+        access->withdrawn = msy_guests_has(perms, MSY_GUESTS_LATE, access->device) ? 1 : 0;
     }
     msy_spaces_return_perms(node);
     return status;

@@ -32,7 +32,7 @@ static bool alloc_must_fail(struct msy_alloc *alloc)
 {
     uint64_t left = __atomic_load_n(&alloc->fail_at, __ATOMIC_RELAXED);
     while (left != 0) {
-        if (left == 1 && alloc->fail_for_ever != 0) {
+        if (left == 1 && alloc->fail_forever != 0) {
             return true;
         }
         if (__atomic_compare_exchange_n(&alloc->fail_at, &left, left - 1, false, __ATOMIC_RELAXED,

@@ -21,7 +21,7 @@ struct msy_alloc {
     size_t bytes_max;  /* Memory limit, or 0 for none. */
     size_t bytes_used; /* Updated atomically. */
     uint64_t fail_at;  /* For tests: if nonzero, the fail_at-th allocation from now fails. */
-    int fail_for_ever; /* For tests: after that failure, all later allocations fail too. */
+    int fail_forever;  /* For tests: after that failure, all later allocations fail too. */
 };
 
 /* If fn is NULL, the C library's allocator is used. */

@@ -6,8 +6,8 @@
 
 enum { ARRAY_FIRST_BYTES = 128 }; /* Small, because most of the many arrays stay short. */
 
-bool msy_array_more(struct msy_alloc *alloc, void *array, uint32_t *cap, uint32_t count,
-                    size_t item_bytes)
+bool msy_array_realloc(struct msy_alloc *alloc, void *array, uint32_t *cap, uint32_t count,
+                       size_t item_bytes)
 {
     void *items = NULL;
     uint64_t grown_cap = *cap == 0 ? 2 : *cap;
@@ -28,13 +28,13 @@ bool msy_array_more(struct msy_alloc *alloc, void *array, uint32_t *cap, uint32_
     return true;
 }
 
-void msy_array_open(void *items, uint32_t count, uint32_t at, size_t item_bytes)
+void msy_array_open_gap(void *items, uint32_t count, uint32_t at, size_t item_bytes)
 {
     uint8_t *gap = (uint8_t *)items + at * item_bytes;
     memmove(gap + item_bytes, gap, (count - at) * item_bytes);
 }
 
-void msy_array_close(void *items, uint32_t count, uint32_t at, size_t item_bytes)
+void msy_array_close_gap(void *items, uint32_t count, uint32_t at, size_t item_bytes)
 {
     uint8_t *gap = (uint8_t *)items + at * item_bytes;
     memmove(gap, gap + item_bytes, (count - at - 1) * item_bytes);

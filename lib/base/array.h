@@ -9,8 +9,8 @@
 #include "base/alloc.h"
 
 /* The slow path of msy_array_grow(), which reallocates the array. */
-bool msy_array_more(struct msy_alloc *alloc, void *array, uint32_t *cap, uint32_t count,
-                    size_t item_bytes);
+bool msy_array_realloc(struct msy_alloc *alloc, void *array, uint32_t *cap, uint32_t count,
+                       size_t item_bytes);
 
 /* Ensures capacity for count items. `array` is the address of the pointer to the items, which may
  * move. New items are not zeroed. Returns false and leaves the array unchanged if memory runs
@@ -18,14 +18,14 @@ bool msy_array_more(struct msy_alloc *alloc, void *array, uint32_t *cap, uint32_
 static inline bool msy_array_grow(struct msy_alloc *alloc, void *array, uint32_t *cap,
                                   uint32_t count, size_t item_bytes)
 {
-    return count <= *cap || msy_array_more(alloc, array, cap, count, item_bytes);
+    return count <= *cap || msy_array_realloc(alloc, array, cap, count, item_bytes);
 }
 
 /* Opens a gap for one item at index `at`. The caller ensures the capacity and increments the
  * count. */
-void msy_array_open(void *items, uint32_t count, uint32_t at, size_t item_bytes);
+void msy_array_open_gap(void *items, uint32_t count, uint32_t at, size_t item_bytes);
 /* Removes the item at index `at` by closing the gap. The caller decrements the count. */
-void msy_array_close(void *items, uint32_t count, uint32_t at, size_t item_bytes);
+void msy_array_close_gap(void *items, uint32_t count, uint32_t at, size_t item_bytes);
 
 /* Returns a negative value if item sorts before key, 0 if it matches, and a positive value
  * otherwise. */

@@ -70,7 +70,7 @@ void msy_assert_abort(const char *description, const char *file, int line)
     abort();
 }
 
-void msy_assert_note(void)
+void msy_assert_count(void)
 {
     (void)__atomic_fetch_add(&assert_failures, 1, __ATOMIC_RELAXED);
 }

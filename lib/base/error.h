@@ -27,11 +27,11 @@ void msy_error_clear(meshsync_error *error);
 #define MSY_ASSERT(condition)                                                                      \
     ((condition) ? (void)0 : msy_assert_abort(#condition, __FILE__, __LINE__))
 #else
-#define MSY_ASSERT(condition) ((condition) ? (void)0 : msy_assert_note())
+#define MSY_ASSERT(condition) ((condition) ? (void)0 : msy_assert_count())
 #endif
 void msy_assert_abort(const char *description, const char *file, int line)
     __attribute__((noreturn));
-void msy_assert_note(void);
+void msy_assert_count(void);
 uint64_t msy_assert_failures(void);
 
 #endif

@@ -47,7 +47,7 @@ static void inherit_begin(bool closes)
     }
 }
 
-void msy_inherit_note(int fd)
+void msy_inherit_register(int fd)
 {
     inherit_begin(false);
     if (fd >= 0 && fd < MSY_DESCRIPTORS_MAX) {

@@ -12,7 +12,7 @@
 
 /* Registers an open descriptor, which must later be closed with msy_inherit_close(). -1 is
  * ignored. */
-void msy_inherit_note(int fd);
+void msy_inherit_register(int fd);
 void msy_inherit_close(int fd);
 /* In a forked child, closes the descriptors that the parent had registered. Otherwise does
  * nothing. */

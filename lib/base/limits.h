@@ -69,12 +69,10 @@
 
 /* ---- Storage and queries ---- */
 
-/* Number of siblings at one path that is considered excessive. Nothing enforces it. */
-#define MSY_LEAF_ENTRIES_WARN 1000
 /* Largest payload stored inline in a leaf, in bytes. Larger ones are stored only in the log. */
 #define MSY_LEAF_INLINE_BYTES_MAX 256
 /* Number of 16-byte slots in the cache of large payloads whose checksums were verified. */
-#define MSY_SOUND_PARTS_MAX 16384
+#define MSY_CHECKSUM_CACHE_SLOTS 16384
 /* Maximum paths that a diff holds in memory, at 24 bytes each. More require another pass. */
 #define MSY_DIFF_PATHS_MAX (1u << 20)
 /* Maximum number of paths that an undo lists. With more, it scans whole collections. */

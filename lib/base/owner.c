@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-void msy_owner_follow(int folder_fd, const char *name)
+void msy_owner_match_folder(int folder_fd, const char *name)
 {
     struct stat folder;
     struct stat file;

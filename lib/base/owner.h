@@ -6,6 +6,6 @@
 /* Call this after creating a file. If root created the file in another user's folder, this gives
  * the file to the folder's owner, who could not open it otherwise. The file is opened only with
  * O_PATH, because closing an ordinary descriptor would release this process's locks on the file. */
-void msy_owner_follow(int folder_fd, const char *name);
+void msy_owner_match_folder(int folder_fd, const char *name);
 
 #endif

@@ -7,7 +7,7 @@
 struct status_row {
     meshsync_status status;
     const char *name;
-    const char *words;
+    const char *description;
 };
 
 static const struct status_row status_rows[] = {
@@ -29,7 +29,7 @@ static const struct status_row *status_find(meshsync_status status)
 const char *meshsync_strerror(meshsync_status status)
 {
     const struct status_row *row = status_find(status);
-    return row == NULL ? "unknown status" : row->words;
+    return row == NULL ? "unknown status" : row->description;
 }
 
 const char *meshsync_status_name(meshsync_status status)

@@ -55,12 +55,12 @@ static void sketch_add(struct msy_sketch_symbol *symbols, uint32_t count, uint64
     }
 }
 
-void msy_sketch_put(struct msy_sketch_symbol *symbols, uint32_t count, uint64_t item)
+void msy_sketch_add(struct msy_sketch_symbol *symbols, uint32_t count, uint64_t item)
 {
     sketch_add(symbols, count, item, 1);
 }
 
-void msy_sketch_take(struct msy_sketch_symbol *symbols, uint32_t count, uint64_t item)
+void msy_sketch_remove(struct msy_sketch_symbol *symbols, uint32_t count, uint64_t item)
 {
     sketch_add(symbols, count, item, UINT8_MAX);
 }
@@ -79,8 +79,8 @@ static bool sketch_is_pure(const struct msy_sketch_symbol *symbol)
            symbol->check == sketch_check(symbol->sum);
 }
 
-bool msy_sketch_open(struct msy_sketch_symbol *symbols, uint32_t count,
-                     struct msy_sketch_item *items, uint32_t *items_count)
+bool msy_sketch_decode(struct msy_sketch_symbol *symbols, uint32_t count,
+                       struct msy_sketch_item *items, uint32_t *items_count)
 {
     static const struct msy_sketch_symbol empty;
     uint32_t found = 0;
@@ -123,7 +123,8 @@ bool msy_sketch_open(struct msy_sketch_symbol *symbols, uint32_t count,
 /* Each differing item adds +1 or -1 to the count of symbol i with probability 2 / (i + 2). The
  * count therefore has the mean 2 * surplus / (i + 2), and a variance of 2 * i / (i + 2)^2 per
  * differing item. The observed variance gives the estimate. */
-uint32_t msy_sketch_guess(const struct msy_sketch_symbol *symbols, uint32_t count, int64_t surplus)
+uint32_t msy_sketch_estimate(const struct msy_sketch_symbol *symbols, uint32_t count,
+                             int64_t surplus)
 {
     const uint64_t guess_max = UINT32_MAX / 4;
     uint64_t least = (uint64_t)(surplus < 0 ? -surplus : surplus);

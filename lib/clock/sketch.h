@@ -28,20 +28,21 @@ struct msy_sketch_item {
     uint32_t index; /* Free for the caller's use. */
 };
 
-/* msy_sketch_put() adds an item to the first count symbols of a sketch, and msy_sketch_take()
+/* msy_sketch_add() adds an item to the first count symbols of a sketch, and msy_sketch_remove()
  * removes it. */
-void msy_sketch_put(struct msy_sketch_symbol *symbols, uint32_t count, uint64_t item);
-void msy_sketch_take(struct msy_sketch_symbol *symbols, uint32_t count, uint64_t item);
+void msy_sketch_add(struct msy_sketch_symbol *symbols, uint32_t count, uint64_t item);
+void msy_sketch_remove(struct msy_sketch_symbol *symbols, uint32_t count, uint64_t item);
 
 /* Decodes the difference of two sketches into items, in ascending order. This overwrites the
  * symbols. items must hold count entries. Returns false if there are too few symbols or they are
  * not a valid difference. */
-bool msy_sketch_open(struct msy_sketch_symbol *symbols, uint32_t count,
-                     struct msy_sketch_item *items, uint32_t *items_count);
+bool msy_sketch_decode(struct msy_sketch_symbol *symbols, uint32_t count,
+                       struct msy_sketch_item *items, uint32_t *items_count);
 
 /* Estimates the number of items in which two sets differ, from the first count symbols of their
  * difference. count must be at least 4. surplus is the number of items added minus the number
  * removed. The result is at most UINT32_MAX / 4. */
-uint32_t msy_sketch_guess(const struct msy_sketch_symbol *symbols, uint32_t count, int64_t surplus);
+uint32_t msy_sketch_estimate(const struct msy_sketch_symbol *symbols, uint32_t count,
+                             int64_t surplus);
 
 #endif

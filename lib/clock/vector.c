@@ -65,7 +65,7 @@ meshsync_status msy_vector_raise(struct msy_vector *vector, const struct msy_tip
     if (status != MESHSYNC_OK) {
         return status;
     }
-    msy_array_open(vector->tips, vector->count, at, sizeof *vector->tips);
+    msy_array_open_gap(vector->tips, vector->count, at, sizeof *vector->tips);
     vector->tips[at] = *tip;
     vector->count += 1;
     return MESHSYNC_OK;
@@ -75,7 +75,7 @@ void msy_vector_drop(struct msy_vector *vector, const struct msy_actor *actor)
 {
     uint32_t at = 0;
     if (vector_find(vector, actor, &at)) {
-        msy_array_close(vector->tips, vector->count, at, sizeof *vector->tips);
+        msy_array_close_gap(vector->tips, vector->count, at, sizeof *vector->tips);
         vector->count -= 1;
     }
 }

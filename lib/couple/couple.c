@@ -114,7 +114,7 @@ static meshsync_status port_living_compare(void *user, struct msy_store_txn *txn
     return msy_living_compare(txn, space, answer, &pass);
 }
 
-struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *judges)
+struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *perms_cache)
 {
     return (struct msy_mesh_ports){.is_member = port_is_member,
                                    .may_join = port_may_join,
@@ -126,7 +126,7 @@ struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *judges)
                                    .living_owed = port_living_owed,
                                    .living_write = port_living_write,
                                    .living_compare = port_living_compare,
-                                   .user = judges};
+                                   .user = perms_cache};
 }
 
 /* --- effects to events ------------------------------------------------------------------------ */

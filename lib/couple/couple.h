@@ -13,8 +13,8 @@
 #include "mesh/mesh.h"
 #include "replica/replica.h"
 
-/* Returns the store callbacks for the mesh state machine. They borrow `judges`. */
-struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *judges);
+/* Returns the store callbacks for the mesh state machine. They borrow `perms_cache`. */
+struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *perms_cache);
 
 /*
  * Converts an effect of the replica state machine to an event for the mesh state machine. Returns

@@ -295,7 +295,7 @@ meshsync_status msy_leaf_add(struct msy_leaf *leaf, const struct msy_leaf_entry 
         return status;
     }
     uint32_t at = leaf_lower(leaf, entry->lsn, entry->index);
-    msy_array_open(leaf->entries, leaf->entries_count, at, sizeof *leaf->entries);
+    msy_array_open_gap(leaf->entries, leaf->entries_count, at, sizeof *leaf->entries);
     leaf->entries[at] = *entry;
     leaf->entries_count += 1;
     return MESHSYNC_OK;
@@ -307,7 +307,7 @@ void msy_leaf_remove(struct msy_leaf *leaf, uint32_t at)
     if (at >= leaf->entries_count) {
         return;
     }
-    msy_array_close(leaf->entries, leaf->entries_count, at, sizeof *leaf->entries);
+    msy_array_close_gap(leaf->entries, leaf->entries_count, at, sizeof *leaf->entries);
     leaf->entries_count -= 1;
 }
 
@@ -343,7 +343,7 @@ meshsync_status msy_leaf_add_reset(struct msy_leaf *leaf, const struct msy_leaf_
     if (status != MESHSYNC_OK) {
         return status;
     }
-    msy_array_open(leaf->resets, leaf->resets_count, at, sizeof *leaf->resets);
+    msy_array_open_gap(leaf->resets, leaf->resets_count, at, sizeof *leaf->resets);
     leaf->resets[at] = *reset;
     leaf->resets_count += 1;
     return MESHSYNC_OK;

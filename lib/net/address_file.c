@@ -245,7 +245,7 @@ static int file_write(struct msy_addrfile *saved, int folder)
     if (fd < 0) {
         return errno;
     }
-    msy_owner_follow(folder, TEMP_NAME);
+    msy_owner_match_folder(folder, TEMP_NAME);
     (void)pthread_mutex_lock(&saved->lock);
     bool good = file_write_all(&(struct file_sink){.fd = fd}, saved);
     saved->changed = false; /* Later changes are saved the next time. */

@@ -54,7 +54,7 @@ static bool lan_bind_socket(struct msy_lan_socket *at)
     struct sockaddr_in here4 = {.sin_family = AF_INET, .sin_port = at->group.v4.sin_port};
     struct sockaddr_in6 here6 = {.sin6_family = AF_INET6, .sin6_port = at->group.v6.sin6_port};
     at->fd = socket(at->group.any.sa_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    msy_inherit_note(at->fd);
+    msy_inherit_register(at->fd);
     if (at->fd < 0 || setsockopt(at->fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one) != 0) {
         return false;
     }

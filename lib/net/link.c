@@ -213,7 +213,7 @@ static bool link_try(struct msy_link *link, uint32_t target, int *errno_value)
         *errno_value = errno;
         return false;
     }
-    msy_inherit_note(link->fd);
+    msy_inherit_register(link->fd);
     link_no_delay(link->fd, to->sa_family);
     if (connect(link->fd, to, link->targets_len[target]) == 0) {
         link->state = MSY_LINK_UP; /* Unix sockets connect immediately. */
@@ -531,7 +531,7 @@ void msy_link_accept(struct msy_network *net, int fd, const struct sockaddr_stor
                      socklen_t from_len)
 {
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
-    msy_inherit_note(fd);
+    msy_inherit_register(fd);
     msy_address_format((const struct sockaddr *)from, from_len, text);
     struct msy_link *link =
         net->links_count < MSY_LINKS_MAX ? link_new(net, net->link_next, text) : NULL;

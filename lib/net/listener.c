@@ -39,7 +39,7 @@ meshsync_status msy_listener_bind(struct msy_address *address, int *fd, meshsync
     if (*fd < 0) {
         return msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "listen: socket");
     }
-    msy_inherit_note(*fd); /* Register it now, because the process may fork at any time. */
+    msy_inherit_register(*fd); /* Register it now, because the process may fork at any time. */
     /* Errors do not matter: without the first option a restart has to wait, and the second is the
      * system's default. */
     (void)setsockopt(*fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);

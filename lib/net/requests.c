@@ -244,7 +244,7 @@ meshsync_status msy_network_undial(struct msy_network *net, const char *text, me
     uint32_t at = dials_find(net, text);
     bool known = at < net->dials_count;
     if (known) {
-        msy_array_close(net->dials, net->dials_count, at, sizeof *net->dials);
+        msy_array_close_gap(net->dials, net->dials_count, at, sizeof *net->dials);
         net->dials_count -= 1;
     }
     (void)pthread_mutex_unlock(&net->lock);

@@ -402,7 +402,7 @@ meshsync_status msy_backup_set_aside(const char *folder, meshsync_error *error)
         status = aside_fail(folder, "there is no data.mdb", error);
     } else {
         lock_fd = openat(folder_fd, "writer.lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-        msy_inherit_note(lock_fd);
+        msy_inherit_register(lock_fd);
         status = aside_move(folder, folder_fd, lock_fd, error);
     }
     if (lock_fd >= 0) {

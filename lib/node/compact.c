@@ -35,7 +35,7 @@ struct compact_plan {
 };
 
 meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
-                                    struct msy_perms **judge, meshsync_error *error)
+                                    struct msy_perms **perms, meshsync_error *error)
 {
     struct msy_space_row_descriptor row;
     bool known = true;
@@ -46,8 +46,8 @@ meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn 
     if (version2) {
         status = msy_checkpoint_allowed(txn, space->number, &known, &allowed);
     }
-    if (status == MESHSYNC_OK && version2 && allowed && judge != NULL) {
-        status = msy_spaces_copy_perms(space->node, txn, space->number, judge);
+    if (status == MESHSYNC_OK && version2 && allowed && perms != NULL) {
+        status = msy_spaces_copy_perms(space->node, txn, space->number, perms);
     }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "space \"%s\": %s", space->name, meshsync_strerror(status));
@@ -108,22 +108,22 @@ static meshsync_status compact_plan(meshsync_space *space, struct compact_plan *
 {
     meshsync_node *node = space->node;
     struct msy_store_txn *txn = NULL;
-    struct msy_perms *judge = NULL;
+    struct msy_perms *perms = NULL;
     meshsync_status status = msy_node_begin_read(node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_compact_allowed(space, txn, &judge, error);
+    status = msy_compact_allowed(space, txn, &perms, error);
     if (status == MESHSYNC_OK) {
         const struct msy_limit_params spec = {.now_ms = msy_node_unix_ms(node),
                                               .keep_ms = plan->keep_ms,
                                               .collection = plan->collection,
                                               .lag = compact_lag,
                                               .user = node,
-                                              .perms = judge};
+                                              .perms = perms};
         status = compact_limit(space, txn, &spec, plan, error);
     }
-    msy_perms_free(judge);
+    msy_perms_free(perms);
     msy_node_end_read(txn);
     return status;
 }

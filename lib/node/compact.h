@@ -13,10 +13,10 @@ meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_
                                   meshsync_compact_report *report, meshsync_error *error);
 
 /* Checks that the space allows compaction and erasure. Returns E_UNSUPPORTED if the space keeps all
- * history. If judge is not NULL, it receives a permission snapshot that the caller must free.
- * *judge is left unchanged for a version 1 space. */
+ * history. If perms is not NULL, it receives a permission snapshot that the caller must free.
+ * *perms is left unchanged for a version 1 space. */
 meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
-                                    struct msy_perms **judge, meshsync_error *error);
+                                    struct msy_perms **perms, meshsync_error *error);
 /* Submits one event to the writer and waits for the result. */
 meshsync_status msy_compact_step(meshsync_node *node, const struct msy_replica_event *event,
                                  struct msy_answer *answer, meshsync_error *error);

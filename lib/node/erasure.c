@@ -104,23 +104,23 @@ static meshsync_status erasure_report_blocker(meshsync_space *space, meshsync_er
                                               meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
-    struct msy_perms *judge = NULL;
+    struct msy_perms *perms = NULL;
     struct msy_stable final = {.until = 0};
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     const struct msy_checkpoints in = {txn, &space->node->alloc, space->number};
-    status = msy_compact_allowed(space, txn, &judge, error);
-    if (status == MESHSYNC_OK && judge != NULL) {
-        status = msy_checkpoint_stable(&in, judge, NULL, &final);
+    status = msy_compact_allowed(space, txn, &perms, error);
+    if (status == MESHSYNC_OK && perms != NULL) {
+        status = msy_checkpoint_stable(&in, perms, NULL, &final);
     }
     if (status == MESHSYNC_OK) {
         status = msy_device_name(txn, space->number, final.device, report->name);
     }
     report->held_by = MESHSYNC_HELD_BY_ADMINISTRATOR;
     memcpy(report->device, final.device, sizeof report->device);
-    msy_perms_free(judge);
+    msy_perms_free(perms);
     msy_node_end_read(txn);
     return status;
 }

@@ -80,14 +80,14 @@ meshsync_status msy_fields_set(meshsync_space *space, const char *name,
     msy_buf_init(&array, &space->node->alloc, 5 + count * FIELD_BYTES_MAX);
     status = fields_write(fields, count, &array);
     if (status == MESHSYNC_OK) {
-        const struct msy_collection_spec wish = {.name = name,
+        const struct msy_collection_spec spec = {.name = name,
                                                  .merge_name = schema.merge_name,
                                                  .type = schema.type,
                                                  .view = schema.view,
                                                  .merge_version = schema.merge_version,
                                                  .priority = -1,
                                                  .fields = msy_buf_bytes(&array)};
-        status = msy_admin_collection(space, &wish, error);
+        status = msy_admin_collection(space, &spec, error);
     } else {
         (void)msy_fail(error, status, "columns: %s", meshsync_strerror(status));
     }

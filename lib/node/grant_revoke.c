@@ -494,15 +494,15 @@ meshsync_status msy_decide_next_dependent(meshsync_space *space, const uint8_t d
                                           uint8_t invited[32], meshsync_error *error)
 {
     struct decide decide;
-    struct msy_perms *judge = NULL;
+    struct msy_perms *perms = NULL;
     const uint8_t *next = NULL;
     meshsync_status status = decide_open(&decide, space, error);
     if (status == MESHSYNC_OK) {
-        status = msy_spaces_borrow_perms(space->node, decide.txn, space->number, &judge);
-        if (status == MESHSYNC_OK && judge != NULL) {
+        status = msy_spaces_borrow_perms(space->node, decide.txn, space->number, &perms);
+        if (status == MESHSYNC_OK && perms != NULL) {
             status =
-                msy_guests_find(judge, decide.txn, space->number, MSY_GUESTS_DEPENDENT, device);
-            next = msy_guests_next(judge, MSY_GUESTS_DEPENDENT, invited);
+                msy_guests_find(perms, decide.txn, space->number, MSY_GUESTS_DEPENDENT, device);
+            next = msy_guests_next(perms, MSY_GUESTS_DEPENDENT, invited);
         }
         if (status == MESHSYNC_OK && next != NULL) {
             memcpy(invited, next, 32);

@@ -191,18 +191,18 @@ static meshsync_status invites_used(meshsync_space *space, struct msy_store_txn 
                                     meshsync_invite *invite, uint64_t *last_ms)
 {
     meshsync_node *node = space->node;
-    struct msy_perms *judge = NULL;
+    struct msy_perms *perms = NULL;
     struct msy_perms *made = NULL;
-    meshsync_status status = msy_spaces_borrow_perms(node, txn, space->number, &judge);
-    invite->open = judge == NULL || msy_guests_authorized(judge, invite->id);
-    if (status == MESHSYNC_OK && judge == NULL) { /* Version 1 has no cached permissions. */
+    meshsync_status status = msy_spaces_borrow_perms(node, txn, space->number, &perms);
+    invite->open = perms == NULL || msy_guests_authorized(perms, invite->id);
+    if (status == MESHSYNC_OK && perms == NULL) { /* Version 1 has no cached permissions. */
         status = msy_perms_new(&node->alloc, txn, space->number, NULL, NULL, &made);
-        judge = made;
+        perms = made;
     }
     *last_ms = 0;
     if (status == MESHSYNC_OK) {
-        invite->used = invite->uses == 0 ? msy_guests_count(judge, invite->id, last_ms)
-                                         : msy_perms_used(judge, invite->id);
+        invite->used = invite->uses == 0 ? msy_guests_count(perms, invite->id, last_ms)
+                                         : msy_perms_used(perms, invite->id);
     }
     msy_spaces_return_perms(node);
     msy_perms_free(made);
@@ -275,19 +275,19 @@ meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
 const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_space *space,
                                    const uint8_t ticket[32])
 {
-    struct msy_perms *judge = NULL;
+    struct msy_perms *perms = NULL;
     struct msy_query_invite invite;
     int32_t reason = MESHSYNC_REFUSAL_PENDING;
-    if (msy_spaces_borrow_perms(space->node, txn, space->number, &judge) != MESHSYNC_OK ||
-        judge == NULL || msy_query_invite(txn, space->number, ticket, &invite) != MESHSYNC_OK) {
+    if (msy_spaces_borrow_perms(space->node, txn, space->number, &perms) != MESHSYNC_OK ||
+        perms == NULL || msy_query_invite(txn, space->number, ticket, &invite) != MESHSYNC_OK) {
         reason = MESHSYNC_REFUSAL_TICKET_UNKNOWN;
     } else if (invite.withdrawn) {
         reason = MESHSYNC_REFUSAL_TICKET_WITHDRAWN;
-    } else if (!msy_guests_authorized(judge, ticket)) {
+    } else if (!msy_guests_authorized(perms, ticket)) {
         reason = MESHSYNC_REFUSAL_INVITER;
     } else if (invite.expires_ms != 0 && invites_now_ms(space->node) > invite.expires_ms) {
         reason = MESHSYNC_REFUSAL_TICKET_EXPIRED;
-    } else if (msy_perms_used(judge, ticket) >= invite.uses) {
+    } else if (msy_perms_used(perms, ticket) >= invite.uses) {
         reason = MESHSYNC_REFUSAL_TICKET_USED_UP;
     }
     msy_spaces_return_perms(space->node);

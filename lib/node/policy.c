@@ -87,17 +87,17 @@ static meshsync_status policy_write(meshsync_space *space, meshsync_bytes name,
 static bool policy_refused(meshsync_space *space, struct msy_store_txn *txn)
 {
     struct msy_space_row_descriptor row;
-    struct msy_perms *judge = NULL;
+    struct msy_perms *perms = NULL;
     const bool version2 =
         msy_access_row(txn, space->number, &row) == MESHSYNC_OK && row.version == 2 && !row.joining;
     msy_wipe(&row, sizeof row); /* The row may hold the secret of an invitation. */
     if (!version2 ||
-        msy_spaces_copy_perms(space->node, txn, space->number, &judge) != MESHSYNC_OK) {
+        msy_spaces_copy_perms(space->node, txn, space->number, &perms) != MESHSYNC_OK) {
         return false;
     }
-    const struct msy_rules_answer now = msy_perms_now(judge, space->node->id);
-    const bool trusted = msy_perms_lenient(judge) && now.actions == MSY_ACTIONS_ALL;
-    msy_perms_free(judge);
+    const struct msy_rules_answer now = msy_perms_now(perms, space->node->id);
+    const bool trusted = msy_perms_lenient(perms) && now.actions == MSY_ACTIONS_ALL;
+    msy_perms_free(perms);
     return now.member && now.level >= MSY_RULES_LEVELS && !trusted;
 }
 

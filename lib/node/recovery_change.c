@@ -31,23 +31,23 @@ static meshsync_status recovery_epoch(const struct msy_recovery_change *foreign,
                                       struct msy_change_header *header)
 {
     meshsync_node *node = foreign->space->node;
-    struct msy_query ruling;
+    struct msy_query query;
     struct msy_epoch epoch;
     msy_sign_public(header->device, foreign->seed);
     node->entropy.fill(node->entropy.user, header->tag, sizeof header->tag);
     header->seq = 1;
     header->ordinal = 1;
-    msy_query_init(&ruling, &node->alloc);
+    msy_query_init(&query, &node->alloc);
     meshsync_status status =
-        msy_query_cutoff(&ruling, foreign->txn, foreign->space->number, NULL, header->device);
-    if (status == MESHSYNC_OK && ruling.from_count > 0) {
+        msy_query_cutoff(&query, foreign->txn, foreign->space->number, NULL, header->device);
+    if (status == MESHSYNC_OK && query.from_count > 0) {
         header->has_predecessor = true;
-        header->predecessor = ruling.from[0];
+        header->predecessor = query.from[0];
         status = msy_history_epoch(foreign->txn, foreign->space->number, &header->predecessor.actor,
                                    &epoch);
         header->ordinal = status == MESHSYNC_OK ? epoch.ordinal + 1 : 1;
     }
-    msy_query_fini(&ruling);
+    msy_query_fini(&query);
     return status;
 }
 

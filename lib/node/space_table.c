@@ -48,23 +48,23 @@ meshsync_status msy_spaces_may(meshsync_node *node, struct msy_store_txn *txn, u
 }
 
 meshsync_status msy_spaces_copy_perms(meshsync_node *node, struct msy_store_txn *txn,
-                                      uint32_t number, struct msy_perms **judge)
+                                      uint32_t number, struct msy_perms **perms)
 {
     struct msy_spaces *spaces = &node->spaces;
     (void)pthread_mutex_lock(&spaces->perms_lock);
     spaces->perms_cache.alloc = &node->alloc;
-    meshsync_status status = msy_perms_cache_copy(&spaces->perms_cache, txn, number, judge);
+    meshsync_status status = msy_perms_cache_copy(&spaces->perms_cache, txn, number, perms);
     (void)pthread_mutex_unlock(&spaces->perms_lock);
     return status;
 }
 
 meshsync_status msy_spaces_borrow_perms(meshsync_node *node, struct msy_store_txn *txn,
-                                        uint32_t number, struct msy_perms **judge)
+                                        uint32_t number, struct msy_perms **perms)
 {
     struct msy_spaces *spaces = &node->spaces;
     (void)pthread_mutex_lock(&spaces->perms_lock);
     spaces->perms_cache.alloc = &node->alloc;
-    return msy_perms_cache_get(&spaces->perms_cache, txn, number, judge);
+    return msy_perms_cache_get(&spaces->perms_cache, txn, number, perms);
 }
 
 void msy_spaces_return_perms(meshsync_node *node)

@@ -56,12 +56,12 @@ meshsync_status msy_spaces_may(meshsync_node *node, struct msy_store_txn *txn, u
                                const uint8_t device[32], struct msy_access *access);
 /* Like msy_perms_new(), but copies the cached permissions. The caller frees the copy. */
 meshsync_status msy_spaces_copy_perms(meshsync_node *node, struct msy_store_txn *txn,
-                                      uint32_t number, struct msy_perms **judge);
-/* Locks the cache and borrows its permission snapshot. *judge is NULL for a version 1 space. Call
+                                      uint32_t number, struct msy_perms **perms);
+/* Locks the cache and borrows its permission snapshot. *perms is NULL for a version 1 space. Call
  * msy_spaces_return_perms() afterwards, even on failure, and do not call other functions that use
  * the cache in between. */
 meshsync_status msy_spaces_borrow_perms(meshsync_node *node, struct msy_store_txn *txn,
-                                        uint32_t number, struct msy_perms **judge);
+                                        uint32_t number, struct msy_perms **perms);
 void msy_spaces_return_perms(meshsync_node *node);
 /* Called when a peer has nothing more to send. Marks the initial sync of a joined space as
  * complete. */

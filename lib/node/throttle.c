@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Chooses the length of each step of a long-running operation, and of the pause after it. steps.h
- * describes the policy. */
+/* Chooses the length of each step of a long-running operation, and of the pause after it.
+ * throttle.h describes the policy. */
 #include "node/throttle.h"
 
 #include <time.h>

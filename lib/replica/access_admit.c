@@ -26,22 +26,22 @@ enum {
  * identifies the owner. */
 static meshsync_status admit_owner(struct msy_replica *replica, uint32_t space, uint8_t device[32])
 {
-    struct msy_query ruling;
+    struct msy_query query;
     struct msy_query_invite invite;
     meshsync_status status = MESHSYNC_OK;
-    msy_query_init(&ruling, replica->alloc);
+    msy_query_init(&query, replica->alloc);
     for (uint32_t i = 0; i < ADMIT_LINKS_MAX && status == MESHSYNC_OK; i++) {
-        status = msy_query_read(&ruling, replica->txn, space, device);
-        if (status != MESHSYNC_OK || !ruling.own || !ruling.has_invite) {
+        status = msy_query_read(&query, replica->txn, space, device);
+        if (status != MESHSYNC_OK || !query.own || !query.has_invite) {
             break;
         }
-        status = msy_query_invite(replica->txn, space, ruling.invite, &invite);
+        status = msy_query_invite(replica->txn, space, query.invite, &invite);
         if (status != MESHSYNC_OK || !invite.own) {
             break;
         }
         memcpy(device, invite.author, sizeof invite.author);
     }
-    msy_query_fini(&ruling);
+    msy_query_fini(&query);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
@@ -85,9 +85,9 @@ static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_sp
         status = msy_authz_now(replica, space, self, &own);
     }
     if (status == MESHSYNC_OK) {
-        const struct msy_perms *judge = msy_track_latest_perms(space);
-        open = msy_guests_authorized(judge, guest->key) &&
-               msy_perms_used(judge, guest->key) < invite->uses;
+        const struct msy_perms *perms = msy_track_latest_perms(space);
+        open = msy_guests_authorized(perms, guest->key) &&
+               msy_perms_used(perms, guest->key) < invite->uses;
     }
     if (status == MESHSYNC_OK && invite->own) {
         status = admit_same_owner(replica, space->number, self, invite->author, &same);
@@ -103,18 +103,18 @@ static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_sp
 static meshsync_status admit_check(struct msy_replica *replica, struct msy_space_state *space,
                                    const uint8_t device[32], struct admit_guest *guest)
 {
-    struct msy_query ruling;
+    struct msy_query query;
     struct msy_access access;
     *guest = (struct admit_guest){.device = device};
     meshsync_status status = msy_authz_now(replica, space, device, &access);
     if (status != MESHSYNC_OK || access.member || access.why == MSY_ACCESS_REMOVED) {
         return status;
     }
-    msy_query_init(&ruling, replica->alloc);
-    status = msy_query_read(&ruling, replica->txn, space->number, device);
-    const bool waits = status == MESHSYNC_OK && ruling.decisions_count == 0 && ruling.has_invite;
-    memcpy(guest->key, ruling.invite, sizeof guest->key);
-    msy_query_fini(&ruling);
+    msy_query_init(&query, replica->alloc);
+    status = msy_query_read(&query, replica->txn, space->number, device);
+    const bool waits = status == MESHSYNC_OK && query.decisions_count == 0 && query.has_invite;
+    memcpy(guest->key, query.invite, sizeof guest->key);
+    msy_query_fini(&query);
     if (!waits) {
         return status;
     }
@@ -202,21 +202,21 @@ static meshsync_status admit_revoke(struct msy_replica *replica, struct msy_spac
                                     const uint8_t device[32], struct msy_request *request)
 {
     const struct msy_decision out = {.revokes = true, .level = MSY_RULES_LEVEL_OTHERS};
-    struct msy_query ruling;
-    msy_query_init(&ruling, replica->alloc);
-    meshsync_status status = msy_query_read(&ruling, replica->txn, space->number, device);
+    struct msy_query query;
+    msy_query_init(&query, replica->alloc);
+    meshsync_status status = msy_query_read(&query, replica->txn, space->number, device);
     /* All changes of a guest that arrived in this batch are excluded. A guest that this node
      * already treated as a member keeps its changes, because this node may have acknowledged them
      * in a checkpoint. */
     if (status == MESHSYNC_OK && (space->perms == NULL || space->perms_unsure ||
                                   msy_perms_now(space->perms, device).member)) {
-        status = msy_query_cutoff(&ruling, replica->txn, space->number,
+        status = msy_query_cutoff(&query, replica->txn, space->number,
                                   msy_track_latest_perms(space), device);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_query_put(&ruling, device, out, request);
+        status = msy_query_put(&query, device, out, request);
     }
-    msy_query_fini(&ruling);
+    msy_query_fini(&query);
     return status == MESHSYNC_OK
                ? msy_authz_alarm_guest(replica, space, device,
                                        "through a withdrawn ticket and was revoked: grant it a "
@@ -237,11 +237,11 @@ static meshsync_status admit_revoke_late(struct msy_replica *replica, struct msy
     if (status != MESHSYNC_OK || !own.member || own.level >= MSY_RULES_LEVELS) {
         return status;
     }
-    struct msy_perms *judge = msy_track_latest_perms(space);
+    struct msy_perms *perms = msy_track_latest_perms(space);
     msy_request_init(&request, replica->alloc);
-    status = msy_guests_find(judge, replica->txn, space->number, MSY_GUESTS_LATE_OWN, self);
+    status = msy_guests_find(perms, replica->txn, space->number, MSY_GUESTS_LATE_OWN, self);
     while (status == MESHSYNC_OK && request.intents_count < ADMIT_REVOKED_MAX &&
-           (device = msy_guests_next(judge, MSY_GUESTS_LATE_OWN, device)) != NULL) {
+           (device = msy_guests_next(perms, MSY_GUESTS_LATE_OWN, device)) != NULL) {
         status = admit_revoke(replica, space, device, &request);
     }
     if (status == MESHSYNC_OK && request.intents_count > 0) {

@@ -133,8 +133,8 @@ static meshsync_status check_record(const struct msy_commit *at, const struct ms
         return check_not_member(at, error);
     }
     if (needs == MSY_POWER_POLICY && own.member) {
-        const struct msy_perms *judge = msy_track_latest_perms(at->space);
-        const bool lenient = judge != NULL && msy_perms_lenient(judge);
+        const struct msy_perms *perms = msy_track_latest_perms(at->space);
+        const bool lenient = perms != NULL && msy_perms_lenient(perms);
         return msy_fail(error, MESHSYNC_E_REFUSED, "only an administrator of \"%s\"%s may %s",
                         at->space->row.name, lenient ? ", or a member with all rights," : "",
                         msy_control_is(intent->path, "erased")

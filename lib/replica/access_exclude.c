@@ -464,8 +464,8 @@ static meshsync_status exclude_all(struct exclude *at, const struct msy_exclusio
     at->rewind.counted = at->rebuild_only ? exclude_counted_none : exclude_counted;
     at->rewind.user = at;
     /* While the space had version 1, a kill reference that arrived before its dot was dropped. */
-    const struct msy_perms *judge = msy_track_latest_perms(at->space);
-    at->rewind.early_dropped = judge != NULL && msy_perms_upgraded(judge);
+    const struct msy_perms *perms = msy_track_latest_perms(at->space);
+    at->rewind.early_dropped = perms != NULL && msy_perms_upgraded(perms);
     meshsync_status status = at->rebuild_only ? MESHSYNC_OK : exclude_invalidate(at, marks);
     if (status == MESHSYNC_OK) { /* The rebuild starts from the stored leaves, so flush them. */
         status = msy_writeset_flush_leaves(&replica->set);

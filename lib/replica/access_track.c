@@ -13,10 +13,10 @@ static bool track_affects_permissions(meshsync_bytes path)
            msy_control_is(path, "invite") || msy_control_is(path, "member");
 }
 
-uint32_t msy_powers_granted(const struct msy_perms *judge, struct msy_rules_answer answer)
+uint32_t msy_powers_granted(const struct msy_perms *perms, struct msy_rules_answer answer)
 {
     const bool keeps =
-        judge != NULL && msy_perms_lenient(judge) && answer.actions == MSY_ACTIONS_ALL;
+        perms != NULL && msy_perms_lenient(perms) && answer.actions == MSY_ACTIONS_ALL;
     const uint32_t policy = answer.level < MSY_RULES_LEVELS || keeps ? MSY_POWER_POLICY : 0;
     return answer.member ? answer.actions | policy : 0;
 }

@@ -362,14 +362,15 @@ static meshsync_status update_alarm_late(struct update_scan *scan)
 static meshsync_status update_alarm_lost(struct update_scan *scan)
 {
     struct msy_store_txn *txn = scan->replica->txn;
-    struct msy_watermark floor = {.lsn = 0};
+    struct msy_watermark watermark = {.lsn = 0};
     bool settled = true;
     bool lost = false;
-    meshsync_status status =
-        scan->marks_count > 0 ? msy_watermark_read(txn, scan->space->number, &floor) : MESHSYNC_OK;
+    meshsync_status status = scan->marks_count > 0
+                                 ? msy_watermark_read(txn, scan->space->number, &watermark)
+                                 : MESHSYNC_OK;
     for (uint32_t i = 0; i < scan->marks_count && !lost && status == MESHSYNC_OK; i++) {
         struct msy_record record;
-        if (!scan->marks[i].authorized && scan->marks[i].lsn < floor.lsn) {
+        if (!scan->marks[i].authorized && scan->marks[i].lsn < watermark.lsn) {
             status = msy_history_record_raw(txn, scan->marks[i].lsn, &record);
             lost = status == MESHSYNC_OK && (record.flags & MSY_RECORD_EXCLUDED) == 0;
         }
@@ -596,9 +597,9 @@ meshsync_status msy_authz_now(struct msy_replica *replica, struct msy_space_stat
                               const uint8_t device[32], struct msy_access *access)
 {
     meshsync_status status = update_snapshot(replica, space);
-    struct msy_perms *judge = msy_track_latest_perms(space);
+    struct msy_perms *perms = msy_track_latest_perms(space);
     if (status == MESHSYNC_OK) {
-        const struct msy_rules_answer now = msy_perms_now(judge, device);
+        const struct msy_rules_answer now = msy_perms_now(perms, device);
         *access =
             (struct msy_access){.member = now.member, .actions = now.actions, .level = now.level};
         if (now.member && now.actions == MSY_ACTIONS_ALL) {
@@ -606,7 +607,7 @@ meshsync_status msy_authz_now(struct msy_replica *replica, struct msy_space_stat
         }
     }
     return status == MESHSYNC_OK ? msy_access_may_by(replica->txn, space->number, device,
-                                                     replica->verified, judge, access)
+                                                     replica->verified, perms, access)
                                  : status;
 }
 

@@ -139,11 +139,12 @@ static meshsync_status compact_passed(const struct compact_step *at,
     for (uint32_t i = 0;
          at->divided && i < target->collections_count && *passed && status == MESHSYNC_OK; i++) {
         const uint32_t collection = msy_liveness_collection(target, i);
-        struct msy_watermark floor = {.lsn = 0};
+        struct msy_watermark watermark = {.lsn = 0};
         status = compact_owns(at, collection, passed);
         if (status == MESHSYNC_OK && !*passed) {
-            status = msy_watermarks_read(at->replica->txn, at->space->number, collection, &floor);
-            *passed = target->lsn < floor.lsn;
+            status =
+                msy_watermarks_read(at->replica->txn, at->space->number, collection, &watermark);
+            *passed = target->lsn < watermark.lsn;
         }
     }
     return status;

@@ -60,14 +60,14 @@ static meshsync_status checkpoint_request(struct msy_replica *replica,
                                           uint64_t end)
 {
     const struct msy_checkpoints in = checkpoint_context(replica, space);
-    struct msy_watermark floor = {.lsn = 0};
+    struct msy_watermark watermark = {.lsn = 0};
     uint64_t last = 0;
     uint64_t asked = 0;
-    meshsync_status status = msy_watermark_read(replica->txn, space->number, &floor);
+    meshsync_status status = msy_watermark_read(replica->txn, space->number, &watermark);
     if (status == MESHSYNC_OK) {
         status = msy_checkpoint_last(&in, &last, &asked);
     }
-    uint64_t waits = asked > floor.lsn ? asked : floor.lsn;
+    uint64_t waits = asked > watermark.lsn ? asked : watermark.lsn;
     if (status == MESHSYNC_OK) {
         status = msy_checkpoint_weigh(&in, end, 1, &waits);
     }
@@ -84,11 +84,11 @@ static meshsync_status checkpoint_request(struct msy_replica *replica,
 }
 
 /* Returns true if no other node would read a checkpoint. The recovery key is not a node. */
-static bool checkpoint_alone(const struct msy_perms *judge, const uint8_t self[32])
+static bool checkpoint_alone(const struct msy_perms *perms, const uint8_t self[32])
 {
     const uint8_t *device = NULL;
-    for (uint32_t i = 0; (device = msy_perms_device(judge, i)) != NULL; i++) {
-        if (msy_perms_now(judge, device).level > 0 && memcmp(device, self, 32) != 0) {
+    for (uint32_t i = 0; (device = msy_perms_device(perms, i)) != NULL; i++) {
+        if (msy_perms_now(perms, device).level > 0 && memcmp(device, self, 32) != 0) {
             return false;
         }
     }

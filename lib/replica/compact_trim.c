@@ -105,7 +105,7 @@ static meshsync_status trim_prepare(struct trim_job *job)
 {
     struct msy_replica *replica = job->replica;
     struct msy_cursor cursor;
-    struct msy_watermark floor;
+    struct msy_watermark watermark;
     uint32_t dead = 0;
     meshsync_status status = msy_apply_reserve(replica, replica->change.ops_count);
     msy_cursor_init(&cursor, job->record.trailer);
@@ -115,7 +115,7 @@ static meshsync_status trim_prepare(struct trim_job *job)
         replica->previous[i] = job->forms[i] == MSY_OP_DROPPED ? 0 : before;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_watermark_read(replica->txn, job->space, &floor);
+        status = msy_watermark_read(replica->txn, job->space, &watermark);
     }
     if (status == MESHSYNC_OK) {
         status = msy_history_dead_count(replica->txn, job->space, job->trim->lsn, &dead);

@@ -368,16 +368,16 @@ static meshsync_status erasure_scan(struct msy_erasure *job, uint64_t past)
 /* Does one slice of work. Returns E_END once all values are redacted. */
 static meshsync_status erasure_advance(struct msy_erasure *job)
 {
-    struct msy_watermark floor;
-    meshsync_status status = msy_watermark_read(job->replica->txn, job->number, &floor);
+    struct msy_watermark watermark;
+    meshsync_status status = msy_watermark_read(job->replica->txn, job->number, &watermark);
     while (status == MESHSYNC_OK && job->work < ERASURE_SLICE_WORK) {
         if (job->found != 0) {
             status = erasure_visit(job, job->found);
             job->found = status == MESHSYNC_OK ? 0 : job->found;
         } else if (job->traced < job->keys_count) {
-            status = erasure_trace(job, floor.past);
+            status = erasure_trace(job, watermark.past);
         } else {
-            status = erasure_scan(job, floor.past);
+            status = erasure_scan(job, watermark.past);
         }
     }
     return status;

@@ -74,7 +74,7 @@ static meshsync_status guard_insert(struct msy_replica *replica, uint32_t at,
                         replica->guards_count + 1, sizeof *replica->guards)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    msy_array_open(replica->guards, replica->guards_count, at, sizeof *replica->guards);
+    msy_array_open_gap(replica->guards, replica->guards_count, at, sizeof *replica->guards);
     replica->guards_count += 1;
     struct msy_guard *guard = &replica->guards[at];
     memset(guard, 0, sizeof *guard);

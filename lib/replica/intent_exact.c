@@ -14,11 +14,11 @@ meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *
 {
     const meshsync_bytes path = intent->path;
     struct msy_exact exact;
-    struct msy_watermark floor;
+    struct msy_watermark watermark;
     if (!msy_exact_read(intent->context, &exact)) {
         return MESHSYNC_E_INTERNAL; /* The library built this request. */
     }
-    meshsync_status status = msy_watermark_read(at->replica->txn, at->space->number, &floor);
+    meshsync_status status = msy_watermark_read(at->replica->txn, at->space->number, &watermark);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -32,7 +32,7 @@ meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *
         }
         /* Compaction may have discarded both the change that emptied the path and its leaf. */
         if (leaf->leaf.last_lsn > exact.read_lsn ||
-            (leaf->leaf.last_lsn == 0 && floor.lsn > exact.read_lsn + 1)) {
+            (leaf->leaf.last_lsn == 0 && watermark.lsn > exact.read_lsn + 1)) {
             return msy_fail(error, MESHSYNC_E_CONFLICT, "the path was written concurrently");
         }
     }

@@ -10,10 +10,11 @@ meshsync_status msy_refusal_now(struct msy_replica *replica, const struct msy_sp
 {
     const struct msy_join_claim self = {.device = msy_identity_public(replica->identity),
                                         .at_ms = replica->now_ms};
-    struct msy_perms_cache judges;
-    msy_perms_cache_init(&judges, replica->alloc, replica->verified);
-    meshsync_status status = msy_refusal_own(&judges, replica->txn, space->number, &self, refusal);
-    msy_perms_cache_fini(&judges);
+    struct msy_perms_cache perms_cache;
+    msy_perms_cache_init(&perms_cache, replica->alloc, replica->verified);
+    meshsync_status status =
+        msy_refusal_own(&perms_cache, replica->txn, space->number, &self, refusal);
+    msy_perms_cache_fini(&perms_cache);
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* No reason is known. */
 }
 
@@ -74,19 +75,21 @@ meshsync_status msy_refusal_reported(struct msy_replica *replica, struct msy_spa
 /* Finds the administrator that signed the bytes in replica->record. The change may not contain its
  * signer's key, and the first change of its epoch may be missing, so this tries every administrator
  * that outranks this device. Returns E_END if no key matches. */
-static meshsync_status refusal_signer(struct msy_replica *replica, struct msy_perms_cache *judges,
+static meshsync_status refusal_signer(struct msy_replica *replica,
+                                      struct msy_perms_cache *perms_cache,
                                       const struct msy_space_state *space, const uint8_t *signature,
                                       struct msy_refusal_note *note)
 {
     struct msy_access own;
     struct msy_access other;
-    meshsync_status status = msy_perms_cache_may(judges, replica->txn, space->number,
+    meshsync_status status = msy_perms_cache_may(perms_cache, replica->txn, space->number,
                                                  msy_identity_public(replica->identity), &own);
     note->basis = msy_refusal_basis(&space->row, &own);
     while (status == MESHSYNC_OK) {
         status = msy_access_next(replica->txn, space->number, note->device);
         if (status == MESHSYNC_OK) {
-            status = msy_perms_cache_may(judges, replica->txn, space->number, note->device, &other);
+            status =
+                msy_perms_cache_may(perms_cache, replica->txn, space->number, note->device, &other);
         }
         if (status == MESHSYNC_OK && msy_refusal_outranks(&other, &own) &&
             msy_verify_cached(replica->verified, signature, msy_buf_bytes(&replica->record),
@@ -102,11 +105,11 @@ meshsync_status msy_refusal_signed(struct msy_replica *replica, struct msy_space
 {
     struct msy_change_header *header = &replica->header;
     struct msy_refusal_note note = {.reason = MESHSYNC_REFUSAL_REMOVED};
-    struct msy_perms_cache judges;
+    struct msy_perms_cache perms_cache;
     meshsync_bytes header_bytes;
     meshsync_bytes body;
     const uint8_t *signature = NULL;
-    msy_perms_cache_init(&judges, replica->alloc, replica->verified);
+    msy_perms_cache_init(&perms_cache, replica->alloc, replica->verified);
     msy_buf_reset(&replica->record);
     meshsync_status status =
         msy_change_parse_header(change, header, &header_bytes, &signature, &body);
@@ -117,9 +120,9 @@ meshsync_status msy_refusal_signed(struct msy_replica *replica, struct msy_space
         status = msy_change_signed_bytes(header_bytes, &replica->record);
     }
     if (status == MESHSYNC_OK) {
-        status = refusal_signer(replica, &judges, space, signature, &note);
+        status = refusal_signer(replica, &perms_cache, space, signature, &note);
     }
-    msy_perms_cache_fini(&judges);
+    msy_perms_cache_fini(&perms_cache);
     if (status == MESHSYNC_OK) {
         status = refusal_store(replica, space, &note);
     }

@@ -221,7 +221,7 @@ static meshsync_status repair_flags(struct msy_replica *replica, uint32_t space,
     uint8_t key[8];
     uint8_t device[32];
     meshsync_bytes value;
-    struct msy_watermark floor = {.lsn = 0};
+    struct msy_watermark watermark = {.lsn = 0};
     uint32_t dead = 0;
     meshsync_status status =
         msy_store_get(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn), &value);
@@ -230,11 +230,11 @@ static meshsync_status repair_flags(struct msy_replica *replica, uint32_t space,
                              : 0;
     *flags = own;
     if (status == MESHSYNC_OK) {
-        status = msy_watermark_read(replica->txn, space, &floor);
+        status = msy_watermark_read(replica->txn, space, &watermark);
     }
     if (status == MESHSYNC_OK) {
         status = msy_history_dead_count(replica->txn, space, lsn, &dead);
-        *flags |= lsn < floor.lsn || dead > 0 ? MSY_RECORD_RETAINED : 0;
+        *flags |= lsn < watermark.lsn || dead > 0 ? MSY_RECORD_RETAINED : 0;
     }
     if (status != MESHSYNC_OK || own == 0) {
         return status;
@@ -271,18 +271,18 @@ static meshsync_status repair_adjust(struct msy_replica *replica, struct msy_spa
                                      uint64_t lsn)
 {
     const enum msy_change_form form = replica->change.form;
-    struct msy_watermark floor = {.lsn = 0};
+    struct msy_watermark watermark = {.lsn = 0};
     bool dead = true;
     if (form == MSY_FORM_FULL && !msy_store_has_compacted(replica->txn)) {
         return MESHSYNC_OK;
     }
     msy_compaction_drop(replica);
     meshsync_status status =
-        msy_watermarks_read(replica->txn, space->number, MSY_WATERMARKS_LOWEST, &floor);
+        msy_watermarks_read(replica->txn, space->number, MSY_WATERMARKS_LOWEST, &watermark);
     if (status == MESHSYNC_OK) {
         status = repair_all_dead(replica, space->number, lsn, &dead);
     }
-    const bool unreconciled = form == MSY_FORM_PARTIAL && (!dead || lsn >= floor.lsn);
+    const bool unreconciled = form == MSY_FORM_PARTIAL && (!dead || lsn >= watermark.lsn);
     if (status == MESHSYNC_OK && form != MSY_FORM_FULL) {
         status = msy_trim_received(replica, space->number, lsn, unreconciled);
     }

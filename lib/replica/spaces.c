@@ -250,16 +250,16 @@ static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_sp
                                       const struct msy_ticket *ticket, int32_t *reason)
 {
     meshsync_refusal refusal = {.size = sizeof refusal};
-    struct msy_query ruling;
+    struct msy_query query;
     uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
     msy_sign_public(invite, ticket->invite_seed);
-    msy_query_init(&ruling, replica->alloc);
-    meshsync_status status = msy_query_read(&ruling, replica->txn, space->number,
-                                            msy_identity_public(replica->identity));
-    if (status == MESHSYNC_OK && memcmp(ruling.invite, invite, sizeof invite) != 0) {
+    msy_query_init(&query, replica->alloc);
+    meshsync_status status =
+        msy_query_read(&query, replica->txn, space->number, msy_identity_public(replica->identity));
+    if (status == MESHSYNC_OK && memcmp(query.invite, invite, sizeof invite) != 0) {
         status = msy_refusal_now(replica, space, &refusal);
     }
-    msy_query_fini(&ruling);
+    msy_query_fini(&query);
     *reason = refusal.reason;
     return status;
 }

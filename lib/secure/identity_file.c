@@ -88,7 +88,7 @@ static int key_sync_folder(const char *folder)
     if (fd < 0) {
         return errno;
     }
-    msy_owner_follow(fd, "identity.key");
+    msy_owner_match_folder(fd, "identity.key");
     int failure = fsync(fd) == 0 ? 0 : errno;
     (void)close(fd);
     return failure;

@@ -12,11 +12,11 @@ void msy_sim_app_finish(struct msy_sim_node *node)
     }
 }
 
-void msy_sim_app_answer(struct msy_sim_node *node, struct msy_sim_work *work,
-                        const struct msy_replica_effect *effect)
+void msy_sim_app_complete(struct msy_sim_node *node, struct msy_sim_work *work,
+                          const struct msy_replica_effect *effect)
 {
-    struct msy_work *request = work->asked;
-    work->asked = NULL;
+    struct msy_work *request = work->app_work;
+    work->app_work = NULL;
     node->app_calls += 1; /* The result may run a callback that crashes the node. */
     msy_work_done(request, effect);
     request->release(request);
@@ -30,7 +30,7 @@ void msy_sim_app_end(struct msy_sim_node *node)
     msy_sim_app_finish(node);
 }
 
-void msy_sim_app_machine(struct msy_sim_node *node)
+void msy_sim_app_attach_mesh(struct msy_sim_node *node)
 {
     msy_sim_app_finish(node);
     if (node->app != NULL) {
@@ -38,7 +38,7 @@ void msy_sim_app_machine(struct msy_sim_node *node)
     }
 }
 
-void msy_sim_app_show(struct msy_sim_node *node)
+void msy_sim_app_committed(struct msy_sim_node *node)
 {
     if (node->app != NULL) {
         (void)msy_node_publish(node->app, &node->replica_effects);

@@ -58,7 +58,7 @@ static meshsync_status app_put(void *user, struct msy_work *asked)
         msy_sim_work_free(node, work);
         return status;
     }
-    work->asked = asked;
+    work->app_work = asked;
     msy_sim_work_push(node, work);
     return MESHSYNC_OK;
 }
@@ -76,7 +76,7 @@ static void app_call(void *user, struct msy_work *asked)
     while (!atomic_load(&answer->done)) {
         msy_sim_writer_run(node); /* Earlier work items run first. */
     }
-    if (node->up && node->work_first == NULL && node->landing_count == 0) {
+    if (node->up && node->work_first == NULL && node->syncing_count == 0) {
         node->writer_token += 1; /* Invalidate the writer's queued event, which has no work left. */
     }
     node->app_calls -= 1; /* Do not free the node here, because the caller is still using it. */
@@ -95,8 +95,8 @@ static void app_cancel(struct msy_sim_node *node, struct msy_sim_work *work)
 {
     const struct msy_replica_effect cancelled = {.type = MSY_REPLICA_DONE,
                                                  .status = MESHSYNC_E_CANCELLED};
-    if (work->asked != NULL) {
-        msy_sim_app_answer(node, work, &cancelled);
+    if (work->app_work != NULL) {
+        msy_sim_app_complete(node, work, &cancelled);
     }
 }
 
@@ -104,8 +104,8 @@ static void app_closing(void *user)
 {
     struct msy_sim_node *node = user;
     node->app_ended = false; /* The node is being freed. */
-    for (uint32_t i = 0; i < node->landing_count; i++) {
-        app_cancel(node, node->landing[i]);
+    for (uint32_t i = 0; i < node->syncing_count; i++) {
+        app_cancel(node, node->syncing[i]);
     }
     for (struct msy_sim_work *work = node->work_first; work != NULL; work = work->next) {
         app_cancel(node, work);
@@ -144,7 +144,7 @@ meshsync_status meshsync_sim_node(meshsync_sim *sim, uint32_t number, meshsync_n
         if (status != MESHSYNC_OK) {
             return status;
         }
-        msy_sim_app_machine(node);
+        msy_sim_app_attach_mesh(node);
     }
     *out = node->app->handle;
     return MESHSYNC_OK;

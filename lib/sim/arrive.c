@@ -21,10 +21,10 @@ static void arrive_link_down(struct meshsync_sim *sim, const struct msy_sim_end 
 void msy_sim_arrive_beacon(struct meshsync_sim *sim, const struct msy_sim_event *event)
 {
     struct msy_sim_node *node = sim->nodes[event->node];
-    bool heard = event->type == MSY_SIM_HEARD;
+    bool heard = event->type == MSY_SIM_BEACON_IN;
     const struct msy_sim_node *from = heard ? sim->nodes[event->side] : node;
     char host[MESHSYNC_ADDRESS_BYTES_MAX];
-    if (!node->up || node->life != event->life) {
+    if (!node->up || node->incarnation != event->incarnation) {
         return;
     }
     msy_sim_address(from->index, 0, host, sizeof host);
@@ -46,12 +46,12 @@ static void arrive_on_connect(struct meshsync_sim *sim, struct msy_sim_connectio
         !msy_sim_net_path(sim, connection, 0)->cut && !msy_sim_net_path(sim, connection, 1)->cut;
     if (!open || !node->powered) {
         here->state = MSY_SIM_END_GONE;
-        msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 0, MSY_SIM_CONNECT_MS_MAX * 1000);
+        msy_sim_net_post(sim, connection, MSY_SIM_BROKEN, 0, MSY_SIM_CONNECT_MS_MAX * 1000);
         return;
     }
     if (!node->up) {
         here->state = MSY_SIM_END_GONE;
-        msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 0, back_us);
+        msy_sim_net_post(sim, connection, MSY_SIM_BROKEN, 0, back_us);
         return;
     }
     char address[MESHSYNC_ADDRESS_BYTES_MAX];
@@ -59,14 +59,14 @@ static void arrive_on_connect(struct meshsync_sim *sim, struct msy_sim_connectio
                     ARRIVE_PORT_FIRST + (uint32_t)(connection->id % 10000), address,
                     sizeof address);
     struct msy_mesh_event event = {.type = MSY_MESH_LINK_UP, .accepted = 1, .text = address};
-    here->life = node->life;
+    here->incarnation = node->incarnation;
     here->link = node->link_next;
     connection->flows[1].due_us = sim->now_us + back_us; /* No data may overtake the accept. */
     node->link_next += 2;
     here->state = MSY_SIM_END_UP;
     event.link = here->link;
     sim->stats.connections += 1;
-    msy_sim_net_arrange(sim, connection, MSY_SIM_ANSWER, 0, back_us);
+    msy_sim_net_post(sim, connection, MSY_SIM_ACCEPT, 0, back_us);
     msy_sim_node_mesh(node, &event);
 }
 
@@ -76,7 +76,7 @@ static void arrive_on_accept(struct meshsync_sim *sim, struct msy_sim_connection
     struct msy_mesh_event event = {
         .type = MSY_MESH_LINK_UP, .link = connection->ends[0].link, .text = address};
     if (!msy_sim_net_alive(sim, &connection->ends[0])) {
-        msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 1, 1);
+        msy_sim_net_post(sim, connection, MSY_SIM_BROKEN, 1, 1);
         return;
     }
     msy_sim_address(connection->ends[1].node, MSY_SIM_PORT, address, sizeof address);
@@ -102,8 +102,8 @@ static void arrive_refuse(struct meshsync_sim *sim, struct msy_sim_connection *c
 {
     const struct msy_sim_end *end = &connection->ends[1 - side];
     if (sim->nodes[end->node]->powered && !msy_sim_net_path(sim, connection, 1 - side)->cut) {
-        msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, side,
-                            msy_sim_net_latency(sim, msy_sim_net_path(sim, connection, 1 - side)));
+        msy_sim_net_post(sim, connection, MSY_SIM_BROKEN, side,
+                         msy_sim_net_latency(sim, msy_sim_net_path(sim, connection, 1 - side)));
     }
 }
 
@@ -119,7 +119,7 @@ static void arrive_corrupt(struct meshsync_sim *sim, struct msy_sim_path *path, 
 }
 
 static void arrive_deliver(struct meshsync_sim *sim, struct msy_sim_connection *connection,
-                           uint32_t side, const struct msy_sim_piece *piece)
+                           uint32_t side, const struct msy_sim_packet *piece)
 {
     struct msy_sim_flow *flow = &connection->flows[side];
     struct msy_sim_end *end = &connection->ends[1 - side];
@@ -150,7 +150,7 @@ static void arrive_deliver(struct meshsync_sim *sim, struct msy_sim_connection *
         msy_buf_consume(&borrowed, piece->len);
         if (flow->bytes.len > 0 &&
             msy_buf_append(&borrowed, flow->bytes.data, flow->bytes.len) != MESHSYNC_OK) {
-            msy_sim_break(sim, MESHSYNC_E_NO_MEMORY, "a connection's bytes");
+            msy_sim_fail(sim, MESHSYNC_E_NO_MEMORY, "a connection's bytes");
         }
         msy_buf_fini(&flow->bytes);
         flow->bytes = borrowed;
@@ -158,7 +158,7 @@ static void arrive_deliver(struct meshsync_sim *sim, struct msy_sim_connection *
     if (piece->last && msy_sim_net_find(sim, id) != NULL && msy_sim_net_alive(sim, end)) {
         struct msy_sim_end gone = *end;
         end->state = MSY_SIM_END_GONE;
-        msy_sim_net_settle(sim, connection);
+        msy_sim_net_reap(sim, connection);
         arrive_link_down(sim, &gone, "closed by the peer");
         return;
     }
@@ -176,7 +176,7 @@ static void arrive_on_flow(struct meshsync_sim *sim, struct msy_sim_connection *
     if (flow->count == 0 || msy_sim_net_path(sim, connection, side)->cut) {
         return; /* After a partition, msy_sim_net_resume() continues the flow. */
     }
-    struct msy_sim_piece piece = flow->pieces[flow->first];
+    struct msy_sim_packet piece = flow->packets[flow->first];
     flow->first += 1;
     flow->count -= 1;
     arrive_deliver(sim, connection, side, &piece);
@@ -192,7 +192,7 @@ static void arrive_on_broken(struct meshsync_sim *sim, struct msy_sim_connection
     struct msy_sim_end gone = connection->ends[side];
     bool alive = msy_sim_net_alive(sim, &gone);
     connection->ends[side].state = MSY_SIM_END_GONE;
-    msy_sim_net_settle(sim, connection);
+    msy_sim_net_reap(sim, connection);
     if (alive) {
         arrive_link_down(sim, &gone, "connection lost");
     }
@@ -206,15 +206,15 @@ void msy_sim_arrive(struct meshsync_sim *sim, const struct msy_sim_event *event)
     }
     switch (event->type) {
     case MSY_SIM_CONNECT: arrive_on_connect(sim, connection); return;
-    case MSY_SIM_ANSWER: arrive_on_accept(sim, connection); return;
+    case MSY_SIM_ACCEPT: arrive_on_accept(sim, connection); return;
     case MSY_SIM_FLOW: arrive_on_flow(sim, connection, event->side); return;
     case MSY_SIM_BROKEN: arrive_on_broken(sim, connection, event->side); return;
     case MSY_SIM_TIMER:
     case MSY_SIM_SECOND:
-    case MSY_SIM_ANEW:
-    case MSY_SIM_BACK:
+    case MSY_SIM_OOM_STOP:
+    case MSY_SIM_OOM_RESTART:
     case MSY_SIM_BEACON:
-    case MSY_SIM_HEARD:
+    case MSY_SIM_BEACON_IN:
     case MSY_SIM_WRITER: return; /* These are not connection events. */
     }
 }

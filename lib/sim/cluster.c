@@ -130,19 +130,20 @@ void meshsync_sim_free(meshsync_sim *sim)
 
 static void sim_second(struct msy_sim_node *node)
 {
-    struct msy_sim_event next = {.type = MSY_SIM_SECOND, .node = node->index, .life = node->life};
+    struct msy_sim_event next = {
+        .type = MSY_SIM_SECOND, .node = node->index, .incarnation = node->incarnation};
     struct msy_sim_work *work = msy_sim_work_new(node);
     if (work != NULL) {
         work->event.type = MSY_REPLICA_TICK;
         msy_sim_work_push(node, work);
     }
-    msy_sim_at(node->sim, &next, 1000000);
+    msy_sim_schedule(node->sim, &next, 1000000);
 }
 
 static void sim_dispatch(struct meshsync_sim *sim, const struct msy_sim_event *event)
 {
     struct msy_sim_node *node = sim->nodes[event->node];
-    bool alive = node->up && node->life == event->life;
+    bool alive = node->up && node->incarnation == event->incarnation;
     switch (event->type) {
     case MSY_SIM_TIMER:
         if (alive) {
@@ -159,20 +160,20 @@ static void sim_dispatch(struct meshsync_sim *sim, const struct msy_sim_event *e
             msy_sim_writer_run(node);
         }
         return;
-    case MSY_SIM_ANEW:
+    case MSY_SIM_OOM_STOP:
         if (alive) {
-            msy_sim_node_anew(node);
+            msy_sim_node_oom_stop(node);
         }
         return;
-    case MSY_SIM_BACK:
-        if (!node->up && node->life == event->life) {
-            msy_sim_node_back(node);
+    case MSY_SIM_OOM_RESTART:
+        if (!node->up && node->incarnation == event->incarnation) {
+            msy_sim_node_oom_restart(node);
         }
         return;
     case MSY_SIM_BEACON:
-    case MSY_SIM_HEARD: msy_sim_arrive_beacon(sim, event); return;
+    case MSY_SIM_BEACON_IN: msy_sim_arrive_beacon(sim, event); return;
     case MSY_SIM_CONNECT:
-    case MSY_SIM_ANSWER:
+    case MSY_SIM_ACCEPT:
     case MSY_SIM_FLOW:
     case MSY_SIM_BROKEN: msy_sim_arrive(sim, event); return;
     }
@@ -209,7 +210,7 @@ meshsync_status meshsync_sim_run_for(meshsync_sim *sim, uint64_t ms)
             return status;
         }
     }
-    msy_sim_break(sim, MESHSYNC_E_LIMIT, "too many events in one run");
+    msy_sim_fail(sim, MESHSYNC_E_LIMIT, "too many events in one run");
     return MESHSYNC_E_INTERNAL;
 }
 
@@ -280,7 +281,7 @@ meshsync_status meshsync_sim_lan(meshsync_sim *sim, uint32_t node)
     if (found == NULL) {
         return MESHSYNC_E_INVALID;
     }
-    msy_sim_node_look(found);
+    msy_sim_node_enable_lan(found);
     return MESHSYNC_OK;
 }
 

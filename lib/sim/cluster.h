@@ -18,7 +18,7 @@
 enum {
     MSY_SIM_DIALS_MAX = 64,             /* Maximum addresses that one node dials. */
     MSY_SIM_BATCH_MAX = 32,             /* Maximum events in one commit. */
-    MSY_SIM_PIECE_BYTES_MAX = 16384,    /* Maximum size of one packet. */
+    MSY_SIM_PACKET_BYTES_MAX = 16384,   /* Maximum size of one packet. */
     MSY_SIM_WORK_MAX = 100000,          /* Maximum work items waiting for one writer. */
     MSY_SIM_CONNECTIONS_MIN = 8192,     /* Minimum number of connection slots. */
     MSY_SIM_CONNECTIONS_NODE = 32,      /* Connection slots per node, if that gives more. */
@@ -38,9 +38,10 @@ struct msy_sim_work {
     struct msy_ticket *ticket; /* Borrowed. */
     meshsync_sim_commit_fn callback;
     void *user;
-    uint64_t submit;        /* For CHANGES, the mesh state machine's submission id. */
-    struct msy_work *asked; /* The application's work item, owned. NULL if there is none or it has
-                               completed. */
+    uint64_t submit; /* For CHANGES, the mesh state machine's submission id. */
+    struct msy_work
+        *app_work; /* The application's work item, owned. NULL if there is none or it has
+                      completed. */
 };
 
 /* Callbacks through which a test observes the nodes. Each may be NULL. */
@@ -54,10 +55,10 @@ struct msy_sim_hooks {
 struct msy_sim_node {
     struct meshsync_sim *sim;
     uint32_t index;
-    uint32_t life;   /* Incarnation number, incremented at each start and each stop. */
-    bool up;         /* The process is running. */
-    bool powered;    /* The machine is on. It resets connections while the process is down. */
-    bool clock_held; /* Randomized tests must not change this clock. */
+    uint32_t incarnation; /* Incarnation number, incremented at each start and each stop. */
+    bool up;              /* The process is running. */
+    bool powered;         /* The machine is on. It resets connections while the process is down. */
+    bool clock_held;      /* Randomized tests must not change this clock. */
     uint8_t seed[MSY_SIGN_SEED_BYTES];
     struct msy_identity *identity; /* Owned. */
     struct msy_store *store;       /* Owned. It survives crashes. */
@@ -65,8 +66,9 @@ struct msy_sim_node {
     uint8_t backup_seed[MSY_SIGN_SEED_BYTES];
     struct msy_replica *replica;
     struct msy_mesh *mesh;
-    struct msy_perms_cache judges; /* Cache of permission snapshots for the mesh state machine. */
-    struct msy_prng prng;          /* Source of the node's entropy. */
+    struct msy_perms_cache
+        perms_cache;      /* Cache of permission snapshots for the mesh state machine. */
+    struct msy_prng prng; /* Source of the node's entropy. */
     struct msy_log log;
     struct msy_alloc memory; /* Allocator of the two state machines. The store represents a disk, so
                                 it uses the simulation's allocator. */
@@ -79,9 +81,9 @@ struct msy_sim_node {
     bool on_lan;                              /* Local network discovery is enabled. */
     uint8_t beacon[MSY_SIM_BEACON_BYTES_MAX]; /* The node's last beacon. */
     size_t beacon_len;
-    bool anew_due;          /* A state machine ran out of memory, so a restart is pending. */
-    uint64_t anew_at_us;    /* When the node last ran out of memory, or 0 for never. */
-    uint64_t anew_wait_us;  /* The backoff before the node restarts after that. */
+    bool oom_pending;       /* A state machine ran out of memory, so a restart is pending. */
+    uint64_t oom_at_us;     /* When the node last ran out of memory, or 0 for never. */
+    uint64_t oom_wait_us;   /* The backoff before the node restarts after that. */
     uint64_t commit_us_max; /* Maximum commit time, or 0 to use the options. */
     uint64_t metered;       /* enum meshsync_metered. */
     uint64_t rounds;
@@ -92,10 +94,10 @@ struct msy_sim_node {
     uint64_t id_next;
     bool writer_due;
     uint64_t writer_token;                           /* Token of the writer's queued event. */
-    struct msy_sim_work *landing[MSY_SIM_BATCH_MAX]; /* Owned. The batch that is waiting for the
+    struct msy_sim_work *syncing[MSY_SIM_BATCH_MAX]; /* Owned. The batch that is waiting for the
                                                         disk sync. */
-    uint32_t landing_count;                          /* 0 if no disk sync is in progress. */
-    meshsync_status landing_status;                  /* The result that the disk sync will have. */
+    uint32_t syncing_count;                          /* 0 if no disk sync is in progress. */
+    meshsync_status syncing_status;                  /* The result that the disk sync will have. */
     uint64_t timer_at_ms; /* Time of the queued timer event, or UINT64_MAX for none. */
     uint64_t timer_token;
     bool crash_armed;
@@ -113,14 +115,14 @@ struct msy_sim_node {
 };
 
 /* One packet in flight. Each direction of a connection (a flow) delivers its packets in order. */
-struct msy_sim_piece {
+struct msy_sim_packet {
     uint64_t sent_us, due_us;
     uint32_t len;
     bool last; /* The sender closed the connection after this packet. */
 };
 struct msy_sim_flow {
     struct msy_buf bytes;
-    struct msy_sim_piece *pieces;
+    struct msy_sim_packet *packets;
     uint32_t first, count, cap;
     uint64_t free_at_us; /* The link is busy transmitting until this time. */
     uint64_t due_us;     /* Arrival time of the last packet. */
@@ -135,7 +137,7 @@ enum msy_sim_end_state {
 
 struct msy_sim_end {
     uint32_t node;
-    uint32_t life;
+    uint32_t incarnation;
     uint32_t link;
     enum msy_sim_end_state state;
 };
@@ -143,7 +145,7 @@ struct msy_sim_end {
 struct msy_sim_connection {
     uint64_t id; /* 0 marks a free slot. */
     uint32_t active_at;
-    bool forgotten;               /* The connection is half-open, so sent data is lost. */
+    bool half_open;               /* The connection is half-open, so sent data is lost. */
     struct msy_sim_end ends[2];   /* ends[0] dialled, and ends[1] accepted. */
     struct msy_sim_flow flows[2]; /* flows[i] carries the data that ends[i] sends. */
 };
@@ -180,7 +182,7 @@ struct meshsync_sim {
                                        verified only once. */
     struct msy_ticket tickets[MESHSYNC_SIM_SPACES_MAX];
     bool has_space[MESHSYNC_SIM_SPACES_MAX];
-    uint32_t chosen; /* Index of the selected space. */
+    uint32_t selected; /* Index of the selected space. */
     /* Version and terms of the next space to be created, as in struct msy_replica_event. Tests set
      * them. */
     int32_t space_version;
@@ -192,7 +194,7 @@ struct meshsync_sim {
     meshsync_sim_stats stats;
     struct msy_sim_hooks hooks;
     meshsync_status failed;
-    char failed_words[128];
+    char failed_message[128];
 };
 
 /*
@@ -204,9 +206,9 @@ struct meshsync_sim {
 void msy_sim_trace_add(struct meshsync_sim *sim, uint32_t what, uint32_t node, const void *data,
                        size_t len);
 uint64_t msy_sim_between(struct meshsync_sim *sim, uint64_t min, uint64_t max);
-void msy_sim_at(struct meshsync_sim *sim, struct msy_sim_event *event, uint64_t delay_us);
+void msy_sim_schedule(struct meshsync_sim *sim, struct msy_sim_event *event, uint64_t delay_us);
 /* Marks the simulation as failed. */
-void msy_sim_break(struct meshsync_sim *sim, meshsync_status status, const char *message);
+void msy_sim_fail(struct meshsync_sim *sim, meshsync_status status, const char *message);
 struct msy_sim_node *msy_sim_node(const struct meshsync_sim *sim, uint32_t node);
 void msy_sim_address(uint32_t node, uint32_t port, char *text, size_t text_len);
 uint64_t msy_sim_node_unix_ms(const struct msy_sim_node *node);
@@ -218,14 +220,14 @@ void msy_sim_read_end(struct meshsync_sim *sim);
 /* Frees the application's node if its process has exited and no call is in progress. */
 void msy_sim_app_finish(struct msy_sim_node *node);
 /* Delivers the result of the application's work item, and releases that item. */
-void msy_sim_app_answer(struct msy_sim_node *node, struct msy_sim_work *work,
-                        const struct msy_replica_effect *effect);
+void msy_sim_app_complete(struct msy_sim_node *node, struct msy_sim_work *work,
+                          const struct msy_replica_effect *effect);
 /* Closes the application's node, because the simulated process has exited. */
 void msy_sim_app_end(struct msy_sim_node *node);
 /* Points the application's node at the current mesh state machine, which may be NULL. */
-void msy_sim_app_machine(struct msy_sim_node *node);
+void msy_sim_app_attach_mesh(struct msy_sim_node *node);
 /* These functions pass a commit, an alarm, a guard event or a mesh effect to the application. */
-void msy_sim_app_show(struct msy_sim_node *node);
+void msy_sim_app_committed(struct msy_sim_node *node);
 void msy_sim_app_alarm(struct msy_sim_node *node, const struct msy_replica_effect *effect);
 void msy_sim_app_guard(struct msy_sim_node *node, const struct msy_replica_effect *effect);
 void msy_sim_app_notice(struct msy_sim_node *node, const struct msy_mesh_effect *effect);
@@ -237,13 +239,13 @@ void msy_sim_work_free(struct msy_sim_node *node, struct msy_sim_work *work);
 void msy_sim_work_push(struct msy_sim_node *node, struct msy_sim_work *work);
 /* Removes and returns the first work item. The queue must not be empty. */
 struct msy_sim_work *msy_sim_work_take(struct msy_sim_node *node);
-void msy_sim_work_answer(struct msy_sim_node *node, struct msy_sim_work *work,
-                         meshsync_status status, const struct msy_tip *tip);
+void msy_sim_work_complete(struct msy_sim_node *node, struct msy_sim_work *work,
+                           meshsync_status status, const struct msy_tip *tip);
 /* Completes all pending work items with E_CANCELLED. */
 void msy_sim_work_cancel(struct msy_sim_node *node);
-/* msy_sim_work_arrange() schedules the writer if work is waiting. msy_sim_work_sync() schedules the
- * writer for the end of a disk sync. */
-void msy_sim_work_arrange(struct msy_sim_node *node);
+/* msy_sim_work_schedule() schedules the writer if work is waiting. msy_sim_work_sync() schedules
+ * the writer for the end of a disk sync. */
+void msy_sim_work_schedule(struct msy_sim_node *node);
 void msy_sim_work_sync(struct msy_sim_node *node);
 
 /* net.c: connections and sending. */
@@ -269,10 +271,10 @@ struct msy_sim_path *msy_sim_net_path(struct meshsync_sim *sim,
 /* Returns a random latency for one packet. */
 uint64_t msy_sim_net_latency(struct meshsync_sim *sim, const struct msy_sim_path *path);
 bool msy_sim_net_alive(const struct meshsync_sim *sim, const struct msy_sim_end *end);
-void msy_sim_net_arrange(struct meshsync_sim *sim, const struct msy_sim_connection *connection,
-                         enum msy_sim_event_type type, uint32_t side, uint64_t delay_us);
+void msy_sim_net_post(struct meshsync_sim *sim, const struct msy_sim_connection *connection,
+                      enum msy_sim_event_type type, uint32_t side, uint64_t delay_us);
 /* Frees the connection's slot if both endpoints are closed. */
-void msy_sim_net_settle(struct meshsync_sim *sim, struct msy_sim_connection *connection);
+void msy_sim_net_reap(struct meshsync_sim *sim, struct msy_sim_connection *connection);
 /* Schedules the arrival of the next packet that endpoint `side` has sent. */
 void msy_sim_net_schedule(struct meshsync_sim *sim, struct msy_sim_connection *connection,
                           uint32_t side);
@@ -288,12 +290,12 @@ void msy_sim_node_stop(struct msy_sim_node *node, bool reset);
 bool msy_sim_node_died(struct msy_sim_node *node);
 void msy_sim_node_mesh(struct msy_sim_node *node, struct msy_mesh_event *event);
 /* Stops a node whose state machine ran out of memory, and schedules its restart. */
-void msy_sim_node_anew(struct msy_sim_node *node);
-void msy_sim_node_back(struct msy_sim_node *node);
+void msy_sim_node_oom_stop(struct msy_sim_node *node);
+void msy_sim_node_oom_restart(struct msy_sim_node *node);
 /* Sets the local number of the selected space. */
 void msy_sim_node_set_space(struct msy_sim_node *node, uint32_t number);
 void msy_sim_node_timer(struct msy_sim_node *node, uint64_t token);
-void msy_sim_node_look(struct msy_sim_node *node);
+void msy_sim_node_enable_lan(struct msy_sim_node *node);
 meshsync_status msy_sim_node_dial(struct msy_sim_node *node, uint32_t to);
 /* Finds the local numbers of the spaces in the store. */
 meshsync_status msy_sim_node_find_spaces(struct msy_sim_node *node);
@@ -301,7 +303,7 @@ meshsync_status msy_sim_node_find_spaces(struct msy_sim_node *node);
 /* writer.c: runs the waiting work items, and performs the effects of the replica state machine. */
 void msy_sim_writer_run(struct msy_sim_node *node);
 /* Completes a pending disk sync immediately. The node may crash during this call. */
-void msy_sim_writer_land(struct msy_sim_node *node);
+void msy_sim_writer_flush(struct msy_sim_node *node);
 /* Runs one event through the replica state machine immediately, bypassing the queue, and performs
  * the effects. */
 meshsync_status msy_sim_writer_now(struct msy_sim_node *node, struct msy_replica_event *event,
@@ -310,8 +312,8 @@ meshsync_status msy_sim_writer_now(struct msy_sim_node *node, struct msy_replica
 /* space.c */
 /* Compacts the selected space on a node, as far as it is allowed to. Only changes before lsn are
  * considered, or all changes if lsn is UINT64_MAX. */
-meshsync_status msy_sim_forget(struct meshsync_sim *sim, uint32_t node, uint64_t lsn,
-                               meshsync_error *error);
+meshsync_status msy_sim_compact(struct meshsync_sim *sim, uint32_t node, uint64_t lsn,
+                                meshsync_error *error);
 
 /* arrive.c: delivery of network events to nodes. */
 void msy_sim_arrive_beacon(struct meshsync_sim *sim, const struct msy_sim_event *event);

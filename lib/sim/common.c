@@ -6,11 +6,11 @@
 
 #include "sim/cluster.h"
 
-void msy_sim_break(struct meshsync_sim *sim, meshsync_status status, const char *message)
+void msy_sim_fail(struct meshsync_sim *sim, meshsync_status status, const char *message)
 {
     if (sim->failed == MESHSYNC_OK) {
         sim->failed = status;
-        (void)snprintf(sim->failed_words, sizeof sim->failed_words, "%s", message);
+        (void)snprintf(sim->failed_message, sizeof sim->failed_message, "%s", message);
     }
 }
 
@@ -19,12 +19,12 @@ uint64_t msy_sim_between(struct meshsync_sim *sim, uint64_t min, uint64_t max)
     return max <= min ? min : min + msy_prng_below(&sim->prng, max - min + 1);
 }
 
-void msy_sim_at(struct meshsync_sim *sim, struct msy_sim_event *event, uint64_t delay_us)
+void msy_sim_schedule(struct meshsync_sim *sim, struct msy_sim_event *event, uint64_t delay_us)
 {
     event->at_us = sim->now_us + delay_us;
     meshsync_status status = msy_sim_queue_push(&sim->queue, event);
     if (status != MESHSYNC_OK) {
-        msy_sim_break(sim, status, "the queue of events");
+        msy_sim_fail(sim, status, "the queue of events");
     }
 }
 
@@ -59,7 +59,7 @@ void msy_sim_trace_add(struct meshsync_sim *sim, uint32_t what, uint32_t node, c
         len -= n;
     }
     if (status != MESHSYNC_OK) {
-        msy_sim_break(sim, status, "trace");
+        msy_sim_fail(sim, status, "trace");
     }
     if (sim->trace_bytes.len >= MSY_SIM_TRACE_BYTES) {
         sim_trace_flush(sim);

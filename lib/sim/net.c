@@ -25,7 +25,7 @@ static void net_free(struct meshsync_sim *sim, struct msy_sim_connection *connec
     for (uint32_t i = 0; i < 2; i++) {
         struct msy_sim_flow *flow = &connection->flows[i];
         msy_buf_fini(&flow->bytes);
-        msy_free(&sim->alloc, flow->pieces, flow->cap * sizeof *flow->pieces);
+        msy_free(&sim->alloc, flow->packets, flow->cap * sizeof *flow->packets);
     }
     sim->active_count -= 1;
     sim->active[connection->active_at] = sim->active[sim->active_count];
@@ -68,7 +68,7 @@ static struct msy_sim_connection *net_new(struct meshsync_sim *sim)
             return connection;
         }
     }
-    msy_sim_break(sim, MESHSYNC_E_LIMIT, "too many connections");
+    msy_sim_fail(sim, MESHSYNC_E_LIMIT, "too many connections");
     return NULL;
 }
 
@@ -91,18 +91,18 @@ uint64_t msy_sim_net_latency(struct meshsync_sim *sim, const struct msy_sim_path
 bool msy_sim_net_alive(const struct meshsync_sim *sim, const struct msy_sim_end *end)
 {
     const struct msy_sim_node *node = sim->nodes[end->node];
-    return end->state == MSY_SIM_END_UP && node->up && node->life == end->life;
+    return end->state == MSY_SIM_END_UP && node->up && node->incarnation == end->incarnation;
 }
 
-void msy_sim_net_arrange(struct meshsync_sim *sim, const struct msy_sim_connection *connection,
-                         enum msy_sim_event_type type, uint32_t side, uint64_t delay_us)
+void msy_sim_net_post(struct meshsync_sim *sim, const struct msy_sim_connection *connection,
+                      enum msy_sim_event_type type, uint32_t side, uint64_t delay_us)
 {
     struct msy_sim_event event = {.type = type, .side = side, .token = connection->id};
     event.node = connection->ends[side].node;
-    msy_sim_at(sim, &event, delay_us);
+    msy_sim_schedule(sim, &event, delay_us);
 }
 
-void msy_sim_net_settle(struct meshsync_sim *sim, struct msy_sim_connection *connection)
+void msy_sim_net_reap(struct meshsync_sim *sim, struct msy_sim_connection *connection)
 {
     if (connection->ends[0].state == MSY_SIM_END_GONE &&
         connection->ends[1].state == MSY_SIM_END_GONE) {
@@ -124,9 +124,11 @@ void msy_sim_net_beacon(struct msy_sim_node *node, meshsync_bytes bytes)
         const struct msy_sim_path *path = &sim->paths[node->index][i];
         const struct msy_sim_node *to = sim->nodes[i];
         if (to->on_lan && to->up && (i == node->index || !path->cut)) {
-            struct msy_sim_event event = {
-                .type = MSY_SIM_HEARD, .node = i, .life = to->life, .side = node->index};
-            msy_sim_at(sim, &event, msy_sim_net_latency(sim, path));
+            struct msy_sim_event event = {.type = MSY_SIM_BEACON_IN,
+                                          .node = i,
+                                          .incarnation = to->incarnation,
+                                          .side = node->index};
+            msy_sim_schedule(sim, &event, msy_sim_net_latency(sim, path));
         }
     }
 }
@@ -142,17 +144,17 @@ void msy_sim_net_dial(struct msy_sim_node *node, uint32_t link, const char *text
     if (strncmp(text, "10.0.0.", 7) == 0) {
         number = strtoul(text + 7, NULL, 10);
     }
-    struct msy_sim_end dialler = {node->index, node->life, link, MSY_SIM_END_UP};
+    struct msy_sim_end dialler = {node->index, node->incarnation, link, MSY_SIM_END_UP};
     connection->ends[0] = dialler;
     if (number == 0 || number > sim->nodes_count) {
         connection->ends[1] = dialler;
         connection->ends[1].state = MSY_SIM_END_GONE;
-        msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 0, MSY_SIM_CONNECT_MS_MAX * 1000);
+        msy_sim_net_post(sim, connection, MSY_SIM_BROKEN, 0, MSY_SIM_CONNECT_MS_MAX * 1000);
         return;
     }
     connection->ends[1].node = (uint32_t)number - 1;
-    msy_sim_net_arrange(sim, connection, MSY_SIM_CONNECT, 1,
-                        msy_sim_net_latency(sim, msy_sim_net_path(sim, connection, 0)));
+    msy_sim_net_post(sim, connection, MSY_SIM_CONNECT, 1,
+                     msy_sim_net_latency(sim, msy_sim_net_path(sim, connection, 0)));
 }
 
 static struct msy_sim_connection *net_by_link(struct msy_sim_node *node, uint32_t link,
@@ -162,8 +164,8 @@ static struct msy_sim_connection *net_by_link(struct msy_sim_node *node, uint32_
         struct msy_sim_connection *connection = &node->sim->connections[node->sim->active[i]];
         for (uint32_t k = 0; k < 2; k++) {
             const struct msy_sim_end *end = &connection->ends[k];
-            if (end->node == node->index && end->life == node->life && end->link == link &&
-                end->state == MSY_SIM_END_UP) {
+            if (end->node == node->index && end->incarnation == node->incarnation &&
+                end->link == link && end->state == MSY_SIM_END_UP) {
                 *side = k;
                 return connection;
             }
@@ -179,10 +181,10 @@ void msy_sim_net_schedule(struct meshsync_sim *sim, struct msy_sim_connection *c
     if (flow->scheduled || flow->count == 0) {
         return;
     }
-    uint64_t due_us = flow->pieces[flow->first].due_us;
+    uint64_t due_us = flow->packets[flow->first].due_us;
     flow->scheduled = true;
-    msy_sim_net_arrange(sim, connection, MSY_SIM_FLOW, side,
-                        due_us > sim->now_us ? due_us - sim->now_us : 0);
+    msy_sim_net_post(sim, connection, MSY_SIM_FLOW, side,
+                     due_us > sim->now_us ? due_us - sim->now_us : 0);
 }
 
 static void net_append(struct meshsync_sim *sim, struct msy_sim_connection *connection,
@@ -191,16 +193,16 @@ static void net_append(struct meshsync_sim *sim, struct msy_sim_connection *conn
     struct msy_sim_flow *flow = &connection->flows[side];
     const struct msy_sim_path *path = msy_sim_net_path(sim, connection, side);
     if (flow->first > 0 && flow->first + flow->count == flow->cap) {
-        memmove(flow->pieces, flow->pieces + flow->first, flow->count * sizeof *flow->pieces);
+        memmove(flow->packets, flow->packets + flow->first, flow->count * sizeof *flow->packets);
         flow->first = 0;
     }
-    if (!msy_array_grow(&sim->alloc, &flow->pieces, &flow->cap, flow->first + flow->count + 1,
-                        sizeof *flow->pieces)) {
-        msy_sim_break(sim, MESHSYNC_E_NO_MEMORY, "a connection");
+    if (!msy_array_grow(&sim->alloc, &flow->packets, &flow->cap, flow->first + flow->count + 1,
+                        sizeof *flow->packets)) {
+        msy_sim_fail(sim, MESHSYNC_E_NO_MEMORY, "a connection");
         return;
     }
     if (msy_buf_append(&flow->bytes, bytes.data, bytes.len) != MESHSYNC_OK) {
-        msy_sim_break(sim, MESHSYNC_E_NO_MEMORY, "a connection's bytes");
+        msy_sim_fail(sim, MESHSYNC_E_NO_MEMORY, "a connection's bytes");
         return;
     }
     uint64_t start_us = flow->free_at_us > sim->now_us ? flow->free_at_us : sim->now_us;
@@ -209,8 +211,8 @@ static void net_append(struct meshsync_sim *sim, struct msy_sim_connection *conn
     uint64_t due_us = flow->free_at_us + msy_sim_net_latency(sim, path);
     flow->due_us = due_us > flow->due_us ? due_us : flow->due_us; /* Packets must arrive in
                                                                      order. */
-    struct msy_sim_piece piece = {sim->now_us, flow->due_us, (uint32_t)bytes.len, last};
-    flow->pieces[flow->first + flow->count] = piece;
+    struct msy_sim_packet piece = {sim->now_us, flow->due_us, (uint32_t)bytes.len, last};
+    flow->packets[flow->first + flow->count] = piece;
     flow->count += 1;
     msy_sim_net_schedule(sim, connection, side);
 }
@@ -219,11 +221,11 @@ void msy_sim_net_send(struct msy_sim_node *node, uint32_t link, meshsync_bytes b
 {
     uint32_t side = 0;
     struct msy_sim_connection *connection = net_by_link(node, link, &side);
-    if (connection == NULL || connection->forgotten) {
+    if (connection == NULL || connection->half_open) {
         return; /* The connection broke, and the node may not know yet. */
     }
     while (bytes.len > 0) {
-        size_t n = msy_sim_between(node->sim, 1, MSY_SIM_PIECE_BYTES_MAX);
+        size_t n = msy_sim_between(node->sim, 1, MSY_SIM_PACKET_BYTES_MAX);
         n = n < bytes.len ? n : bytes.len;
         net_append(node->sim, connection, side, msy_bytes(bytes.data, n), false);
         bytes.data += n;
@@ -238,11 +240,11 @@ void msy_sim_net_close(struct msy_sim_node *node, uint32_t link)
     if (connection == NULL) {
         return;
     }
-    if (!connection->forgotten) {
+    if (!connection->half_open) {
         net_append(node->sim, connection, side, msy_bytes(NULL, 0), true);
     }
     connection->ends[side].state = MSY_SIM_END_GONE;
-    msy_sim_net_settle(node->sim, connection);
+    msy_sim_net_reap(node->sim, connection);
 }
 
 /* --- breaking -------------------------------------------------------------------------------- */
@@ -250,7 +252,7 @@ void msy_sim_net_close(struct msy_sim_node *node, uint32_t link)
 void msy_sim_net_drop_node(struct msy_sim_node *node, bool reset)
 {
     struct meshsync_sim *sim = node->sim;
-    /* Iterate backwards, because msy_sim_net_settle() may free the current slot. */
+    /* Iterate backwards, because msy_sim_net_reap() may free the current slot. */
     for (uint32_t i = sim->active_count; i > 0; i--) {
         struct msy_sim_connection *connection = &sim->connections[sim->active[i - 1]];
         for (uint32_t k = 0; connection->id != 0 && k < 2; k++) {
@@ -259,13 +261,13 @@ void msy_sim_net_drop_node(struct msy_sim_node *node, bool reset)
                 continue;
             }
             end->state = MSY_SIM_END_GONE;
-            if (reset && !connection->forgotten &&
+            if (reset && !connection->half_open &&
                 connection->ends[1 - k].state == MSY_SIM_END_UP &&
                 !msy_sim_net_path(sim, connection, k)->cut) {
-                msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 1 - k,
-                                    msy_sim_net_latency(sim, msy_sim_net_path(sim, connection, k)));
+                msy_sim_net_post(sim, connection, MSY_SIM_BROKEN, 1 - k,
+                                 msy_sim_net_latency(sim, msy_sim_net_path(sim, connection, k)));
             }
-            msy_sim_net_settle(sim, connection);
+            msy_sim_net_reap(sim, connection);
         }
     }
 }
@@ -281,8 +283,8 @@ void msy_sim_net_resume(struct meshsync_sim *sim, uint32_t from, uint32_t to)
                 continue;
             }
             flow->scheduled = true; /* Retransmit the data that the partition delayed. */
-            msy_sim_net_arrange(sim, connection, MSY_SIM_FLOW, k,
-                                msy_sim_between(sim, 1, NET_RETRY_US_MAX));
+            msy_sim_net_post(sim, connection, MSY_SIM_FLOW, k,
+                             msy_sim_between(sim, 1, NET_RETRY_US_MAX));
         }
     }
 }
@@ -301,8 +303,8 @@ uint32_t msy_sim_net_break(struct meshsync_sim *sim, uint32_t a, uint32_t b, boo
         }
         broken += 1;
         if (reset) {
-            msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 0, 1);
-            msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 1, 1);
+            msy_sim_net_post(sim, connection, MSY_SIM_BROKEN, 0, 1);
+            msy_sim_net_post(sim, connection, MSY_SIM_BROKEN, 1, 1);
             continue;
         }
         /* Simulate a router that drops the connection's state, so that all data is lost
@@ -312,7 +314,7 @@ uint32_t msy_sim_net_break(struct meshsync_sim *sim, uint32_t a, uint32_t b, boo
             connection->flows[k].count = 0;
             connection->flows[k].first = 0;
         }
-        connection->forgotten = true;
+        connection->half_open = true;
     }
     return broken;
 }

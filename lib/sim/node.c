@@ -79,11 +79,11 @@ void msy_sim_node_free(struct msy_sim_node *node)
         node->work_first = work->next;
         msy_sim_work_free(node, work);
     }
-    for (uint32_t i = 0; i < node->landing_count; i++) {
-        msy_sim_work_free(node, node->landing[i]);
+    for (uint32_t i = 0; i < node->syncing_count; i++) {
+        msy_sim_work_free(node, node->syncing[i]);
     }
     msy_mesh_close(node->mesh);
-    msy_perms_cache_fini(&node->judges);
+    msy_perms_cache_fini(&node->perms_cache);
     msy_replica_close(node->replica);
     msy_store_close(node->store);
     msy_store_close(node->backup);
@@ -101,7 +101,7 @@ void msy_sim_node_free(struct msy_sim_node *node)
 
 void msy_sim_node_set_space(struct msy_sim_node *node, uint32_t number)
 {
-    node->spaces[node->sim->chosen] = number;
+    node->spaces[node->sim->selected] = number;
     node->space = number;
 }
 
@@ -120,7 +120,7 @@ meshsync_status msy_sim_node_find_spaces(struct msy_sim_node *node)
             node->spaces[i] = sim->has_space[i] && same && !row.left ? space : node->spaces[i];
         }
     }
-    node->space = node->spaces[sim->chosen];
+    node->space = node->spaces[sim->selected];
     msy_store_abort(txn);
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
@@ -153,7 +153,7 @@ static meshsync_status node_open(struct msy_sim_node *node, meshsync_error *erro
                                     .store = node->store,
                                     .identity = node->identity,
                                     .entropy = msy_prng_entropy(&node->prng),
-                                    .ports = msy_couple_ports(&node->judges),
+                                    .ports = msy_couple_ports(&node->perms_cache),
                                     .verified = sim->verified,
                                     .keepalive_ms = sim->options.keepalive_ms,
                                     .metered = node->metered,
@@ -166,8 +166,8 @@ static meshsync_status node_open(struct msy_sim_node *node, meshsync_error *erro
                                               .unknown = node->protocol.unknown != 0},
                                     .clock_ahead_ms_max = sim->options.clock_ahead_ms_max,
                                     .retry_ms_max = MSY_DIAL_BACKOFF_MS_MAX};
-    msy_perms_cache_fini(&node->judges);
-    msy_perms_cache_init(&node->judges, &sim->alloc, sim->verified);
+    msy_perms_cache_fini(&node->perms_cache);
+    msy_perms_cache_init(&node->perms_cache, &sim->alloc, sim->verified);
     if (sim->options.log != NULL) {
         node->log.fn = node_log;
         node->log.user = node;
@@ -200,7 +200,7 @@ static void node_start_lan(struct msy_sim_node *node)
     msy_sim_node_mesh(node, &event);
 }
 
-void msy_sim_node_look(struct msy_sim_node *node)
+void msy_sim_node_enable_lan(struct msy_sim_node *node)
 {
     bool was_enabled = node->on_lan;
     node->on_lan = true;
@@ -233,18 +233,18 @@ meshsync_status msy_sim_node_start(struct msy_sim_node *node, meshsync_error *er
         (void)msy_sim_node_died(node);
         return status;
     }
-    node->life += 1;
+    node->incarnation += 1;
     node->up = true;
-    msy_sim_app_machine(node);
+    msy_sim_app_attach_mesh(node);
     node->link_next = SIM_LINK_FIRST;
     node->timer_at_ms = UINT64_MAX;
     node->writer_due = false;
     node->crash_armed = false;
-    node->anew_due = false;
+    node->oom_pending = false;
     node->sim->stats.strangers += node->protocol.size != 0 ? 1 : 0;
     msy_sim_trace_add(node->sim, 'U', node->index, NULL, 0);
-    second.life = node->life;
-    msy_sim_at(node->sim, &second, msy_sim_between(node->sim, 0, 1000000));
+    second.incarnation = node->incarnation;
+    msy_sim_schedule(node->sim, &second, msy_sim_between(node->sim, 0, 1000000));
     msy_sim_address(node->index, MSY_SIM_PORT, address, sizeof address);
     msy_sim_node_mesh(node, &listening);
     for (uint32_t i = 0; i < node->dials_count && node->up; i++) {
@@ -264,10 +264,10 @@ void msy_sim_node_stop(struct msy_sim_node *node, bool reset)
     struct msy_mesh_stats stats;
     msy_mesh_get_stats(node->mesh, &stats);
     if (stats.changes_in + stats.changes_out != 0) {
-        node->anew_wait_us = 0; /* The node has made progress, so reset the backoff. */
+        node->oom_wait_us = 0; /* The node has made progress, so reset the backoff. */
     }
     node->up = false;
-    node->life += 1;
+    node->incarnation += 1;
     node->powered = reset;
     node->crash_armed = false;
     msy_store_memory_fail_at(node->store, 0);
@@ -277,7 +277,7 @@ void msy_sim_node_stop(struct msy_sim_node *node, bool reset)
     msy_replica_close(node->replica);
     node->mesh = NULL;
     node->replica = NULL;
-    msy_sim_app_machine(node);
+    msy_sim_app_attach_mesh(node);
     msy_sim_net_drop_node(node, reset);
     msy_sim_work_cancel(node);
 }
@@ -303,7 +303,8 @@ meshsync_status msy_sim_node_dial(struct msy_sim_node *node, uint32_t to)
 
 static void node_wake_at(struct msy_sim_node *node, uint64_t at_ms)
 {
-    struct msy_sim_event event = {.type = MSY_SIM_TIMER, .node = node->index, .life = node->life};
+    struct msy_sim_event event = {
+        .type = MSY_SIM_TIMER, .node = node->index, .incarnation = node->incarnation};
     if (at_ms == UINT64_MAX || at_ms == node->timer_at_ms) {
         return;
     }
@@ -313,7 +314,7 @@ static void node_wake_at(struct msy_sim_node *node, uint64_t at_ms)
     node->timer_token += 1;
     event.token = node->timer_token;
     /* Like a real event loop's timer, this timer always fires slightly late. */
-    msy_sim_at(node->sim, &event, wait_ms * 1000 + msy_sim_between(node->sim, 1, 999));
+    msy_sim_schedule(node->sim, &event, wait_ms * 1000 + msy_sim_between(node->sim, 1, 999));
 }
 
 static void node_submit(struct msy_sim_node *node, const struct msy_mesh_effect *effect)
@@ -325,7 +326,7 @@ static void node_submit(struct msy_sim_node *node, const struct msy_mesh_effect 
     meshsync_status status = msy_buf_append(&work->bytes, effect->bytes.data, effect->bytes.len);
     if (status != MESHSYNC_OK) {
         msy_sim_work_free(node, work);
-        msy_sim_break(node->sim, status, "copying received changes");
+        msy_sim_fail(node->sim, status, "copying received changes");
         return;
     }
     (void)msy_couple_to_replica(effect, &work->event);
@@ -347,8 +348,9 @@ static void node_alarm(struct msy_sim_node *node, const char *message)
 /* Schedules a beacon for after the current step. */
 static void node_beacon_due(struct msy_sim_node *node)
 {
-    struct msy_sim_event event = {.type = MSY_SIM_BEACON, .node = node->index, .life = node->life};
-    msy_sim_at(node->sim, &event, 1);
+    struct msy_sim_event event = {
+        .type = MSY_SIM_BEACON, .node = node->index, .incarnation = node->incarnation};
+    msy_sim_schedule(node->sim, &event, 1);
 }
 
 static void node_perform(struct msy_sim_node *node, const struct msy_mesh_effect *effect)
@@ -386,13 +388,14 @@ void msy_sim_node_mesh(struct msy_sim_node *node, struct msy_mesh_event *event)
     event->unix_ms = msy_sim_node_unix_ms(node);
     meshsync_status status = msy_mesh_step(node->mesh, event, &node->mesh_effects, &timer_at_ms);
     if (status == MESHSYNC_E_INTERNAL) {
-        msy_sim_break(node->sim, status, "the mesh state machine failed");
+        msy_sim_fail(node->sim, status, "the mesh state machine failed");
     }
-    if (status == MESHSYNC_E_NO_MEMORY && !node->anew_due) {
-        struct msy_sim_event anew = {.type = MSY_SIM_ANEW, .node = node->index, .life = node->life};
-        node->anew_due = true;
+    if (status == MESHSYNC_E_NO_MEMORY && !node->oom_pending) {
+        struct msy_sim_event anew = {
+            .type = MSY_SIM_OOM_STOP, .node = node->index, .incarnation = node->incarnation};
+        node->oom_pending = true;
         node->sim->stats.memory_out += 1;
-        msy_sim_at(node->sim, &anew, 1);
+        msy_sim_schedule(node->sim, &anew, 1);
     }
     for (uint32_t i = 0; i < node->mesh_effects.count; i++) {
         node_perform(node, &node->mesh_effects.items[i]);
@@ -406,22 +409,23 @@ void msy_sim_node_mesh(struct msy_sim_node *node, struct msy_mesh_event *event)
 static void node_wait_for_memory(struct msy_sim_node *node)
 {
     uint64_t now_us = node->sim->now_us;
-    bool soon = node->anew_at_us != 0 && now_us - node->anew_at_us < SIM_RESTART_US_MAX;
-    uint64_t wait_us = node->anew_wait_us == 0 ? SIM_RESTART_US_MIN : node->anew_wait_us * 2;
-    struct msy_sim_event back = {.type = MSY_SIM_BACK, .node = node->index, .life = node->life};
+    bool soon = node->oom_at_us != 0 && now_us - node->oom_at_us < SIM_RESTART_US_MAX;
+    uint64_t wait_us = node->oom_wait_us == 0 ? SIM_RESTART_US_MIN : node->oom_wait_us * 2;
+    struct msy_sim_event back = {
+        .type = MSY_SIM_OOM_RESTART, .node = node->index, .incarnation = node->incarnation};
     wait_us = wait_us < SIM_RESTART_US_MAX ? wait_us : SIM_RESTART_US_MAX;
-    node->anew_wait_us = soon ? wait_us : 0;
-    node->anew_at_us = now_us;
-    msy_sim_at(node->sim, &back, node->anew_wait_us + 1);
+    node->oom_wait_us = soon ? wait_us : 0;
+    node->oom_at_us = now_us;
+    msy_sim_schedule(node->sim, &back, node->oom_wait_us + 1);
 }
 
-void msy_sim_node_anew(struct msy_sim_node *node)
+void msy_sim_node_oom_stop(struct msy_sim_node *node)
 {
     msy_sim_node_stop(node, true);
     node_wait_for_memory(node);
 }
 
-void msy_sim_node_back(struct msy_sim_node *node)
+void msy_sim_node_oom_restart(struct msy_sim_node *node)
 {
     meshsync_error error = {0};
     meshsync_status status = msy_sim_node_start(node, &error);
@@ -430,7 +434,7 @@ void msy_sim_node_back(struct msy_sim_node *node)
         node_wait_for_memory(node);
     } else if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_FULL &&
                status != MESHSYNC_E_IO) {
-        msy_sim_break(node->sim, status, error.message);
+        msy_sim_fail(node->sim, status, error.message);
     }
 }
 

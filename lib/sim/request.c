@@ -9,7 +9,7 @@
 
 struct meshsync_sim_txn {
     struct msy_sim_node *node;
-    uint32_t life;
+    uint32_t incarnation;
     struct msy_sim_work *work; /* Owned until the commit. */
 };
 
@@ -28,7 +28,7 @@ meshsync_status meshsync_sim_txn_begin(meshsync_sim *sim, uint32_t node, meshsyn
         return MESHSYNC_E_NO_MEMORY;
     }
     txn->node = found;
-    txn->life = found->life;
+    txn->incarnation = found->incarnation;
     txn->work = msy_sim_work_new(found);
     if (txn->work == NULL) {
         msy_free(&sim->alloc, txn, sizeof *txn);
@@ -163,7 +163,7 @@ meshsync_status meshsync_sim_txn_commit(meshsync_sim_txn *txn, meshsync_sim_grou
         request_free(txn);
         return MESHSYNC_E_INVALID;
     }
-    if (!node->up || node->life != txn->life) {
+    if (!node->up || node->incarnation != txn->incarnation) {
         request_free(txn);
         return MESHSYNC_E_STATE;
     }

@@ -40,7 +40,7 @@ static meshsync_status settle_compare(meshsync_sim *sim, meshsync_error *error)
 
 meshsync_status meshsync_sim_converged(meshsync_sim *sim, meshsync_error *error)
 {
-    uint32_t chosen = sim->chosen;
+    uint32_t chosen = sim->selected;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < MESHSYNC_SIM_SPACES_MAX && status == MESHSYNC_OK; i++) {
         if (sim->has_space[i]) {
@@ -94,7 +94,7 @@ static bool settle_idle(const struct meshsync_sim *sim)
 {
     for (uint32_t i = 0; i < sim->nodes_count; i++) {
         const struct msy_sim_node *node = sim->nodes[i];
-        if (node->up && (node->work_first != NULL || node->landing_count > 0)) {
+        if (node->up && (node->work_first != NULL || node->syncing_count > 0)) {
             return false;
         }
     }
@@ -110,7 +110,7 @@ meshsync_status meshsync_sim_settle(meshsync_sim *sim, uint64_t ms_max, meshsync
         bool last = sim->now_us >= until_us;
         status = meshsync_sim_run_for(sim, SETTLE_STEP_MS);
         if (status != MESHSYNC_OK) {
-            return msy_fail(error, status, "%s", sim->failed_words);
+            return msy_fail(error, status, "%s", sim->failed_message);
         }
         if (!settle_idle(sim) && !last) {
             continue;

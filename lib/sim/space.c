@@ -80,7 +80,7 @@ static meshsync_status space_invite(struct msy_sim_node *node, meshsync_error *e
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the space is not in the store");
     }
-    struct msy_ticket *ticket = &sim->tickets[sim->chosen];
+    struct msy_ticket *ticket = &sim->tickets[sim->selected];
     memset(ticket, 0, sizeof *ticket);
     ticket->version = row.version;
     memcpy(ticket->space, row.id, sizeof ticket->space);
@@ -88,7 +88,7 @@ static meshsync_status space_invite(struct msy_sim_node *node, meshsync_error *e
     memcpy(ticket->nonce, row.nonce, sizeof ticket->nonce);
     memcpy(ticket->discovery, row.discovery, sizeof ticket->discovery);
     msy_prng_fill(&sim->prng, ticket->invite_seed, sizeof ticket->invite_seed);
-    memcpy(ticket->name, space_names[sim->chosen], sizeof space_names[0]);
+    memcpy(ticket->name, space_names[sim->selected], sizeof space_names[0]);
     msy_sign_public(invite, ticket->invite_seed);
     msy_buf_init(&record, &sim->alloc, SPACE_RECORD_BYTES_MAX);
     status = space_record_numbers(&record, numbers, 4, 0);
@@ -114,14 +114,14 @@ meshsync_status meshsync_sim_space_create(meshsync_sim *sim, uint32_t node, mesh
 {
     struct msy_sim_node *found = NULL;
     meshsync_status status = space_node(sim, node, &found, error);
-    if (status == MESHSYNC_OK && sim->has_space[sim->chosen]) {
+    if (status == MESHSYNC_OK && sim->has_space[sim->selected]) {
         status = msy_fail(error, MESHSYNC_E_STATE, "the space already exists");
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     struct msy_replica_event event = {.type = MSY_REPLICA_CREATE,
-                                      .bytes = msy_key_name(space_names[sim->chosen]),
+                                      .bytes = msy_key_name(space_names[sim->selected]),
                                       .version = sim->space_version,
                                       .terms = &sim->space_terms};
     uint32_t number = 0;
@@ -130,7 +130,7 @@ meshsync_status meshsync_sim_space_create(meshsync_sim *sim, uint32_t node, mesh
         msy_sim_node_set_space(found, number);
         status = space_invite(found, error);
     }
-    sim->has_space[sim->chosen] = status == MESHSYNC_OK;
+    sim->has_space[sim->selected] = status == MESHSYNC_OK;
     return status;
 }
 
@@ -138,7 +138,7 @@ meshsync_status meshsync_sim_space_join(meshsync_sim *sim, uint32_t node, meshsy
 {
     struct msy_sim_node *found = NULL;
     meshsync_status status = space_node(sim, node, &found, error);
-    if (status == MESHSYNC_OK && !sim->has_space[sim->chosen]) {
+    if (status == MESHSYNC_OK && !sim->has_space[sim->selected]) {
         status = msy_fail(error, MESHSYNC_E_STATE, "there is no space");
     }
     if (status == MESHSYNC_OK && found->space != 0) {
@@ -148,7 +148,7 @@ meshsync_status meshsync_sim_space_join(meshsync_sim *sim, uint32_t node, meshsy
         return status;
     }
     struct msy_replica_event event = {.type = MSY_REPLICA_JOIN,
-                                      .ticket = &sim->tickets[sim->chosen]};
+                                      .ticket = &sim->tickets[sim->selected]};
     uint32_t number = 0;
     status = msy_sim_writer_now(found, &event, &number, error);
     if (status == MESHSYNC_OK) {
@@ -182,8 +182,8 @@ static bool space_never_enough(struct msy_replica_limiter *brake)
     return false; /* Each step already has its own limits. */
 }
 
-meshsync_status msy_sim_forget(struct meshsync_sim *sim, uint32_t node, uint64_t lsn,
-                               meshsync_error *error)
+meshsync_status msy_sim_compact(struct meshsync_sim *sim, uint32_t node, uint64_t lsn,
+                                meshsync_error *error)
 {
     struct msy_sim_node *found = NULL;
     struct msy_replica_limiter brake = {.enough = space_never_enough};
@@ -211,7 +211,7 @@ meshsync_status meshsync_sim_space_select(meshsync_sim *sim, uint32_t space)
     if (space >= MESHSYNC_SIM_SPACES_MAX) {
         return MESHSYNC_E_INVALID;
     }
-    sim->chosen = space;
+    sim->selected = space;
     for (uint32_t i = 0; i < sim->nodes_count; i++) {
         sim->nodes[i]->space = sim->nodes[i]->spaces[space];
     }

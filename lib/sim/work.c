@@ -10,7 +10,7 @@ struct msy_sim_work *msy_sim_work_new(struct msy_sim_node *node)
     struct msy_alloc *alloc = &node->sim->alloc;
     struct msy_sim_work *work = msy_new(alloc, sizeof *work);
     if (work == NULL) {
-        msy_sim_break(node->sim, MESHSYNC_E_NO_MEMORY, "work for a writer");
+        msy_sim_fail(node->sim, MESHSYNC_E_NO_MEMORY, "work for a writer");
         return NULL;
     }
     msy_buf_init(&work->bytes, alloc, SIZE_MAX / 2);
@@ -22,8 +22,8 @@ void msy_sim_work_free(struct msy_sim_node *node, struct msy_sim_work *work)
 {
     const struct msy_replica_effect lost = {.type = MSY_REPLICA_DONE,
                                             .status = MESHSYNC_E_CANCELLED};
-    if (work->asked != NULL) {
-        msy_sim_app_answer(node, work, &lost);
+    if (work->app_work != NULL) {
+        msy_sim_app_complete(node, work, &lost);
     }
     msy_buf_fini(&work->bytes);
     msy_request_fini(&work->request);
@@ -32,11 +32,12 @@ void msy_sim_work_free(struct msy_sim_node *node, struct msy_sim_work *work)
 
 static void work_after(struct msy_sim_node *node, uint64_t us_max)
 {
-    struct msy_sim_event event = {.type = MSY_SIM_WRITER, .node = node->index, .life = node->life};
+    struct msy_sim_event event = {
+        .type = MSY_SIM_WRITER, .node = node->index, .incarnation = node->incarnation};
     node->writer_due = true;
     node->writer_token += 1;
     event.token = node->writer_token;
-    msy_sim_at(node->sim, &event, msy_sim_between(node->sim, 1, us_max));
+    msy_sim_schedule(node->sim, &event, msy_sim_between(node->sim, 1, us_max));
 }
 
 /* Returns the maximum duration of a disk sync. */
@@ -45,7 +46,7 @@ static uint64_t work_sync_us(const struct msy_sim_node *node)
     return node->commit_us_max != 0 ? node->commit_us_max : node->sim->options.commit_us_max;
 }
 
-void msy_sim_work_arrange(struct msy_sim_node *node)
+void msy_sim_work_schedule(struct msy_sim_node *node)
 {
     uint64_t us_max = work_sync_us(node);
     if (node->writer_due || node->work_first == NULL) {
@@ -67,7 +68,7 @@ void msy_sim_work_sync(struct msy_sim_node *node)
 void msy_sim_work_push(struct msy_sim_node *node, struct msy_sim_work *work)
 {
     if (node->work_count >= MSY_SIM_WORK_MAX) {
-        msy_sim_break(node->sim, MESHSYNC_E_LIMIT, "too many pending work items");
+        msy_sim_fail(node->sim, MESHSYNC_E_LIMIT, "too many pending work items");
     }
     work->event.id = ++node->id_next;
     work->next = NULL;
@@ -78,7 +79,7 @@ void msy_sim_work_push(struct msy_sim_node *node, struct msy_sim_work *work)
     }
     node->work_last = work;
     node->work_count += 1;
-    msy_sim_work_arrange(node);
+    msy_sim_work_schedule(node);
 }
 
 struct msy_sim_work *msy_sim_work_take(struct msy_sim_node *node)
@@ -92,8 +93,8 @@ struct msy_sim_work *msy_sim_work_take(struct msy_sim_node *node)
     return work;
 }
 
-void msy_sim_work_answer(struct msy_sim_node *node, struct msy_sim_work *work,
-                         meshsync_status status, const struct msy_tip *tip)
+void msy_sim_work_complete(struct msy_sim_node *node, struct msy_sim_work *work,
+                           meshsync_status status, const struct msy_tip *tip)
 {
     meshsync_token token = {0};
     const struct msy_replica_effect outcome = {.type = MSY_REPLICA_DONE, .status = status};
@@ -103,8 +104,8 @@ void msy_sim_work_answer(struct msy_sim_node *node, struct msy_sim_work *work,
     } else if (tip != NULL && tip->seq != 0) {
         status = msy_token_make(tip, 1, &token);
     }
-    if (work->asked != NULL) {
-        msy_sim_app_answer(node, work, &outcome);
+    if (work->app_work != NULL) {
+        msy_sim_app_complete(node, work, &outcome);
     } else if (work->callback != NULL) {
         work->callback(work->user, status, &token);
     }
@@ -112,18 +113,18 @@ void msy_sim_work_answer(struct msy_sim_node *node, struct msy_sim_work *work,
 
 void msy_sim_work_cancel(struct msy_sim_node *node)
 {
-    for (uint32_t i = 0; i < node->landing_count; i++) {
-        if (node->landing[i]->event.type == MSY_REPLICA_COMMIT) {
-            msy_sim_work_answer(node, node->landing[i], MESHSYNC_E_CANCELLED, NULL);
+    for (uint32_t i = 0; i < node->syncing_count; i++) {
+        if (node->syncing[i]->event.type == MSY_REPLICA_COMMIT) {
+            msy_sim_work_complete(node, node->syncing[i], MESHSYNC_E_CANCELLED, NULL);
         }
-        msy_sim_work_free(node, node->landing[i]);
+        msy_sim_work_free(node, node->syncing[i]);
     }
-    node->landing_count = 0;
+    node->syncing_count = 0;
     /* A callback may add work for other nodes, but not for this node, which is down. */
     while (node->work_first != NULL) {
         struct msy_sim_work *work = msy_sim_work_take(node);
         if (work->event.type == MSY_REPLICA_COMMIT) {
-            msy_sim_work_answer(node, work, MESHSYNC_E_CANCELLED, NULL);
+            msy_sim_work_complete(node, work, MESHSYNC_E_CANCELLED, NULL);
         }
         msy_sim_work_free(node, work);
     }

@@ -55,8 +55,8 @@ static void writer_received(struct msy_sim_node *node, const struct msy_replica_
     stats->duplicates += effect->duplicate;
     stats->pending += effect->pending;
     stats->rejected += effect->rejected;
-    if (work != NULL && work->asked != NULL) {
-        msy_sim_app_answer(node, work, effect);
+    if (work != NULL && work->app_work != NULL) {
+        msy_sim_app_complete(node, work, effect);
     } else {
         writer_notify_mesh(node, effect, work);
     }
@@ -69,10 +69,10 @@ static void writer_perform(struct msy_sim_node *node, const struct msy_replica_e
     writer_trace(node, effect);
     switch (effect->type) {
     case MSY_REPLICA_DONE:
-        if (work != NULL && work->asked != NULL) {
-            msy_sim_app_answer(node, work, effect);
+        if (work != NULL && work->app_work != NULL) {
+            msy_sim_app_complete(node, work, effect);
         } else if (work != NULL) {
-            msy_sim_work_answer(node, work, effect->status, &effect->tip);
+            msy_sim_work_complete(node, work, effect->status, &effect->tip);
         }
         return;
     case MSY_REPLICA_VERIFIED:       /* writer_forward_early() has already handled this. */
@@ -108,9 +108,9 @@ static void writer_perform(struct msy_sim_node *node, const struct msy_replica_e
 static void writer_perform_all(struct msy_sim_node *node, struct msy_sim_work **batch,
                                uint32_t count)
 {
-    uint32_t life = node->life;
-    msy_sim_app_show(node);
-    for (uint32_t i = 0; i < node->replica_effects.count && node->life == life; i++) {
+    uint32_t life = node->incarnation;
+    msy_sim_app_committed(node);
+    for (uint32_t i = 0; i < node->replica_effects.count && node->incarnation == life; i++) {
         const struct msy_replica_effect *effect = &node->replica_effects.items[i];
         struct msy_sim_work *work = NULL;
         bool answer = effect->type == MSY_REPLICA_DONE || effect->type == MSY_REPLICA_RECEIVED;
@@ -144,11 +144,11 @@ static void writer_failed(struct msy_sim_node *node, struct msy_sim_work **batch
     sim->stats.store_io += status == MESHSYNC_E_IO ? 1 : 0;
     sim->stats.memory_out += status == MESHSYNC_E_NO_MEMORY ? 1 : 0;
     if (!writer_may_fail(status)) {
-        msy_sim_break(sim, status, "a batch failed");
+        msy_sim_fail(sim, status, "a batch failed");
     }
     for (uint32_t i = 0; i < count; i++) {
-        if (batch[i]->event.type == MSY_REPLICA_COMMIT || batch[i]->asked != NULL) {
-            msy_sim_work_answer(node, batch[i], status, NULL);
+        if (batch[i]->event.type == MSY_REPLICA_COMMIT || batch[i]->app_work != NULL) {
+            msy_sim_work_complete(node, batch[i], status, NULL);
         }
         msy_sim_work_free(node, batch[i]);
         batch[i] = NULL;
@@ -159,7 +159,7 @@ static void writer_failed(struct msy_sim_node *node, struct msy_sim_work **batch
         return; /* The node stays down until a test restarts it. */
     }
     if (status != MESHSYNC_OK) {
-        msy_sim_break(sim, status, error.message);
+        msy_sim_fail(sim, status, error.message);
     }
 }
 
@@ -217,7 +217,7 @@ static void writer_crash(struct msy_sim_node *node, struct msy_sim_work **batch,
     }
     for (uint32_t i = 0; i < count; i++) {
         if (batch[i]->event.type == MSY_REPLICA_COMMIT) {
-            msy_sim_work_answer(node, batch[i], MESHSYNC_E_CANCELLED, NULL);
+            msy_sim_work_complete(node, batch[i], MESHSYNC_E_CANCELLED, NULL);
         }
         msy_sim_work_free(node, batch[i]);
         batch[i] = NULL;
@@ -230,7 +230,7 @@ static void writer_crash(struct msy_sim_node *node, struct msy_sim_work **batch,
 static void writer_make_durable(struct msy_sim_node *node, struct msy_sim_work **batch,
                                 uint32_t count)
 {
-    uint32_t life = node->life;
+    uint32_t life = node->incarnation;
     msy_store_memory_land(node->store);
     writer_perform_all(node, batch, count);
     for (uint32_t i = 0; i < count; i++) {
@@ -238,8 +238,8 @@ static void writer_make_durable(struct msy_sim_node *node, struct msy_sim_work *
             msy_sim_work_free(node, batch[i]); /* A tick has no result. */
         }
     }
-    if (node->life == life) {
-        msy_sim_work_arrange(node);
+    if (node->incarnation == life) {
+        msy_sim_work_schedule(node);
     }
 }
 
@@ -273,16 +273,16 @@ static void writer_end(struct msy_sim_node *node, struct msy_sim_work **batch, u
 static void writer_synced(struct msy_sim_node *node)
 {
     struct msy_sim_work *batch[MSY_SIM_BATCH_MAX] = {NULL};
-    uint32_t count = node->landing_count;
-    memcpy(batch, node->landing, count * sizeof batch[0]);
-    node->landing_count = 0;
+    uint32_t count = node->syncing_count;
+    memcpy(batch, node->syncing, count * sizeof batch[0]);
+    node->syncing_count = 0;
     node->writer_due = false;
-    writer_end(node, batch, count, node->landing_status);
+    writer_end(node, batch, count, node->syncing_status);
 }
 
-void msy_sim_writer_land(struct msy_sim_node *node)
+void msy_sim_writer_flush(struct msy_sim_node *node)
 {
-    if (node->landing_count > 0) {
+    if (node->syncing_count > 0) {
         writer_synced(node);
     }
 }
@@ -293,7 +293,7 @@ void msy_sim_writer_run(struct msy_sim_node *node)
     struct msy_replica_event events[MSY_SIM_BATCH_MAX];
     struct writer_early early = {.count = 0};
     uint32_t count = 0;
-    if (node->landing_count > 0) {
+    if (node->syncing_count > 0) {
         writer_synced(node);
         return;
     }
@@ -312,9 +312,9 @@ void msy_sim_writer_run(struct msy_sim_node *node)
         writer_end(node, batch, count, status);
         return;
     }
-    memcpy(node->landing, batch, count * sizeof batch[0]);
-    node->landing_count = count;
-    node->landing_status = status;
+    memcpy(node->syncing, batch, count * sizeof batch[0]);
+    node->syncing_count = count;
+    node->syncing_status = status;
     msy_sim_work_sync(node);
     writer_forward_early(node, batch, count, &early);
 }
@@ -323,7 +323,7 @@ meshsync_status msy_sim_writer_now(struct msy_sim_node *node, struct msy_replica
                                    uint32_t *space, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
-    msy_sim_writer_land(node);
+    msy_sim_writer_flush(node);
     if (!node->up) {
         return msy_fail(error, MESHSYNC_E_CANCELLED, "node %u went down", node->index);
     }

@@ -90,7 +90,7 @@ static bool journal_make(struct msy_journal *journal)
 {
     int flags = O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW;
     journal->fd = openat(journal->folder_fd, MSY_JOURNAL_NAME, flags, 0600);
-    msy_owner_follow(journal->folder_fd, MSY_JOURNAL_NAME);
+    msy_owner_match_folder(journal->folder_fd, MSY_JOURNAL_NAME);
     journal->file_bytes = 0;
     if (journal->fd >= 0) {
         msy_disk_disable_cow(journal->fd);

@@ -23,7 +23,7 @@ struct cache_slot {
 };
 
 struct msy_lmdb_checksum_cache {
-    struct cache_slot parts[MSY_SOUND_PARTS_MAX];
+    struct cache_slot parts[MSY_CHECKSUM_CACHE_SLOTS];
     uint64_t reads_count;
 };
 
@@ -69,7 +69,8 @@ bool msy_lmdb_checksum_ok(struct msy_store_txn *base, const struct msy_store_par
     uint64_t place_crc = place << 32 | part->crc;
     if (cache != NULL) {
         /* Hash the position, because large values are often evenly spaced. */
-        slot = &cache->parts[(place * UINT64_C(0x9E3779B97F4A7C15) >> 32) % MSY_SOUND_PARTS_MAX];
+        slot =
+            &cache->parts[(place * UINT64_C(0x9E3779B97F4A7C15) >> 32) % MSY_CHECKSUM_CACHE_SLOTS];
         uint64_t reads = __atomic_add_fetch(&cache->reads_count, 1, __ATOMIC_RELAXED);
         if (reads % CACHE_READS_PER_CHECK != 0 &&
             __atomic_load_n(&slot->lsn, __ATOMIC_RELAXED) == part->lsn &&

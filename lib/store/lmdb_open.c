@@ -181,7 +181,7 @@ static meshsync_status open_lock(struct opening *opening)
     if (store->lock_fd < 0) {
         return open_fail_errno(opening, errno, "open " OPEN_LOCK_NAME);
     }
-    msy_inherit_note(store->lock_fd);
+    msy_inherit_register(store->lock_fd);
     struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_len = OPEN_LOCK_BYTES};
     if (fcntl(store->lock_fd, F_OFD_SETLK, &lock) == 0) {
         return MESHSYNC_OK;
@@ -440,7 +440,7 @@ static void open_follow(const struct opening *opening)
 {
     static const char *const names[] = {MSY_LMDB_DATA_NAME, "lock.mdb", OPEN_LOCK_NAME};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        msy_owner_follow(opening->dir_fd, names[i]);
+        msy_owner_match_folder(opening->dir_fd, names[i]);
     }
 }
 

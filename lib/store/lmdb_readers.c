@@ -54,7 +54,7 @@ bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
     /* Use a separate descriptor. Locks on LMDB's would last as long as its map, even in a forked
      * child. */
     store->data_fd = openat(folder_fd, MSY_LMDB_DATA_NAME, O_RDONLY | O_CLOEXEC);
-    msy_inherit_note(store->data_fd);
+    msy_inherit_register(store->data_fd);
     if (store->data_fd < 0 || mdb_env_get_fd(store->env, &map_fd) != MDB_SUCCESS ||
         fstat(map_fd, &mapped) != 0 || fstat(store->data_fd, &own) != 0) {
         return false;
@@ -223,7 +223,7 @@ static bool readers_take_over(int fd, int64_t at)
 bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd)
 {
     store->readers_fd = openat(folder_fd, "lock.mdb", O_RDWR | O_CLOEXEC);
-    msy_inherit_note(store->readers_fd);
+    msy_inherit_register(store->readers_fd);
     /* The lock on the first byte shows that the file is in use. The lock at the process id shows
      * that this process is alive. */
     return store->readers_fd >= 0 && readers_take_over(store->readers_fd, 0) &&

@@ -146,7 +146,7 @@ static void known_evict(struct msy_mesh *mesh)
         }
     }
     known_free(mesh, compare->known[oldest]);
-    msy_array_close(compare->known, compare->known_count, oldest, sizeof *compare->known);
+    msy_array_close_gap(compare->known, compare->known_count, oldest, sizeof *compare->known);
     compare->known_count -= 1;
 }
 
@@ -168,7 +168,7 @@ static struct msy_known *known_make(struct msy_mesh *mesh, const uint8_t device[
         return NULL;
     }
     memcpy(known->device, device, MSY_DEVICE_BYTES);
-    msy_array_open(compare->known, compare->known_count, at, sizeof *compare->known);
+    msy_array_open_gap(compare->known, compare->known_count, at, sizeof *compare->known);
     compare->known[at] = known;
     compare->known_count += 1;
     return known;
@@ -185,7 +185,7 @@ static struct msy_known_space *known_make_space(struct msy_mesh *mesh, struct ms
     }
     if (known->spaces_count >= MSY_KNOWN_SPACES_MAX) {
         msy_vector_fini(&known->spaces[0].durable);
-        msy_array_close(known->spaces, known->spaces_count, 0, sizeof *known->spaces);
+        msy_array_close_gap(known->spaces, known->spaces_count, 0, sizeof *known->spaces);
         known->spaces_count -= 1;
     }
     if (!msy_array_grow(mesh->alloc, &known->spaces, &known->spaces_cap, known->spaces_count + 1,

@@ -103,7 +103,7 @@ static meshsync_status sketch_send_symbols(struct msy_mesh *mesh, struct msy_mes
         return MESHSYNC_E_NO_MEMORY;
     }
     for (uint32_t i = 0; i < sketching->mine.count; i++) {
-        msy_sketch_put(symbols, all, msy_sketching_item(sketching->key, &sketching->mine.tips[i]));
+        msy_sketch_add(symbols, all, msy_sketching_item(sketching->key, &sketching->mine.tips[i]));
     }
     msy_buf_reset(&mesh->scratch);
     meshsync_status status = msy_sketch_pack(&mesh->scratch, symbols + sketching->given, count);
@@ -276,11 +276,11 @@ static meshsync_status sketch_try(struct msy_mesh *mesh, struct msy_mesh_link *l
             symbols[i] = msy_sketch_unpack(msy_buf_bytes(&seeking->symbols), i);
         }
         for (uint32_t i = 0; i < seeking->mine.count; i++) {
-            msy_sketch_take(symbols, have,
-                            msy_sketching_item(seeking->key, &seeking->mine.tips[i]));
+            msy_sketch_remove(symbols, have,
+                              msy_sketching_item(seeking->key, &seeking->mine.tips[i]));
         }
-        guess = msy_sketch_guess(symbols, have, (int64_t)theirs - seeking->mine.count);
-        decoded = msy_sketch_open(symbols, have, items, &count);
+        guess = msy_sketch_estimate(symbols, have, (int64_t)theirs - seeking->mine.count);
+        decoded = msy_sketch_decode(symbols, have, items, &count);
     }
     if (decoded) {
         status = sketch_swap(mesh, link, channel, items, count, &good);

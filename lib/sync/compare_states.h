@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* States of the version vector exchange with a peer. compare_moves.c has the diagrams. */
+/* States of the version vector exchange with a peer. compare_states.c has the diagrams. */
 #ifndef MSY_SYNC_COMPARE_STATES_H
 #define MSY_SYNC_COMPARE_STATES_H
 

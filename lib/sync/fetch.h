@@ -6,7 +6,7 @@
 
 #include "peer/peer.h"
 
-struct msy_fetch_parallel; /* A parallel fetch; defined in fetch_parts.c. */
+struct msy_fetch_parallel; /* A parallel fetch; defined in fetch_parallel.c. */
 struct msy_fetch_roll;     /* A live-set reconciliation; defined in fetch_live_set.c. */
 
 /* A peer's performance in a parallel fetch. */

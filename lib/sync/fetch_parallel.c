@@ -378,7 +378,7 @@ static meshsync_status parts_free_durable(struct msy_mesh *mesh, struct msy_stor
             part->durable += 1;
         }
         part_free(mesh, part);
-        msy_array_close(parts->items, parts->count, 0, sizeof *part);
+        msy_array_close_gap(parts->items, parts->count, 0, sizeof *part);
         parts->count -= 1;
         parts->moved_ms = mesh->now_ms;
     }

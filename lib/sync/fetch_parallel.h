@@ -5,7 +5,7 @@
  * list of parts. Any peer can deliver a part. Parts are submitted to the replica in the planner's
  * order, which preserves causal order.
  *
- * fetch_parts.c is the fetching side, and serve_parts.c is the serving side.
+ * fetch_parallel.c is the fetching side, and serve_parallel.c is the serving side.
  */
 #ifndef MSY_SYNC_FETCH_PARALLEL_H
 #define MSY_SYNC_FETCH_PARALLEL_H

@@ -98,7 +98,7 @@ bool msy_submit_take(struct msy_mesh *mesh, uint64_t id, struct msy_submit *out)
         return false;
     }
     *out = fetch->submits[at];
-    msy_array_close(fetch->submits, fetch->submits_count, at, sizeof *fetch->submits);
+    msy_array_close_gap(fetch->submits, fetch->submits_count, at, sizeof *fetch->submits);
     fetch->submits_count -= 1;
     return true;
 }

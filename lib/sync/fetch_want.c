@@ -71,8 +71,8 @@ static void want_unassign(struct msy_mesh *mesh, const struct msy_mesh_space *sp
 static void want_remove(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t at)
 {
     want_unassign(mesh, space, &space->fetch->wants[at]);
-    msy_array_close(space->fetch->wants, space->fetch->wants_count, at,
-                    sizeof *space->fetch->wants);
+    msy_array_close_gap(space->fetch->wants, space->fetch->wants_count, at,
+                        sizeof *space->fetch->wants);
     space->fetch->wants_count -= 1;
 }
 
@@ -114,7 +114,7 @@ static meshsync_status want_insert(struct msy_mesh *mesh, struct msy_mesh_space 
                         sizeof *fetch->wants)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    msy_array_open(fetch->wants, fetch->wants_count, at, sizeof *fetch->wants);
+    msy_array_open_gap(fetch->wants, fetch->wants_count, at, sizeof *fetch->wants);
     fetch->wants[at] = *want;
     fetch->wants_count += 1;
     msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Sync rounds. A metered node exchanges a limited number of bytes with one peer after another,
- * highest priority first (see serve_order.c). The next round continues where the budget ran out,
+ * highest priority first (see serve_priority.c). The next round continues where the budget ran out,
  * because both sides know which changes arrived.
  *
  * A peer's turn starts with TERMS, which sets its budget and asks it to repeat its requests,

@@ -9,7 +9,7 @@
 #include "sync/pace_rate.h"
 #include "wire/compress.h"
 
-struct msy_serve_order; /* The priority scan of a stream; defined in serve_order.c. */
+struct msy_serve_order; /* The priority scan of a stream; defined in serve_priority.c. */
 
 /* Our state as the planner of a peer's parallel fetch. */
 struct msy_serve_parallel {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Pushes new changes to peers (docs/internals/protocol.md, section 6). commits.c calls this file,
- * and fetch_intake.c is the receiving side.
+ * and fetch_receive.c is the receiving side.
  *
  * A change is pushed to each peer that lacks it and is known to have the previous change of its
  * chain. A peer that has pruned the change's device gets only a NOTE. A receiver may drop a push,

@@ -43,7 +43,7 @@ meshsync_status msy_model_digest_of(struct msy_model *at, uint32_t collection,
     if (*digest == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    msy_array_open(at->digests, at->digests_count, index, sizeof(struct msy_model_digest *));
+    msy_array_open_gap(at->digests, at->digests_count, index, sizeof(struct msy_model_digest *));
     at->digests[index] = *digest;
     at->digests_count += 1;
     (*digest)->collection = collection;

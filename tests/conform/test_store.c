@@ -430,7 +430,7 @@ static void reading_again_takes_no_memory(void **state)
     for (unsigned round = 0; round < 3; round++) {
         if (round == 2) {
             fixture->alloc.fail_at = 1;
-            fixture->alloc.fail_for_ever = 1;
+            fixture->alloc.fail_forever = 1;
         }
         struct msy_store_txn *one = fixture_begin(fixture, MSY_TXN_READ);
         struct msy_store_txn *two = fixture_begin(fixture, MSY_TXN_READ);
@@ -447,7 +447,7 @@ static void reading_again_takes_no_memory(void **state)
         msy_store_abort(one);
         msy_store_abort(two);
     }
-    fixture->alloc.fail_for_ever = 0;
+    fixture->alloc.fail_forever = 0;
     fixture->alloc.fail_at = 0;
 }
 

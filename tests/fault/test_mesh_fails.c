@@ -87,7 +87,7 @@ static void story(void)
     rig_open(&rig, NODES);
     rig_found(&rig);
     rig.nodes[rig.plan_node].mesh_alloc.fail_at = memory_at;
-    rig.nodes[rig.plan_node].mesh_alloc.fail_for_ever = 1;
+    rig.nodes[rig.plan_node].mesh_alloc.fail_forever = 1;
     put_some(0, 1);
     for (uint32_t i = 1; i < NODES; i++) {
         if (forgets) {

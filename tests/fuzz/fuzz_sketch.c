@@ -29,9 +29,9 @@ static void same(const struct msy_sketch_symbol *symbols, uint32_t count,
     for (uint32_t i = 0; i < items_count; i++) {
         must(items[i].added <= 1 && (i == 0 || items[i - 1].item < items[i].item));
         if (items[i].added == 1) {
-            msy_sketch_put(again, count, items[i].item);
+            msy_sketch_add(again, count, items[i].item);
         } else {
-            msy_sketch_take(again, count, items[i].item);
+            msy_sketch_remove(again, count, items[i].item);
         }
     }
     for (uint32_t i = 0; i < count; i++) {
@@ -58,9 +58,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (; made < wanted && at + ITEM_BYTES <= size; made++, at += ITEM_BYTES) {
         uint64_t item = msy_get_be64(data + at);
         if (item % 3 == 0) {
-            msy_sketch_take(symbols, count, item);
+            msy_sketch_remove(symbols, count, item);
         } else {
-            msy_sketch_put(symbols, count, item);
+            msy_sketch_add(symbols, count, item);
         }
     }
     const meshsync_bytes rest = {data + at, size - at};
@@ -70,9 +70,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         symbols[i].check ^= more.check;
         symbols[i].count = (uint8_t)(symbols[i].count + more.count);
     }
-    (void)msy_sketch_guess(symbols, count, (int64_t)data[1] - 128);
+    (void)msy_sketch_estimate(symbols, count, (int64_t)data[1] - 128);
     memcpy(copy, symbols, sizeof copy);
-    if (msy_sketch_open(copy, count, items, &items_count)) {
+    if (msy_sketch_decode(copy, count, items, &items_count)) {
         must(items_count <= count);
         same(symbols, count, items, items_count);
     } else {

@@ -106,7 +106,7 @@ static void arrange(struct crowd *crowd, uint64_t at_us, enum msy_sim_event_type
     const struct msy_sim_event event = {.at_us = at_us,
                                         .type = type,
                                         .node = node,
-                                        .life = crowd->nodes[node].life,
+                                        .incarnation = crowd->nodes[node].life,
                                         .token = token};
     assert_int_equal(msy_sim_queue_push(&crowd->queue, &event), MESHSYNC_OK);
 }
@@ -420,7 +420,7 @@ static void happen(struct crowd *crowd, const struct msy_sim_event *event)
     struct crowd_node *node = &crowd->nodes[event->node];
     if (event->type == MSY_SIM_FLOW) {
         flow(crowd, event); /* Also to the dead: the packet goes back to the free ones. */
-    } else if (!node->alive || node->life != event->life) {
+    } else if (!node->alive || node->life != event->incarnation) {
         return;
     } else if (event->type == MSY_SIM_TIMER) {
         if (event->token == node->timer_us) {

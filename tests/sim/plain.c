@@ -170,7 +170,7 @@ static void probe(struct plain *all, uint32_t at)
     if (node->target != at) {
         post(all, node->target, &ping);
     }
-    arrange(all, all->now_us + TIMEOUT_US, MSY_SIM_ANSWER, at, node->probe);
+    arrange(all, all->now_us + TIMEOUT_US, MSY_SIM_ACCEPT, at, node->probe);
     arrange(all, all->now_us + PROBE_US, MSY_SIM_TIMER, at, 0);
 }
 
@@ -227,7 +227,7 @@ static void handle(struct plain *all, const struct msy_sim_event *event)
         msy_free(&all->alloc, packet, sizeof *packet);
     } else if (node->alive && event->type == MSY_SIM_TIMER) {
         probe(all, event->node);
-    } else if (node->alive && event->type == MSY_SIM_ANSWER) {
+    } else if (node->alive && event->type == MSY_SIM_ACCEPT) {
         ask_others(all, event->node, event->token);
     } else if (node->alive) {
         gossip(all, event->node);

@@ -48,7 +48,7 @@ static void test_a_newcomer_changes_to_a_peer_that_forgot_a_delete(void **state)
     remove_key(A, "key");
     club_put(A, "other");
     club_run(MINUTE_MS);
-    assert_int_equal(msy_sim_forget(club, C, UINT64_MAX, &error), MESHSYNC_OK);
+    assert_int_equal(msy_sim_compact(club, C, UINT64_MAX, &error), MESHSYNC_OK);
     const uint32_t late = club_newcomer(B, 1);
     assert_true(club_has(late, "key"));
     link_to(late, B, false);

@@ -358,7 +358,7 @@ static void test_drawn_meshes(void **state)
         for (uint32_t k = 0; k < MESH_STEPS; k++) {
             const uint32_t node = (uint32_t)meshsync_sim_draw(club, NODES);
             if (k % 2 == 0) {
-                assert_int_equal(msy_sim_forget(club, node, UINT64_MAX, &error), MESHSYNC_OK);
+                assert_int_equal(msy_sim_compact(club, node, UINT64_MAX, &error), MESHSYNC_OK);
             }
             club_act();
         }

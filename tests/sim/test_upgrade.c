@@ -257,7 +257,7 @@ static void forget(uint32_t group)
 {
     for (uint32_t i = 0; i < NODES; i++) {
         if ((group >> i & 1) != 0) {
-            assert_int_equal(msy_sim_forget(club, i, UINT64_MAX, &error), MESHSYNC_OK);
+            assert_int_equal(msy_sim_compact(club, i, UINT64_MAX, &error), MESHSYNC_OK);
         }
     }
 }

@@ -316,7 +316,7 @@ static void trouble_leave(struct swarm *swarm, uint32_t node)
     bool for_good = world_chance(trouble_world(swarm), 30);
     meshsync_error error = {0};
     /* Leaving is a commit behind those that are under way: they are among what it gives up. */
-    msy_sim_writer_land(msy_sim_node(world->sim, node));
+    msy_sim_writer_flush(msy_sim_node(world->sim, node));
     if (meshsync_sim_node_is_up(world->sim, node) == 0 || !world_holds(world, node) ||
         !trouble_spares(world, node) || !world_survives(world, node)) {
         return;

@@ -62,8 +62,11 @@ static struct watcher_slot *slot_of(struct watcher *node, uint32_t peer)
 static void arrange(struct watchers *all, uint64_t at_us, enum msy_sim_event_type type,
                     uint32_t node, uint64_t token)
 {
-    const struct msy_sim_event event = {
-        .at_us = at_us, .type = type, .node = node, .life = all->nodes[node].life, .token = token};
+    const struct msy_sim_event event = {.at_us = at_us,
+                                        .type = type,
+                                        .node = node,
+                                        .incarnation = all->nodes[node].life,
+                                        .token = token};
     assert_int_equal(msy_sim_queue_push(&all->queue, &event), MESHSYNC_OK);
 }
 
@@ -307,7 +310,7 @@ static void handle(struct watchers *all, const struct msy_sim_event *event)
     struct watcher *node = &all->nodes[event->node];
     struct packet *packet = (struct packet *)(uintptr_t)event->token;
     bool flows = event->type == MSY_SIM_FLOW;
-    bool due = flows || (node->alive && event->life == node->life);
+    bool due = flows || (node->alive && event->incarnation == node->life);
     uint64_t seen_us =
         due && node->alive ? spells_seen_us(&node->spells, all->now_us) : all->now_us;
     if (seen_us > all->now_us) { /* A loop runs its timers before it reads. */

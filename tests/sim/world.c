@@ -62,7 +62,7 @@ void world_must(struct world *world, meshsync_status status, const char *what)
 {
     if (status != MESHSYNC_OK) {
         world_fail(world, "%s: %s (%s)", what, meshsync_status_name(status),
-                   world->sim->failed_words);
+                   world->sim->failed_message);
     }
 }
 
@@ -446,7 +446,7 @@ static uint64_t world_held(const struct world *world, uint32_t node)
 meshsync_status world_forget(struct world *world, uint32_t node)
 {
     meshsync_error error = {0};
-    msy_sim_writer_land(msy_sim_node(world->sim, node));
+    msy_sim_writer_flush(msy_sim_node(world->sim, node));
     world_follow(world); /* What is forgotten was seen whole before. */
     if (meshsync_sim_node_is_up(world->sim, node) == 0 || !world_holds(world, node)) {
         return MESHSYNC_OK;
@@ -458,5 +458,5 @@ meshsync_status world_forget(struct world *world, uint32_t node)
     const uint64_t lsn = drawn < held ? drawn : held;
     world->counts.forgets += 1;
     world_note(world, "node %u forgets what is dead before %llu", node, (unsigned long long)lsn);
-    return msy_sim_forget(world->sim, node, lsn, &error);
+    return msy_sim_compact(world->sim, node, lsn, &error);
 }

@@ -89,7 +89,7 @@ static void the_nth_allocation_fails(void **state)
     void *third = msy_new(&alloc, 8);
     assert_non_null(third);
     alloc.fail_at = 1;
-    alloc.fail_for_ever = 1;
+    alloc.fail_forever = 1;
     assert_null(msy_new(&alloc, 8));
     assert_null(msy_new(&alloc, 8));
     msy_free(&alloc, third, 8);

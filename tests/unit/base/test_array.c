@@ -43,7 +43,7 @@ static void test_sorted(void **state)
         if (i < 100) {
             assert_true(msy_array_grow(&alloc, &numbers.items, &numbers.cap, numbers.count + 1,
                                        sizeof *numbers.items));
-            msy_array_open(numbers.items, numbers.count, at, sizeof *numbers.items);
+            msy_array_open_gap(numbers.items, numbers.count, at, sizeof *numbers.items);
             numbers.items[at] = number;
             numbers.count += 1;
         }
@@ -55,7 +55,7 @@ static void test_sorted(void **state)
     }
     while (numbers.count > 0) {
         at = numbers.count / 2;
-        msy_array_close(numbers.items, numbers.count, at, sizeof *numbers.items);
+        msy_array_close_gap(numbers.items, numbers.count, at, sizeof *numbers.items);
         numbers.count -= 1;
         assert_false(number_find(&numbers, at * 2, &at));
     }

@@ -136,7 +136,7 @@ static void a_noted_assertion_is_counted(void **state)
 {
     (void)state;
     uint64_t before = msy_assert_failures();
-    msy_assert_note();
+    msy_assert_count();
     assert_true(msy_assert_failures() == before + 1);
     MSY_ASSERT(before < UINT64_MAX);
     assert_true(msy_assert_failures() == before + 1);

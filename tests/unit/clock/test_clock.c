@@ -75,7 +75,7 @@ static void test_vector(void **state)
     assert_int_equal(vector.count, 99);
     assert_int_equal(copy.count, 100);
     alloc.fail_at = 1;
-    alloc.fail_for_ever = 1;
+    alloc.fail_forever = 1;
     msy_vector_fini(&vector);
     assert_int_equal(msy_vector_copy(&vector, &copy), MESHSYNC_E_NO_MEMORY);
     assert_int_equal(vector.count, 0);

@@ -44,13 +44,13 @@ static void make(uint32_t count)
 {
     memset(symbols, 0, count * sizeof *symbols);
     for (uint32_t i = 0; i < sets.common + sets.added; i++) {
-        msy_sketch_put(symbols, count, sets.items[i]);
+        msy_sketch_add(symbols, count, sets.items[i]);
     }
     for (uint32_t i = 0; i < sets.common; i++) {
-        msy_sketch_take(symbols, count, sets.items[i]);
+        msy_sketch_remove(symbols, count, sets.items[i]);
     }
     for (uint32_t i = 0; i < sets.taken; i++) {
-        msy_sketch_take(symbols, count, sets.items[sets.common + sets.added + i]);
+        msy_sketch_remove(symbols, count, sets.items[sets.common + sets.added + i]);
     }
 }
 
@@ -80,7 +80,7 @@ static void check_found(uint32_t count)
 static bool opens(uint32_t have, uint32_t *count)
 {
     memcpy(copy, symbols, have * sizeof *copy);
-    return msy_sketch_open(copy, have, found, count);
+    return msy_sketch_decode(copy, have, found, count);
 }
 
 static void equal_sets_need_one_symbol(void **state)
@@ -93,7 +93,7 @@ static void equal_sets_need_one_symbol(void **state)
     make(1);
     assert_true(opens(1, &count));
     assert_int_equal(count, 0);
-    assert_int_equal(msy_sketch_guess(symbols, 1, 0), 0);
+    assert_int_equal(msy_sketch_estimate(symbols, 1, 0), 0);
 }
 
 /* Drawn sets: the fewest symbols that say all, and that what more of them say is the same. One pair
@@ -147,7 +147,7 @@ static void the_guess_is_near(void **state)
         uint32_t added = t % 3 == 0 ? d / 2 : t % 3 == 1 ? d : 0;
         draw(&prng, 100, added, d - added);
         make(64);
-        uint64_t guess = msy_sketch_guess(symbols, 64, (int64_t)added - (int64_t)(d - added));
+        uint64_t guess = msy_sketch_estimate(symbols, 64, (int64_t)added - (int64_t)(d - added));
         off_percent += 100 * (guess > d ? guess - d : d - guess) / d;
         tries += 1;
         assert_true(guess >= d / 3 && guess <= 3 * d);
@@ -178,7 +178,7 @@ static void the_symbols_of_an_item_are_fixed(void **state)
     size_t len = 0;
     (void)state;
     memset(symbols, 0, sizeof symbols);
-    msy_sketch_put(symbols, SYMBOLS_MAX, UINT64_C(0x0123456789ABCDEF));
+    msy_sketch_add(symbols, SYMBOLS_MAX, UINT64_C(0x0123456789ABCDEF));
     for (uint32_t i = 0; i < SYMBOLS_MAX; i++) {
         if (symbols[i].count != 0) {
             assert_true(symbols[i].sum == UINT64_C(0x0123456789ABCDEF));
@@ -212,7 +212,7 @@ static void damage_is_noticed(void **state)
         } else {
             hit->count = (uint8_t)(hit->count ^ (1u << (bit - 88)));
         }
-        noticed += msy_sketch_open(copy, 256, found, &count) ? 0 : 1;
+        noticed += msy_sketch_decode(copy, 256, found, &count) ? 0 : 1;
     }
     assert_int_equal(noticed, 2000);
 }
@@ -230,11 +230,11 @@ static void nonsense_ends(void **state)
         memset(symbols, 0, sizeof symbols);
         for (uint32_t at = 0; at < have; at++) {
             /* The same item alone on every symbol: more singles than can be. */
-            msy_sketch_put(&symbols[at], 1, i % 2 == 0 ? item : item + at % 3);
+            msy_sketch_add(&symbols[at], 1, i % 2 == 0 ? item : item + at % 3);
         }
         assert_false(opens(have, &count));
         assert_int_equal(count, 0);
-        (void)msy_sketch_guess(symbols, have, (int64_t)msy_prng_below(&prng, 131072) - 65536);
+        (void)msy_sketch_estimate(symbols, have, (int64_t)msy_prng_below(&prng, 131072) - 65536);
     }
 }
 

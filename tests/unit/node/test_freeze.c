@@ -86,7 +86,7 @@ static void test_noted_anywhere(void **state)
     struct freeze freeze;
     (void)state;
     freeze_begin(&freeze);
-    msy_assert_note();
+    msy_assert_count();
     freeze_check_frozen(&freeze);
     freeze_reopen(&freeze);
     freeze_check_alive(&freeze);
