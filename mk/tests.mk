@@ -1,120 +1,124 @@
 # SPDX-License-Identifier: Apache-2.0
-# Every test program and what they share.
+# The test programs and their support code.
 
-# Listed by hand, so that no test is lost unseen; make tidy compares with what is there.
+# Listed explicitly so that no test is dropped silently; make tidy compares the lists with the tree.
 TESTS := \
     tests/conform/test_page_next.c \
     tests/conform/test_store.c \
+    tests/conform/test_store_checksum_cache.c \
+    tests/conform/test_store_damaged.c \
     tests/conform/test_store_journaled.c \
     tests/conform/test_store_lmdb.c \
+    tests/conform/test_store_lmdb_readers.c \
     tests/conform/test_store_memory.c \
-    tests/conform/test_store_others.c \
     tests/conform/test_store_random.c \
-    tests/conform/test_store_damaged.c \
-    tests/conform/test_store_sound.c \
     tests/conform/test_store_threads.c \
     tests/conform/test_store_upgrade.c \
     tests/fault/test_alloc_api.c \
     tests/fault/test_alloc_replica.c \
+    tests/fault/test_catch_up_crash.c \
     tests/fault/test_damage.c \
-    tests/fault/test_join_power.c \
+    tests/fault/test_join_power_loss.c \
     tests/fault/test_journal.c \
     tests/fault/test_kill_syscalls.c \
-    tests/fault/test_load.c \
-    tests/fault/test_mend_store.c \
     tests/fault/test_mesh_fails.c \
-    tests/fault/test_pages.c \
-    tests/fault/test_power.c \
+    tests/fault/test_network_restart.c \
+    tests/fault/test_pages_per_commit.c \
+    tests/fault/test_power_loss.c \
     tests/fault/test_read_fails.c \
-    tests/fault/test_restart.c \
+    tests/fault/test_repair_log.c \
+    tests/fault/test_resource_limits.c \
     tests/fault/test_shrink.c \
-    tests/fault/test_situations.c \
     tests/fault/test_store_fails.c \
     tests/fault/test_syscalls.c \
     tests/history/test_history.c \
-    tests/laws/test_compacted.c \
-    tests/laws/test_dead.c \
+    tests/laws/test_compact_revoke.c \
+    tests/laws/test_compacted_reads.c \
+    tests/laws/test_compacted_store.c \
+    tests/laws/test_compaction.c \
     tests/laws/test_decisions.c \
+    tests/laws/test_delivery_order.c \
     tests/laws/test_diff.c \
     tests/laws/test_exclude.c \
-    tests/laws/test_final.c \
-    tests/laws/test_forget.c \
     tests/laws/test_forks.c \
-    tests/laws/test_past.c \
-    tests/laws/test_removal.c \
+    tests/laws/test_no_resurrection.c \
+    tests/laws/test_past_reads.c \
     tests/laws/test_repair.c \
-    tests/laws/test_routes.c \
+    tests/laws/test_revocation.c \
     tests/laws/test_schedules.c \
     tests/laws/test_small_scope.c \
-    tests/laws/test_spent.c \
     tests/laws/test_undo.c \
-    tests/sim/test_clears.c \
-    tests/sim/test_absence.c \
-    tests/sim/test_ahead.c \
+    tests/sim/test_access_decisions.c \
     tests/sim/test_app.c \
     tests/sim/test_arguments.c \
     tests/sim/test_checkpoints.c \
-    tests/sim/test_crossings.c \
-    tests/sim/test_clocks.c \
-    tests/sim/test_early.c \
+    tests/sim/test_clears.c \
+    tests/sim/test_clock_recovery.c \
+    tests/sim/test_clock_skew.c \
+    tests/sim/test_compaction.c \
+    tests/sim/test_early_push.c \
     tests/sim/test_excluded.c \
-    tests/sim/test_expiry.c \
-    tests/sim/test_forgotten.c \
     tests/sim/test_histories.c \
+    tests/sim/test_low_memory.c \
     tests/sim/test_malicious.c \
-    tests/sim/test_meetings.c \
-    tests/sim/test_members.c \
+    tests/sim/test_membership.c \
+    tests/sim/test_message_storm.c \
     tests/sim/test_neighbours.c \
-    tests/sim/test_refusals.c \
-    tests/sim/test_removal.c \
+    tests/sim/test_offline_compaction.c \
     tests/sim/test_overlay.c \
+    tests/sim/test_pairwise_sync.c \
+    tests/sim/test_parallel_fetch.c \
     tests/sim/test_priority.c \
-    tests/sim/test_shared.c \
-    tests/sim/test_repaired.c \
-    tests/sim/test_rulings.c \
+    tests/sim/test_refusals.c \
+    tests/sim/test_repair.c \
+    tests/sim/test_revocation.c \
+    tests/sim/test_revocation_races.c \
     tests/sim/test_scenarios.c \
     tests/sim/test_sim.c \
-    tests/sim/test_starved.c \
-    tests/sim/test_storm.c \
+    tests/sim/test_ttl.c \
     tests/sim/test_undo_erased.c \
+    tests/sim/test_undo_malicious.c \
     tests/sim/test_undo_model.c \
-    tests/sim/test_undone.c \
     tests/sim/test_upgrade.c \
+    tests/unit/access/test_access.c \
+    tests/unit/access/test_decision.c \
+    tests/unit/access/test_permissions.c \
+    tests/unit/access/test_rules.c \
     tests/unit/api/test_access.c \
+    tests/unit/api/test_access_admin.c \
     tests/unit/api/test_admission.c \
     tests/unit/api/test_arguments.c \
     tests/unit/api/test_arrays.c \
     tests/unit/api/test_backup.c \
     tests/unit/api/test_bundle.c \
-    tests/unit/api/test_clash.c \
     tests/unit/api/test_compact.c \
-    tests/unit/api/test_decide.c \
+    tests/unit/api/test_compacted_reads.c \
     tests/unit/api/test_diff.c \
-    tests/unit/api/test_earlier.c \
+    tests/unit/api/test_dns.c \
     tests/unit/api/test_embedding.c \
     tests/unit/api/test_erase.c \
-    tests/unit/api/test_kept_history.c \
     tests/unit/api/test_feed.c \
     tests/unit/api/test_fields.c \
-    tests/unit/api/test_fork.c \
-    tests/unit/api/test_full.c \
-    tests/unit/api/test_many_spaces.c \
-    tests/unit/api/test_merge.c \
+    tests/unit/api/test_folder_check.c \
     tests/unit/api/test_guard.c \
     tests/unit/api/test_history.c \
+    tests/unit/api/test_many_spaces.c \
+    tests/unit/api/test_merge.c \
     tests/unit/api/test_metered.c \
-    tests/unit/api/test_names.c \
     tests/unit/api/test_open.c \
     tests/unit/api/test_options.c \
     tests/unit/api/test_pair.c \
-    tests/unit/api/test_place.c \
-    tests/unit/api/test_ports.c \
+    tests/unit/api/test_port_mapping.c \
+    tests/unit/api/test_process_fork.c \
     tests/unit/api/test_queue.c \
     tests/unit/api/test_read.c \
     tests/unit/api/test_relay.c \
-    tests/unit/api/test_single.c \
+    tests/unit/api/test_retention.c \
+    tests/unit/api/test_schema_conflict.c \
     tests/unit/api/test_snapshot.c \
+    tests/unit/api/test_store_full.c \
     tests/unit/api/test_tags.c \
+    tests/unit/api/test_thread_ownership.c \
     tests/unit/api/test_undo.c \
     tests/unit/api/test_values.c \
     tests/unit/api/test_vectors.c \
@@ -128,114 +132,110 @@ TESTS := \
     tests/unit/base/test_report.c \
     tests/unit/clock/test_clock.c \
     tests/unit/clock/test_sketch.c \
-    tests/unit/log/test_floor.c \
-    tests/unit/state/test_access.c \
-    tests/unit/state/test_decision.c \
-    tests/unit/state/test_fold.c \
-    tests/unit/state/test_judge.c \
-    tests/unit/state/test_leaf.c \
-    tests/unit/presence/test_beacon.c \
-    tests/unit/sync/test_behind.c \
-    tests/unit/sync/test_compare_digest.c \
-    tests/unit/sync/test_compare_moves.c \
+    tests/unit/couple/test_couple.c \
+    tests/unit/leaf/test_leaf.c \
+    tests/unit/log/test_compact_watermark.c \
     tests/unit/mesh/test_hostile.c \
-    tests/unit/sync/test_fetch_damaged.c \
     tests/unit/mesh/test_mesh.c \
     tests/unit/mesh/test_message.c \
-    tests/unit/presence/test_neighbours.c \
-    tests/unit/sync/test_serve_packed.c \
-    tests/unit/sync/test_pace_quota.c \
-    tests/unit/sync/test_pace_rank.c \
-    tests/unit/sync/test_pace_rate.c \
-    tests/unit/sync/test_names.c \
-    tests/unit/sync/test_rungs.c \
-    tests/unit/sync/test_repair.c \
-    tests/unit/sync/test_fetch_parts.c \
-    tests/unit/sync/test_forgetful.c \
-    tests/unit/sync/test_compare_since.c \
-    tests/unit/presence/test_swim.c \
-    tests/unit/sync/test_pace_metered.c \
+    tests/unit/net/test_address.c \
+    tests/unit/net/test_address_file.c \
+    tests/unit/node/test_freeze.c \
+    tests/unit/node/test_hash_thread.c \
+    tests/unit/node/test_inline_commit.c \
+    tests/unit/node/test_node.c \
+    tests/unit/node/test_steady_state.c \
+    tests/unit/node/test_throttle.c \
     tests/unit/presence/test_address_gossip.c \
-    tests/unit/sync/test_trimmed.c \
-    tests/unit/sync/test_twice.c \
+    tests/unit/presence/test_lan_beacon.c \
+    tests/unit/presence/test_neighbours.c \
     tests/unit/presence/test_peer_time.c \
+    tests/unit/presence/test_swim.c \
+    tests/unit/replica/test_access_admit.c \
+    tests/unit/replica/test_access_update.c \
+    tests/unit/replica/test_clock_held.c \
+    tests/unit/replica/test_compact.c \
+    tests/unit/replica/test_compact_damage.c \
+    tests/unit/replica/test_compact_stubs.c \
     tests/unit/replica/test_cost.c \
-    tests/unit/replica/test_door.c \
-    tests/unit/replica/test_dead.c \
-    tests/unit/replica/test_forget.c \
-    tests/unit/replica/test_held.c \
-    tests/unit/replica/test_names.c \
+    tests/unit/replica/test_digest_totals.c \
+    tests/unit/replica/test_early_push.c \
     tests/unit/replica/test_pending.c \
     tests/unit/replica/test_scan.c \
+    tests/unit/replica/test_space_version_2.c \
     tests/unit/replica/test_spaces.c \
-    tests/unit/replica/test_spoilt.c \
-    tests/unit/replica/test_standing.c \
+    tests/unit/replica/test_supersede.c \
     tests/unit/replica/test_values.c \
-    tests/unit/replica/test_second.c \
-    tests/unit/replica/test_totals.c \
-    tests/unit/replica/test_verified.c \
     tests/unit/secure/test_crypto.c \
     tests/unit/secure/test_identity.c \
     tests/unit/secure/test_noise.c \
-    tests/unit/secure/test_recovery.c \
+    tests/unit/secure/test_recovery_key.c \
     tests/unit/secure/test_ticket.c \
-    tests/unit/couple/test_couple.c \
-    tests/unit/net/test_address.c \
-    tests/unit/node/test_helper.c \
-    tests/unit/node/test_freeze.c \
-    tests/unit/node/test_lead.c \
-    tests/unit/node/test_node.c \
-    tests/unit/net/test_remember.c \
-    tests/unit/node/test_steady.c \
-    tests/unit/node/test_steps.c \
     tests/unit/store/test_journal.c \
     tests/unit/store/test_memtable.c \
+    tests/unit/sync/test_catch_up.c \
+    tests/unit/sync/test_compact_random.c \
+    tests/unit/sync/test_compare_since.c \
+    tests/unit/sync/test_compare_sketch.c \
+    tests/unit/sync/test_compare_states.c \
+    tests/unit/sync/test_compare_vector_digest.c \
+    tests/unit/sync/test_digest_mismatch.c \
+    tests/unit/sync/test_fetch_parallel.c \
+    tests/unit/sync/test_fetch_repair.c \
+    tests/unit/sync/test_no_duplicates.c \
+    tests/unit/sync/test_pace_metered.c \
+    tests/unit/sync/test_pace_priority.c \
+    tests/unit/sync/test_pace_quota.c \
+    tests/unit/sync/test_pace_rate.c \
+    tests/unit/sync/test_serve_compress.c \
+    tests/unit/sync/test_stubs.c \
+    tests/unit/sync/test_trimmed.c \
+    tests/unit/wire/test_compress.c \
     tests/unit/wire/test_msgpack.c \
-    tests/unit/wire/test_press.c \
     tests/unit/wire/test_trim.c \
     tests/unit/wire/test_vectors.c
 TEST_SUPPORT := \
     tests/fault/api_cases.c \
+    tests/fault/api_cases_history.c \
     tests/fault/api_cases_space.c \
-    tests/fault/api_past.c \
-    tests/fault/api_forms.c \
-    tests/fault/api_world.c \
+    tests/fault/api_cases_values.c \
+    tests/fault/api_fixture.c \
     tests/fault/damage.c \
     tests/fault/disk_rebuild.c \
     tests/fault/fail_alloc.c \
     tests/fault/fail_store.c \
-    tests/fault/work.c \
-    tests/fault/work_check.c \
+    tests/fault/workload.c \
+    tests/fault/workload_check.c \
+    tests/history/anomalies.c \
     tests/history/checker.c \
+    tests/history/checker_rules.c \
     tests/history/generate.c \
     tests/history/history.c \
-    tests/history/judge.c \
-    tests/history/plant.c \
+    tests/laws/compaction.c \
     tests/laws/decisions.c \
-    tests/laws/forget.c \
     tests/laws/lab.c \
     tests/laws/lab_check.c \
     tests/laws/lab_exclude.c \
     tests/laws/lab_open.c \
     tests/laws/model.c \
     tests/laws/model_undo.c \
-    tests/laws/removals.c \
+    tests/laws/naive_compaction.c \
+    tests/laws/naive_compaction_history.c \
+    tests/laws/read_state.c \
+    tests/laws/revocations.c \
     tests/laws/rules.c \
     tests/laws/schedule.c \
-    tests/laws/show.c \
-    tests/laws/spent.c \
-    tests/laws/spent_history.c \
-    tests/sim/club.c \
-    tests/sim/crowd.c \
-    tests/sim/forge.c \
-    tests/sim/plain.c \
-    tests/sim/reached.c \
+    tests/sim/access_fixture.c \
+    tests/sim/cpu_stalls.c \
+    tests/sim/faulty_member.c \
+    tests/sim/overlay_sim.c \
+    tests/sim/required_coverage.c \
     tests/sim/schedule.c \
     tests/sim/shrink.c \
-    tests/sim/spells.c \
     tests/sim/swarm.c \
-    tests/sim/trouble.c \
-    tests/sim/watchers.c \
+    tests/sim/swarm_faults.c \
+    tests/sim/swim_baseline.c \
+    tests/sim/swim_sim.c \
     tests/sim/world.c \
     tests/sim/world_act.c \
     tests/sim/world_check.c \
@@ -244,10 +244,15 @@ TEST_SUPPORT := \
     tests/unit/mesh/rig.c \
     tests/unit/replica/replica_kit.c \
     tests/unit/secure/secure_kit.c
-# Linked into the tests under TSan, but for those that have TEST_INTERPOSE.
+# Linked into the tests under TSan, except those in TESTS_INTERPOSED.
 TEST_TSAN := tests/tsan_descriptors.c
-# Stands between the program and the C library in these alone: liblmdb.so finds its calls first.
+# Overrides C library calls, including those of liblmdb.so, in the TESTS_INTERPOSED programs only.
 TEST_INTERPOSE := tests/fault/disk.c tests/fault/interpose.c
-TESTS_INTERPOSED := tests/conform/test_store_upgrade.c tests/fault/test_join_power.c \
-    tests/fault/test_kill_syscalls.c tests/fault/test_pages.c tests/fault/test_power.c \
-    tests/fault/test_load.c tests/fault/test_shrink.c
+TESTS_INTERPOSED := \
+    tests/conform/test_store_upgrade.c \
+    tests/fault/test_catch_up_crash.c \
+    tests/fault/test_join_power_loss.c \
+    tests/fault/test_kill_syscalls.c \
+    tests/fault/test_pages_per_commit.c \
+    tests/fault/test_power_loss.c \
+    tests/fault/test_shrink.c

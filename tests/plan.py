@@ -22,21 +22,22 @@ SEED = 20260301
 # plan sets MESHSYNC_TRIES to a multiple of it.
 TRIES = {
     "fault/test_alloc_replica": 40, "fault/test_damage": 300, "fault/test_read_fails": 1,
-    "fault/test_store_fails": 40, "history/test_history": 400, "laws/test_compacted": 60,
-    "laws/test_dead": 75, "laws/test_decisions": 1400, "laws/test_diff": 120,
-    "laws/test_exclude": 80, "laws/test_final": 22, "laws/test_forget": 28, "laws/test_forks": 4,
-    "laws/test_past": 80, "laws/test_removal": 45, "laws/test_repair": 80, "laws/test_routes": 35,
-    "laws/test_schedules": 160, "laws/test_spent": 47, "laws/test_undo": 70,
-    "sim/test_checkpoints": 3, "sim/test_expiry": 12, "sim/test_forgotten": 4,
-    "sim/test_histories": 22, "sim/test_malicious": 7, "sim/test_meetings": 14,
-    "sim/test_removal": 3, "sim/test_rulings": 2, "sim/test_sim": 3, "sim/test_undo_model": 60,
-    "sim/test_upgrade": 2, "unit/sync/test_compare_since": 12, "unit/sync/test_forgetful": 7,
+    "fault/test_store_fails": 40, "history/test_history": 400, "laws/test_compact_revoke": 22,
+    "laws/test_compacted_reads": 60, "laws/test_compacted_store": 47, "laws/test_compaction": 28,
+    "laws/test_decisions": 1400, "laws/test_delivery_order": 35, "laws/test_diff": 120,
+    "laws/test_exclude": 80, "laws/test_forks": 4, "laws/test_no_resurrection": 75,
+    "laws/test_past_reads": 80, "laws/test_repair": 80, "laws/test_revocation": 45,
+    "laws/test_schedules": 160, "laws/test_undo": 70, "sim/test_access_decisions": 2,
+    "sim/test_checkpoints": 3, "sim/test_compaction": 4, "sim/test_histories": 22,
+    "sim/test_malicious": 7, "sim/test_pairwise_sync": 14, "sim/test_revocation": 3,
+    "sim/test_sim": 3, "sim/test_ttl": 12, "sim/test_undo_model": 60, "sim/test_upgrade": 2,
+    "unit/sync/test_compact_random": 7, "unit/sync/test_compare_since": 12,
 }
 # Programs that choose their fault injection points by the seed.
 STRIDED = ("fault/test_alloc_api", "fault/test_kill_syscalls", "fault/test_mesh_fails",
-           "fault/test_power", "fault/test_syscalls")
+           "fault/test_power_loss", "fault/test_syscalls")
 # Revocation and compaction can lose data, so a campaign gives these programs many more tries.
-DEEP = ("laws/test_final", "laws/test_forget", "laws/test_removal")
+DEEP = ("laws/test_compact_revoke", "laws/test_compaction", "laws/test_revocation")
 
 # Sizes of the tests. A test that has no variable here uses its own default.
 CHECK = {"MESHSYNC_SCHEDULES": 10000, "MESHSYNC_SEEDS": 300, "MESHSYNC_STEPS": 3,
@@ -72,23 +73,48 @@ SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
 ANALYSED_SHARE = 40  # One file in this many goes through the static analysers.
 TSAN_SAMPLE = ("conform/test_store_threads", "unit/api/", "unit/node/")
 # These spend their time on bulk data, in the same threads as the others.
-TSAN_LONG = ("unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_full",
+TSAN_LONG = ("unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store_full",
              "unit/api/test_guard", "unit/api/test_undo")
-VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/state/", "unit/wire/test_vectors")
+VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
+                   "unit/wire/test_vectors")
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
-SIM_LONG = ("sim/test_members", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
-            "sim/test_shared", "sim/test_storm")
-E2E_LONG = ("test_fifty",)
+SIM_LONG = ("sim/test_membership", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
+            "sim/test_parallel_fetch", "sim/test_message_storm")
+E2E_LONG = ("test_fifty_nodes",)
 # These repeat on bulk data the code paths that shorter tests run under ASan.
-ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_crossings", "fault/test_load",
-             "fault/test_power", "unit/api/test_undo", "unit/replica/test_dead",
-             "unit/sync/test_names")
+ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_revocation_races",
+             "fault/test_catch_up_crash", "fault/test_power_loss", "unit/api/test_undo",
+             "unit/replica/test_supersede", "unit/sync/test_stubs")
 # Programs of one thread, in which nothing can race.
 SINGLE_THREADED = ("history/", "laws/", "sim/", "unit/mesh/", "unit/presence/", "unit/sync/",
                    "unit/replica/", "unit/couple/", "fault/test_alloc_replica",
                    "fault/test_mesh_fails", "fault/test_store_fails", "fault/test_read_fails",
                    "conform/test_store_random")
+# TSan cannot follow programs that fork and kill, or that interpose system calls. Other programs
+# exercise the same threads.
+TSAN_EXCLUDED = ("fault/test_power_loss", "fault/test_kill_syscalls", "fault/test_syscalls",
+                 "fault/test_pages_per_commit", "conform/test_store_upgrade",
+                 "fault/test_resource_limits", "fault/test_catch_up_crash", "fault/test_shrink",
+                 "unit/api/test_folder_check")
+# Valgrind refuses the default 64 GiB map of the manual's programs, and serializes the threads of
+# race tests (TSan covers those). Also excluded: tests whose children exit without freeing memory,
+# the test that uses ptrace, and the long simulations, which would take minutes each.
+VALGRIND_EXCLUDED = ("unit/api/test_embedding", "conform/test_store_threads",
+                     "conform/test_store_lmdb", "conform/test_store_lmdb_readers",
+                     "unit/node/test_steady_state", *SIM_LONG)
+
+
+def stale_names():
+    """The entries of the lists above that match no test, for example after a test was renamed."""
+    programs = [os.path.splitext(path)[0][len("tests/"):]
+                for pattern in ("c", "cpp", "py")
+                for path in glob.glob(f"tests/**/test_*.{pattern}", recursive=True)]
+    names = (*TRIES, *STRIDED, *DEEP, *TSAN_SAMPLE, *TSAN_LONG, *VALGRIND_SAMPLE, *SIM_LONG,
+             *ASAN_LONG, *SINGLE_THREADED, *TSAN_EXCLUDED, *VALGRIND_EXCLUDED,
+             *("e2e/" + name for name in E2E_LONG))
+    return sorted({name for name in names if name not in programs and not (
+        name.endswith("/") and any(program.startswith(name) for program in programs))})
 
 
 class Job:
@@ -310,7 +336,7 @@ def rules(context):
         compat("interface"),
         Job("docs", [sys.executable, "tests/docs/docs.py"]),
         Job("the API as data", [sys.executable, "bindings/generate.py", "--check"]),
-        Job("second reader of the change format", [sys.executable, "tests/docs/second.py"]),
+        Job("second reader of the change format", [sys.executable, "tests/docs/second_reader.py"]),
     ]
 
 
@@ -386,13 +412,10 @@ def tsan_wrapper():
 def tsan_tests(context, prefixes=("",)):
     """Not what forks and kills, or stands in front of system calls: TSan cannot follow it, and its
     threads are those of the others. Nor what has one thread only."""
-    left_out = ("fault/test_power", "fault/test_kill_syscalls", "fault/test_syscalls",
-                "fault/test_pages", "conform/test_store_upgrade", "fault/test_situations",
-                "fault/test_load", "fault/test_shrink", "unit/api/test_place")
     single = tuple("tsan " + prefix for prefix in SINGLE_THREADED)
     jobs = tests("tsan", prefixes, 1200, tsan_wrapper(), effort=0.2, **LESS)(context)
     return [job for job in jobs
-            if not job.name.endswith(left_out) and not job.name.startswith(single)]
+            if not job.name.endswith(TSAN_EXCLUDED) and not job.name.startswith(single)]
 
 
 def build_asan_sample(context):
@@ -461,13 +484,10 @@ def valgrind_tests(context):
     readers and writers that race, which valgrind lets run one at a time: they are TSan's. Not the
     processes that vanish on purpose, with all that they hold, nor the one that is traced, nor the
     simulator's long stories, which would take it minutes each."""
-    left_out = ("unit/api/test_embedding", "conform/test_store_threads",
-                "conform/test_store_lmdb", "conform/test_store_others", "unit/node/test_steady",
-                *SIM_LONG)
     prefixes = ("unit/", "conform/", "laws/", "sim/")
     return [job for job in tests("plain", prefixes, 900, VALGRIND, "valgrind", effort=0.05,
                                  **LESS)(context)
-            if not job.name.endswith(left_out)]
+            if not job.name.endswith(VALGRIND_EXCLUDED)]
 
 
 def valgrind_sample(context):

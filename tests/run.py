@@ -189,6 +189,8 @@ def main():
     args = parser.parse_args()
 
     os.chdir(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+    if stale := plan.stale_names():
+        sys.exit("tests/plan.py lists tests that do not exist: " + ", ".join(stale))
     log_dir = os.path.join("build", "logs", args.plan)
     os.makedirs(log_dir, exist_ok=True)
     report = Report(log_dir)

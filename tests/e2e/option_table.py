@@ -64,7 +64,7 @@ def rate(shown_by):
 
 
 LAN = "tests/e2e/test_lan.py"
-PORTS = "tests/e2e/test_ports.py"
+PORTS = "tests/e2e/test_port_mapping.py"
 CLI = "tests/e2e/test_cli.py"
 PUT_LINE = '{"op":"put","collection":"r","key":"k1","value":"x"}\n'
 CSV = "import s r - --format csv"

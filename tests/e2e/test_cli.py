@@ -10,9 +10,9 @@ import socket
 import subprocess
 import time
 
-from rights import access
+from cli_access import access
 from support import MESHNODE, Place, Shapes, command, main, until
-from versions import comparing, guards, looking_back, tags, undoing
+from cli_history import comparing, guards, looking_back, tags, undoing
 
 
 class Case:
@@ -959,7 +959,7 @@ def test(checks):
         control_socket(checks, place)
         open_lines(checks, place)
         demo(checks, shapes, place)
-        # Those are of test_bundle, test_access, test_upgrade, test_erase and test_ports.
+        # Covered by test_bundle, test_access, test_upgrade, test_erase and test_port_mapping.
         others = ("bundle-", "access-", "space-invites", "space-withdraw", "space-upgrade", "erase")
         unused = sorted(name for name in set(shapes.shapes) - shapes.used
                         if not name.startswith(others) and not name.endswith("mapped"))

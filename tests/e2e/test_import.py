@@ -6,7 +6,7 @@ option that settles an ambiguous table, and refuses or reports options that cann
 import os
 
 from support import Place, main
-from test_files import Files
+from test_import_formats import Files
 
 TABLE = "id,n\na,1\nb,2\n"
 ROWS = {"a": {"id": "a", "n": "1"}, "b": {"id": "b", "n": "2"}}

@@ -8,7 +8,7 @@ import os
 import random
 import time
 
-from networks import Networks, again, inside, run
+from network_namespaces import Networks, again, inside, run
 from support import Place, converged, digests, main, until
 
 NAMES = ("a", "b", "c")

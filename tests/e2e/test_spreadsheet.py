@@ -10,7 +10,7 @@ import json
 import re
 
 from support import Place, main
-from test_files import Files
+from test_import_formats import Files
 
 PIECES = (",", ";", "\t", "\n", "\r", '"', " ", "\u00a0", "x", "-")
 TEXTS = ["".join(some) + end for count in (1, 2) for some in itertools.product(PIECES, repeat=count)

@@ -5,7 +5,7 @@ before and after let devices in, these name themselves, and one is removed."""
 
 from support import Place, Shapes, converged, main, until
 from test_access import Mesh
-from test_kept_store import DEVICE, KEPT, opened, values
+from test_old_stores import DEVICE, KEPT, opened, values
 
 
 def names(node):

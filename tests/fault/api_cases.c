@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The calls of api_world.h: each case calls some public functions, and undoes what they made. */
+/* The calls of api_fixture.h: each case calls some public functions, and undoes what they made. */
 #include "fault/api_cases.h"
 
 #include <semaphore.h>

@@ -3,7 +3,7 @@
 #ifndef TESTS_FAULT_API_CASES_H
 #define TESTS_FAULT_API_CASES_H
 
-#include "fault/api_world.h"
+#include "fault/api_fixture.h"
 
 /* api_cases_space.c */
 meshsync_status case_space(struct api_world *world);

@@ -5,7 +5,7 @@
  * there is no memory, works when it is called again, leaks nothing and loses nothing that was
  * acknowledged. A function that is new fails the test until it has a case.
  */
-#include "fault/api_world.h"
+#include "fault/api_fixture.h"
 #include "tries.h"
 
 #include <errno.h>

@@ -13,8 +13,8 @@
 
 #include <cmocka.h>
 
+#include "laws/naive_compaction.h"
 #include "laws/schedule.h"
-#include "laws/spent.h"
 #include "tries.h"
 
 enum { STRIDE_DEFAULT = 11, SEEDS = 4, SCHEDULES_DEFAULT = 150, SEED_BASE = 730000 };

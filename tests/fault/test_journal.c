@@ -21,7 +21,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fault/work.h"
+#include "fault/workload.h"
 #include "store/store.h"
 
 #define SEEN __attribute__((visibility("default")))

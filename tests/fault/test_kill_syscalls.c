@@ -4,10 +4,10 @@
  * commits, closes, opens and commits again is traced, and ended by SIGKILL at its n-th stop, which
  * is the entry or the exit of a system call of any of its threads, for every n (every
  * MESHSYNC_KILL_STRIDE-th, default 5) until it ends unhurt. What it was told goes out through a
- * pipe. Each time the store is opened and held to that (work.h). The same is done without tracing,
- * before and after each call that changes files, which is exact too, since nothing else does; where
- * tracing is not permitted that is all, and the test says so. A node that acknowledges too early
- * must be found out.
+ * pipe. Each time the store is opened and held to that (workload.h). The same is done without
+ * tracing, before and after each call that changes files, which is exact too, since nothing else
+ * does; where tracing is not permitted that is all, and the test says so. A node that acknowledges
+ * too early must be found out.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -30,7 +30,7 @@
 #include <unistd.h>
 
 #include "fault/disk.h"
-#include "fault/work.h"
+#include "fault/workload.h"
 #include "tries.h"
 
 enum { KILL_NOT_PERMITTED = 77, KILL_STOPS_MAX = 100000, KILL_SYSCALL_STOP = SIGTRAP | 0x80 };

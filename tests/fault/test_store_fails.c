@@ -12,8 +12,8 @@
 
 #include <cmocka.h>
 
+#include "laws/naive_compaction.h"
 #include "laws/schedule.h"
-#include "laws/spent.h"
 #include "tries.h"
 
 enum { SCHEDULES_DEFAULT = 400, SEED_BASE = 700000 };

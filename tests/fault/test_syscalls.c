@@ -5,7 +5,7 @@
  * words, works when it is called again (after an error of the disk: when the node was opened
  * again), loses nothing that was acknowledged, and leaves no descriptor open.
  */
-#include "fault/api_world.h"
+#include "fault/api_fixture.h"
 
 #include <dirent.h>
 #include <dlfcn.h>

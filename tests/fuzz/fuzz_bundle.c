@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "fuzz/kit.h"
-#include "fuzz/place.h"
+#include "fuzz/node_fixture.h"
 #include "node/sealed_file.h"
 
 enum {

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "fuzz/kit.h"
-#include "fuzz/place.h"
+#include "fuzz/node_fixture.h"
 #include "meshnode/commands.h"
 #include "meshnode/daemon/control.h"
 

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "fuzz/kit.h"
-#include "fuzz/place.h"
+#include "fuzz/node_fixture.h"
 #include "meshnode/escape.h"
 #include "meshnode/transfer/cells.h"
 #include "meshnode/transfer/readers.h"

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "history/inside.h"
+#include "history/checker_internal.h"
 
 enum { CHECKER_ROUNDS_MAX = 12 };
 

@@ -10,7 +10,7 @@
 
 #include "base/path.h"
 #include "laws/lab.h"
-#include "laws/show.h"
+#include "laws/read_state.h"
 #include "log/history.h"
 #include "state/rewind.h"
 #include "verify/verify.h"
@@ -339,7 +339,7 @@ void lab_check_deep(struct lab *lab, uint32_t at)
     lab_check_conflicts(lab, &lab_reader, at);
     const bool whole = !msy_store_has_compacted(lab_reader.txn);
     reader_close(lab);
-    if (whole) { /* Of a log with names not every op is shown: laws/test_compacted.c. */
+    if (whole) { /* Of a log with names not every op is shown: laws/test_compacted_reads.c. */
         lab_check_feed(lab, at);
     }
 }

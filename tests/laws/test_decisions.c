@@ -466,8 +466,8 @@ static void test_worlds(void **state)
 }
 
 /* The worlds are such that a fold which lets equals decide, and replicas that drop what accepted
- * changes follow from, would be noticed. tests/unit/state/test_fold.c has a story for other rules.
- * */
+ * changes follow from, would be noticed. tests/unit/access/test_rules.c has a story for other
+ * rules. */
 static void test_left_out_rules_are_noticed(void **state)
 {
     const char *wrong = NULL;

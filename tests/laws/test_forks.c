@@ -17,11 +17,11 @@
 
 #include <cmocka.h>
 
-#include "laws/show.h"
+#include "laws/read_state.h"
 #include "log/history.h"
 #include "replica/access_exclude.h"
 #include "replica/common.h"
-#include "sim/forge.h"
+#include "sim/faulty_member.h"
 #include "state/cut.h"
 #include "tries.h"
 #include "wire/msgpack_check.h"

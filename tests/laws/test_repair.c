@@ -13,8 +13,8 @@
 
 #include <cmocka.h>
 
+#include "laws/naive_compaction.h"
 #include "laws/schedule.h"
-#include "laws/spent.h"
 #include "leaf/control.h"
 #include "leaf/sums.h"
 #include "replica/machine.h"

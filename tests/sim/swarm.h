@@ -17,7 +17,7 @@ struct swarm {
     uint64_t ops;
 };
 
-/* trouble.c */
+/* swarm_faults.c */
 void trouble_make(struct swarm *swarm, const struct step *step);
 /* Every node that belongs to a space is in it, or asked to be; versions have one in common. */
 void trouble_end(struct swarm *swarm);
@@ -26,7 +26,7 @@ void trouble_end(struct swarm *swarm);
 void swarm_run(struct swarm *swarm, const struct schedule *schedule,
                uint8_t trace[MESHSYNC_DIGEST_BYTES]);
 
-/* reached.c: the table of faults and states that a long run must have met. */
+/* required_coverage.c: the table of faults and states that a long run must have met. */
 /* Adds what the run that ends now met. */
 void reached_note(struct swarm *swarm);
 /* Prints the table, and how many of its rows are below what so many seeds must reach. */

@@ -14,7 +14,7 @@
 #include <meshsync/meshsync.h>
 
 #include "replica/machine.h"
-#include "sim/club.h"
+#include "sim/access_fixture.h"
 #include "tries.h"
 
 static meshsync_error error;

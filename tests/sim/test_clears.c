@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "sim/forge.h"
+#include "sim/faulty_member.h"
 #include "wire/msgpack_check.h"
 
 enum { SETTLE_MS = 60000 };

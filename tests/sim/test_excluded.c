@@ -15,7 +15,7 @@
 #include "log/history.h"
 #include "replica/access_exclude.h"
 #include "replica/common.h"
-#include "sim/forge.h"
+#include "sim/faulty_member.h"
 
 enum { NODES = 4, FAULTY = 3, STEPS = 4, ORDERS = 24 };
 

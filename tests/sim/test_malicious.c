@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#include "sim/forge.h"
+#include "sim/faulty_member.h"
 #include "tries.h"
 
 enum {

@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-#include "crowd.h"
+#include "overlay_sim.h"
 
 enum { START_MS = 20, SETTLE_MS = 180000, GAP_MS = 1000, MINUTE_MS = 60000 };
 

@@ -10,7 +10,7 @@
 
 #include <meshsync/meshsync.h>
 
-#include "sim/club.h"
+#include "sim/access_fixture.h"
 
 enum { SETTLE_MS = 20000, CHANGE_BYTES_MAX = 4096 };
 

@@ -13,7 +13,7 @@
 
 #include "base/path.h"
 #include "log/history.h"
-#include "sim/forge.h"
+#include "sim/faulty_member.h"
 
 enum { SETTLE_MS = 60000, DAY_MS = 86400000 };
 
@@ -577,7 +577,7 @@ static void test_ack_is_durable(void **state)
     end();
 }
 
-/* --- clocks; see also test_ahead.c ----------------------------------------------------------- */
+/* --- clocks; see also test_clock_recovery.c -------------------------------------------------- */
 
 /* A device starts with its clock in 1970. The others take what it writes, and are not held up. */
 static void test_clock_in_1970(void **state)

@@ -13,8 +13,8 @@
 
 #include <meshsync/meshsync.h>
 
-#include "sim/club.h"
-#include "sim/forge.h"
+#include "sim/access_fixture.h"
+#include "sim/faulty_member.h"
 #include "tries.h"
 #include "wire/message.h"
 

@@ -8,7 +8,7 @@
 #define TESTS_SIM_WORLD_H
 
 #include "laws/model.h"
-#include "laws/show.h"
+#include "laws/read_state.h"
 #include "sim/cluster.h"
 
 enum {

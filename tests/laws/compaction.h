@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Replicas of the lab that forget and erase, and that give one another what they have left: whole
+ * and trimmed changes, names of forgotten ones, and which values live. The order of messages is
+ * that of the protocol, without any mesh. Each rule of it can be left out, to see that it is
+ * needed.
+ */
+#ifndef TESTS_LAWS_COMPACTION_H
+#define TESTS_LAWS_COMPACTION_H
+
+#include "laws/lab.h"
+
+enum forget_rule {
+    FORGET_ROLL_CALL = 1, /* Names are settled by asking which values live. */
+    FORGET_DEBTS = 2,     /* Who sends names tells what it was told with them. */
+    FORGET_TIPS = 4,      /* Who sends names tells its own last changes. */
+    FORGET_VOUCH = 8,     /* Who owes for an actor does not settle it for others. */
+    FORGET_NOTES = 16,    /* What the roll call found dead is noted. */
+    FORGET_PARTIAL = 32   /* Who takes a change without some of its ops owes as for a name. */
+};
+
+struct forget_reached {
+    uint64_t names_made, names_taken, dead, calls, settled, refused, waits, repairs;
+    uint64_t trimmed, partial_taken, erasures, blank_taken, kept_reads;
+};
+extern struct forget_reached forget_reached;
+extern uint32_t forget_left_out;               /* Rules. */
+extern const struct msy_store *forget_damaged; /* One that may refuse roll calls; NULL: none. */
+
+/* A replica looks at some more of its changes, and forgets those that are spent. */
+void forget_some(struct lab *lab, uint32_t at);
+/* It looks at all that it may. */
+void forget_everything(struct lab *lab, uint32_t at);
+/* Gives `to` what it lacks and `from` has, in the order of its log, and breaks off now and then.
+ * Returns how much was new. */
+uint32_t forget_pull(struct lab *lab, uint32_t to, uint32_t from, uint32_t breaks_percent);
+/* `at` asks a peer what lives there. True: the pass came to its end. */
+bool forget_call(struct lab *lab, uint32_t at, uint32_t peer);
+/* A replica lacks changes that whoever gave it names had. */
+bool forget_waits(struct lab *lab, uint32_t at);
+/* How many actors a replica owes for. */
+uint32_t forget_owes(struct lab *lab, uint32_t at);
+
+/* Commits some drawn ops; without `deletes` only puts into registers. */
+void forget_commit(struct lab *lab, uint32_t at, bool deletes);
+/* Gives a drawn collection a floor of its own, at all who hear of it. */
+void forget_divide(struct lab *lab, uint32_t at);
+/* Erases a drawn key or field. */
+void forget_erase(struct lab *lab, uint32_t at);
+/* Lets a replica do all that it can for its erasures. True: none waits. */
+bool forget_carry_out(struct lab *lab, uint32_t at);
+/* NULL, or what is wrong with the values that are blank at a replica. done: all that its erasures
+ * cover must be. Marks these in erased, if given: a byte for each op of the model. */
+const char *forget_check_blank(struct lab *lab, uint32_t at, bool done, uint8_t *erased);
+/* Does a replica show what follows from the changes that it has, but for its holes? */
+bool forget_is_right(struct lab *lab, uint32_t at);
+/* Does a replay of what is left of its log give its state? */
+bool forget_replays(struct lab *lab, uint32_t at);
+/* Everybody gets all, and asks what lives until nothing moves. False: that goes on for ever. */
+bool forget_all_meet(struct lab *lab);
+
+#endif

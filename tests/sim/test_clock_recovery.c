@@ -1,0 +1,297 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Shows what becomes of what was written while a clock was ahead: once the clock is right the
+ * device goes on at once, nothing is lost, doubled or comes back, whoever took what before.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "base/path.h"
+#include "log/schema.h"
+#include "sim/faulty_member.h"
+
+enum { SETTLE_MS = 60000, MEET_MS = 60000, DAY_MS = 86400000 };
+
+static const meshsync_sim_collection collections[] = {
+    {"reg", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW},
+    {"counter", MESHSYNC_COUNTER, MESHSYNC_VIEW_LWW},
+    {"set", MESHSYNC_SET, MESHSYNC_VIEW_LWW},
+    {"map", MESHSYNC_MAP, MESHSYNC_VIEW_LWW}};
+
+static meshsync_sim *sim;
+
+/* --- telling --------------------------------------------------------------------------------- */
+
+static void begin(uint64_t nodes_count)
+{
+    meshsync_sim_options options;
+    meshsync_error error = {0};
+    meshsync_sim_options_init(&options, sizeof options);
+    options.seed = 7;
+    options.nodes_count = nodes_count;
+    assert_int_equal(meshsync_sim_new(&options, &sim, &error), MESHSYNC_OK);
+    if (meshsync_sim_begin(sim, collections, sizeof collections / sizeof collections[0], &error) !=
+        MESHSYNC_OK) {
+        fail_msg("%s", error.message);
+    }
+}
+
+static void end(void)
+{
+    meshsync_sim_free(sim);
+    sim = NULL;
+}
+
+static void run(uint64_t ms)
+{
+    assert_int_equal(meshsync_sim_run_for(sim, ms), MESHSYNC_OK);
+}
+
+static void cut_all(void)
+{
+    for (uint32_t i = 0; i < sim->nodes_count; i++) {
+        for (uint32_t k = 0; k < i; k++) {
+            meshsync_sim_pair pair = {i, k};
+            assert_int_equal(meshsync_sim_cut(sim, pair), MESHSYNC_OK);
+        }
+    }
+}
+
+static void heal(uint32_t a, uint32_t b)
+{
+    meshsync_sim_pair pair = {a, b};
+    assert_int_equal(meshsync_sim_heal(sim, pair), MESHSYNC_OK);
+}
+
+static void settle(void)
+{
+    meshsync_error error = {0};
+    if (meshsync_sim_settle(sim, SETTLE_MS, &error) != MESHSYNC_OK) {
+        fail_msg("%s", error.message);
+    }
+}
+
+static void verify_all(void)
+{
+    for (uint32_t i = 0; i < sim->nodes_count; i++) {
+        meshsync_verify_report report = {.size = sizeof report};
+        meshsync_error error = {0};
+        if (meshsync_sim_verify(sim, i, &report, &error) != MESHSYNC_OK) {
+            fail_msg("node %u: %s", i, error.message);
+        }
+    }
+}
+
+static void put(uint32_t node, const char *key, const char *text)
+{
+    meshsync_value value = {.type = MESHSYNC_VALUE_STRING, .bytes = msy_key_name(text)};
+    assert_int_equal(meshsync_sim_put(sim, node, "reg", key, &value), MESHSYNC_OK);
+    run(20);
+}
+
+static void add(uint32_t node, const char *key, int64_t delta)
+{
+    assert_int_equal(meshsync_sim_incr(sim, node, "counter", key, delta), MESHSYNC_OK);
+    run(20);
+}
+
+/* A path of one or two parts. */
+struct story_path {
+    meshsync_bytes parts[2];
+    meshsync_path path;
+};
+
+static const meshsync_path *path_of(struct story_path *path, const char *first, const char *second)
+{
+    path->parts[0] = msy_key_name(first);
+    path->parts[1] = second != NULL ? msy_key_name(second) : msy_bytes(NULL, 0);
+    path->path.parts = path->parts;
+    path->path.parts_count = second != NULL ? 2 : 1;
+    return &path->path;
+}
+
+enum story_act { STORY_DELETE, STORY_PUT, STORY_TOUCH, STORY_SET_ADD };
+
+static void act(uint32_t node, enum story_act what, const char *collection, const char *first,
+                const char *second)
+{
+    struct story_path path;
+    meshsync_sim_txn *txn = NULL;
+    meshsync_value value = {.type = MESHSYNC_VALUE_INT, .integer = (int64_t)node};
+    meshsync_status status = meshsync_sim_txn_begin(sim, node, &txn);
+    assert_int_equal(status, MESHSYNC_OK);
+    (void)path_of(&path, first, second);
+    switch (what) {
+    case STORY_DELETE: status = meshsync_sim_txn_delete(txn, collection, &path.path, NULL); break;
+    case STORY_PUT: status = meshsync_sim_txn_put(txn, collection, &path.path, &value, NULL); break;
+    case STORY_TOUCH: status = meshsync_sim_txn_touch(txn, collection, &path.path); break;
+    case STORY_SET_ADD: status = meshsync_sim_txn_set_add(txn, collection, &path.path); break;
+    }
+    assert_int_equal(status, MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_txn_commit(txn, MESHSYNC_SIM_PLAIN, NULL, NULL), MESHSYNC_OK);
+    run(20);
+}
+
+static meshsync_status get(uint32_t node, const char *collection, const char *first,
+                           const char *second, meshsync_entry *entry)
+{
+    struct story_path path;
+    return meshsync_sim_get(sim, node, collection, path_of(&path, first, second), entry);
+}
+
+static void expect_text(uint32_t node, const char *key, const char *text)
+{
+    meshsync_entry entry;
+    assert_int_equal(get(node, "reg", key, NULL, &entry), MESHSYNC_OK);
+    assert_int_equal(entry.value.bytes.len, strlen(text));
+    assert_memory_equal(entry.value.bytes.data, text, strlen(text));
+}
+
+static void expect_sum(uint32_t node, const char *key, int64_t sum)
+{
+    meshsync_entry entry;
+    assert_int_equal(get(node, "counter", key, NULL, &entry), MESHSYNC_OK);
+    assert_int_equal(entry.value.integer, sum);
+}
+
+/* A device's clock is years ahead for a second, and it writes. The others are not held up, the
+ * device goes on by itself as soon as its clock is right, what it wrote meanwhile arrives, and the
+ * stamps of all stay near the present. */
+static void test_clock_years_ahead(void **state)
+{
+    struct msy_replica_stats stats;
+    static struct forged change;
+    static struct msy_change_header header;
+    meshsync_bytes header_bytes;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    (void)state;
+    begin(3);
+    assert_int_equal(meshsync_sim_clock_jump(sim, 2, INT64_C(2000) * DAY_MS), MESHSYNC_OK);
+    put(2, "future", "from 2029");
+    assert_int_equal(meshsync_sim_clock_jump(sim, 2, INT64_C(-2000) * DAY_MS), MESHSYNC_OK);
+    run(10000);
+    put(0, "k", "now");
+    run(10000);
+    expect_text(1, "k", "now");
+    expect_text(2, "k", "now");
+    put(2, "later", "with the right clock");
+    run(1000);
+    for (uint32_t i = 0; i < 3; i++) {
+        expect_text(i, "future", "from 2029");
+        expect_text(i, "later", "with the right clock");
+        msy_replica_get_stats(sim->nodes[i]->replica, &stats);
+        assert_int_equal(stats.changes_held, 0);
+    }
+    put(0, "future", "from now on");
+    run(1000);
+    expect_text(2, "future", "from now on");
+    forge_last_local(sim, 0, &change);
+    assert_int_equal(msy_change_parse_header(msy_bytes(change.bytes, change.len), &header,
+                                             &header_bytes, &signature, &body),
+                     MESHSYNC_OK);
+    assert_true(header.hlc >> 16 < sim->options.unix_ms + DAY_MS);
+    settle();
+    verify_all();
+    end();
+}
+
+/* What was added to a counter while the clock was ahead counts once, also when the folder was
+ * copied meanwhile and both copies go on, each with peers of its own. */
+static void test_counter_ahead_and_cloned(void **state)
+{
+    enum { A = 0, B = 1, DEVICE = 2, C = 3 };
+    uint32_t clone = 0;
+    meshsync_error error = {0};
+    (void)state;
+    begin(4);
+    add(DEVICE, "c", 10);
+    settle();
+    cut_all();
+    assert_int_equal(meshsync_sim_clock_jump(sim, DEVICE, INT64_C(400) * DAY_MS), MESHSYNC_OK);
+    add(DEVICE, "c", 5);
+    act(DEVICE, STORY_DELETE, "counter", "c", NULL);
+    add(DEVICE, "c", 7);
+    assert_int_equal(meshsync_sim_clone(sim, DEVICE, &clone, &error), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_clock_jump(sim, DEVICE, INT64_C(-400) * DAY_MS), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_clock_jump(sim, clone, INT64_C(-400) * DAY_MS), MESHSYNC_OK);
+    cut_all();
+    heal(DEVICE, A);
+    heal(clone, B);
+    run(MEET_MS);
+    add(DEVICE, "c", 1);
+    add(clone, "c", 2);
+    run(1000);
+    expect_sum(A, "c", 8);
+    expect_sum(B, "c", 9);
+    add(A, "c", 100);
+    settle();
+    for (uint32_t i = 0; i < sim->nodes_count; i++) {
+        expect_sum(i, "c", 110);
+    }
+    verify_all();
+    end();
+}
+
+/* Two devices are ahead together, and write on what the other wrote. Both go on when they are
+ * right, and what was removed stays so. */
+static void test_two_ahead_together(void **state)
+{
+    meshsync_entry entry;
+    (void)state;
+    begin(4);
+    put(2, "old", "x");
+    settle();
+    cut_all();
+    heal(2, 3);
+    for (uint32_t i = 2; i < 4; i++) {
+        assert_int_equal(meshsync_sim_clock_jump(sim, i, INT64_C(40) * DAY_MS), MESHSYNC_OK);
+    }
+    run(MEET_MS);
+    put(2, "k", "of the second");
+    put(2, "gone", "soon");
+    act(2, STORY_SET_ADD, "set", "s", "e");
+    run(5000);
+    put(3, "k", "of the third");
+    act(3, STORY_DELETE, "reg", "gone", NULL);
+    act(3, STORY_DELETE, "set", "s", NULL);
+    run(5000);
+    for (uint32_t i = 2; i < 4; i++) {
+        assert_int_equal(meshsync_sim_clock_jump(sim, i, INT64_C(-40) * DAY_MS), MESHSYNC_OK);
+    }
+    heal(2, 0);
+    heal(2, 1);
+    run(MEET_MS);
+    put(2, "later", "x");
+    put(3, "last", "x");
+    act(3, STORY_SET_ADD, "set", "s", "f");
+    run(MEET_MS);
+    act(2, STORY_DELETE, "set", "s", NULL);
+    run(1000);
+    for (uint32_t i = 0; i < 4; i++) {
+        expect_text(i, "k", "of the third");
+        expect_text(i, "later", "x");
+        expect_text(i, "last", "x");
+        assert_int_equal(get(i, "reg", "gone", NULL, &entry), MESHSYNC_E_NOT_FOUND);
+        assert_int_equal(get(i, "set", "s", "e", &entry), MESHSYNC_E_NOT_FOUND);
+        assert_int_equal(get(i, "set", "s", "f", &entry), MESHSYNC_E_NOT_FOUND);
+    }
+    settle();
+    verify_all();
+    end();
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_clock_years_ahead),
+        cmocka_unit_test(test_counter_ahead_and_cloned),
+        cmocka_unit_test(test_two_ahead_together),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
