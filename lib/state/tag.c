@@ -216,7 +216,7 @@ meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const
         if (status == MESHSYNC_E_NOT_FOUND) {
             return msy_fail(error, status,
                             "there is no tag \"%.64s\" here, and it is not a time or version "
-                            "token; if another node created the tag, wait for it to arrive",
+                            "token; if another node created the tag, wait until it has arrived",
                             name);
         }
         if (status != MESHSYNC_OK) {

@@ -131,7 +131,7 @@ def tags(case, space):
         got = case.node.run("get", space, "tagged", "k", "--at", version)
         case.checks.equal(got.out, value + "\n", f"read at {version} {case.how}")
     case.one("tag-check", "tag", space, "prod", "--check")
-    case.checks.that("as its maker had it" in case.node.run("tag", space, "v1", "--check").out,
+    case.checks.that("matches its creator's data" in case.node.run("tag", space, "v1", "--check").out,
                      "a check in words")
     case.fails(5, "MESHSYNC_E_EXISTS", "tag", space, "v1", says="never change")
     case.fails(5, "MESHSYNC_E_EXISTS", "tag", space, "v1", "--as", "prod")

@@ -62,7 +62,7 @@ def refused(checks, node, kind):
         done = node.run("put", "s", "c", key, "v" * 20000)
         if done.code != 0:
             checks.that("the disk of" in done.err and "is full" in done.err and
-                        "make room" in done.err, f"{kind}: the command says so", done)
+                        "free some space" in done.err, f"{kind}: the command says so", done)
             return taken
         taken.append(key)
     checks.that(False, f"{kind}: a put is refused")

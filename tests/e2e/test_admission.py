@@ -177,7 +177,7 @@ def holders_that_are_not_admitted(mesh):
     explains(mesh, hub, second, "is used up")
 
     again = second.run("space", "join", single)
-    checks.that("here already" in again.err, "the same ticket changes nothing", again)
+    checks.that("already exists" in again.err, "the same ticket changes nothing", again)
     checks.equal(second.run("space", "join", invite(founder, "--uses", 1)[0]).code, 0,
                  "a new ticket replaces the used one")
     mesh.carry(second, founder)

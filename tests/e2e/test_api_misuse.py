@@ -226,7 +226,7 @@ def try_closed(checks, guest, late, function):
             word = "this node was closed" if handle == "node" else "the node of this"
             refused(checks, guest, function, at, late[handle], CANCELLED, word)
             other = guest.handle("queue" if handle == "feed" else "feed")
-            refused(checks, guest, function, at, other, INVALID, "this is no")
+            refused(checks, guest, function, at, other, INVALID, "handle, got a")
 
 
 THROWS = r"""

@@ -53,8 +53,8 @@ def test(checks):
             checks.equal(run(checks, place, "counter"), "".join(
                 f"{when}: apples {sums[0]}\n{when}: pears {sums[1]}\n"
                 for when in ("in the transaction", "committed")), "counter")
-            checks.equal(run(checks, place, "uv_loop"), "seen: turned by the program\n", "uv_loop")
-            checks.equal(run(checks, place, "epoll_loop"), "seen: turned by epoll\n", "epoll_loop")
+            checks.equal(run(checks, place, "uv_loop"), "seen: driven by the program\n", "uv_loop")
+            checks.equal(run(checks, place, "epoll_loop"), "seen: driven by epoll\n", "epoll_loop")
         checks.equal(run(checks, place, "versions"), "prod: 12\nprod: 13\nv1: 12\n", "versions")
         checks.equal(run(checks, place, "looking_back"),
                      "it was 1200\n12: prices were in cents\n1200: -\n1200 -> 12\n"

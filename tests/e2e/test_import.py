@@ -165,7 +165,7 @@ def test(checks):
                 ('"value":1', ("--ttl", "1h"), 2, "do not expire"),
                 ('"value":1,"due_ms":4000000000000', (), 2, "do not expire"),
                 ('"value":1.5', ("-v",), 2, "no row was committed"),
-                ('"value":"1.000"', (), 2, "no integer"),
+                ('"value":"1.000"', (), 2, "not a 64-bit integer"),
                 ('"value":5.0', ("--replace",), 0, "--replace has no effect")):
             answer = node.run("import", "s", counters, "-", *options, data=f'{{"key":"k",{row}}}')
             checks.that(answer.code == code and says in answer.err, f"{row} {options}", answer)

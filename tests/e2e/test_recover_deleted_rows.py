@@ -35,7 +35,7 @@ def times(checks, node, line):
         checks.equal((answer.code, answer.out), (0, "7\n"), f"as of {form!r}")
     for form in (bare + " CET", bare + " ", bare + "+0", bare + "+00:", bare + " UTC+1"):
         answer = node.run("mget", "lab", "flights", "f7", "delay", "--at", form)
-        checks.that(answer.code == 2 and "is no version" in answer.err, f"not as of {form!r}",
+        checks.that(answer.code == 2 and "is not a version" in answer.err, f"not as of {form!r}",
                     answer)
     return printed
 

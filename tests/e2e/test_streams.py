@@ -32,7 +32,7 @@ def read(path):
 
 
 def sealed(data):
-    """Whether data ends with the chained hash of docs/guides/backup.md."""
+    """Whether data ends with the chained hash of docs/internals/backup-format.md."""
     digest, body = bytes(32), data[:-32]
     for at in range(0, len(body), 1 << 20):
         digest = hashlib.blake2b(digest + body[at:at + (1 << 20)], digest_size=32).digest()
@@ -133,8 +133,8 @@ def reading(world, source, make, terminal):
     world.refused(node, words, "folder", "directory")
     world.refused(node, words, "-", "directory", before="<folder")
     if source in ("backup", "bundle"):
-        for before, says in ((f"head -c -1 {source} |", "cut short"), (": |", "cut short"),
-                             (f"cat {source} /dev/zero |", "extra bytes"), ("yes |", "is no b"),
+        for before, says in ((f"head -c -1 {source} |", "is truncated"), (": |", "is truncated"),
+                             (f"cat {source} /dev/zero |", "extra bytes"), ("yes |", "is not a b"),
                              (f"(head -c -1000 {source}; head -c 1000 value) |", "damaged"),
                              (f"<{terminal}", "terminal")):
             world.refused(node, words, "-", says, before)

@@ -31,7 +31,7 @@ def policy(checks, shapes, node):
                  "a collection with a time to live")
     told = node.json("collection", "lab", "seen", "--guard", "9").one()
     checks.equal((told.get("ttl_ms"), told["guard"]["keys"]), (30 * DAY_MS, 9), "a guard keeps it")
-    checks.that("values end after 30d" in node.run("collection", "list", "lab").out, "in words")
+    checks.that("values expire after 30d" in node.run("collection", "list", "lab").out, "in words")
     before = now_ms()
     node.run("put", "lab", "seen", "usual", "1")
     node.run("put", "lab", "seen", "never", "1", "--ttl", "off")

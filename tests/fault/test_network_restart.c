@@ -17,7 +17,7 @@ struct pauses {
 
 static void hear(void *user, int32_t level, const char *component, const char *message)
 {
-    static const char words[] = "failed again: peers again in ";
+    static const char words[] = "failed again; reconnecting in ";
     struct pauses *pauses = user;
     (void)level;
     (void)component;

@@ -20,8 +20,9 @@ enum {
     VALUE_BACKED = 4, /* The last in the backup. */
     EDITS_MAX = 8,    /* Of one input. */
     FILE_BYTES_MAX = 4 << 20,
-    BUNDLE_LENGTH_AT = 72, /* Of what lies between header and hash: docs/guides/bundle.md,
-               docs/guides/backup.md. */
+    /* Offsets of the payload length, and header sizes. See docs/internals/bundle-format.md and
+     * docs/internals/backup-format.md. */
+    BUNDLE_LENGTH_AT = 72,
     BUNDLE_HEADER_BYTES = 128,
     BACKUP_LENGTH_AT = 24,
     BACKUP_HEADER_BYTES = 4096,

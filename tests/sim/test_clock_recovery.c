@@ -14,150 +14,9 @@
 #include "base/path.h"
 #include "log/schema.h"
 #include "sim/faulty_member.h"
+#include "sim/scenario_fixture.h"
 
-enum { SETTLE_MS = 60000, MEET_MS = 60000, DAY_MS = 86400000 };
-
-static const meshsync_sim_collection collections[] = {
-    {"reg", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW},
-    {"counter", MESHSYNC_COUNTER, MESHSYNC_VIEW_LWW},
-    {"set", MESHSYNC_SET, MESHSYNC_VIEW_LWW},
-    {"map", MESHSYNC_MAP, MESHSYNC_VIEW_LWW}};
-
-static meshsync_sim *sim;
-
-/* --- telling --------------------------------------------------------------------------------- */
-
-static void begin(uint64_t nodes_count)
-{
-    meshsync_sim_options options;
-    meshsync_error error = {0};
-    meshsync_sim_options_init(&options, sizeof options);
-    options.seed = 7;
-    options.nodes_count = nodes_count;
-    assert_int_equal(meshsync_sim_new(&options, &sim, &error), MESHSYNC_OK);
-    if (meshsync_sim_begin(sim, collections, sizeof collections / sizeof collections[0], &error) !=
-        MESHSYNC_OK) {
-        fail_msg("%s", error.message);
-    }
-}
-
-static void end(void)
-{
-    meshsync_sim_free(sim);
-    sim = NULL;
-}
-
-static void run(uint64_t ms)
-{
-    assert_int_equal(meshsync_sim_run_for(sim, ms), MESHSYNC_OK);
-}
-
-static void cut_all(void)
-{
-    for (uint32_t i = 0; i < sim->nodes_count; i++) {
-        for (uint32_t k = 0; k < i; k++) {
-            meshsync_sim_pair pair = {i, k};
-            assert_int_equal(meshsync_sim_cut(sim, pair), MESHSYNC_OK);
-        }
-    }
-}
-
-static void heal(uint32_t a, uint32_t b)
-{
-    meshsync_sim_pair pair = {a, b};
-    assert_int_equal(meshsync_sim_heal(sim, pair), MESHSYNC_OK);
-}
-
-static void settle(void)
-{
-    meshsync_error error = {0};
-    if (meshsync_sim_settle(sim, SETTLE_MS, &error) != MESHSYNC_OK) {
-        fail_msg("%s", error.message);
-    }
-}
-
-static void verify_all(void)
-{
-    for (uint32_t i = 0; i < sim->nodes_count; i++) {
-        meshsync_verify_report report = {.size = sizeof report};
-        meshsync_error error = {0};
-        if (meshsync_sim_verify(sim, i, &report, &error) != MESHSYNC_OK) {
-            fail_msg("node %u: %s", i, error.message);
-        }
-    }
-}
-
-static void put(uint32_t node, const char *key, const char *text)
-{
-    meshsync_value value = {.type = MESHSYNC_VALUE_STRING, .bytes = msy_key_name(text)};
-    assert_int_equal(meshsync_sim_put(sim, node, "reg", key, &value), MESHSYNC_OK);
-    run(20);
-}
-
-static void add(uint32_t node, const char *key, int64_t delta)
-{
-    assert_int_equal(meshsync_sim_incr(sim, node, "counter", key, delta), MESHSYNC_OK);
-    run(20);
-}
-
-/* A path of one or two parts. */
-struct story_path {
-    meshsync_bytes parts[2];
-    meshsync_path path;
-};
-
-static const meshsync_path *path_of(struct story_path *path, const char *first, const char *second)
-{
-    path->parts[0] = msy_key_name(first);
-    path->parts[1] = second != NULL ? msy_key_name(second) : msy_bytes(NULL, 0);
-    path->path.parts = path->parts;
-    path->path.parts_count = second != NULL ? 2 : 1;
-    return &path->path;
-}
-
-enum story_act { STORY_DELETE, STORY_PUT, STORY_TOUCH, STORY_SET_ADD };
-
-static void act(uint32_t node, enum story_act what, const char *collection, const char *first,
-                const char *second)
-{
-    struct story_path path;
-    meshsync_sim_txn *txn = NULL;
-    meshsync_value value = {.type = MESHSYNC_VALUE_INT, .integer = (int64_t)node};
-    meshsync_status status = meshsync_sim_txn_begin(sim, node, &txn);
-    assert_int_equal(status, MESHSYNC_OK);
-    (void)path_of(&path, first, second);
-    switch (what) {
-    case STORY_DELETE: status = meshsync_sim_txn_delete(txn, collection, &path.path, NULL); break;
-    case STORY_PUT: status = meshsync_sim_txn_put(txn, collection, &path.path, &value, NULL); break;
-    case STORY_TOUCH: status = meshsync_sim_txn_touch(txn, collection, &path.path); break;
-    case STORY_SET_ADD: status = meshsync_sim_txn_set_add(txn, collection, &path.path); break;
-    }
-    assert_int_equal(status, MESHSYNC_OK);
-    assert_int_equal(meshsync_sim_txn_commit(txn, MESHSYNC_SIM_PLAIN, NULL, NULL), MESHSYNC_OK);
-    run(20);
-}
-
-static meshsync_status get(uint32_t node, const char *collection, const char *first,
-                           const char *second, meshsync_entry *entry)
-{
-    struct story_path path;
-    return meshsync_sim_get(sim, node, collection, path_of(&path, first, second), entry);
-}
-
-static void expect_text(uint32_t node, const char *key, const char *text)
-{
-    meshsync_entry entry;
-    assert_int_equal(get(node, "reg", key, NULL, &entry), MESHSYNC_OK);
-    assert_int_equal(entry.value.bytes.len, strlen(text));
-    assert_memory_equal(entry.value.bytes.data, text, strlen(text));
-}
-
-static void expect_sum(uint32_t node, const char *key, int64_t sum)
-{
-    meshsync_entry entry;
-    assert_int_equal(get(node, "counter", key, NULL, &entry), MESHSYNC_OK);
-    assert_int_equal(entry.value.integer, sum);
-}
+enum { MEET_MS = 60000 };
 
 /* A device's clock is years ahead for a second, and it writes. The others are not held up, the
  * device goes on by itself as soon as its clock is right, what it wrote meanwhile arrives, and the
@@ -215,7 +74,7 @@ static void test_counter_ahead_and_cloned(void **state)
     cut_all();
     assert_int_equal(meshsync_sim_clock_jump(sim, DEVICE, INT64_C(400) * DAY_MS), MESHSYNC_OK);
     add(DEVICE, "c", 5);
-    act(DEVICE, STORY_DELETE, "counter", "c", NULL);
+    act(DEVICE, SCENARIO_DELETE, "counter", "c", NULL);
     add(DEVICE, "c", 7);
     assert_int_equal(meshsync_sim_clone(sim, DEVICE, &clone, &error), MESHSYNC_OK);
     assert_int_equal(meshsync_sim_clock_jump(sim, DEVICE, INT64_C(-400) * DAY_MS), MESHSYNC_OK);
@@ -255,11 +114,11 @@ static void test_two_ahead_together(void **state)
     run(MEET_MS);
     put(2, "k", "of the second");
     put(2, "gone", "soon");
-    act(2, STORY_SET_ADD, "set", "s", "e");
+    act(2, SCENARIO_SET_ADD, "set", "s", "e");
     run(5000);
     put(3, "k", "of the third");
-    act(3, STORY_DELETE, "reg", "gone", NULL);
-    act(3, STORY_DELETE, "set", "s", NULL);
+    act(3, SCENARIO_DELETE, "reg", "gone", NULL);
+    act(3, SCENARIO_DELETE, "set", "s", NULL);
     run(5000);
     for (uint32_t i = 2; i < 4; i++) {
         assert_int_equal(meshsync_sim_clock_jump(sim, i, INT64_C(-40) * DAY_MS), MESHSYNC_OK);
@@ -269,9 +128,9 @@ static void test_two_ahead_together(void **state)
     run(MEET_MS);
     put(2, "later", "x");
     put(3, "last", "x");
-    act(3, STORY_SET_ADD, "set", "s", "f");
+    act(3, SCENARIO_SET_ADD, "set", "s", "f");
     run(MEET_MS);
-    act(2, STORY_DELETE, "set", "s", NULL);
+    act(2, SCENARIO_DELETE, "set", "s", NULL);
     run(1000);
     for (uint32_t i = 0; i < 4; i++) {
         expect_text(i, "k", "of the third");

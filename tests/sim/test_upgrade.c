@@ -162,7 +162,7 @@ static void test_an_old_member_is_heard(void **state)
     club_run(MINUTE_MS);
     assert_int_equal(meshsync_space_upgrade(club_space(F), MESHSYNC_UPGRADE_IF_READY, &error),
                      MESHSYNC_E_STATE);
-    assert_non_null(strstr(error.message, "would hear no more"));
+    assert_non_null(strstr(error.message, "would stop syncing"));
     assert_int_equal(club_version_at(F), 1);
     assert_int_equal(upgrade(F), MESHSYNC_OK);
     club_put(A, "new");

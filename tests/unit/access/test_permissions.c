@@ -203,7 +203,7 @@ static void test_a_removal_and_its_cut(void **state)
         kit_put(&kits[A], "", msy_key_name("x"), msy_bytes(NULL, 0), msy_bytes(nil, 1));
     assert_int_equal(refused.status, MESHSYNC_E_REFUSED);
     assert_non_null(strstr(refused.error.message, "this device was removed from \"theirs\" by "));
-    assert_non_null(strstr(refused.error.message, " on 2023-11-14; what is here stays readable"));
+    assert_non_null(strstr(refused.error.message, " on 2023-11-14; its local data stays readable"));
     /* Whoever writes over a decision, or deletes it, changes nothing. */
     (void)kit_put(&kits[B], "", msy_key_name("access"), msy_bytes(key(A), 32), msy_bytes(nil, 1));
     bring_all();

@@ -122,7 +122,7 @@ static void test_nobody_decides_about_equals(void **state)
 {
     meshsync_error error = {0};
     (void)state;
-    SAYS(MESHSYNC_E_REFUSED, "no administrator of \"s\"",
+    SAYS(MESHSYNC_E_REFUSED, "no administrator rights in \"s\"",
          grant(2, 1, MESHSYNC_ROLE_READER, 0, &error));
     API_OK(grant(0, 1, MESHSYNC_ROLE_MEMBER, 2, &error));
     API_OK(grant(0, 2, MESHSYNC_ROLE_MEMBER, 2, &error));
@@ -132,7 +132,7 @@ static void test_nobody_decides_about_equals(void **state)
 
     API_FAILS(MESHSYNC_E_REFUSED, meshsync_access_revoke(world.spaces[1], world.ids[0],
                                                          MESHSYNC_REVOKE_DEVICE, &error));
-    SAYS(MESHSYNC_E_REFUSED, "nobody decides about itself",
+    SAYS(MESHSYNC_E_REFUSED, "a device cannot change its own access",
          grant(1, 1, MESHSYNC_ROLE_READER, 0, &error));
     SAYS(MESHSYNC_E_REFUSED, "the levels 3 to 15 only",
          grant(1, 3, MESHSYNC_ROLE_MEMBER, 2, &error));
@@ -301,7 +301,7 @@ static void test_a_space_of_version_1(void **state)
     assert_string_equal(key, "");
     const meshsync_grant given = {
         .size = sizeof given, .device = world.ids[0], .rights = MESHSYNC_ROLE_READER};
-    SAYS(MESHSYNC_E_REFUSED, "a space of version 1", meshsync_access_grant(space, &given, &error));
+    SAYS(MESHSYNC_E_REFUSED, "has space version 1", meshsync_access_grant(space, &given, &error));
     SAYS(MESHSYNC_E_REFUSED, "nobody can be removed",
          meshsync_access_revoke(space, world.ids[0], MESHSYNC_REVOKE_DEVICE, &error));
     API_FAILS(MESHSYNC_E_REFUSED, meshsync_access_recover(space, world.key, NULL, &error));

@@ -284,7 +284,7 @@ static void test_a_lost_node(void **state)
     assert_int_equal(unlink(path), 0);
     api_join(path, folder, "identity.key");
     assert_int_equal(unlink(path), 0);
-    place_refused(folder, "there was one");
+    place_refused(folder, "an earlier node");
     api_remove(folder);
 }
 
@@ -336,7 +336,7 @@ static void test_a_file_system_without_maps(void **state)
     place_no_maps = true;
     assert_int_equal(meshsync_node_open(&options, &node, &error), MESHSYNC_E_IO);
     place_no_maps = false;
-    assert_non_null(strstr(error.message, "take a local disk"));
+    assert_non_null(strstr(error.message, "use a local disk"));
     assert_int_equal(meshsync_node_close(api_open(folder)),
                      MESHSYNC_OK); /* Nothing is left over. */
     api_remove(folder);

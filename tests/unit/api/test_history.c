@@ -154,7 +154,7 @@ static void test_refuses_bad_lineage(void **state)
     bad.why = large;
     refuse(txn, MESHSYNC_E_LIMIT, &bad, "4096");
     large[MESHSYNC_LINEAGE_BYTES_MAX - 3] = '\0'; /* The text fits, but not with its name. */
-    refuse(txn, MESHSYNC_E_LIMIT, &bad, "in all");
+    refuse(txn, MESHSYNC_E_LIMIT, &bad, "in total");
     bad.why = NULL;
     bad.inputs_count = 1;
     refuse(txn, MESHSYNC_E_INVALID, &bad, "NULL");
@@ -166,7 +166,7 @@ static void test_refuses_bad_lineage(void **state)
     bad.inputs_count = 600;
     refuse(txn, MESHSYNC_E_LIMIT, &bad, "fewer");
     bad.inputs_count = SIZE_MAX;
-    refuse(txn, MESHSYNC_E_LIMIT, &bad, "more than");
+    refuse(txn, MESHSYNC_E_LIMIT, &bad, "do not fit in");
     bad = (meshsync_lineage){.size = sizeof bad, .notes = ours, .notes_count = 1};
     refuse(txn, MESHSYNC_E_INVALID, &bad, "\"why\"");
     bad.notes = twice;

@@ -21,7 +21,7 @@ static void count_failures(void *user, int32_t level, const char *component, con
 {
     (void)user;
     (void)level;
-    if (strcmp(component, "writer") == 0 && strstr(message, "failed, beginning anew") != NULL) {
+    if (strcmp(component, "writer") == 0 && strstr(message, "failed, restarting") != NULL) {
         atomic_fetch_add(&failures, 1);
     }
 }
@@ -124,7 +124,7 @@ static void count_put(void *user, meshsync_status status, const meshsync_token *
 {
     struct outcomes *outcomes = user;
     (void)token;
-    bool told = status == MESHSYNC_E_STORE_FULL && strstr(error->message, "its cap") != NULL;
+    bool told = status == MESHSYNC_E_STORE_FULL && strstr(error->message, "its size limit") != NULL;
     atomic_fetch_add(told ? &outcomes->refused : &outcomes->others, 1);
 }
 
@@ -366,7 +366,7 @@ static void a_sync_names_the_full_store(void **state)
         assert_true(time(NULL) < end);
         status = meshsync_node_sync(pair.small, 0, API_WAIT_MS, NULL, &error);
     }
-    assert_non_null(strstr(error.message, "its cap"));
+    assert_non_null(strstr(error.message, "its size limit"));
     pair_close(&pair);
 }
 

@@ -321,7 +321,7 @@ static void test_two_of_one_name_are_told(void **state)
         meshsync_space *space = sites->spaces[i];
         expect_at(space, "same", "");
         fails_with(meshsync_snapshot_open_at(space, "v1", &snapshot, &error), MESHSYNC_E_CONFLICT,
-                   &error, "two nodes made the tag \"v1\"");
+                   &error, "two nodes concurrently created the tag \"v1\"");
         API_FAILS(MESHSYNC_E_CONFLICT, meshsync_snapshot_open_at(space, "prod", &snapshot, &error));
         API_FAILS(MESHSYNC_E_CONFLICT, meshsync_tag_check(space, "v1", &report, &error));
         API_FAILS(MESHSYNC_E_EXISTS, meshsync_tag_create(space, "v1", NULL, NULL, NULL, &error));
@@ -378,7 +378,7 @@ static void test_says_what_is_missing(void **state)
     put_foreign(&array, MESHSYNC_DIGEST_BYTES);
     write_record(space, "foreign", &array);
     fails_with(meshsync_snapshot_open_at(space, "foreign", &snapshot, &error), MESHSYNC_E_NOT_FOUND,
-               &error, "wait for the sync");
+               &error, "have not arrived yet; wait for them");
     msy_buf_reset(&array);
     put_foreign(&array, 16);
     write_record(space, "later", &array);
@@ -397,7 +397,7 @@ static void test_says_what_is_missing(void **state)
     assert_int_equal(msy_mp_put_str(&array, msy_key_name("round")), MESHSYNC_OK);
     write_record(space, "round", &array);
     fails_with(meshsync_snapshot_open_at(space, "round", &snapshot, &error), MESHSYNC_E_STATE,
-               &error, "circle");
+               &error, "forms a cycle");
     msy_buf_fini(&array);
 }
 

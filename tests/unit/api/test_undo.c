@@ -459,7 +459,7 @@ static void test_refuses(void **state)
     selection.commit = "2026-07-01";
     refuse(one->space, MESHSYNC_E_INVALID, &selection, "not the version token");
     selection.since = "2026-07-01";
-    refuse(one->space, MESHSYNC_E_INVALID, &selection, "one change");
+    refuse(one->space, MESHSYNC_E_INVALID, &selection, "cannot be combined");
     selection.commit = NULL;
     selection.until = "soon";
     refuse(one->space, MESHSYNC_E_INVALID, &selection, "until");
@@ -476,7 +476,7 @@ static void test_refuses(void **state)
     selection.reserved = 1;
     refuse(one->space, MESHSYNC_E_UNSUPPORTED, &selection, "reserved");
     selection = (meshsync_undo_selection){.size = sizeof selection, .to = "2026-13-01"};
-    refuse(one->space, MESHSYNC_E_INVALID, &selection, "no version");
+    refuse(one->space, MESHSYNC_E_INVALID, &selection, "not a version");
     selection.size = 0;
     refuse(one->space, MESHSYNC_E_INVALID, &selection, "size");
     API_FAILS(MESHSYNC_E_INVALID, meshsync_undo(one->space, NULL, NULL, &error));

@@ -167,7 +167,7 @@ static void test_a_ticket_used_on_both_sides_of_a_partition(void **state)
     for (int side = 0; side < 2; side++) { /* Each hears of the other's guest, and who opened. */
         assert_int_equal(kit_bring(&kits[side], &kits[1 - side]).status, MESHSYNC_OK);
         const char *words = alarm_of(&kits[side]);
-        assert_non_null(strstr(words, "a ticket for 1 has let in 2"));
+        assert_non_null(strstr(words, "a ticket for 1 has admitted 2"));
         meshsync_hex_format(msy_identity_public(kits[3 - side].identity), 8, id);
         assert_non_null(strstr(words, id));
         meshsync_hex_format(msy_identity_public(kits[1 - side].identity), 8, id);

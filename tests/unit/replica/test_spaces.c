@@ -129,7 +129,7 @@ static void test_joining(void **state)
 
     struct msy_replica_effect joined = join(&kit, &ticket, msy_bytes("", 0));
     assert_int_equal(joined.status, MESHSYNC_OK);
-    refused(join(&kit, &ticket, msy_bytes("", 0)), MESHSYNC_E_EXISTS, "here already");
+    refused(join(&kit, &ticket, msy_bytes("", 0)), MESHSYNC_E_EXISTS, "already exists");
     kit.space = joined.space;
     assert_int_equal(kit_bring(&kit, &founder).accepted, 2);
     assert_int_equal(kit_bring(&founder, &kit).accepted, 1);

@@ -139,7 +139,7 @@ static void test_back_from_msgpack(void **state)
         meshsync_status status = msy_value_encode(&values[i], &out, &error);
         if (values[i].type == MESHSYNC_VALUE_OPAQUE) {
             assert_int_equal(status, MESHSYNC_E_INVALID);
-            assert_non_null(strstr(error.message, "no type of a value that can be written"));
+            assert_non_null(strstr(error.message, "not a writable value type"));
             continue;
         }
         assert_int_equal(status, MESHSYNC_OK);
@@ -182,8 +182,8 @@ static void test_refusals(void **state)
     refused(&out, MESHSYNC_VALUE_BYTES, msy_bytes(NULL, 1), MESHSYNC_E_INVALID, "no bytes");
     refused(&out, MESHSYNC_VALUE_BYTES, msy_bytes("x", MESHSYNC_VALUE_BYTES_MAX + 1),
             MESHSYNC_E_LIMIT, "over the limit");
-    refused(&out, 99, msy_bytes("x", 1), MESHSYNC_E_INVALID, "99 is no type");
-    refused(&out, -1, msy_bytes("x", 1), MESHSYNC_E_INVALID, "-1 is no type");
+    refused(&out, 99, msy_bytes("x", 1), MESHSYNC_E_INVALID, "99 is not a writable value type");
+    refused(&out, -1, msy_bytes("x", 1), MESHSYNC_E_INVALID, "-1 is not a writable value type");
     msy_buf_fini(&out);
 }
 

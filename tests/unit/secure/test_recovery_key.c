@@ -80,9 +80,9 @@ static void every_wrong_character_is_found(void **state)
         const char was = text[at];
         if (was != '-') {
             text[at] = was == '7' ? '8' : '7';
-            assert_refused(text, "a character of it is wrong");
+            assert_refused(text, "a character is wrong");
             text[at] = '!';
-            assert_refused(text, "in no such key");
+            assert_refused(text, "an invalid character");
             text[at] = was;
         }
     }

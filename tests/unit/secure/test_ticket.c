@@ -330,18 +330,18 @@ static void fields_that_make_no_sense_are_refused(void **state)
     bytes[count_at] = MSY_TICKET_ADDRESSES_MAX + 1;
     assert_refused(bytes, len, "too many addresses");
     bytes[count_at] = 1;
-    assert_refused(bytes, len, "do not fill");
+    assert_refused(bytes, len, "do not match its length");
     bytes[count_at] = 3;
-    assert_refused(bytes, len, "do not fill");
+    assert_refused(bytes, len, "do not match its length");
     bytes[count_at] = 2;
     bytes[count_at + 3] = '\n';
     assert_refused(bytes, len, "address");
     bytes[count_at + 3] = 0x7f;
     assert_refused(bytes, len, "address");
     bytes[count_at + 3] = '[';
-    assert_refused(bytes, len + 1, "do not fill");
-    assert_refused(bytes, len - 1, "do not fill");
-    assert_refused(bytes, 1, "do not fill");
+    assert_refused(bytes, len + 1, "do not match its length");
+    assert_refused(bytes, len - 1, "do not match its length");
+    assert_refused(bytes, 1, "do not match its length");
 }
 
 static void texts_of_wrong_lengths_are_refused(void **state)

@@ -176,10 +176,13 @@ static void test_any_msgpack_becomes_canonical(void **state)
         {"c7-01-05-09", "d4-05-09"},
         {"80", "80"},
     };
-    static const char *const faults[][2] = {
-        {"82-a1-62-01-a1-62-02", "twice"}, {"81-01-02", "no str"}, {"a1-ff", "UTF-8"},
-        {"81-a1-61", "malformed"},         {"c1", "malformed"},    {"01-02", "follow"},
-        {"df-ff-ff-ff-ff-c0", "malformed"}};
+    static const char *const faults[][2] = {{"82-a1-62-01-a1-62-02", "duplicate map key"},
+                                            {"81-01-02", "not a str"},
+                                            {"a1-ff", "UTF-8"},
+                                            {"81-a1-61", "malformed"},
+                                            {"c1", "malformed"},
+                                            {"01-02", "follow"},
+                                            {"df-ff-ff-ff-ff-c0", "malformed"}};
     uint8_t bytes[BYTES_MAX];
     uint8_t out[2 * BYTES_MAX];
     uint8_t wanted[BYTES_MAX];
