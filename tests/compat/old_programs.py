@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that programs written for a release work with the current library, meshnode and Python
-package. The release's own examples and tests are those programs.
+"""Runs a release's own examples and tests against the current library, meshnode and Python package,
+to check that programs written for the release still work.
 usage: old_programs.py RELEASE examples|cli|python"""
 
 import glob
@@ -10,7 +10,7 @@ import subprocess
 import sys
 import tempfile
 
-from releases import BUILD, ROOT, source_tree
+from releases import BUILD, COMMITS, ROOT, source_tree
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 # Enums may gain constants, so a switch over one needs a default.
@@ -24,6 +24,15 @@ PYTHON_TESTS = ("access", "by_column", "decide", "docs", "history", "mesh", "pol
                 "vectors", "versions")
 # It reads at a time before the space existed, which 0.3 refuses.
 PYTHON_CORRECTED = "test_an_earlier_version_reads_as_it_was"
+# Messages that a release's tests match and that have since been reworded, as (released fragment,
+# current fragment). The current fragment is substituted, so that the assertion still applies.
+REWORDED = {
+    ("0.2", "tests/e2e/rights.py"): [('says="no id"', 'says="not a device ID"')],
+    ("0.2", "tests/e2e/versions.py"): [("as its maker had it", "matches its creator's data")],
+    ("0.2", "tests/e2e/test_files.py"): [("no number", "not a number"),
+                                         ("no whole number", "not a whole number")],
+    ("0.2", "bindings/python/tests/test_tables.py"): [("5 is no str", "5 is not a valid str")],
+}
 
 
 def run(argv, cwd=None, **env):
@@ -33,6 +42,24 @@ def run(argv, cwd=None, **env):
 
 def packages(*names):
     return subprocess.check_output(["pkg-config", "--cflags", "--libs", *names], text=True).split()
+
+
+def reworded_tree(release):
+    """The release's source tree, with REWORDED applied to its tests."""
+    tree = source_tree(release)
+    for (of, path), fragments in REWORDED.items():
+        if of != release:
+            continue
+        text = subprocess.check_output(["git", "-C", ROOT, "show", f"{COMMITS[release]}:{path}"],
+                                       encoding="utf-8")
+        for released, current in fragments:
+            assert released in text, f"{path} of {release} does not contain {released!r}"
+            text = text.replace(released, current)
+        # Other jobs use the tree concurrently, so the file is replaced atomically.
+        with tempfile.NamedTemporaryFile("w", encoding="utf-8", dir=tree, delete=False) as file:
+            file.write(text)
+        os.replace(file.name, os.path.join(tree, path))
+    return tree
 
 
 def run_e2e(tree, name, **env):
@@ -73,12 +100,12 @@ def examples(release):
 
 
 def cli(release):
-    tree = source_tree(release)
+    tree = reworded_tree(release)
     return all([run_e2e(tree, name, MESHNODE=f"{BUILD}/meshnode") for name in CLI_TESTS[release]])
 
 
 def python(release):
-    tree = source_tree(release)
+    tree = reworded_tree(release)
     tests = [f"bindings/python/tests/test_{name}.py" for name in PYTHON_TESTS]
     env = {"PYTHONPATH": f"{BUILD}/python", "PATH": f"{BUILD}:{os.environ['PATH']}",
            "MESHSYNC_WITHOUT": "torch polars pandas pyarrow"}

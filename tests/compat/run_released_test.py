@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs one end-to-end test from a release's tree. The test's assertions stay as they are, with two
-exceptions: JSON objects may have new members, and the checks in CORRECTED may fail.
+exceptions: JSON objects may have new members, and the checks in CORRECTED may fail. For reworded
+messages, see REWORDED in old_programs.py.
 usage: run_released_test.py PATH"""
 
 import os

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The part of test_cli.py that asks who may do what."""
+"""The cases of test_cli.py for the commands that list and explain access rights."""
 
 
 def access(case, space):
@@ -30,7 +30,7 @@ def access(case, space):
     other = min(set("012") - {line["id"][0] for line in lines})
     case.fails(1, "MESHSYNC_E_NOT_FOUND", *explain, other, "read", says="begins with")
     case.fails(2, "MESHSYNC_E_INVALID", *explain, "nobody", "read", says="nobody")
-    case.fails(2, "MESHSYNC_E_INVALID", *explain, node_id + "00", "read", says="no id")
+    case.fails(2, "MESHSYNC_E_INVALID", *explain, node_id + "00", "read", says="not a device ID")
     case.fails(2, "MESHSYNC_E_INVALID", *explain, node_id, "dance", says="dance")
     case.fails(2, "MESHSYNC_E_INVALID", *explain, node_id, "read", "n" * 65)
     case.fails(1, "MESHSYNC_E_NOT_FOUND", "access", "nowhere", says="nowhere")

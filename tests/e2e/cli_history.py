@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The commands that look back, as test_cli runs them: histories, earlier versions, differences,
-and guards against deletes that nobody means."""
+"""The cases of test_cli.py for history, past versions, tags, diffs, undo and delete guards."""
 
 import json
 
@@ -131,8 +130,8 @@ def tags(case, space):
         got = case.node.run("get", space, "tagged", "k", "--at", version)
         case.checks.equal(got.out, value + "\n", f"read at {version} {case.how}")
     case.one("tag-check", "tag", space, "prod", "--check")
-    case.checks.that("matches its creator's data" in case.node.run("tag", space, "v1", "--check").out,
-                     "a check in words")
+    checked = case.node.run("tag", space, "v1", "--check")
+    case.checks.that("matches its creator's data" in checked.out, "a check in words")
     case.fails(5, "MESHSYNC_E_EXISTS", "tag", space, "v1", says="never change")
     case.fails(5, "MESHSYNC_E_EXISTS", "tag", space, "v1", "--as", "prod")
     case.fails(5, "MESHSYNC_E_STATE", "tag", space, "v1", "--delete", says="prod")

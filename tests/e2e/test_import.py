@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that import finds the header below any titles and comments, reads stray quotes, names the
-option that settles an ambiguous table, and refuses or reports options that cannot apply."""
+"""Tests that import finds the header below titles and comments, reads stray quotes, names the
+option that resolves an ambiguous table, and rejects or warns about options that do not apply."""
 
 import os
 
@@ -165,7 +165,7 @@ def test(checks):
                 ('"value":1', ("--ttl", "1h"), 2, "do not expire"),
                 ('"value":1,"due_ms":4000000000000', (), 2, "do not expire"),
                 ('"value":1.5', ("-v",), 2, "no row was committed"),
-                ('"value":"1.000"', (), 2, "not a 64-bit integer"),
+                ('"value":"1.000"', (), 2, "not an integer"),
                 ('"value":5.0', ("--replace",), 0, "--replace has no effect")):
             answer = node.run("import", "s", counters, "-", *options, data=f'{{"key":"k",{row}}}')
             checks.that(answer.code == code and says in answer.err, f"{row} {options}", answer)

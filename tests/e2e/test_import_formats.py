@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that one table and one JSON file are read in every form in which people, Windows and
-spreadsheets save them: each form gives the rows that it has, or a message that names the cause, and
-then nothing is written. The forms are tables below."""
+"""Imports one table and one JSON file in the many encodings and dialects that editors, Windows and
+spreadsheets produce. Each variant must either yield the right rows, or fail with a message that
+names the cause and write nothing."""
 
 import csv
 import io
@@ -137,7 +137,8 @@ CELLS = (
     ("1,234", "float", ";", ("--decimal", ","), 1.234), ("0,125", "float", ";", (), 0.125),
     ("1.234,5", "float", ";", (), 1234.5), ("1,234.5", "float", ";", (), 1234.5),
     ("1234,567", "float", ";", (), 1234.567), ("1,5e3", "float", ";", (), 1500.0),
-    ("170 cm", "float", ",", (), "'170 cm' is not a number"), ("1,5,2", "float", ";", (), "not a number"),
+    ("170 cm", "float", ",", (), "'170 cm' is not a number"),
+    ("1,5,2", "float", ";", (), "not a number"),
     ("x", "float", ",", ("--decimal", ";"), "--decimal"),
     ("5", "number", ",", (), "'number' is none of"), ("", "nil", ",", (), None),
     ("NULL", "nil", ",", (), None), ("5", "nil", ",", (), "not null"),

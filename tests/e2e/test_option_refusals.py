@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows the cases of options that test_options.py cannot generate: those that depend on the data,
-the device or the environment. A refusal leaves nothing behind; a harmless option gets a warning."""
+"""Tests the option cases that test_options.py cannot generate because they depend on the data, the
+device or the environment. A rejected command must leave nothing behind, and a harmless option must
+produce a warning."""
 
 import json
 import os
@@ -86,7 +87,7 @@ def command_lines(case):
                         ("space upgrade s --dry-run --anyway", "dry run"),
                         ("wait s --version ''", "no version")):
         case.do(line, warns)
-    case.refused("wait s --agreed --peers 0", "nobody")
+    case.refused("wait s --agreed --peers 0", "--peers 0 cannot be combined with --agreed")
     case.refused("get s r missing --json", "missing")  # The error is still the only line.
     case.refused("put s r k --if-absent", "VALUE", env={**os.environ, "POSIXLY_CORRECT": "1"})
     case.do("put s r k \x01a --why=\x01b --job \x01c")

@@ -239,7 +239,7 @@ static const char *value_of_number(const json_t *json, int32_t type, struct owne
         bool good = json_is_integer(json) ||
                     (text != NULL &&
                      (json_is_text(json) ? parse_i64 : value_whole)(text, &out->value.integer));
-        return good ? NULL : "is not a 64-bit integer";
+        return good ? NULL : "is not an integer that fits in 64 bits";
     }
     out->value.real = json_number_value(json);
     if (json_is_number(json)) {
