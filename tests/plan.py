@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the plans of tests/run.py consist of: stages, run one after the other, of jobs."""
+"""Defines the plans that tests/run.py runs. A plan is a sequence of stages, and a stage is a set of
+jobs that run in parallel."""
 
 import glob
 import os
@@ -10,7 +11,7 @@ import zlib
 BUILD = "build"
 CORE = ("base clock wire secure store log leaf access state undo verify replica peer presence sync "
         "mesh couple").split()
-# Lines and branches of the core that tests must reach, in percent. They may only rise.
+# Minimum line and branch coverage of the core, in percent. Never lower these.
 COVERAGE_LINES_MIN = 96.0
 COVERAGE_BRANCHES_MIN = 85.2
 
@@ -56,7 +57,7 @@ LESS_COVERAGE = {"MESHSYNC_HISTORIES": 100, "MESHSYNC_ROUTES": 24, "MESHSYNC_SCH
                  "MESHSYNC_STORE_FAILS": 200, "MESHSYNC_READ_FAILS": 1,
                  "MESHSYNC_MESH_FAILS_STRIDE": 5, "MESHSYNC_STRIDE": 25,
                  "MESHSYNC_POWER_STATES": 60, "MESHSYNC_KILL_STRIDE": 60}
-# Everything that there is to try. A long soak begins with it.
+# The exhaustive sizes, which a long soak runs first.
 PROOFS = {"MESHSYNC_SCHEDULES": 100000, "MESHSYNC_SEEDS": 1000, "MESHSYNC_STEPS": 4,
           "MESHSYNC_HISTORIES": 10000, "MESHSYNC_HISTORY_SEEDS": 400, "MESHSYNC_ROUTES": 5000,
           "MESHSYNC_MALICE_SEEDS": 400, "MESHSYNC_MEETINGS": 400, "MESHSYNC_FORKS_SEEDS": 400,
@@ -86,7 +87,7 @@ E2E_LONG = ("test_fifty_nodes",)
 ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_revocation_races",
              "fault/test_catch_up_crash", "fault/test_power_loss", "unit/api/test_undo",
              "unit/replica/test_supersede", "unit/sync/test_stubs")
-# Programs of one thread, in which nothing can race.
+# Single-threaded programs, which cannot have data races.
 SINGLE_THREADED = ("history/", "laws/", "sim/", "unit/mesh/", "unit/presence/", "unit/sync/",
                    "unit/replica/", "unit/couple/", "fault/test_alloc_replica",
                    "fault/test_mesh_fails", "fault/test_store_fails", "fault/test_read_fails",
@@ -118,18 +119,18 @@ def stale_names():
 
 
 class Job:
-    """One command with a name; it passes when it exits with 0 in time."""
+    """A named command. It passes if it exits with 0 before its timeout."""
 
     def __init__(self, name, argv, timeout_s=300, env=None, shows=False):
         self.name = name
         self.argv = argv
         self.timeout_s = timeout_s
         self.env = env or {}
-        self.shows = shows  # Its figures are part of what the run has to say.
+        self.shows = shows  # Print the job's output even if it passes.
 
 
 class Stage:
-    """A group of jobs, made only when the stages before are done, since those may build them."""
+    """A group of jobs. The list is computed only after the earlier stages, which may build them."""
 
     def __init__(self, name, jobs):
         self.name = name
@@ -143,7 +144,7 @@ class Plan:
 
 
 class Context:
-    """How the run was called."""
+    """The command line options of the run."""
 
     def __init__(self, make, jobs, variables, only):
         self.make = make
@@ -171,12 +172,12 @@ class Context:
 
 
 def environment_of(flavour, **more):
-    """What tests are told: where things are, how much to try, and what sanitizers do."""
+    """The environment of a test: paths, test sizes and sanitizer options."""
     env = {
         "MESHSYNC_FLAVOUR": flavour,
         "MESHSYNC_BUILD": os.path.abspath(BUILD),
         "MESHNODE": os.path.abspath(os.path.join(BUILD, "meshnode")),
-        # msgpack-c asks for what damaged lengths say: up to 128 GiB, which take a minute to mark.
+        # msgpack-c allocates up to 128 GiB for a corrupt length, which ASan takes a minute to mark.
         "ASAN_OPTIONS": "detect_stack_use_after_return=1:detect_leaks=1"
                         ":allocator_may_return_null=1:max_allocation_size_mb=1000",
         "UBSAN_OPTIONS": "print_stacktrace=1",
@@ -197,7 +198,7 @@ def name_of(program):
     return program.split("/tests/", 1)[1]
 
 
-# Building. All that can be built is built, so that one broken test does not hide the others.
+# Builds. They continue after errors, so that one broken test does not hide the others.
 
 def build(flavour, *goals, minutes=15):
     def jobs(context):
@@ -209,7 +210,8 @@ def build(flavour, *goals, minutes=15):
 # Tests.
 
 def tests(flavour, prefixes=("",), timeout_s=300, wrapper=(), label=None, effort=None, **env):
-    """effort: the multiple of TRIES that randomized programs get; None sets no limit."""
+    """Jobs for the test programs whose names start with one of the prefixes. Randomized programs
+    get effort times their TRIES, or no limit if effort is None."""
     def job(program):
         name = name_of(program)
         environment = environment_of(flavour, **env)
@@ -227,7 +229,7 @@ def without(jobs, names):
 
 
 def swarm(seeds, timeout_s):
-    """Long simulated meshes, that many in each of two processes."""
+    """Long mesh simulations in two processes, each of which runs the given number of seeds."""
     def jobs(context):
         seed = int(os.environ["MESHSYNC_SEED"])
         return [job for first in (seed, seed + seeds)
@@ -238,7 +240,7 @@ def swarm(seeds, timeout_s):
 
 
 def kills(**numbers):
-    """The real binary, killed as often as the numbers say, not where a check did."""
+    """The kill test of the real binary, with the given sizes and another seed than the check's."""
     seed = int(os.environ["MESHSYNC_SEED"]) + 1
     return Job("kills of the real binary", [sys.executable, "tests/e2e/test_kill.py"], 1800,
                environment_of("plain", PYTHONDONTWRITEBYTECODE=1, **numbers, MESHSYNC_SEED=seed),
@@ -252,14 +254,14 @@ def deep_tests(context):
 
 
 def proofs(context):
-    """The laws, what fails on purpose and the simulated meshes, each to its end."""
+    """The property tests, fault injection and simulations at their exhaustive sizes."""
     jobs = tests("plain", ("fault/", "history/", "laws/", "sim/"), 5 * 3600, label="proof",
                  **PROOFS)(context)
     return [kills(**PROOFS), *(job for job in jobs if not job.name.endswith(" sim/test_sim"))]
 
 
 def as_root(context):
-    """Tests that mount and cut in namespaces of their own; each says when that is not allowed."""
+    """Tests that need mounts or private namespaces. Each skips itself if that is not permitted."""
     del context
     return [Job("e2e " + os.path.basename(path)[:-3], [sys.executable, path], 600,
                 environment_of("plain", PYTHONDONTWRITEBYTECODE=1))
@@ -300,7 +302,7 @@ def compatibility(context):
 
 
 def python(goal, timeout_s, **env):
-    """The Python package, by the rules of mk/python.mk."""
+    """The tests of the Python package, run by a goal of mk/python.mk."""
     def jobs(context):
         return [Job(goal, context.make_argv("plain", goal), timeout_s,
                     environment_of("plain", **env), shows=True)]
@@ -308,14 +310,14 @@ def python(goal, timeout_s, **env):
 
 
 def bench_small(context):
-    """The measuring programs with the smallest parameters, to know that they work."""
+    """Runs the benchmarks with their smallest parameters, to check that they work."""
     return [Job("bench " + os.path.basename(path), [path], 300,
                 environment_of("plain", MESHSYNC_BENCH_SMALL=1))
             for path in context.lines_of("plain", "bench-list")]
 
 
 def fuzz_replay(context):
-    """Every input that was kept goes through its fuzz target once more, under ASan."""
+    """Runs every saved corpus input through its fuzz target under ASan."""
     jobs = []
     for program in context.lines_of("asan", "replay-list"):
         name = os.path.basename(program)
@@ -335,8 +337,9 @@ def rules(context):
             [sys.executable, "tests/abi/abi.py", "--lib", lib]),
         compat("interface"),
         Job("docs", [sys.executable, "tests/docs/docs.py"]),
-        Job("the API as data", [sys.executable, "bindings/generate.py", "--check"]),
-        Job("second reader of the change format", [sys.executable, "tests/docs/second_reader.py"]),
+        Job("generated API description", [sys.executable, "bindings/generate.py", "--check"]),
+        Job("independent reader of the change format",
+            [sys.executable, "tests/docs/second_reader.py"]),
     ]
 
 
@@ -356,7 +359,7 @@ def format_check(context):
 
 
 def clang_tidy(name, files, *options, standard="c11"):
-    """In jobs of a few files, so that two of them end at about the same time."""
+    """Splits the files into small jobs, to balance the load between processors."""
     flags = [f"-std={standard}", "-D_GNU_SOURCE", "-Iinclude", "-Ilib", "-Iexamples/meshnode"]
     return [Job(f"{name} {at // 8 + 1}", ["clang-tidy", "--quiet", *options, *files[at:at + 8],
                                           "--", *flags], 900)
@@ -364,13 +367,13 @@ def clang_tidy(name, files, *options, standard="c11"):
 
 
 def lint(analysed_share):
-    """All files go through all rules but those of the analyser and of cppcheck, which take twenty
-    times as long as the others together: through them goes one file in analysed_share, chosen by a
-    hash of its path, so that a new file does not change the choice of the others."""
+    """Lints all files. The clang analyser and cppcheck take twenty times as long as the other
+    checks together, so they get only one file in analysed_share. Files are sampled by a hash of
+    their path, so that adding a file does not change the rest of the sample."""
     def jobs(context):
         files = sorted(glob.glob("lib/*/*.c") + glob.glob("examples/**/*.c", recursive=True))
         some = [path for path in files if zlib.crc32(path.encode()) % analysed_share == 0]
-        # Its view of what is initialised does not follow status codes; valgrind and clang's does.
+        # cppcheck's uninitialized-value checks ignore status codes; valgrind and clang cover those.
         cppcheck = Job("cppcheck", ["cppcheck", "--quiet", "--error-exitcode=1", "--inline-suppr",
                                     "--enable=warning,performance", "--std=c11",
                                     "--suppress=uninitvar", "--suppress=ctuuninitvar",
@@ -390,7 +393,7 @@ def lint(analysed_share):
     return jobs
 
 
-# The long proofs.
+# Sanitizers, Valgrind, fuzzers and coverage.
 
 VALGRIND = ("valgrind", "--quiet", "--fair-sched=yes", "--error-exitcode=99", "--leak-check=full",
             "--errors-for-leak-kinds=definite,indirect", "--show-leak-kinds=definite,indirect",
@@ -398,7 +401,7 @@ VALGRIND = ("valgrind", "--quiet", "--fair-sched=yes", "--error-exitcode=99", "-
 
 
 def tsan_wrapper():
-    """Where the kernel spreads addresses too widely for TSan, it runs without spreading."""
+    """A command prefix that disables ASLR, if the kernel's ASLR is incompatible with TSan."""
     probe = glob.glob(f"{BUILD}/tsan/tests/unit/base/test_*")
     programs = [path for path in probe if os.access(path, os.X_OK) and os.path.isfile(path)]
     if programs:
@@ -410,8 +413,7 @@ def tsan_wrapper():
 
 
 def tsan_tests(context, prefixes=("",)):
-    """Not what forks and kills, or stands in front of system calls: TSan cannot follow it, and its
-    threads are those of the others. Nor what has one thread only."""
+    """The tests under TSan, except TSAN_EXCLUDED and SINGLE_THREADED."""
     single = tuple("tsan " + prefix for prefix in SINGLE_THREADED)
     jobs = tests("tsan", prefixes, 1200, tsan_wrapper(), effort=0.2, **LESS)(context)
     return [job for job in jobs
@@ -439,10 +441,10 @@ def tsan_sample(context):
 
 
 def fuzz(context):
-    """Each target for FUZZ_SECONDS, from FUZZ_SEED, which repeats what a run found."""
+    """Runs each fuzz target for FUZZ_SECONDS. Set FUZZ_SEED to reproduce a run."""
     jobs = []
     seconds = int(os.environ.get("FUZZ_SECONDS", "60"))
-    # 0 would mean the time of day.
+    # libFuzzer treats seed 0 as "use the current time".
     seed = int(os.environ.get("FUZZ_SEED", 1 + int(os.environ["MESHSYNC_SEED"]) % 2 ** 31))
     for program in context.lines_of("fuzz", "fuzz-list"):
         name = os.path.basename(program)[len("fuzz_"):]
@@ -462,7 +464,7 @@ def coverage_report(context):
     del context
     filters = [part for folder in CORE for part in ("--filter", f"lib/{folder}/")]
     pages = f"{BUILD}/coverage/index.html"
-    return [Job("coverage of base to mesh",
+    return [Job("coverage of the core",
                 ["gcovr", "--root", ".", "--object-directory", f"{BUILD}/coverage/obj", *filters,
                  "--exclude-unreachable-branches", "--exclude-throw-branches",
                  "--print-summary", "--html-details", pages,
@@ -474,16 +476,13 @@ BUILD_PLAIN = build("plain", "all", "tests", "python")
 BUILD_BENCHES = build("plain", "all", "tests", "python", "benches")
 BUILD_ASAN = build("asan", "tests", "fuzz-replays")
 ASAN_TESTS = Stage("tests, ASan and UBSan", tests("asan", timeout_s=900, effort=0.3, **LESS))
-REPLAY = Stage("replay of fuzzers", fuzz_replay)
+REPLAY = Stage("fuzz corpus replay", fuzz_replay)
 BUILD_TSAN = build("tsan", "tests")
 TSAN_TESTS = Stage("tests, TSan", tsan_tests)
 
 
 def valgrind_tests(context):
-    """Not the documents' programs: their default map of 64 GiB is refused by valgrind. Not the
-    readers and writers that race, which valgrind lets run one at a time: they are TSan's. Not the
-    processes that vanish on purpose, with all that they hold, nor the one that is traced, nor the
-    simulator's long stories, which would take it minutes each."""
+    """The unit, conformance, property and simulation tests under Valgrind."""
     prefixes = ("unit/", "conform/", "laws/", "sim/")
     return [job for job in tests("plain", prefixes, 900, VALGRIND, "valgrind", effort=0.05,
                                  **LESS)(context)
@@ -495,7 +494,7 @@ def valgrind_sample(context):
 
 
 def together(*kinds):
-    """Jobs of several kinds in one stage, so that a long one does not leave a processor idle."""
+    """Combines several kinds of jobs in one stage, so that a long job leaves no processor idle."""
     return lambda context: [job for jobs in kinds for job in jobs(context)]
 
 

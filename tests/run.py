@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Runs one of the plans of tests/plan.py: prints a line per job with its time, keeps the output of
-each in build/logs, shows the tail of what failed, and ends with 'N passed, N failed'."""
+"""Runs one of the plans in tests/plan.py. Prints one line per job with its duration, keeps each
+job's output in build/logs, shows the last lines of failed jobs, and ends with 'N passed, N
+failed'."""
 
 import argparse
 import concurrent.futures
@@ -17,20 +18,20 @@ import threading
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import plan  # noqa: E402  (found beside this file)
+import plan  # noqa: E402  (in this directory)
 
 TAIL_LINES = 40
-SKIPPED, SKIPPED_CODE = "skipped", 77  # What a test ends with that the machine does not allow.
+SKIPPED, SKIPPED_CODE = "skipped", 77  # Exit code of a test that cannot run on this machine.
 FIGURES_LINES = 80
-COMPLAINT = re.compile(r"^\S.*: (?:error|fatal error|warning):|undefined reference"
-                       r"|multiple definition|\*\*\*")
+DIAGNOSTIC = re.compile(r"^\S.*: (?:error|fatal error|warning):|undefined reference"
+                        r"|multiple definition|\*\*\*")
 SANITIZER = re.compile(r"(?:WARNING|ERROR): \w+Sanitizer")
-# What a parent make says to its children; the makes started here are nobody's children.
+# Removed from the environment, so that a make started here does not act as a sub-make.
 MAKE_VARIABLES = ("MAKEFLAGS", "MFLAGS", "MAKELEVEL", "MAKEOVERRIDES", "GNUMAKEFLAGS")
 
 
 class Report:
-    """Counts results and writes them, one line at a time, from any thread."""
+    """Counts and prints job results. Thread-safe."""
 
     def __init__(self, log_dir):
         self.log_dir = log_dir
@@ -63,7 +64,7 @@ class Report:
 
     @staticmethod
     def quote(lines):
-        """Indented, so that none of these lines passes for the closing one of the run."""
+        """Prints lines indented, so that none is mistaken for the run's summary line."""
         for line in lines:
             print("    | " + line[:300], flush=True)
 
@@ -73,8 +74,8 @@ class Report:
         if self.failed:
             print("failed: " + ", ".join(self.failed))
         if self.skipped:
-            print(f"skipped, since this machine does not allow them: {self.skipped}")
-        # The last line is read by machines.
+            print(f"skipped because they cannot run on this machine: {self.skipped}")
+        # Scripts parse this last line.
         print(f"{self.passed} passed, {len(self.failed)} failed", flush=True)
         return 1 if self.failed else 0
 
@@ -86,9 +87,9 @@ def tail(path):
     except OSError:
         return []
     if os.path.basename(path).startswith("build-"):
-        # Of a build that went on after its first error, the complaints say more than the end.
-        lines = [line for line in lines if COMPLAINT.search(line)] or lines
-    # A sanitizer says first what happened and where, and then much else.
+        # The build continues after an error, so its diagnostics are more useful than its tail.
+        lines = [line for line in lines if DIAGNOSTIC.search(line)] or lines
+    # The useful part of a sanitizer report is its beginning.
     for at, line in enumerate(lines):
         if SANITIZER.search(line):
             return lines[at:at + TAIL_LINES]
@@ -96,7 +97,7 @@ def tail(path):
 
 
 def figures(path):
-    """What a job that passed has to say, without the bookkeeping of its test library."""
+    """The output of a job that passed, without cmocka's progress lines."""
     with open(path, encoding="utf-8", errors="replace") as file:
         lines = [line.rstrip() for line in file]
     return [line for line in lines if line and not line.startswith("[")][-FIGURES_LINES:]
@@ -109,7 +110,7 @@ def kill_group(process):
         pass
 
 
-# What runs now, for whoever wants to end it.
+# The running processes, for end_all().
 RUNNING = set()
 RUNNING_LOCK = threading.Lock()
 
@@ -121,11 +122,11 @@ def end_all():
 
 
 def wait_for(process, seconds):
-    """(exit code, CPU seconds) of a process. The code is None if it had to be killed."""
+    """Waits for a process and returns (exit code, CPU seconds). The code is None on a timeout."""
     descriptor = os.pidfd_open(process.pid)
     ended = bool(select.select([descriptor], [], [], seconds)[0])
     os.close(descriptor)
-    # Also after success: a child left behind must not outlive its test.
+    # Kill the group even after success, so that no child process outlives its test.
     kill_group(process)
     _, status, usage = os.wait4(process.pid, 0)
     process.returncode = os.waitstatus_to_exitcode(status)
@@ -133,11 +134,11 @@ def wait_for(process, seconds):
 
 
 def run_job(job, report, scratch, deadline):
-    """Runs a job in a process group and a temporary folder of its own, and reports it."""
+    """Runs a job in its own process group and temporary directory, and reports the result."""
     begun = time.monotonic()
     seconds_left = min(job.timeout_s, deadline - begun)
     if seconds_left <= 1:
-        report.add(job, "not run: the time for the whole run is over", 0)
+        report.add(job, "not run: the plan's time limit was reached", 0)
         return
     folder = tempfile.mkdtemp(prefix="t", dir=scratch)
     for path in (scratch, folder):  # Some tests run commands as another user.
@@ -161,7 +162,7 @@ def run_job(job, report, scratch, deadline):
             with RUNNING_LOCK:
                 RUNNING.discard(process)
             if code is None:
-                problem = f"over its time of {seconds_left:.0f} s"
+                problem = f"timed out after {seconds_left:.0f} s"
             elif code == SKIPPED_CODE:
                 problem = SKIPPED
             elif code != 0:
@@ -182,10 +183,10 @@ def run_stage(stage, context, report, scratch, deadline):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("plan", choices=sorted(plan.PLANS))
-    parser.add_argument("variables", nargs="*", help="VAR=VALUE for each make")
+    parser.add_argument("variables", nargs="*", help="VAR=VALUE, passed to every make")
     parser.add_argument("--make", default="make")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 2)
-    parser.add_argument("--only", default="", help="run only jobs whose name has this in it")
+    parser.add_argument("--only", default="", help="run only jobs whose name contains this text")
     args = parser.parse_args()
 
     os.chdir(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -200,7 +201,7 @@ def main():
     seed = os.environ.setdefault("MESHSYNC_SEED", str(plan.SEED))
     print(f"randomized tests begin with MESHSYNC_SEED={seed}", flush=True)
     deadline = time.monotonic() + chosen.minutes_max * 60
-    # Short, because the path of a Unix socket below it has to fit into 107 bytes.
+    # Keep this path short: the paths of Unix sockets inside it must fit in 107 bytes.
     scratch = tempfile.mkdtemp(prefix="msy-")
     try:
         for stage in chosen.stages:

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the randomized tests with new seeds, in rounds: simulated meshes, the laws, fault injection,
-kills of the real binary, the Python model and the fuzzers. With two hours or more it first runs in
-full everything that a campaign only samples. It stops when the hours are over or on a signal, and
-exits with 1 if anything failed. A seed that finds a bug becomes a fixed case of its test."""
+"""Runs the randomized tests in rounds with new seeds: simulated meshes, property tests, fault
+injection, kills of the real binary, the Python model and the fuzzers. A soak of two hours or more
+first runs in full everything that a campaign only samples. It stops when the time is up or on a
+signal, and exits with 1 if anything failed. Add any seed that finds a bug to its test as a fixed
+case."""
 
 import argparse
 import os
@@ -15,23 +16,23 @@ import threading
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import plan  # noqa: E402  (found beside this file)
+import plan  # noqa: E402  (in this directory)
 import run  # noqa: E402
 
-# Of a whole round, which takes about ten minutes on two cores.
+# The duration and test sizes of a full round, which takes about ten minutes on two cores.
 ROUND_SECONDS = 600
 ROUND = {"swarm": 60, "kills": 100, "seconds": 14, "deep_seconds": 60, "fuzz_seconds": 30}
-ROUND_SEEDS = 1000000  # No round uses more.
+ROUND_SEEDS = 1000000  # More seeds than any round uses.
 FOREVER = 10 ** 9  # Seconds.
-# What tries all that there is to try takes about an hour and a half, before the rounds begin.
+# The exhaustive stages run before the rounds and take about an hour and a half.
 PROOFS_HOURS_MIN = 2
-PROOFS = (plan.Stage("proofs", plan.proofs), plan.VALGRIND_TESTS, plan.BUILD_ASAN,
+PROOFS = (plan.Stage("exhaustive tests", plan.proofs), plan.VALGRIND_TESTS, plan.BUILD_ASAN,
           plan.ASAN_TESTS, plan.BUILD_TSAN, plan.TSAN_TESTS, *plan.COVERAGE,
           plan.Stage("lint", plan.lint(1)))
 
 
 class SoakReport(run.Report):
-    """Keeps the logs of what failed, whose names the next round would take."""
+    """Copies the logs of failed jobs, because the next round would overwrite them."""
 
     def __init__(self, log_dir):
         super().__init__(log_dir)
@@ -41,7 +42,7 @@ class SoakReport(run.Report):
 
     def add(self, job, problem, seconds, cpu_seconds=0.0):
         if self.stopping.is_set():
-            return  # It was ended, not finished.
+            return  # The job was interrupted, so its result means nothing.
         super().add(job, problem, seconds, cpu_seconds)
         if problem not in (None, run.SKIPPED):
             path = self.log_path(job.name)
@@ -56,7 +57,7 @@ class SoakReport(run.Report):
 
 
 def round_stages(seed, share):
-    """The stages of a round; share: of a whole one."""
+    """Yields the stages of a round. share is its size as a fraction of a full round."""
     def more(name):
         return max(2, int(ROUND[name] * share))
 
@@ -101,11 +102,11 @@ def soak(report, context, scratch, hours, seed):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--hours", type=float, default=0, help="0: until it is interrupted")
+    parser.add_argument("--hours", type=float, default=0, help="0 runs until interrupted")
     parser.add_argument("--seed", type=int, default=int(time.time()) * 1000)
     parser.add_argument("--make", default="make")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 2)
-    parser.add_argument("variables", nargs="*", help="VAR=VALUE for each make")
+    parser.add_argument("variables", nargs="*", help="VAR=VALUE, passed to every make")
     args = parser.parse_args()
 
     os.chdir(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the iteration and time limits of randomized tests from the environment. */
 #include "tries.h"
 
 #include <stdlib.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How much the tests that draw what they do try: as many as the environment says, or as long. */
+/*
+ * Limits the loops of randomized tests by a number of tries or by a duration, both set in the
+ * environment.
+ */
 #ifndef TESTS_TRIES_H
 #define TESTS_TRIES_H
 

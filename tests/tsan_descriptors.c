@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Linked into the tests under TSan, which must see where the life of a descriptor begins and ends.
- * Else the next thread that gets the same number seems to race with the one that had it before.
- * TSan sees neither openat() nor the syscall() by which libuv closes, so these go through open()
- * and close() here.
+ * Linked into tests under TSan, which must see each descriptor being opened and closed. Otherwise
+ * it reports a race when another thread reuses the descriptor number. TSan intercepts neither
+ * openat() nor the syscall() that libuv uses to close, so this file routes them through open() and
+ * close().
  */
 #include <dlfcn.h>
 #include <fcntl.h>

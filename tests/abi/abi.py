@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Compares what programs rely on with what was accepted: the symbols that the shared library
-exports, the status numbers, the numbers of public enums, and the layout of public structs.
-With --accept it writes what there is as the accepted state. Nor may the library grow fat."""
+"""Compares the ABI with the golden files: exported symbols, status codes, public enum values and
+public struct layouts. Also checks the size limit of the shared library. With --accept, it writes
+the current ABI to the golden files."""
 
 import argparse
 import glob

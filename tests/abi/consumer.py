@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Installs the library into a folder and builds programs against it, by pkg-config alone and by
-CMake: in C and C++, with the shared library, with the static one, and wholly static; by CMake also
-from a git repository. Also shows that DESTDIR and the folders are respected, that uninstall leaves
-nothing, and that packages that are missing are named.
+"""Installs the library and builds C and C++ programs against it with pkg-config and with CMake:
+linked to the shared library, to the static library, and fully statically. The CMake build is also
+tried from a git repository. Also checks that DESTDIR and the directory variables are respected,
+that uninstall leaves no files, and that missing packages are reported by name.
 usage: consumer.py MAKE [ARGUMENT...]"""
 
 import glob

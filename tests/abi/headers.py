@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that each public header compiles alone without a warning: those for C in C11 and in C++17,
-those for C++ also with another compiler and standard, with and without exceptions."""
+"""Checks that each public header compiles on its own without warnings. C headers are compiled as
+C11 and C++17. C++ headers are also compiled with a second compiler and standard, with and without
+exceptions."""
 
 import glob
 import os

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Prints every status and every constant that programs were compiled with, one per line. */
+/* Prints the status codes and constants that are compiled into applications, one per line. */
 #include <stdio.h>
 
 #include <meshsync/meshsync.h>

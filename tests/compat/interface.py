@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that the C interface still has everything that a release had, with the same numbers and
-layout, and that each function's @since tag names the first version that had it."""
+"""Checks that the C API still has everything that each release had, with the same values and
+layouts, and that each function's @since tag names the first release that had the function."""
 
 import glob
 import re

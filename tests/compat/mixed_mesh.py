@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that the current meshnode and a released one, built from its commit, share a space: with
-tags, policies and TTL, while the newer one compacts and erases. The older one reports what it
-cannot read, and the newer one continues with its data directory.
+"""Tests that the current meshnode and a released one, built from its commit, can share a space with
+tags, policies and TTL while the current node compacts and erases. The released node must report the
+data that it cannot read, and the current binary must be able to take over its data directory.
 usage: mixed_mesh.py RELEASE"""
 
 import json

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The released versions, and their source trees, which come from this repository's history."""
+"""Lists the releases and extracts their source trees from this repository's history."""
 
 import os
 import shutil

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that undo works in a mesh with a released meshnode. A value that an offline undo restores
-after an erasure is deleted at the older node too. Release 0.2 makes that undo itself, and also the
-first of two undos in a row.
+"""Tests undo in a mesh that includes a released meshnode. If an offline undo restores an erased
+value, the released node must delete the value too. With release 0.2, the released node itself makes
+that undo, and also the first of two consecutive undos.
 usage: undo_with_release.py RELEASE"""
 
 import os

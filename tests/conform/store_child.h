@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Another process that uses the same store. */
+/* Test helpers for a child process that opens the same store. */
 #ifndef TESTS_CONFORM_STORE_CHILD_H
 #define TESTS_CONFORM_STORE_CHILD_H
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A store of either kind for a test, LMDB in a folder of its own that goes with it. */
+/*
+ * A test fixture for each store implementation. An LMDB store gets a temporary directory, which is
+ * removed with the fixture.
+ */
 #ifndef TESTS_CONFORM_STORE_FIXTURE_H
 #define TESTS_CONFORM_STORE_FIXTURE_H
 

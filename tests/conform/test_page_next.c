@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that the entries of a page, among which readers step without LMDB, are found where they
- * lie, and that nothing but the page is read or given, whatever is in it.
+ * Tests stepping through the entries of an LMDB page without calling LMDB. Every entry must be
+ * found, and no page content may cause a read or a result outside the page.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that every implementation of the store keeps the one contract: the same story for each. */
+/* Runs the same contract tests against every store implementation. */
 #include "store_fixture.h"
 
 #include "base/buf.h"

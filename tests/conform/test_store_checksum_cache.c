@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows when the checksum of a large part of the log is computed: at its first read since the store
- * was opened or since the part came to its place, and now and then later. */
+/*
+ * Tests when the checksum of a large log value is verified: on its first read after the store was
+ * opened or the value was moved, and occasionally afterwards.
+ */
 #include "store_fixture.h"
 
 #include <fcntl.h>

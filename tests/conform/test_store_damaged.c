@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Pages go bad under a store that is open, as when a disk reads back what nobody wrote. Whoever
- * meets them gets a status: the process is never ended. */
+/*
+ * Corrupts pages while the store is open. An operation that reads a corrupt page must return an
+ * error status instead of crashing the process.
+ */
 #include "store_fixture.h"
 
 #include <fcntl.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a store whose commits go to a journal and to memory first is one store: transactions
- * of all sizes, snapshots and cursors that live while memory is given to the tree, kills, processes
- * that only read, and a tree that is full or fails.
+ * Tests the journaled store, which commits to a journal and a memtable before the B-tree. Covers
+ * transactions of all sizes, snapshots and cursors that stay open during write-back, killed
+ * processes, read-only processes, and a B-tree that is full or fails.
  */
 #include "store_fixture.h"
 

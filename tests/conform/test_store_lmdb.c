@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows what the LMDB store adds to the contract: reopening, locks, the cap, copies, damage. */
+/*
+ * Tests the features specific to the LMDB store: reopening, locks, the size limit, copies and
+ * corruption.
+ */
 #include "store_child.h"
 
 #include <fcntl.h>

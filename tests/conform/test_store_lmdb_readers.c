@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Readers in other processes: what they read stays whole, and is free again when they are done,
- * however they ended. Readers of earlier versions are played with LMDB alone. */
+/*
+ * Tests readers in other processes. The pages they read must stay intact, and must become reusable
+ * however the reader ends. Readers of older releases are emulated with plain LMDB calls.
+ */
 #include "store_child.h"
 
 #include <fcntl.h>

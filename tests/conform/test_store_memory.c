@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows what the memory store adds to the contract: faults, clones, nothing lost without memory. */
+/*
+ * Tests the features specific to the memory store: fault injection, clones, and allocation failures
+ * without data loss.
+ */
 #include "store_fixture.h"
 
 #include "base/buf.h"

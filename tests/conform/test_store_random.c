@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that both stores, driven at random, always hold what a sorted array holds. */
+/* Applies random operations to both stores and compares their contents with a sorted array. */
 #include "store_fixture.h"
 
 #include "base/buf.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that readers in other threads see whole commits only, in both stores, in order. */
+/* Tests that readers in other threads see only complete commits, in order, in both stores. */
 #include "store_fixture.h"
 
 #include <pthread.h>

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Stores of formats 1 and 2, in which every table had a tree of its own, and in the first of them
- * values no checksums, are read as they are. They and those of format 3, which had the newest rows
- * of one table in another, are brought up to date by who opens them for writing. A power cut at any
- * moment of that loses nothing. From then on a wrong bit in a value of any table is noticed.
+ * Tests upgrades of the store format. Formats 1 and 2 had one B-tree per table, format 1 had no
+ * value checksums, and format 3 kept the newest rows of one table in another table.
+ *
+ * Formats 1 and 2 must be readable without an upgrade, and opening any of the three for writing
+ * must upgrade it. A power loss during the upgrade must lose nothing. Afterwards, a flipped bit in
+ * a value of any table must be detected.
  */
 #include "store_fixture.h"
 

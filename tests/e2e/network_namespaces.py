@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Networks of a test's own, by Linux's namespaces: no packet leaves this machine. A test runs
-itself again in a network with loopback alone, where it is root and may make others."""
+"""Private networks for tests, built from Linux namespaces, so that no packet leaves the machine. A
+test re-executes itself in a namespace that has only a loopback interface. There it is root and can
+create further namespaces."""
 
 import os
 import subprocess

@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""An example of every command of meshnode and of each of its options, for test_options.py.
-
-The test fails when `meshnode --help` lists a command or option that is missing here. Command lines
-are split like a shell's; {name} is a fact of the fixture (see `fixture` in test_options.py)."""
+"""An example of every meshnode command and option, for test_options.py. That test fails if
+`meshnode --help` lists a command or option that is missing here. Command lines are split as by a
+shell, and {name} stands for a value from the fixture (see `fixture` in test_options.py)."""
 
 from dataclasses import dataclass, field, replace
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Finds, in meshnode's --help, the arguments and options that take a kind of value."""
+"""Finds the arguments and options in meshnode's --help that take a given kind of value."""
 
 import re
 

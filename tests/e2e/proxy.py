@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A network between node processes whose links can be cut. Each node listens on a Unix socket that
-only its front knows; a front is a TCP port, and it sees which process dials it."""
+"""A proxy between node processes that can partition their links. Each node listens on a Unix socket
+that only the proxy knows. The proxy exposes a TCP port (a "front") for each node and identifies the
+process that connects to it."""
 
 import os
 import select

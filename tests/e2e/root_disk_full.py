@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows a node on a disk that gets full, on each file system that this machine can make: the
-command and the log name the disk, reading and deleting go on, also after a kill on the full disk,
-nothing that was acknowledged is lost, and with room again the same process writes."""
+"""Tests a node on a full disk, on each file system that the machine can create. The command and the
+log must name the disk as the cause. Reads and deletes must still work, even after a kill, and no
+acknowledged write may be lost. The same process must write again once space is freed."""
 
 import os
 import random

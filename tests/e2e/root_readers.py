@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows what containers meet that share one volume: the node and its readers all have process id 1,
-and the readers have the volume read-only. They see whole commits, at once; the node goes on when it
-was killed, with the same process id; and its file does not grow for what nobody reads."""
+"""Tests containers that share a volume: the node and its readers all have process id 1, and the
+readers mount the volume read-only. Readers must see complete commits immediately. A killed node
+must restart under the same process id, and its file must not grow to preserve unused snapshots."""
 
 import ctypes
 import json

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that a node of an ordinary user goes on after root ran it once, killed or not, and says
-whose the files are where it cannot; and that a node whose disk is not mounted is not replaced."""
+"""Tests that an ordinary user's node still starts after root has run it, even if root's process was
+killed, or else reports who owns the files. Also tests that no new node is created in place of one
+whose disk is not mounted."""
 
 import os
 import shutil

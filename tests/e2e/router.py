@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A small home router for tests: it maps ports by NAT-PMP (RFC 6886) or UPnP, and, when told to,
-carries what comes to a mapped port on to the inside. It is as strict as real ones: what is
-malformed gets no mapping. As a program it runs until its standard input ends, and prints each
-request as a line."""
+"""A small home router for tests. It maps ports by NAT-PMP (RFC 6886) or UPnP and can forward
+connections from a mapped port. Like a real router, it rejects malformed requests. When run as a
+program, it prints one line per request until its standard input ends."""
 
 import argparse
 import http.server

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the end-to-end tests share: checks that are counted, node processes, commands, shapes."""
+"""Shared code for the end-to-end tests: counted checks, node processes, running commands, and
+comparing the structure of JSON output."""
 
 import json
 import os

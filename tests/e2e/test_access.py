@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows on running nodes what administrators of a space of version 2 can do: a removed device gets
-no new data, what it writes afterwards counts nowhere, and the others agree; a ticket for one lets
-in one; a reader cannot write; the recovery key takes the place of a lost founder."""
+"""Tests access control in a version 2 space on running nodes. A revoked device gets no new data,
+and all other nodes exclude its later writes. A single-use ticket admits one device, a reader cannot
+write, and the recovery key replaces a lost founder."""
 
 from support import Place, Shapes, converged, main, until
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows what meshnode says about guests and open tickets when a device is removed, what happens to
-a guest on a ticket that has ended or never was valid, that a device can invite before its first
-sync, and what a removed device is refused."""
+"""Tests admission with meshnode: the report on guests and open tickets when a device is revoked, a
+guest whose ticket is closed or was never valid, invitations made before the first sync, and the
+commands that are refused to a revoked device."""
 
 import json
 import os

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that meshnode neither misreads a request nor refuses a harmless one: members of txn lines,
-numbers that look like dates, equal repeats, abbreviations, and closed or full standard streams."""
+"""Tests that meshnode neither misreads a request nor rejects a harmless one. Covers the members of
+txn lines, numbers that look like dates, repeated options with equal values, abbreviations, and
+closed or full standard streams."""
 
 import datetime
 import json

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A program's mistakes, with every public function as the headers list them: a pointer that is
-NULL, a handle that was closed with its node, or of another kind, and bytes without data. Each is an
-error that names the mistake; nothing crashes. A function that is added is tried, too: what of it
-may be NULL stands here. And exceptions of C++, which must end at the callback that threw."""
+"""Calls every public C function with a NULL pointer, a handle whose node was closed, a handle of
+the wrong type, and a byte string without data. Each call must return an error that names the
+mistake, and must not crash. The functions are read from the headers, so a new function is tested
+automatically; its nullable arguments must be listed here. Also tests that a C++ exception does not
+propagate past the callback that threw it."""
 
 import ctypes
 import glob

@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that nodes which no network joins come to the same data by bundles that are carried from
-one to the next: a ring of three, some of them running and some not, each file given to whoever
-comes next, in both directions, twice, and late."""
+"""Tests that nodes without a network converge by exchanging bundles. Three nodes, some running and
+some stopped, pass the files around a ring in both directions, with duplicates and delays."""
 
 import os
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that every command of meshnode does what the manual says, in the forms that it shows, both
-on the store and in a running node, and that bad input is refused with words and loses nothing."""
+"""Tests that every meshnode command behaves as documented, both directly on the store and through a
+running node. Invalid input must produce an error message and lose no data."""
 
 import json
 import os

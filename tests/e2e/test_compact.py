@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that nodes that compact a space stay equal, and that who joins afterwards gets all that
-lives and nothing else. Three real nodes write over and delete what they had, each compacts, a
-fourth one joins, one that was away comes back, and one writes on. The same in a space with
-administrators, where a device is removed then. Last a node is in doubt, because one
-that forgot changes was lost: it says so, and joins again."""
+"""Tests that compacting nodes stay converged and that a new node receives exactly the live values.
+Three nodes overwrite, delete and compact; then a fourth joins, an offline node returns, and writing
+continues. The scenario is repeated in a space with administrators, where a device is then revoked.
+Finally, a node is left unreconciled because a compacted peer was lost; it must report that and join
+again."""
 
 import json
 import time

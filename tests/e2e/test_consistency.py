@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that what clients of real nodes are told is a possible history: three node processes, four
-clients at each, transactions, reads of siblings and additions, while nodes are killed by SIGKILL
-and links are taken down and up again. All of it is written down outside of the nodes and judged by
-the checker of histories. MESHSYNC_ROUNDS is how often something goes wrong; MESHSYNC_SEED repeats
-the draws, not the moments."""
+"""Records the history that clients observe on three node processes and passes it to the history
+checker. Four clients per node run transactions, read siblings and increment counters while nodes
+are killed with SIGKILL and links are partitioned. MESHSYNC_ROUNDS sets the number of faults.
+MESHSYNC_SEED reproduces the random choices but not the timing."""
 
 import json
 import os

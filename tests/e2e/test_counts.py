@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that the counts which commands report equal those that the test keeps itself."""
+"""Tests that the counts reported by commands equal the counts that the test keeps itself."""
 
 import json
 import os

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that erased values are in no file of any real node afterwards: of the one that erases, of
-one that runs, of one that was away, of a newcomer, and of one that gets a bundle. In a space with
-administrators only these erase, and the values go when all of them have confirmed."""
+"""Tests that an erased value remains in no file of any node: the erasing node, a running peer, a
+peer that was offline, a new node, and a node that receives a bundle. In a space with
+administrators, only they can erase, and the value disappears once all of them have acknowledged
+it."""
 
 import json
 import os

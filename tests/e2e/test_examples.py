@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that the small programs in examples/ do what they say, twice in the same folder, and that
-what they leave is a sound node. MESHSYNC_EXAMPLES is the folder of the built programs."""
+"""Runs each program in examples/ twice in the same directory, checks its output, and verifies the
+node that it leaves. MESHSYNC_EXAMPLES is the directory of the built programs."""
 
 import os
 import re

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that fifty real node processes, each of which knows two addresses, become one mesh over
-real sockets: what many write at once is the same everywhere; any ten are killed, those who are left
-go on and agree; the ten return and have it all. MESHSYNC_PROCESSES (default 50), MESHSYNC_SEED."""
+"""Tests that fifty node processes, each given two addresses, form one mesh over real sockets.
+Concurrent writes must converge. Ten random nodes are then killed: the rest must keep converging,
+and the ten must catch up after a restart. Reads MESHSYNC_PROCESSES (default 50) and
+MESHSYNC_SEED."""
 
 import os
 import random

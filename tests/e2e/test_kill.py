@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that nothing acknowledged is lost when a node is killed by SIGKILL at random moments while
-four clients write: MESHSYNC_KILLS times (default 50) the node is killed and started again, what was
-acknowledged outside of it is looked for, transactions are whole, and the store is sound. A peer
-that runs all the time ends with the same data. Every eighth time the node is also killed while it
-opens. MESHSYNC_SEED repeats the moments."""
+"""Kills a node with SIGKILL at random times while four clients write, MESHSYNC_KILLS times (default
+50). After each restart, every acknowledged write must be present, transactions must be atomic, and
+the store must verify. A peer that runs throughout must end with the same data. Every eighth time,
+the node is also killed while it opens. MESHSYNC_SEED reproduces the kill times."""
 
 import json
 import os

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that real nodes that were told no address find each other by beacons on one interface,
-that a node without the space finds nobody, and what is said about a wrong group or interface; and
-in networks of their own, that IPv6 alone is enough, and that one interface is heard alone."""
+"""Tests LAN discovery between node processes. Nodes without configured addresses must find each
+other by beacons, a node without the space must find no peer, and a wrong group or interface must be
+reported. In network namespaces, also tests IPv6-only discovery and listening on a single
+interface."""
 
 import os
 import random

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that five real node processes know of each other who is alive: one is killed, returns, is
-stopped without ending, goes on, and says goodbye; each time all others know it, and say why."""
+"""Tests failure detection among five node processes. One node is killed, restarted, suspended,
+resumed and shut down; each time, all others must report its state and the reason."""
 
 import signal
 import time

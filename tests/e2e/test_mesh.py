@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that five real node processes in a ring replicate through each other, go on writing while
-the ring is cut in two, and agree afterwards; that two users share a space by tickets; that a
-stranger learns nothing; and that another process reads beside a running node."""
+"""Tests that five node processes in a ring replicate through each other, accept writes during a
+partition and converge afterwards. Also tests sharing a space by ticket, that a non-member learns
+nothing, and reading from another process while the node runs."""
 
 import json
 import os

@@ -1,17 +1,21 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that a store written by version 0.1 opens: it is verified, has the digest and the values it
-had, takes new writes in a new epoch, and is left as it was by a reader. One of format 5 reads as
-store-5.json says: a space of version 2 with a removed device, whose later writes count nowhere, an
-undo, a removed map and a tag. One that forgot changes reads as store-forgot.json says: two devices
-wrote over their values before and after a tag, and the node was compacted; it goes on like that.
-One with due times reads as store-timed.json says, and one that was compacted, upgraded, and lost
-a member then, as store-upgraded.json says. store-final.json is of a member of a compactable space
-that took names, heard of a removal, and compacted what the founder had confirmed.
-store-trimmed.json has trimmed changes, erased values, and a collection that keeps all.
-store-totals.json has digests with the totals of counters: in a new space, and in an upgraded one
-with a tag from before. store-undone.json, from 0.3, has undo records, a follow-up erasure, and a
-space to which the node was not admitted."""
+"""Tests that stores written by earlier versions still open. The store from release 0.1 must verify,
+keep its digest and values, accept writes in a new epoch, and be left unchanged by a reader. Each
+other store must match its JSON description:
+
+- store-5.json: format 5, with a version 2 space, a revoked device whose later writes are excluded,
+  an undo, a deleted map and a tag.
+- store-forgot.json: compacted after two devices overwrote values before and after a tag.
+- store-timed.json: values with expiry times.
+- store-upgraded.json: compacted and upgraded, after which a member was revoked.
+- store-final.json: a member that received stubs and a revocation, and compacted the changes that
+  the founder had acknowledged.
+- store-trimmed.json: trimmed changes, erased values and a collection that keeps all history.
+- store-totals.json: digests with counter totals, in a new space and in an upgraded space with an
+  older tag.
+- store-undone.json: from 0.3, with undo records, a follow-up erasure and a space to which the node
+  was not admitted."""
 
 import json
 import os

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows for every command and option that `meshnode --help` lists: an option has an effect, gets a
-warning or is refused, alone, repeated or beside another; and a refused command changes nothing."""
+"""Tests every command and option that `meshnode --help` lists. Each option must have an effect,
+produce a warning or be rejected, whether it is given alone, repeated or with another option. A
+rejected command must change nothing."""
 
 import functools
 import itertools

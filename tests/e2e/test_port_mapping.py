@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that a node gets its port mapped by NAT-PMP and by UPnP, keeps it and gives it back, that a
-silent router holds nobody up, and, in a network of namespaces, that a node behind a router is
-dialled from its other side. No packet leaves this machine."""
+"""Tests that a node obtains, renews and releases a port mapping by NAT-PMP and by UPnP, and that an
+unresponsive router blocks nothing. In network namespaces, also tests that a node behind a router is
+reachable from outside. No packet leaves the machine."""
 
 import json
 import os

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that nodes find each other again: after all were killed and listen at a free port again,
-after one or two of three have another port, without the founder, and when the address of a machine
-changes while its node runs. None of them is told whom to dial but by the ticket."""
+"""Tests that nodes reconnect when the ticket was their only source of addresses: after all were
+killed and restarted on a free port, after one or two of three changed ports, without the founder,
+and after a machine's address changed while its node was running."""
 
 import socket
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that a table can be brought back after a mistake with what the commands print: rows are
-deleted at one node, another finds out who did it, and takes the time of that line to read them.
-A node that came later does not show an empty table for what it cannot know."""
+"""Tests recovering deleted rows using only the output of commands. One node deletes rows; another
+finds the commit in the history and uses its time to read them. A node that joined later must not
+show an empty table for a time that it cannot know."""
 
 import re
 

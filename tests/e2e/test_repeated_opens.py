@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that commands without a running node, each of which opens the store anew and so is an epoch
-of its own, leave one entry in the version vector and a store that grows by the log alone.
-MESHSYNC_OPENINGS is how many."""
+"""Runs many commands without a running node, so that each opens the store and starts a new epoch.
+The version vector must keep a single entry, and only the log may grow. MESHSYNC_OPENINGS sets the
+number of commands."""
 
 import os
 

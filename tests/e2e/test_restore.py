@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that a restored, shrunk or repaired node finds its peers again, that a node which cannot
-says so, and that a refused bundle changes nothing."""
+"""Tests that a restored, shrunk or repaired node finds its peers again or reports that it cannot,
+and that a rejected bundle changes nothing."""
 
 import hashlib
 import os

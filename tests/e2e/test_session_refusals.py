@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows on running nodes that a refusal is reported with its reason on both sides, that it ends
-without a restart when the facts change, and that a joining node serves no removed device."""
+"""Tests on running nodes that both sides report a refused session with its reason, that the refusal
+ends without a restart once its cause is gone, and that a joining node does not serve a revoked
+device."""
 
 import sys
 import threading

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that no stored text becomes a formula in export --spreadsheet, whether the reader splits on
-the file's separator or on another, and that import gives the data back."""
+"""Tests that `export --spreadsheet` turns no stored text into a formula, whichever separator the
+reader splits on, and that import restores the original data."""
 
 import csv
 import io

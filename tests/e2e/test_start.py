@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that meshnode starts in poor surroundings or says what is wrong: without standard
-descriptors, where no node is, with a store that takes long. No new node is made unseen."""
+"""Tests that meshnode either starts or reports the problem under adverse conditions: closed
+standard descriptors, a missing node, and a store that is slow to open. It must never create a new
+node silently."""
 
 import os
 import signal

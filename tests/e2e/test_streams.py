@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that every file of every command in --help can be '-' or another stream, that a directory
-is reported as one, and that a stream that fails leaves nothing behind; with and without a running
+"""Tests that every file argument in --help accepts '-' or another stream, that a directory is
+reported as such, and that a failed stream leaves nothing behind. Runs with and without a running
 node."""
 
 import hashlib

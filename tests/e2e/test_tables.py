@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Arrays, rows and the columns of collections, as the commands take and show them."""
+"""Tests how commands accept and display arrays, rows and the columns of collections."""
 
 import json
 

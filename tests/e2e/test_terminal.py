@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that no command prints a control sequence that another device wrote. Every command in
---help runs over a space full of such text: through a pipe and a terminal, with and without --json
-and a running node. A command without an entry in cases() fails the test."""
+"""Tests that no command prints a terminal control sequence written by another device. Every command
+in --help runs on a space full of such text: to a pipe and to a terminal, with and without --json,
+and with and without a running node. A command that is missing from cases() fails the test."""
 
 import json
 import os

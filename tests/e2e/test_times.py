@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that every option and argument in --help that takes a time or a duration reads the standard
-forms, and refuses ambiguous ones and times before the space existed. The parsers' values are
-compared with oracles in bindings/python/tests/test_times.py."""
+"""Tests that every time or duration argument in --help accepts the standard forms, and rejects
+ambiguous forms and times before the space existed. bindings/python/tests/test_times.py compares the
+parsed values with oracles."""
 
 import os
 import re

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows the time to live as a user of meshnode meets it: given by a collection, by a write and by a
-row; in answers and exports; hidden while no node runs, and deleted at both nodes when one does."""
+"""Tests TTLs through meshnode: set per collection, per write and per row, and shown in output and
+exports. An expired value must be hidden while no node runs, and deleted on both nodes once one
+runs."""
 
 import json
 import time

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that a mistake is taken back at every node: two that are offline undo the same and agree
-when they meet, and a large undo that is killed in the middle goes on where it was."""
+"""Tests that an undo takes effect on every node. Two offline nodes that undo the same change must
+converge, and a large undo must resume after it is killed."""
 
 import json
 import subprocess

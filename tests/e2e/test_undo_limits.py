@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows where an undo stops: at an erased value, even when the undo arrives in a bundle or after a
-compaction; at the delete guard; and at the rights of a device."""
+"""Tests the limits of undo: erased values (even if the undo arrives in a bundle or after
+compaction), the delete guard, and the device's access rights."""
 
 import json
 import os

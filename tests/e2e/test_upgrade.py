@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows on running nodes that a space which version 0.1 wrote is upgraded whole: tickets from
-before and after let devices in, these name themselves, and one is removed."""
+"""Tests upgrading a space written by release 0.1, on running nodes. Tickets issued before and after
+the upgrade must admit devices, which can then set their names and be revoked."""
 
 from support import Place, Shapes, converged, main, until
 from test_access import Mesh

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The calls of api_fixture.h: each case calls some public functions, and undoes what they made. */
+/*
+ * The table of cases for api_fixture.h. Each case calls some public functions and then cleans up.
+ */
 #include "fault/api_cases.h"
 
 #include <semaphore.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Cases that stand in other files than the table of all. */
+/* Declares the cases that are defined outside api_cases.c. */
 #ifndef TESTS_FAULT_API_CASES_H
 #define TESTS_FAULT_API_CASES_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cases of the functions that look back, and of named versions. */
+/* Cases for api_fixture.h that cover history, policies, TTLs, diffs, tags, undo and compaction. */
 #include "fault/api_fixture.h"
 
 #include <stdio.h>

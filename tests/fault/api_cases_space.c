@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The calls of api_fixture.h that are about spaces as a whole. */
+/* Cases for api_fixture.h that operate on whole spaces. */
 #include "fault/api_cases.h"
 
 #include <stdio.h>

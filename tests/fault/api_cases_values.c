@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Cases of functions that need no node: values and texts. */
+/* Cases for api_fixture.h that need no node: values and text forms. */
 #include "fault/api_fixture.h"
 
 #include <string.h>

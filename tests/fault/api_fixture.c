@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sets up two connected nodes and runs the API cases under fault injection. */
 #include "fault/api_fixture.h"
 
 #include <stdio.h>

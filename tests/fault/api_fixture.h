@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Every public function of a node, called on two real nodes over LMDB with their threads and a
- * connection between them, once for every n while the n-th of something fails below: memory, or a
- * system call. What fails is told by a source; who calls is a table of cases.
+ * A fixture that calls every public function on two connected nodes with real LMDB stores and
+ * threads. Each case is repeated for every n, with the n-th allocation or system call failing. A
+ * struct api_source injects the faults, and a table of cases makes the calls.
  */
 #ifndef TESTS_FAULT_API_FIXTURE_H
 #define TESTS_FAULT_API_FIXTURE_H

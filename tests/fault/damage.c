@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Corrupts store files and summarizes the contents of a space. */
 #include "fault/damage.h"
 
 #include <assert.h>

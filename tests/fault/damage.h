@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ways in which a disk damages a file, and what a space shows, as numbers that can be compared. */
+/*
+ * Simulates the ways in which a disk corrupts a file, and summarizes the contents of a space as
+ * numbers that can be compared.
+ */
 #ifndef FAULT_DAMAGE_H
 #define FAULT_DAMAGE_H
 

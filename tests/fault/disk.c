@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Records the process's file operations for power loss tests. */
 #include "fault/disk_names.h"
 
 #include <dirent.h>

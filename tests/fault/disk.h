@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A recorder of everything that this process does to the files below one folder, and the rebuilding
- * of what a disk may hold when the power goes at any moment of that record.
+ * Records every operation of this process on the files under one directory, and reconstructs the
+ * states that the disk could hold after a power loss at any point in the recording.
  *
- * What a completed sync covered is there. Of the writes after it any subset is there, in any order,
- * each whole or torn at sectors of 512 bytes; a file has any length that it had since, and what it
- * grew by may read as zeros or as anything; a name is any that it was since its folder was synced.
- * A write through a descriptor with O_DSYNC is there when it returned, and syncs nothing else.
- * sync_file_range is no sync at all.
+ * The disk model is as follows. Data covered by a completed sync survives. Any subset of the later
+ * writes survives, in any order, each either complete or torn at 512-byte sectors. A file may have
+ * any length that it had since the sync, and the added part may read as zeros or as garbage. A
+ * directory entry may be in any state that it had since the directory was synced. A write to an
+ * O_DSYNC descriptor is durable when it returns, but syncs nothing else. sync_file_range()
+ * guarantees nothing.
  *
- * interpose.c feeds it: it is linked into those programs alone that record.
+ * interpose.c feeds the recorder, and is linked only into the programs that record.
  */
 #ifndef TESTS_FAULT_DISK_H
 #define TESTS_FAULT_DISK_H

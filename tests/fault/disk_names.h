@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What disk_rebuild.c looks up in a record besides its events. */
+/* Lookups in a recording that disk_rebuild.c needs in addition to the events. */
 #ifndef TESTS_FAULT_DISK_NAMES_H
 #define TESTS_FAULT_DISK_NAMES_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a disk may hold after a power cut: disk.h. */
+/* Reconstructs possible disk states after a power loss, following the model in disk.h. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* An allocator with fault injection and leak accounting. */
 #include "fault/fail_alloc.h"
 
 #include <stdalign.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An allocator whose n-th allocation fails, once or from then on, and that sees what it is told:
- * every size that comes back must be the one that was given, and what is not given back is counted.
- * May be used by several threads.
+ * A thread-safe allocator whose n-th allocation fails, either once or from then on. It checks that
+ * each block is freed with the size it was allocated with, and counts the blocks that are not
+ * freed.
  */
 #ifndef TESTS_FAULT_FAIL_ALLOC_H
 #define TESTS_FAULT_FAIL_ALLOC_H

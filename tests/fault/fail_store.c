@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A store wrapper with fault injection. */
 #include "fault/fail_store.h"
 
 #include <setjmp.h>

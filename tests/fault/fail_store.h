@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A store whose n-th operation fails, once, between a machine and a real store: what code does with
- * an error of any call of store/store.h can so be tried at every place where it calls.
+ * A wrapper around a real store whose n-th operation fails once. It lets a test exercise the error
+ * handling at every call site of store/store.h.
  */
 #ifndef TESTS_FAULT_FAIL_STORE_H
 #define TESTS_FAULT_FAIL_STORE_H

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The calls by which this process changes files, in front of those of the C library: liblmdb.so and
- * the library under test find these first, since the program itself defines them. Each is forwarded
- * as the system call that it is. Linked into the programs that record, and into no other.
+ * Overrides the C library functions that modify files, so that they can be recorded. The program
+ * itself defines them, so liblmdb.so and the library under test resolve to these versions. Each
+ * forwards to its system call. Linked only into the programs that record.
  */
 #include <errno.h>
 #include <fcntl.h>

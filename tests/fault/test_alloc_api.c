@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that every public function, on nodes over LMDB with their threads and a peer, when the n-th
- * allocation fails, of our allocator or of LMDB's own, once or from then on, for every n, says that
- * there is no memory, works when it is called again, leaks nothing and loses nothing that was
- * acknowledged. A function that is new fails the test until it has a case.
+ * Fails each allocation in turn, once or from then on, in every public function. The nodes have
+ * LMDB stores, threads and a peer, and LMDB's own allocations fail too. The function must report
+ * that it is out of memory, succeed when retried, leak nothing and lose no acknowledged data. A new
+ * public function fails this test until it has a case.
  */
 #include "fault/api_fixture.h"
 #include "tries.h"

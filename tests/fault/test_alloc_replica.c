@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that replica machines whose n-th allocation fails, once or from then on, for every n of
- * histories of commits, group commits, transactions, changes in any order and openings, say that
- * there is no memory, leave the store as it was, give back every byte with its right size, and go
- * on after a restart to the state that the model has.
+ * Fails each allocation of the replica state machine in turn, once or from then on, during commits,
+ * group commits, transactions, out-of-order deliveries and opens. The replica must report that it
+ * is out of memory, leave the store unchanged, free every block with its correct size, and reach
+ * the model's state after a restart.
  */
 #include <setjmp.h>
 #include <stdarg.h>

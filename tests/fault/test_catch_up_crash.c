@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a node which slept may be killed, lose its power or find its disk full at any action
- * while it takes names and trimmed changes from a peer, holds the roll call, and then compacts.
- * Each time its store is sound, and it ends with what lives and with what it wrote in its sleep.
+ * Injects a kill, a power loss or a full disk at every step while a node that was offline receives
+ * stubs and trimmed changes, reconciles its live set and compacts. Each time, the store must verify
+ * and end with the live values and the node's own offline writes.
  */
 #include "unit/api/api_kit.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a store that a disk damaged never shows, and never sends, what is not so: after an end
- * that was not in order it is mended from its own log or refused in words; after an orderly one
- * each wrong record is refused when it is read. Nothing ends the process.
+ * Tests that a corrupted store never returns or sends wrong data, and never crashes the process.
+ * After an unclean shutdown, the store must be repaired from its own log or rejected with a
+ * message. After a clean shutdown, each corrupt record must be rejected when it is read.
  */
 #include "tries.h"
 #include "unit/api/api_kit.h"

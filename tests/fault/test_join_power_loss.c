@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a node which was told that it has joined a space still knows whom to ask when the
- * power goes right after that: of what a disk may then hold (disk.h), 200 states are looked at. A
- * disk that does not sync folders must be found out. MESHSYNC_SEED repeats a run.
+ * Tests that a node still knows its peers if power is lost just after it joined a space. Checks 200
+ * possible disk states (see disk.h). The test must also detect a disk that does not sync
+ * directories. MESHSYNC_SEED reproduces a run.
  */
 #include "unit/api/api_kit.h"
 

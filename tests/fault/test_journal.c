@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows what the journal needs of the tree that it goes on from: that its root can be read, that
- * another commit is there when it begins anew, that it still takes changes, and that who opens the
- * store for reading while it is written looks at both as they belong together.
+ * Tests the journal's assumptions about its base B-tree: the root is readable, another commit
+ * exists when the journal restarts, and the tree still accepts changes. A reader that opens the
+ * store during writes must see a matching journal and tree.
  */
 #include <setjmp.h>
 #include <stdarg.h>

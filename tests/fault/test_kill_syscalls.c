@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a process may be killed at any system call without a loss: a child that makes a node,
- * commits, closes, opens and commits again is traced, and ended by SIGKILL at its n-th stop, which
- * is the entry or the exit of a system call of any of its threads, for every n (every
- * MESHSYNC_KILL_STRIDE-th, default 5) until it ends unhurt. What it was told goes out through a
- * pipe. Each time the store is opened and held to that (workload.h). The same is done without
- * tracing, before and after each call that changes files, which is exact too, since nothing else
- * does; where tracing is not permitted that is all, and the test says so. A node that acknowledges
- * too early must be found out.
+ * Tests that killing the process at any system call loses no data. A traced child creates a node,
+ * commits, closes, reopens and commits again. It is killed with SIGKILL at the n-th system call
+ * entry or exit of any thread, for every MESHSYNC_KILL_STRIDE-th n (default 5), until a run
+ * completes. The child reports acknowledged commits through a pipe, and the store is checked
+ * against them (see workload.h).
+ *
+ * A second pass needs no tracing: it kills the child before and after each call that modifies a
+ * file. Where tracing is not permitted, only this pass runs, and the test says so. The test must
+ * also detect a node that acknowledges too early.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a mesh machine whose n-th look at the store fails, or whose n-th allocation and all
- * after it do, for every n of a story of joining, catching up, pushing and comparing digests, goes
- * on: all nodes end with the same, nobody raises an alarm but for damage, and a machine that cannot
- * be opened says why.
+ * Fails each store read of the mesh state machine in turn, or each allocation and all later ones,
+ * while nodes join, catch up, push and compare digests. All nodes must converge, only corruption
+ * may raise an alarm, and a state machine that fails to open must report why.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a node whose network runs out of memory again and again never pauses for longer than
- * its option retry_ms_max, and that it dials again afterwards. */
+/*
+ * Tests that a node whose network layer repeatedly runs out of memory never pauses for longer than
+ * retry_ms_max, and reconnects afterwards.
+ */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a commit of one put syncs few pages: where a sync is fast, these are what it costs.
- * It fails when a table that each commit changes gets a tree or a page of its own.
+ * Tests that committing one put syncs few pages, because the page count dominates the cost where
+ * syncs are fast. Fails if a table that every commit modifies gets its own B-tree or page.
  */
 #include "unit/api/api_kit.h"
 

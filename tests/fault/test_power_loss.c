@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a power cut at any moment loses nothing acknowledged and leaves no half of anything:
- * every write and sync of a real node is recorded, and from the record come states that a disk may
- * be in after a cut (disk.h). MESHSYNC_POWER_STATES of them (default 300) are opened in child
- * processes and held to what was promised by then (workload.h), to the commits that were made, and
- * to what a verification says; every fourth is cut again, or was only killed before the cut. Which
- * files make a commit is not known here: what counts is what an opening finds. A store that does
- * not sync its data, or its folder, or acknowledges before it synced, must be found out.
- * MESHSYNC_SEED repeats a run.
+ * Tests that a power loss at any time loses no acknowledged commit and leaves no partial one. The
+ * test records every write and sync of a real node and derives MESHSYNC_POWER_STATES (default 300)
+ * possible disk states (see disk.h). A child process opens each state, checks it against the
+ * commits made and acknowledged by then (see workload.h), and verifies it. Every fourth state gets
+ * a second power loss, or a kill before the power loss.
+ *
+ * The test does not know the file layout; it checks only the result of opening the store. It must
+ * detect a store that does not sync its data or its directory, or that acknowledges before syncing.
+ * MESHSYNC_SEED reproduces a run.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows on real files and sockets that records of the log that a disk damaged come back from a peer
- * into their places: a store that was closed in order is damaged, opened, refuses what it cannot
- * show, meets a member, and is whole again, also after it was closed and opened.
+ * Tests, with real files and sockets, that corrupt log records are repaired from a peer. A cleanly
+ * closed store is corrupted and opened. It must reject reads of the corrupt data, become intact
+ * after syncing with a member, and stay intact after reopening.
  */
 #include "unit/api/api_kit.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows what a node does when its machine has no more of something: a disk that is full, a folder
- * that may not be written, no descriptors. An error, nothing lost, and it goes on afterwards.
+ * Tests a node with a full disk, a read-only directory or no free descriptors. The node must report
+ * an error, lose nothing and work again afterwards.
  */
 #include "unit/api/api_kit.h"
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that shrinking a store gives disk back and changes nothing else, that it is refused while
- * anybody has the store open, and that a power cut or a kill at any action loses nothing. */
+/*
+ * Tests that shrinking a store frees disk space and changes nothing else, that it is refused while
+ * the store is open, and that a power loss or kill at any step loses nothing.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>

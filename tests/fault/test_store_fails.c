@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a store whose n-th operation fails, whichever that is and with whatever status, costs
- * no more than the step, the opening or the read at hand: its status comes out, nothing is half
- * done, the machine that is opened again goes on, and the laws hold.
+ * Fails each store operation in turn, with various status codes. Only the current step, open or
+ * read may fail, with that status and without partial effects. The reopened replica must continue,
+ * and its invariants must hold.
  */
 #include <setjmp.h>
 #include <stdarg.h>

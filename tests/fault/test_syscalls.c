@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that every public function, on nodes over LMDB with their threads and a peer on loopback,
- * when the n-th system call fails once with an error that it can have, for every n, says so in
- * words, works when it is called again (after an error of the disk: when the node was opened
- * again), loses nothing that was acknowledged, and leaves no descriptor open.
+ * Fails each system call in turn, with an error that the call can really return, in every public
+ * function. The nodes have LMDB stores, threads and a loopback peer. The function must return an
+ * error message, lose no acknowledged data and leak no descriptor. It must succeed when retried,
+ * after reopening the node in the case of a disk error.
  */
 #include "fault/api_fixture.h"
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the workload of the crash tests and records its acknowledgements. */
 #include "fault/workload.h"
 
 #include <pthread.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a node does in the crash tests, the promises that it makes meanwhile, and whether a store
- * that was found after a crash keeps them. Nothing here ends the process or a test: states are
- * looked at in child processes.
+ * The workload of the crash tests, the acknowledgements that the node gives during it, and a check
+ * of a recovered store against them. Nothing here exits or fails a test, because the checks run in
+ * child processes.
  */
 #ifndef TESTS_FAULT_WORKLOAD_H
 #define TESTS_FAULT_WORKLOAD_H

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whether a store that was found after a crash keeps what was promised: workload.h. */
+/*
+ * Checks that a store recovered after a crash contains every acknowledged commit of the workload.
+ */
 #include <dirent.h>
 #include <fcntl.h>
 #include <ftw.h>

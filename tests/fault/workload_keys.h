@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What workload.c writes and workload_check.c expects. */
+/* The keys that workload.c writes and workload_check.c expects. */
 #ifndef TESTS_FAULT_WORKLOAD_KEYS_H
 #define TESTS_FAULT_WORKLOAD_KEYS_H
 

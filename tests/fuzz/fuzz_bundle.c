@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Files that a node is given: a true bundle or a true backup, changed as the input says, is applied
- * or restored. The first bit says which; with the second, length and hash are made to fit again, so
- * that the code behind them is reached. Whatever comes of it, a read shows what was written once,
- * or a status, and the node goes on.
+ * Fuzzes applying a bundle and restoring a backup, by editing a valid file as the input directs.
+ * The first bit selects the kind of file. If the second bit is set, the length and hash are
+ * corrected so that the code behind those checks is reached. Afterwards, a read must return a value
+ * that was once written or an error, and the node must keep working.
  */
 #include <fcntl.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Changes from a member of the space that writes whatever it likes. An input is a list of changes,
- * each after its be32 length. The mutator changes or trims one of them, and then makes actor,
- * chain, root and signature right again, so that what the first checks would stop reaches the rest.
- * Shows: what is parsed is canonical and hashes; what is accepted leaves a store that verifies.
+ * Fuzzes changes from a malicious member. An input is a list of changes, each prefixed by its be32
+ * length. The mutator edits or trims one change, then corrects its actor, chain, root and signature
+ * so that it passes the first checks. A change that parses must be canonical and hashable, and the
+ * store must verify after accepting it.
  */
 #include <stdlib.h>
 #include <string.h>

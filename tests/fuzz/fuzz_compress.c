@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that no units make the receiving side of a stream read or write where it must not, or take
- * more memory than it says, and that what was packed and not touched is unpacked as it was. The
- * input is units as they are, or messages that are packed, of which some are then damaged. */
+/*
+ * Fuzzes the receiving side of a compressed stream. It must stay within its buffers and its memory
+ * bound, and unmodified units must decompress to the original messages. An input is either raw
+ * units, or messages that are compressed and then partly corrupted.
+ */
 #include <string.h>
 
 #include "fuzz/kit.h"

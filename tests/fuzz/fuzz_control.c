@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a client may say to the control socket of a running node: a frame with the words of a
- * command, and standard input behind it. The frame is read, the words are parsed, and commands that
- * neither touch files nor wait are run on a node. The first two bytes are the length of the frame.
+ * Fuzzes the control socket of a running node. An input is a two-byte length, a frame with the
+ * arguments of a command, and standard input. The frame is parsed, and the command is run on a node
+ * unless it accesses files or waits.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that no record "access", "invite", "name" or "checkpoint", and no terms of a space, make
- * their reader read where it must not, that lists have as many items as they say, and that elements
- * of a later version behind a record change nothing. The first byte of an input says which of the
- * first two the rest is; the other readers get all inputs. */
+/*
+ * Fuzzes the parsers of the "access", "invite", "name" and "checkpoint" records and of space terms.
+ * They must not read out of bounds, lists must have their declared length, and trailing elements
+ * from a future version must be ignored. The first input byte selects "access" or "invite"; the
+ * other parsers get every input.
+ */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that nobody between two ends, and no stranger at one of them, gets past Noise: the input is
- * a script of what is sent on, altered, cut, kept, repeated, made up or called out of turn. What is
- * next in order opens always, and nothing else ever does. */
+/*
+ * Fuzzes the Noise handshake and transport with a man in the middle or an unknown peer. The input
+ * is a script that forwards, alters, truncates, withholds, replays or forges messages, or makes
+ * calls out of order. Only the next genuine message may decrypt, and it always must.
+ */
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Files that meshnode imports, and lines of a transaction: no bytes make the readers of CSV, JSON
- * and JSON lines, or the code that makes writes of their rows, go wrong; what a reader of CSV took
- * is the same after being written and read again, and so is JSON. A header that was found has
- * the wanted columns; a text for a spreadsheet comes back and starts no formula; escaped text has
- * no control character. The first byte says which, the second how many bytes come at a time.
+ * Fuzzes meshnode's readers of CSV, JSON, JSON Lines and transaction lines, and the conversion of
+ * rows to writes. The first input byte selects the target, and the second sets the read size.
+ *
+ * Accepted CSV and JSON must survive a round trip. A detected header must have the requested
+ * columns. Text escaped for a spreadsheet must be reversible and must not start a formula. Text
+ * escaped for a terminal must have no control characters.
  */
 #include <stdlib.h>
 #include <string.h>

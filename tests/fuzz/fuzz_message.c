@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that the content decoders of the session's messages read nothing behind what they were
- * given, and that whatever they take, the encoders write again as the same bytes; elements of a
- * later version behind those that are known are left out. The first byte of an input is the type,
- * the rest the content. */
+/*
+ * Fuzzes the decoders of session messages. The first input byte is the message type, and the rest
+ * is the content. A decoder must not read past its input. An accepted message must encode to the
+ * same bytes, apart from trailing elements of a future version.
+ */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>

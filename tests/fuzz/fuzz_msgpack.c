@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that what the validator takes, msgpack-c reads as one value, writes again as the same
- * bytes, and pays for with memory that is bounded by a small multiple of those bytes. */
+/*
+ * Fuzzes the MessagePack validator. msgpack-c must read any accepted input as one value, write it
+ * back as the same bytes, and use no more memory than a small multiple of its size.
+ */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>

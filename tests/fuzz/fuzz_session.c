@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A session with a peer that speaks Noise properly and then says anything: messages of every type
- * with contents from the input, real changes with bytes turned, broken frames, lost links, late and
- * absurd events. The machine under it must stay in its bounds, and must not call itself broken.
+ * Fuzzes a session with a peer that completes the Noise handshake and then sends anything:
+ * arbitrary messages, corrupted changes and malformed frames. Links also drop, and events arrive
+ * late or make no sense. The mesh state machine must stay within its bounds and must not enter its
+ * broken state.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that symbols of any kind end being taken apart, within their bounds, and that whatever they
- * open to makes those very symbols again. An input is symbols as they are on the wire; when its
- * first byte is odd, items to make a sketch of come first, so that some do open. */
+/*
+ * Fuzzes sketch decoding. It must terminate within its bounds, and the decoded items must encode to
+ * the same symbols. An input holds symbols in wire format. If its first byte is odd, it starts with
+ * items to build a sketch from, so that some inputs decode.
+ */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>

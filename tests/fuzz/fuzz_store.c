@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A store whose records were damaged by the input is opened, read, verified and written to. Nothing
- * crashes; what is served is what was written, or a status; what is missing or different without
- * one is found by verification. With the first bit of the input set, leaves get a right checksum
- * after the damage, so that the code behind it is reached: then only nothing may crash.
+ * Corrupts the records of a store as the input directs, then opens, reads, verifies and writes the
+ * store. Reads must return the written data or an error, and verification must find any silent
+ * difference. If the first input bit is set, corrupted leaves get a valid checksum so that the code
+ * behind that check is reached; the only requirement then is not to crash.
  */
 #include <stdlib.h>
 #include <string.h>

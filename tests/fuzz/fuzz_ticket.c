@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that no text makes the ticket decoder read or write where it must not, and that whatever it
- * takes is exactly what the encoder writes. The first byte of an input says whether the rest is a
- * text as it is, or content that gets the right checksum and id, so that it comes further. */
+/*
+ * Fuzzes the ticket decoder. It must stay within its buffers and accept only text that the encoder
+ * would produce. The first input byte selects whether the rest is raw text, or content that is
+ * given a valid checksum and id to reach the later checks.
+ */
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that no text makes the parsers of times and durations misbehave, that a refusal has a
- * message, and that an accepted value survives being written and read again. */
+/*
+ * Fuzzes the parsers of times and durations. A rejection must have a message, and an accepted value
+ * must survive formatting and parsing again.
+ */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Shared helpers for the fuzz targets. */
 #include "fuzz/kit.h"
 
 #include <stdio.h>

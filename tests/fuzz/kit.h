@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What fuzz targets share: bytes taken from an input, and a small real store to begin with. */
+/* Shared helpers for the fuzz targets: consuming bytes from an input, and a small initial store. */
 #ifndef TESTS_FUZZ_KIT_H
 #define TESTS_FUZZ_KIT_H
 

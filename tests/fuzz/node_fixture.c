@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates and removes the temporary node of a fuzz target. */
 #include "fuzz/node_fixture.h"
 
 #include <ftw.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A folder with a node and a space in it, for as long as the process lives: for targets that go
- * through the public interface. */
+/*
+ * A temporary directory with a node and a space that lasts for the life of the process, for fuzz
+ * targets that use the public API.
+ */
 #ifndef TESTS_FUZZ_NODE_FIXTURE_H
 #define TESTS_FUZZ_NODE_FIXTURE_H
 

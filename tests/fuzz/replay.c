@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that every kept input of a fuzz target still goes through it: stands in for the fuzzer, so
- * that any compiler and sanitizer can run them. Arguments are files, or folders of files. */
+/*
+ * Runs a fuzz target on saved inputs without libFuzzer, so that any compiler and sanitizer can be
+ * used. The arguments are files or directories of files.
+ */
 #include <dirent.h>
 #include <stdint.h>
 #include <stdio.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the small deterministic store for the fuzz targets. */
 #include "fuzz/small_store.h"
 
 #include <stdlib.h>

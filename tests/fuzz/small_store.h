@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A small real store with a bit of everything in it, the same in every run: what the targets start
- * from that need true changes and true records. */
+/*
+ * A small deterministic store with every kind of data, for fuzz targets that need valid changes and
+ * records to start from.
+ */
 #ifndef TESTS_FUZZ_SMALL_STORE_H
 #define TESTS_FUZZ_SMALL_STORE_H
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Anomalies: a few transactions on keys of their own, put in at random places of a good history. */
+/*
+ * Inserts an anomaly into a valid history: a few transactions on their own keys, at random
+ * positions.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Indexes a history and computes its happens-before order for the rules in checker_rules.c. */
 #include "history/checker.h"
 
 #include <setjmp.h>

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Judges a history: finds what a causally consistent store with atomic transactions could not have
- * told its clients.
+ * The history checker. It finds results that a causally consistent store with atomic transactions
+ * could not have returned to its clients.
  *
- * Each transaction gets a vector over the sessions: what happened before it, by the order of its
- * session and by what was read. A read is then held against the last write of each session in its
- * past. Where a read shows one value of a register that nobody ever removes, all other writes in
- * its past came before that value; such orders are added until nothing new is learnt. The work is
- * (operations x sessions x log), not the square of the operations.
+ * Each transaction gets a vector clock over the sessions, derived from session order and from the
+ * values it read. Each read is compared with the last write of every session in its causal past. If
+ * a read returns a single value of a register that is never deleted, all other writes in its past
+ * must precede that value. Such edges are added until a fixed point is reached. The cost is
+ * O(operations x sessions x log), not quadratic in the operations.
  */
 #ifndef TESTS_HISTORY_CHECKER_H
 #define TESTS_HISTORY_CHECKER_H

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the two halves of the checker share: an ordered index of the history, and its rules. */
+/*
+ * The ordered index of a history and the rule entry points, shared by the two files of the checker.
+ */
 #ifndef TESTS_HISTORY_CHECKER_INTERNAL_H
 #define TESTS_HISTORY_CHECKER_INTERNAL_H
 

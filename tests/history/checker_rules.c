@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The rules: each read against what is in its past. */
+/* The checker's rules, which compare each read with the writes in its causal past. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>

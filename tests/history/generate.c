@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Generates valid histories from a small model of causally consistent replicas. */
 #include "history/generate.h"
 
 #include <setjmp.h>

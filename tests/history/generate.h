@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Makes histories to try the checker on: good ones, from a small model of replicas that take each
- * other's transactions in causal order, and then one anomaly planted at random places in one.
+ * Generates histories for testing the checker. Valid histories come from a small model of replicas
+ * that apply each other's transactions in causal order. One anomaly can then be inserted at a
+ * random position.
  */
 #ifndef TESTS_HISTORY_GENERATE_H
 #define TESTS_HISTORY_GENERATE_H

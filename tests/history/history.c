@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds, reads and writes client histories. */
 #include "history/history.h"
 
 #include <inttypes.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What clients asked of a mesh and were told, in the form that the checker judges. Everything is a
- * number: sessions, replicas, keys, and values, each of which is written at most once. The text
- * form is in docs/guides/simulation.md: one line per transaction.
+ * A history of client requests and responses, as the checker reads it. Sessions, replicas, keys and
+ * values are all numbers, and each value is written at most once. The text form has one line per
+ * transaction; see docs/internals/testing.md.
  */
 #ifndef TESTS_HISTORY_HISTORY_H
 #define TESTS_HISTORY_HISTORY_H

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that the checker of histories passes what a correct model makes, and finds each anomaly by
- * its name wherever it is planted. With the path of a history (docs/guides/simulation.md), it
- * judges that. */
+/*
+ * Tests that the history checker accepts the histories of a correct model, and reports each
+ * inserted anomaly by name. Given the path of a history file (see docs/internals/testing.md), it
+ * checks that file instead.
+ */
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Compaction, erasure and stub exchange between lab replicas. */
 #include "laws/compaction.h"
 
 #include <setjmp.h>

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Replicas of the lab that forget and erase, and that give one another what they have left: whole
- * and trimmed changes, names of forgotten ones, and which values live. The order of messages is
- * that of the protocol, without any mesh. Each rule of it can be left out, to see that it is
- * needed.
+ * Lets lab replicas compact, erase and exchange what remains: full and trimmed changes, stubs and
+ * live sets. Messages follow the protocol's order, but no mesh is involved. Each protocol rule can
+ * be disabled to check that it is needed.
  */
 #ifndef TESTS_LAWS_COMPACTION_H
 #define TESTS_LAWS_COMPACTION_H

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds graphs of access decisions and evaluates them with the reference rules. */
 #include "laws/decisions.h"
 
 #include <setjmp.h>

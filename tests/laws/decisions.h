@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A world of devices that decide about each other: changes in a graph, each with at most one
- * record, and what a set of them means by the rules of access/rules.h as they are written there,
- * followed word by word and slowly. One rule can be left out, to see whether anybody would notice.
+ * A model of devices that make access decisions about each other. It holds a graph of changes, each
+ * with at most one record, and evaluates a set of them with a slow, literal implementation of the
+ * rules in access/rules.h. One rule can be disabled to check that the tests detect its absence.
  */
 #ifndef TESTS_LAWS_DECISIONS_H
 #define TESTS_LAWS_DECISIONS_H

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Drives the lab's replicas: commits, deliveries and restarts. */
 #include "laws/lab.h"
 
 #include <setjmp.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A laboratory of replicas: the real replica machine on memory stores, two to five in one process,
- * without any mesh between them. The test hands changes from one to another in whatever order it
- * likes; the lab keeps, beside each replica, the set of changes that the model says it has.
+ * The lab: two to five real replica state machines on memory stores, in one process and without a
+ * mesh. A test delivers changes between them in any order. For each replica, the lab tracks the set
+ * of changes that the model expects it to have.
  */
 #ifndef TESTS_LAWS_LAB_H
 #define TESTS_LAWS_LAB_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Comparing what a replica of the lab shows with what the model says. */
+/* Compares the state of a lab replica with the model. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Changes that do not count at a replica of the lab. */
+/* Handles the changes that are excluded at a lab replica. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>

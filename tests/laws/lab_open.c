@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How a lab and its schedules begin and end. Declared in laws/lab.h. */
+/* Sets up and tears down a lab and its schedules. The functions are declared in laws/lab.h. */
 #include "laws/lab.h"
 
 #include <malloc.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Computes the expected state from a set of changes. */
 #include "laws/model.h"
 
 #include <assert.h>

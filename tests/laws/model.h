@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The oracle of the law tests: a deliberately naive model of docs/internals/format.md that shares
- * nothing with the replica but the parser of changes. A universe holds every change that was ever
- * made; a set of them is a state; what a state shows is computed from nothing, each time, as dots
- * minus kills.
+ * The oracle of the property tests: a deliberately naive model of docs/internals/format.md that
+ * shares only the change parser with the replica. A universe holds every change ever made, and a
+ * state is a subset of it. The contents of a state are recomputed from scratch each time, as all
+ * dots minus the superseded dots.
  */
 #ifndef TESTS_LAWS_MODEL_H
 #define TESTS_LAWS_MODEL_H

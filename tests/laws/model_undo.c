@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What undos take back of counters in spaces of version 2. */
+/* Models the effect of undo on counters in version 2 spaces. */
 #include "laws/model.h"
 
 /* In spaces of version 2 an undo is a reset that states nothing, and names ops from one to another,

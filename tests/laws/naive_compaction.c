@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Replaces the obsolete changes of a store with stubs, for tests. */
 #include "laws/naive_compaction.h"
 
 #include <setjmp.h>

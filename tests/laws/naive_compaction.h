@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Forgets what is spent in a store, in a slow and simple way: a change of which nothing lives, by
- * the state as it is now, becomes a name. What the library forgets in steps must be right by the
- * same checks.
+ * A slow, simple compaction for tests: every change without a live op in the current state becomes
+ * a stub. The library's incremental compaction must pass the same checks.
  */
 #ifndef TESTS_LAWS_NAIVE_COMPACTION_H
 #define TESTS_LAWS_NAIVE_COMPACTION_H

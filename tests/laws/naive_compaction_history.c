@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs random histories in which replicas use the naive compaction. */
 #include "laws/naive_compaction.h"
 
 #include <setjmp.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the state of a space into the model's representation. */
 #include "laws/read_state.h"
 
 #include <stdio.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reading all that a store shows of a space, in the model's form, so that both can be compared. */
+/*
+ * Reads the whole visible state of a space from a store into the model's representation, so that
+ * the two can be compared.
+ */
 #ifndef TESTS_LAWS_READ_STATE_H
 #define TESTS_LAWS_READ_STATE_H
 

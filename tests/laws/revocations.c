@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the revocation model of revocations.h. */
 #include "laws/revocations.h"
 
 #include <setjmp.h>

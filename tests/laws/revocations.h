@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Models that a device stops writing once it has seen a removal whose causes it still lacks. */
+/*
+ * Models the rule that a device stops writing once it has seen a revocation whose dependencies it
+ * still lacks.
+ */
 #ifndef TESTS_LAWS_REVOCATIONS_H
 #define TESTS_LAWS_REVOCATIONS_H
 

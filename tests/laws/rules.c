@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Evaluates access rights and authorization from a set of changes. */
 #include "laws/rules.h"
 
 #include <setjmp.h>

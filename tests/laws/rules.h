@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a set of changes says of who may do what in a space of version 2, and which of them count.
- * The rules are those of access/rules.h, asked from a list of records that is read from the changes
- * alone. One rule can be left out, to see whether anybody would notice.
+ * Computes, from a set of changes in a version 2 space, the rights of each device and the
+ * authorized changes. It applies access/rules.h to a list of records read from the changes alone.
+ * One rule can be disabled to check that the tests detect its absence.
  */
 #ifndef TESTS_LAWS_RULES_H
 #define TESTS_LAWS_RULES_H

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Generates and runs random schedules on a lab. */
 #include "laws/schedule.h"
 
 #include <setjmp.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Random histories of two to five replicas: what is written at once or apart, in whatever order
- * changes are handed on, doubled, withheld or cut by a restart. Each is drawn from its seed.
+ * Seeded random histories of two to five replicas. Writes are concurrent or sequential, and
+ * deliveries are reordered, duplicated, withheld or interrupted by restarts.
  */
 #ifndef TESTS_LAWS_SCHEDULE_H
 #define TESTS_LAWS_SCHEDULE_H

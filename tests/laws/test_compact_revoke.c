@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that forgetting and removing devices go together. In a space of version 2 replicas write,
- * erase, sleep, restart, forget what is final, and give each other names in place of changes, while
- * administrators appoint, narrow, remove and take back devices, and each other. A replica that owes
- * nothing shows what follows from the changes that it has and that count; in the end all show the
- * same, and none had to raise an alarm. Without one of the rules this fails.
+ * Tests compaction together with revocation in a version 2 space. Replicas write, erase, go
+ * offline, restart, compact stable changes and exchange stubs. Meanwhile administrators appoint,
+ * restrict, revoke and reinstate devices and each other.
  *
- * MESHSYNC_SCHEDULES says how many histories, MESHSYNC_SEED the first.
+ * A reconciled replica must show the state that follows from its authorized changes. All replicas
+ * must converge without an alarm, and disabling any rule must make the test fail.
+ * MESHSYNC_SCHEDULES sets the number of histories, and MESHSYNC_SEED the first seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a replica which forgot a part of its log reads like one that did not, from there on:
- * at every later place of its log, at every tag that needs nothing older, and now.
+ * Tests that a compacted replica reads the same as an uncompacted one at every later log position,
+ * at every tag that needs no older history, and at the present.
  */
 #include <setjmp.h>
 #include <stdarg.h>

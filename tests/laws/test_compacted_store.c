@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a store that forgot changes stays right, whatever random histories made it and at
- * whatever moment it forgets: what it shows is what the model says, and a replay of what is left of
- * its log, without the dead ops, gives its state. Writes, deliveries and restarts go on in between;
- * leaves and digests that are damaged are made anew from the log, and damaged records mended by
- * peers. MESHSYNC_HISTORIES says how many histories, MESHSYNC_SEED the first.
+ * Tests that a store stays correct when it is compacted at any point of a random history. Its state
+ * must equal the model's, and also a replay of the remaining log without the superseded ops.
+ * Writes, deliveries and restarts continue meanwhile. Corrupt leaves and digests are rebuilt from
+ * the log, and corrupt records are repaired from peers. MESHSYNC_HISTORIES sets the number of
+ * histories, and MESHSYNC_SEED the first seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a space stays one, whoever forgets what and when: replicas write, erase, forget and
- * trim changes, give each other names in their place, break off, restart, go on with old backups,
- * find leaves broken, and ask which values live. At every moment a replica that owes nothing shows
- * what follows from all changes that it has; in the end all show the same. And that each rule is
- * needed: without it this fails.
+ * Tests that replicas converge no matter which of them compact, or when. They write, erase,
+ * compact, trim, exchange stubs, abort transfers, restart, restore old backups, find corrupt leaves
+ * and reconcile live sets.
  *
- * MESHSYNC_SCHEDULES says how many histories, MESHSYNC_SEED the first.
+ * A reconciled replica must always show the state that follows from all its changes, and disabling
+ * any rule must make the test fail. MESHSYNC_SCHEDULES sets the number of histories, and
+ * MESHSYNC_SEED the first seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Random worlds of devices that appoint, remove and let in each other, some of which lie: they
- * fork, leave out causes, and sign decisions that are not theirs to make. Replicas that met hold
- * the same changes and give the same answers, whatever they forgot meanwhile and in whatever order
- * records came; these answers are those of the rules, followed word by word; and nobody was moved
- * by a device below. MESHSYNC_DECISIONS worlds run from MESHSYNC_SEED.
+ * Tests random access decisions among devices, some of which are malicious: they fork, omit
+ * dependencies and sign decisions that they have no right to make. Replicas that have synced must
+ * hold the same changes and give the same answers, regardless of compaction and delivery order. The
+ * answers must match the reference rules, and no device may be affected by a lower-ranking one.
+ * MESHSYNC_DECISIONS sets the number of runs, and MESHSYNC_SEED the first seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>

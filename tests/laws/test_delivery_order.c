@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a state does not depend on the way: the changes of a random history are handed to
- * fresh replicas one by one, in other causal orders, in disorder, by streams that are cut at any
- * byte and resumed, through relays, by all of these in turn, with doubles and restarts; all then
- * show the same, with equal vectors, heads and digests, which is what a replay of their log gives.
+ * Tests that the state does not depend on how changes are delivered. New replicas receive a random
+ * history one change at a time, in other causal orders, out of order, in streams that are cut at
+ * any byte and resumed, through relays, and by a mix of these, with duplicates and restarts. All
+ * must end with the same content, version vector, heads and digest, matching a replay of their
+ * logs.
  */
 #include <setjmp.h>
 #include <stdarg.h>

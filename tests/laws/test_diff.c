@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a diff is the difference of two full scans: after a random history of two to five
- * replicas any two places of a log are compared both ways, old ones and across removals of whole
- * maps and sets, with little room for paths, and with a new transaction now and then.
+ * Tests that a diff equals the difference between two full scans. After a random history of two to
+ * five replicas, pairs of log positions are compared in both directions. Covers old positions,
+ * deletes of whole maps and sets, a small path buffer, and occasional new transactions.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a replica reads as if the changes that do not count had never been made, but for the
- * increments that a reset has taken away: whatever is marked and unmarked in between, whoever
- * writes on top of it, and in whatever order changes come. Where the same changes count digests are
- * equal.
+ * Tests that a replica reads as if its excluded changes had never been made, except for increments
+ * that a reset removed. This must hold for any sequence of exclusions, reinstatements, later writes
+ * and deliveries. Replicas with the same authorized changes must have equal digests.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that what replicas hold after forks does not depend on what they met first. Members whose
- * keys are abused sign second and third changes with numbers that are taken: at the first, within
- * branches, after long ones, with causes of their own; honest nodes build on whatever they have.
- * Whoever gets all of it, in any order, with doubles and restarts, has the same vector, heads and
- * content; the vector is the one of docs/internals/format.md, section 9, which is worked out here
- * from the log alone; a replay of the log gives the state; a mesh ends so by itself; and each node
- * can still be read as it was at moments on the way. MESHSYNC_FORKS_SEEDS runs from MESHSYNC_SEED.
+ * Tests that the state after a fork does not depend on delivery order. Compromised members sign
+ * second and third changes with used sequence numbers: at the start, within branches, after long
+ * branches and with their own dependencies. Honest nodes build on whichever changes they have.
+ *
+ * Every replica that receives all changes, with duplicates and restarts, must have the same version
+ * vector, heads and content. The vector must match docs/internals/format.md, section 9, computed
+ * here from the log alone. Replaying the log must give the same state, a mesh must converge by
+ * itself, and past states must stay readable. MESHSYNC_FORKS_SEEDS sets the number of runs, and
+ * MESHSYNC_SEED the first seed.
  */
 #include <inttypes.h>
 #include <setjmp.h>

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that nothing comes back because the changes of a device stop to count: neither what it had
- * deleted or replaced itself, when somebody deleted or replaced what it had put there, nor what
- * others had. First in stories, then in drawn histories of three to five replicas of which one or
- * two are left out, wholly or from some change on. Where one device writes alone its ops name
- * nothing but what they find alive.
+ * Tests that excluding a device's changes resurrects no value. This covers values that the device
+ * deleted or overwrote, if another device then deleted or overwrote the result, and values that
+ * other devices deleted or overwrote.
+ *
+ * Fixed scenarios come first. Random histories of three to five replicas follow, in which one or
+ * two devices are excluded entirely or from some change on. The ops of a sole writer must reference
+ * only live values.
  */
 #include <setjmp.h>
 #include <stdarg.h>

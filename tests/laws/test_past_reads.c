@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a replica can be read as it was at any earlier place of its log: after a random
- * history of two to five replicas each drawn place reads like a naive replay of the changes up to
- * there, whatever was overwritten, removed, reset or killed twice since. And that a tag of any such
- * place reads the same at every replica, in whatever order the changes came there, also where some
- * came before it that its maker did not have.
+ * Tests reading a replica at earlier log positions. After a random history of two to five replicas,
+ * each sampled position must read like a naive replay of the log up to that point. A tag of such a
+ * position must read the same on every replica, even one that received concurrent changes before
+ * the tag.
  */
 #include <setjmp.h>
 #include <stdarg.h>

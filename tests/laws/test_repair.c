@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a state which differs from its log is rebuilt from the log
- * (docs/internals/architecture.md, "What is always true", 2), whatever random histories made it:
- * leaves are taken away, changed and made up, and digests damaged, below their checksums; the
- * repair goes in steps of any size, in several passes, while changes come. MESHSYNC_REPAIRS says
- * how many histories, MESHSYNC_SEED the first.
+ * Tests that a state which differs from its log is rebuilt from the log. After a random history,
+ * leaves are deleted, altered and invented, and digests are corrupted, all with valid checksums.
+ * The repair runs in steps of any size and in several passes while changes arrive. MESHSYNC_REPAIRS
+ * sets the number of histories, and MESHSYNC_SEED the first seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>

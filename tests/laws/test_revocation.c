@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that replicas agree about who counts. Devices of a space of version 2 write while others
- * appoint, narrow and remove them, rightly or not; nodes sleep, are cloned, forked and restored
- * from backups; changes come in any order. A replica shows at any time what follows from the
- * changes that it has: the rules of access/rules.h say which of them count, and a counting op kills
- * what it names. So all end with one digest and one answer for each device, and nothing that
- * somebody had deleted or replaced is back because a device was removed. The rules are asked here
- * from a list of records that is read from the changes alone. Left out one by one, they are missed.
- * The same worlds run once more in a space of version 1, which its founder upgrades on the way.
+ * Tests that replicas agree on which changes are authorized. Devices in a version 2 space write
+ * while others appoint, restrict and revoke them, with or without the right to. Nodes go offline,
+ * are cloned, fork and are restored from backups, and changes arrive in any order. A replica must
+ * always show the result of the changes that access/rules.h authorizes. All replicas must end with
+ * the same digest and the same rights for each device, and no revocation may resurrect a deleted or
+ * overwritten value. The oracle applies the rules to records read from the changes alone, and
+ * disabling any rule must make the test fail. The same histories also run in a version 1 space that
+ * the founder upgrades midway.
  */
 #include <setjmp.h>
 #include <stdarg.h>

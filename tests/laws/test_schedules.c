@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that random histories of two to five replicas keep the laws: whatever is written at once or
- * apart, in whatever order changes are handed on, doubled, withheld or cut by a restart, each
- * replica's reads equal a naive replay of what it accepted, and all end the same.
+ * Runs random histories of two to five replicas, with concurrent writes and with reordered,
+ * duplicated, withheld and interrupted deliveries. Each replica must read like a naive replay of
+ * the changes that it accepted, and all must converge.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows, for each type and without luck, that no order of arrival matters: every history of up to
- * four ops at up to three replicas, with every choice of what each writer had seen, is handed to a
- * newcomer in every causal order (up to three ops: in every order), and each time the same state
- * results, equal to the model's.
+ * Tests exhaustively, for each data type, that delivery order does not matter. Every history of up
+ * to four ops on up to three replicas, with every possible causal relation, is delivered to a new
+ * replica in every causal order (in every order, for up to three ops). The result must always equal
+ * the model's.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that an undo is exact. After a random history some changes are taken back at one replica:
- * then each path holds what a naive replay of the other changes gives, but for what nobody wants
- * back, because somebody who knew that it was gone wrote something else. Doing it again does
- * nothing, and undoing the undo gives back what was there. What others undid or wrote at the same
- * time is put in order by one more run.
+ * Tests that undo is exact. After a random history, one replica undoes some changes. Each path must
+ * then equal a naive replay of the other changes, except that a value stays deleted if a later
+ * writer knew of the deletion and wrote something else. Repeating the undo must do nothing, undoing
+ * it must restore the previous state, and one more run must resolve concurrent undos and writes.
  *
- * In spaces of version 2 changes may cease to count, whoever took something back before. Then all
- * replicas have the same counters: the numbers that count, without those that a reset or an undo
- * took away which counts itself.
+ * In version 2 spaces, changes can also be excluded after an undo. All replicas must then agree on
+ * each counter: the authorized increments, minus those removed by an authorized reset or undo.
  */
 #include <setjmp.h>
 #include <stdarg.h>

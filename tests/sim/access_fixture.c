@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the six-node fixture of the access control simulations. */
 #include "sim/access_fixture.h"
 
 #include <setjmp.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Six simulated nodes in one space, which write, decide about each other, and must agree. */
+/*
+ * A fixture of six simulated nodes in one space, which write, make access decisions about each
+ * other, and must converge.
+ */
 #ifndef TESTS_SIM_ACCESS_FIXTURE_H
 #define TESTS_SIM_ACCESS_FIXTURE_H
 

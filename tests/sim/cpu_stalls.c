@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Computes the CPU stalls of simulated nodes from a seed. */
 #include "cpu_stalls.h"
 
 static uint64_t length_us(struct spells *spells)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Nodes that get no processor in spells: what happens meanwhile they see when a spell is over. The
- * spells of a node follow from the seed alone, so that two protocols can be tried with the same.
+ * Simulates CPU stalls: a stalled node sees events only when its stall ends. Stalls depend only on
+ * the seed, so two protocols can be compared under the same stalls.
  */
 #ifndef MSY_TESTS_SIM_CPU_STALLS_H
 #define MSY_TESTS_SIM_CPU_STALLS_H

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds, signs and injects the changes of a faulty member. */
 #include "sim/faulty_member.h"
 
 #include <setjmp.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A faulty member: it holds a node's key and writes whatever changes it likes, without a replica
- * that would keep it honest, and hands them to whom it likes.
+ * A faulty member for simulations. It uses a node's key to sign arbitrary changes, bypassing the
+ * replica's checks, and delivers them to any chosen nodes.
  */
 #ifndef TESTS_SIM_FAULTY_MEMBER_H
 #define TESTS_SIM_FAULTY_MEMBER_H

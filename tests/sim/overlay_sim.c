@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The crowd: packets, the model of spreading, failures. */
+/* The overlay simulator: packet delivery, the dissemination model and failures. */
 #include "overlay_sim.h"
 
 #include <setjmp.h>

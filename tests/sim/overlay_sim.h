@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A crowd of view machines on virtual time, and a model of how changes spread between neighbours
- * (docs/internals/protocol.md, sections 6 and 7): pushes, one tree per origin by prunes, notes to
- * whom was not pushed, wants for what was noted and did not come. Everything follows from the seed.
+ * Simulates many neighbour state machines on virtual time, deterministically from a seed. It models
+ * how changes spread (docs/internals/protocol.md, sections 6 and 7): pushes, one tree per origin
+ * formed by pruning, announcements to pruned peers, and requests for announced changes that did not
+ * arrive.
  */
 #ifndef MSY_TESTS_SIM_OVERLAY_SIM_H
 #define MSY_TESTS_SIM_OVERLAY_SIM_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Every kind of fault and every state that simulated meshes must come to. This table only grows: a
- * row that is taken away or renamed is a promise broken.
+ * The table of every fault and state that the simulated meshes must reach. Only add rows: removing
+ * or renaming one drops a coverage guarantee.
  */
 #include <setjmp.h>
 #include <stdarg.h>

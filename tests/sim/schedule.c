@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Generates, reads and writes the schedules of simulated meshes. */
 #include "sim/schedule.h"
 
 #include <inttypes.h>

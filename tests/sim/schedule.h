@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What happens to a simulated mesh and when, as a list: drawn from a seed, or read from a file. A
- * step brings its own random number, so that it does the same when others are left out.
+ * A schedule is a list of timed events for a simulated mesh, generated from a seed or read from a
+ * file. Each step has its own random number, so it behaves the same when other steps are removed.
  */
 #ifndef TESTS_SIM_SCHEDULE_H
 #define TESTS_SIM_SCHEDULE_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * From a schedule that breaks a law to a short one that breaks the same: chunks are left out, then
- * single steps, then nodes, each tried in a process of its own.
+ * Shrinks a failing schedule to a short one that violates the same invariant. It removes chunks,
+ * then single steps, then nodes, and tries each candidate in a separate process.
  */
 #include <signal.h>
 #include <stdlib.h>

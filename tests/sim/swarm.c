@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs a schedule on a simulated mesh. */
 #include "sim/swarm.h"
 
 #include <stdlib.h>

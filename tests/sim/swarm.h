@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A simulated mesh to which a schedule happens: one or two spaces, each with its world. */
+/*
+ * A swarm is a simulated mesh that is driven by a schedule. It has one or two spaces, each with its
+ * own clients and checks (see world.h).
+ */
 #ifndef TESTS_SIM_SWARM_H
 #define TESTS_SIM_SWARM_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What goes wrong in a swarm: each kind of trouble, done to one node or one pair. */
+/* Injects each kind of fault into one node or one link of a swarm. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>

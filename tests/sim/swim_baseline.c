@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Simulates plain SWIM as a baseline for the failure detector. */
 #include "swim_baseline.h"
 
 #include <math.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * SWIM as published, with the defaults that memberlist publishes for local networks, and without
- * Lifeguard: every node probes one member in a second, waits 500 ms, asks three others to probe it,
- * and suspects it at the end of the second. A suspect has 4 log(n) seconds to refute. News go to
- * three members every 200 ms, 4 log(n) times. lib/presence/swim.h is measured against it.
+ * Plain SWIM without Lifeguard, using memberlist's LAN defaults, as a baseline for
+ * lib/presence/swim.h. Each second, a node probes one member, waits 500 ms, asks three others to
+ * probe it, and suspects it when the second ends. A suspect has 4 log(n) seconds to refute. Updates
+ * are gossiped to three members every 200 ms, 4 log(n) times.
  */
 #ifndef MSY_TESTS_SIM_SWIM_BASELINE_H
 #define MSY_TESTS_SIM_SWIM_BASELINE_H

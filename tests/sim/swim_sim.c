@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Simulates SWIM state machines and their sessions on virtual time. */
 #include "swim_sim.h"
 
 #include <setjmp.h>

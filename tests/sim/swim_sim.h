@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Machines that know who is alive (lib/presence/swim.h), on virtual time: each is in session with
- * up to 8 others, as in a mesh of lib/presence/neighbours.h, or with all when they are few.
- * Sessions are ordered and lose nothing, but a lost segment comes late; idle ones beat as
- * lib/mesh/session.c does, silent ones end, and are opened again. Messages are those of the wire.
+ * Simulates failure detectors (lib/presence/swim.h) on virtual time, using real wire messages. Each
+ * node has sessions with up to 8 others, as with lib/presence/neighbours.h, or with all others in a
+ * small mesh. Sessions are ordered and reliable, but a lost segment causes a delay. Idle sessions
+ * send heartbeats as in lib/mesh/session.c, and silent sessions are closed and reopened.
  */
 #ifndef MSY_TESTS_SIM_SWIM_SIM_H
 #define MSY_TESTS_SIM_SWIM_SIM_H

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a decision does what it says and nothing else. Through the public functions, members
- * invite in all ways, write and compact, and administrators grant, revoke, replace and recover. All
- * sync after each step. Then just the named devices have other rights, and no value is gone.
- *
- * MESHSYNC_SEEDS meshes run from MESHSYNC_SEED.
+ * Tests that an access decision has no side effects. Through the public API, members invite, write
+ * and compact, while administrators grant, revoke, replace and recover. All nodes sync after each
+ * step. Only the named devices may have different rights then, and no value may be lost.
+ * MESHSYNC_SEEDS sets the number of meshes, and MESHSYNC_SEED the first seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An application runs on simulated nodes: two shops sell from one stock while the link between them
- * is cut. The application uses the ordinary functions only, and would run on real nodes as it is.
+ * Runs an application on simulated nodes: two shops sell from one stock during a partition. The
+ * application uses only the ordinary API and would run unchanged on real nodes.
  */
 #include <setjmp.h>
 #include <stdarg.h>

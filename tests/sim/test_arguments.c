@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The simulator applies each argument or refuses it: a test must not run another scenario. */
+/*
+ * Tests that the simulator applies or rejects each argument, so that a test never silently runs a
+ * different scenario.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

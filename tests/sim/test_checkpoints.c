@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A space of version 2 is compacted while administrators sleep and decide, and newcomers join.
- * Nothing is forgotten that a removal could bring back, and an idle mesh writes nothing. Meshes in
- * which all that is drawn: MESHSYNC_SEEDS of them run from MESHSYNC_SEED.
+ * Tests compaction of a version 2 space while administrators go offline and make decisions, and new
+ * nodes join. Nothing that a revocation could restore may be compacted, and an idle mesh must write
+ * nothing. MESHSYNC_SEEDS sets the number of randomized meshes, and MESHSYNC_SEED the first seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>

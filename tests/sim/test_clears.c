@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A faulty member removes a path with all that it holds, and says that it had seen changes which
- * its removal does not build on. Whether these or the removal come first, the end is the same.
+ * Tests a faulty member whose range delete claims to have seen changes that are not among its
+ * dependencies. The result must be the same whether those changes or the delete arrive first.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows what becomes of what was written while a clock was ahead: once the clock is right the
- * device goes on at once, nothing is lost, doubled or comes back, whoever took what before.
+ * Tests recovery from a clock that was ahead. Once the clock is corrected, the device must be able
+ * to continue immediately. No write may be lost, duplicated or resurrected, whichever peers had
+ * already received it.
  */
 #include <setjmp.h>
 #include <stdarg.h>

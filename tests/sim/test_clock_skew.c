@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows what a node does whose clock is far off: it says so, commits nothing that its peers would
- * hold back, is not held up itself, and holds up nobody; and that nobody follows one wrong clock.
+ * Tests a node whose clock is far off. It must report the skew, commit nothing that its peers would
+ * hold back, and neither stall nor stall others. No node may adopt the time of a single wrong
+ * clock.
  */
 #include <setjmp.h>
 #include <stdarg.h>

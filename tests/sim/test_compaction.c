@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a mesh whose nodes forget stays one. Clients write, delete and write over. Nodes
- * forget what is dead, each when it likes, while others are away for long or lose power. One runs
- * an earlier program that knows no names of forgotten changes, and is updated in the end. One comes
- * when most is forgotten, and the state of one is damaged. Then all show what lives by the model of
- * all changes that there ever were, with equal digests. In every other course the founder upgrades
- * the space on the way, after which nodes forget what it has confirmed.
+ * Tests that a mesh converges while its nodes compact independently. Clients write, overwrite and
+ * delete, and nodes go offline for long periods or lose power. One node runs an older release
+ * without stubs until the end, one joins after most history is compacted, and one has a corrupt
+ * state. In every second run, the founder upgrades the space midway, after which nodes compact only
+ * the changes that it has acknowledged.
  *
- * MESHSYNC_FORGOTTEN says how many courses, MESHSYNC_SEED the first.
+ * All nodes must end with equal digests and with the live values of the model. MESHSYNC_FORGOTTEN
+ * sets the number of runs, and MESHSYNC_SEED the first seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>

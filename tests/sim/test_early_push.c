@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a change goes on as soon as it is verified: over a chain of nodes whose disks are slow
- * it takes the time of the links, not of their syncs, and each link carries it once. And that
- * nobody is counted on before his disk has it: a relay that crashes, or whose disk fails, after it
- * passed a change on loses nothing but its own copy, and gets that back.
+ * Tests that a change is forwarded as soon as it is verified. Along a chain of nodes with slow
+ * disks, latency must depend on the links and not on the syncs, and each link must carry the change
+ * once. A node must not count as a holder until the change is durable there. A relay that crashes
+ * or has a disk failure after forwarding may lose only its own copy, and must fetch it again.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a faulty member who kills what it does not name as a cause decides nothing by it once
- * its changes do not count, in whatever order they, their victims and the news had come.
+ * Tests a faulty member that supersedes ops which are not among its dependencies. Once its changes
+ * are excluded they must have no effect, in whichever order the changes, the superseded ops and the
+ * exclusion arrived.
  */
 #include <setjmp.h>
 #include <stdarg.h>

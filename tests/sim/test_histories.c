@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Clients of simulated meshes, two at each node, and what they were told: reads of several keys at
- * once, transactions of writes, conditional writes and additions, while links are cut and nodes are
- * killed. The histories are judged by the checker: causal, atomic, nothing lost, nothing twice, no
- * update lost where that was forbidden, all equal in the end. MESHSYNC_HISTORY_SEEDS of them.
+ * Records the histories of two clients per simulated node and passes them to the history checker.
+ * Clients make multi-key reads, transactions, conditional writes and increments during partitions
+ * and kills. The histories must be causal and atomic, with no lost or duplicated write and no
+ * forbidden lost update, and the nodes must converge. MESHSYNC_HISTORY_SEEDS sets the number of
+ * runs.
  */
 #include <inttypes.h>
 #include <setjmp.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a node without memory for its sessions dials its peers ever more seldom, that the
- * others agree meanwhile, and that it is one of them again when it has memory; soon, when it was
- * one of them between the times at which it had none.
+ * Tests a node that has no memory for sessions. It must back off from dialling while the others
+ * converge, and rejoin once it has memory. The backoff must be reset if the node synced between two
+ * shortages.
  */
 #include <setjmp.h>
 #include <stdarg.h>

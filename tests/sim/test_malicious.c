@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A member with a key that writes what it likes and hands it to whom it likes, while honest nodes
- * work: numbers given twice, causes withheld or made up, floods, stamps far in the future, kills of
- * what it never saw, changes with a byte turned, the same again and again. Honest nodes keep what
- * honest clients wrote, pass it on in time, verify, stay within bounds, and end equal.
- * MESHSYNC_MALICE_SEEDS runs from MESHSYNC_SEED.
+ * Tests honest nodes against a malicious member. It reuses sequence numbers, withholds or invents
+ * dependencies, floods, uses future timestamps, supersedes ops that it never saw, corrupts changes
+ * and replays them. Honest nodes must keep honest writes, forward them promptly, verify, stay
+ * within their bounds and converge. MESHSYNC_MALICE_SEEDS sets the number of runs, and
+ * MESHSYNC_SEED the first seed.
  */
 #include <inttypes.h>
 #include <setjmp.h>

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that MESHSYNC_MEMBERS_NODES nodes (default 100) know who is alive: a crash is known to all
- * within 10 s, who returns or leaves is seen to, idle nodes say nothing, what is dead is forgotten
- * for good, and nodes that get no processor in spells are suspected far more rarely than by plain
- * SWIM, under the same spells; and that whole nodes do the same.
- * Virtual time, from MESHSYNC_MESH_SEED (default 1).
+ * Tests failure detection among MESHSYNC_MEMBERS_NODES nodes (default 100) on virtual time. All
+ * nodes must learn of a crash within 10 s and notice nodes that return or leave. Idle nodes must
+ * send no updates, and dead members must be dropped permanently. Stalled nodes must be suspected
+ * far less often than with plain SWIM under the same stalls. Also runs on complete simulated nodes.
+ * The seed is MESHSYNC_MESH_SEED (default 1).
  */
 #include <inttypes.h>
 #include <setjmp.h>

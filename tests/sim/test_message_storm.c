@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a bad network makes no storm: whole nodes that write at a steady pace are watched in
- * calm, then while links flap, while others pass one way only, and while a fifth of the nodes comes
- * and goes each minute. Each time they may send no more than three times what the calm took, and
- * agree again when it is over.
+ * Tests that a bad network causes no message storm. Nodes write at a steady rate on a healthy
+ * network, then with flapping links, one-way links and 20% churn per minute. Traffic may not exceed
+ * three times the healthy level, and the nodes must converge afterwards.
  */
 #include <setjmp.h>
 #include <stdarg.h>

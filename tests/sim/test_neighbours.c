@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that whole nodes which know one or two seeds become one mesh of few sessions each: changes
- * reach all over several hops with few duplicates, a third of the nodes may crash at once, and a
- * hub with spokes that reach only it, a relay, and spaces that few hold keep what they need.
- * Virtual time; MESHSYNC_NODES (default 50), MESHSYNC_MESH_SEED. An argument names the test to run.
+ * Tests that simulated nodes which know one or two seed addresses form one mesh with few sessions
+ * per node. Changes must reach all nodes over several hops with few duplicates, even if a third of
+ * the nodes crash at once. Hub-and-spoke layouts, relays and spaces with few members must keep the
+ * sessions that they need. Reads MESHSYNC_NODES (default 50) and MESHSYNC_MESH_SEED. An argument
+ * selects a single test.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Stories of nodes that are away while others forget: nothing that was deleted comes back, and
- * nothing is lost that the others had not seen.
+ * Tests nodes that are offline while others compact. No deleted value may reappear, and no write
+ * that the others had not seen may be lost.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that the views of MESHSYNC_OVERLAY_NODES nodes (default 100) make one mesh of 5 to 8
- * neighbours each: changes reach all without duplicates and about as fast as in a flood, three of
- * ten may crash at once, a fifth may come and go each minute, and halves that forgot each other
- * meet again; and that small meshes are all-to-all.
- * Virtual time, from MESHSYNC_MESH_SEED (default 1).
+ * Tests that MESHSYNC_OVERLAY_NODES nodes (default 100) form one overlay with 5 to 8 neighbours
+ * each. Changes must reach all nodes without duplicates, about as fast as by flooding. The overlay
+ * must survive a crash of 30% of the nodes and 20% churn per minute, and must merge after a long
+ * partition. Small meshes must be fully connected. The seed is MESHSYNC_MESH_SEED (default 1).
  */
 #include <inttypes.h>
 #include <setjmp.h>

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that meetings are enough: nodes of which never more than two can talk at one time, some of
- * which never meet at all, agree in the end on everything that any of them wrote; that what was
- * removed stays removed whoever is met later; and that a carrier which loses its disk between two
- * meetings loses nobody's data that somebody still has. MESHSYNC_MEETINGS drawn courses (default
- * 20), each with a seed of its own from MESHSYNC_SEED on.
+ * Tests that pairwise syncs are enough to converge, even if some nodes never meet. Deleted values
+ * must stay deleted. A node that loses its disk between two syncs must not cause the loss of data
+ * that another node still has. MESHSYNC_MEETINGS sets the number of random runs (default 20), and
+ * MESHSYNC_SEED the first seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows on whole nodes that one who was away for long catches up from several peers at once: each
- * link is slow, and three carry three times as much as one; hardly a change comes twice, memory
- * does not grow with what is lacked, and live changes of another space pass meanwhile. A peer that
- * falls silent, dies or is slow half-way costs little. MESHSYNC_SHARED_KB says how much is lacked.
+ * Tests that a node with a large backlog fetches from several peers in parallel. Three slow links
+ * must give three times the throughput of one, with few duplicates and bounded memory, and live
+ * changes of another space must still pass. A peer that stalls, dies or slows down midway must cost
+ * little. MESHSYNC_SHARED_KB sets the size of the backlog.
  */
 #include <setjmp.h>
 #include <stdarg.h>

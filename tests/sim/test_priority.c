@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows on whole nodes what priorities are worth: one comes back to much that was written in bulk,
- * over a slow link, and waits for one critical change, in the same space or in another, beside the
- * same without priorities. MESHSYNC_BULK_KB says how much bulk there is.
+ * Compares sync with and without priorities on simulated nodes. A node with a large bulk backlog
+ * reconnects over a slow link and waits for one critical change, in the same space or in another.
+ * MESHSYNC_BULK_KB sets the size of the backlog.
  */
 #include <setjmp.h>
 #include <stdarg.h>

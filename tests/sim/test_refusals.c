@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a device refuses its own writes only for a removal that it has verified, and only for
- * as long as that removal holds, and that it is sent nothing written after the removal. */
+/*
+ * Tests that a device refuses its own writes only after it has verified its revocation, and only
+ * while the revocation is in effect. The device must receive nothing that was written after the
+ * revocation.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a simulated mesh at work notices when the state of one node is no longer what its log
- * says, and that the node mends itself. */
+/*
+ * Tests that a busy simulated mesh detects a node whose state differs from its log, and that the
+ * node repairs itself.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Stories of devices that are removed from a space, while some of the others sleep or are cut off.
- * Each ends with the same changes, the same answers and the same digest at all who are in, also at
- * one that was started again; and what was written by who had been removed shows nowhere. So do
- * meshes in which all that is drawn: MESHSYNC_SEEDS of them run from MESHSYNC_SEED.
+ * Tests revoking devices while other nodes are offline or partitioned. All remaining members,
+ * including a restarted one, must end with the same changes, rights and digest, and no node may
+ * show writes made after the revocation. MESHSYNC_SEEDS sets the number of randomized meshes, and
+ * MESHSYNC_SEED the first seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scenarios in which a removal crosses something else: compacting, deletes, liars, forks, undo,
- * guards, feeds and other removals. Each has one outcome, at all nodes.
+ * Tests revocations that are concurrent with compaction, deletes, malicious members, forks, undo,
+ * guards, feeds and other revocations. Each scenario must have the same outcome on all nodes.
  */
 #include <setjmp.h>
 #include <stdarg.h>

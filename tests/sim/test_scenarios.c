@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that sequences of events that break naive designs do not break this one: each test tells
- * one story, on whole nodes in a simulated mesh.
+ * Runs scripted event sequences that are known to break naive replication designs, on a simulated
+ * mesh.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a mesh keeps the laws whatever happens to it: seeded runs of 3 to 25 nodes whose
- * links, clocks, disks, memory and processes fail as the seed draws it, then a quiet phase in which
- * all must come to hold the same, with nothing lost that was acknowledged and nothing back that was
- * removed. What breaks a law is shrunk to a short schedule.
+ * Runs seeded simulations of 3 to 25 nodes with link, clock, disk, memory and process faults,
+ * followed by a quiet phase. All nodes must converge, with no acknowledged write lost and no
+ * deleted value resurrected. A failing run is shrunk to a short schedule.
  */
 #include <setjmp.h>
 #include <signal.h>

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that values with a time to live end, at all nodes, and that nothing else does. Named cases
- * first; then drawn courses with cut links, crashes and compaction, against a model.
- *
- * MESHSYNC_EXPIRIES says how many courses, MESHSYNC_SEED the first.
+ * Tests that values with a TTL expire on all nodes and that no other value does. Fixed cases come
+ * first, then random histories with partitions, crashes and compaction, checked against a model.
+ * MESHSYNC_EXPIRIES sets the number of histories, and MESHSYNC_SEED the first seed.
  */
 #include <inttypes.h>
 #include <setjmp.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An undo never restores an erased value. One node erases while another, cut off, undoes; a third
- * gets their changes in either order. Afterwards no node shows the value or has its bytes in its
- * log, and what somebody really wrote meanwhile is still there.
+ * Tests that undo never restores an erased value. One node erases while a partitioned node undoes,
+ * and a third receives their changes in either order. Afterwards no node may show the value or have
+ * its bytes in the log, and genuine concurrent writes must survive.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A faulty member takes increments and resets of a counter back, or off, that its change does not
- * build on, in a space of version 2. Whatever comes first, nodes with the same changes have the
- * same sum.
+ * Tests a faulty member in a version 2 space that undoes or removes counter increments and resets
+ * which are not among its dependencies. Nodes with the same changes must have the same sum,
+ * whatever the delivery order.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Checks undo against a plain model, through the public API. The state is the replay of the commits
- * that are in effect. An undo switches commits off while it is in effect itself. Two synced nodes
- * commit and undo at random, and after each step both must show the model's state.
+ * Checks undo against a simple model, through the public API. The model's state is the replay of
+ * the commits that are in effect, and an undo disables commits while it is in effect itself. Two
+ * synced nodes commit and undo at random, and both must match the model after each step.
  */
 #include <setjmp.h>
 #include <stdarg.h>

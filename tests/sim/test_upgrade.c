@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A space of version 1 is upgraded while its members write, sleep, run an earlier program or have
- * compacted. Nothing is lost by that, and devices can be removed from then on. Meshes in which all
- * that is drawn: MESHSYNC_SEEDS of them run from MESHSYNC_SEED.
+ * Tests upgrading a version 1 space while its members write, are offline, run an older release or
+ * have compacted. No data may be lost, and devices must be revocable afterwards. MESHSYNC_SEEDS
+ * sets the number of randomized meshes, and MESHSYNC_SEED the first seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>

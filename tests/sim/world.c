@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sets up a simulated mesh and tracks each node's log against the model. */
 #include "sim/world.h"
 
 #include <setjmp.h>

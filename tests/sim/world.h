@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A simulated mesh with clients that write to it, and the checks of the laws beside it: what each
- * node's log holds is followed change by change, and compared with the model and with what clients
- * were told.
+ * A simulated mesh with clients and invariant checks. Each node's log is followed change by change,
+ * and compared with the model and with the responses that clients received.
  */
 #ifndef TESTS_SIM_WORLD_H
 #define TESTS_SIM_WORLD_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What clients do to a simulated mesh. */
+/* The client operations on a simulated mesh. */
 #include "sim/world.h"
 
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The laws, looked at while a mesh runs and when it is quiet. */
+/* The invariant checks, made while a simulated mesh runs and after it becomes quiescent. */
 #include "sim/world.h"
 
 #include <setjmp.h>

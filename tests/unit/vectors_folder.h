@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where the published test vectors are. */
+/* Locates the published test vectors. */
 #ifndef MESHSYNC_TESTS_UNIT_VECTORS_FOLDER_H
 #define MESHSYNC_TESTS_UNIT_VECTORS_FOLDER_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A program of somebody else's: it knows the installed headers and library alone. */
+/* A third-party program that uses only the installed headers and library. */
 #include <stdio.h>
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows what the control records of a space make of a device, and why: the founder, those who
- * joined by a valid ticket, and all others. Also that the replica machine asks the store once for
- * each device, and again when a control record has changed.
+ * Tests the rights, and their reasons, that control records give to the founder, to devices with a
+ * valid ticket and to all others. Also tests that the replica reads a device's rights from the
+ * store once, and again only after a control record changes.
  */
 #include "access/access.h"
 

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows what is read from the records "access" and "invite" of version 2, that a record with one
- * wrong element is none, and that what is written has exactly the bytes that are read. */
+/*
+ * Tests encoding and parsing the "access" and "invite" records of version 2. A record with any
+ * invalid element must be rejected, and the encoder must produce exactly the bytes that the parser
+ * reads.
+ */
 #include "access/decision.h"
 
 #include <setjmp.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that the records of a log mean what the rules of access/rules.h say: decisions that were
- * written over, invitations of both versions, cuts that lie epochs back, and the recovery key; and
- * that every node gives the same answers, whatever became of the records' paths.
+ * Tests that permission snapshots built from a log follow access/rules.h. Covers overwritten
+ * decisions, invitations of both versions, cutoffs in earlier epochs and the recovery key. Every
+ * node must give the same answers, whatever was later written to the records' paths.
  */
 #include "access/permissions.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Stories of devices that appoint, let in and remove each other, with their ends, and for each rule
- * of access/rules.h one that ends otherwise when the rule is left out.
+ * Tests the permission rules with scenarios in which devices appoint, admit and revoke each other.
+ * For each rule in access/rules.h, one scenario has a different outcome if the rule is disabled.
  */
 #include <setjmp.h>
 #include <stdarg.h>

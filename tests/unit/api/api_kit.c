@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Shared helpers for the public API tests. */
 #include "unit/api/api_kit.h"
 
 #include <dirent.h>

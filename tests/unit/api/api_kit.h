@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the tests of the ABI share: folders that go away, nodes that open, short ways to write. */
+/*
+ * Shared helpers for the public API tests: temporary directories, opening nodes, and shorthands for
+ * writes.
+ */
 #ifndef API_KIT_H
 #define API_KIT_H
 

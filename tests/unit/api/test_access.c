@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Three nodes, of which the second joins by a ticket of the first and the third by one of the
- * second, see the same list of who may do what, and the same reasons. */
+/*
+ * Tests that three nodes, each invited by the previous one, report the same access rights and the
+ * same reasons.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdbool.h>

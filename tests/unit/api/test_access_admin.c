@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows what administrators of a space of version 2 can decide, that all nodes see it, that others
- * are refused in words, and that a space of version 1 knows none of it. */
+/*
+ * Tests the access decisions of administrators in a version 2 space. All nodes must see each
+ * decision, other devices must get an error message, and a version 1 space must reject the calls.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdbool.h>

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a revocation takes along exactly the members that depend on the device, that a
- * withdrawn ticket admits nobody unnoticed, and what the tickets of a joining device do. Nodes
- * exchange bundles, so each test controls who knows what. */
+/*
+ * Tests that a revocation also removes exactly the members that depend on the device, that a
+ * withdrawn ticket admits no device unnoticed, and how the tickets of a still joining device
+ * behave. Nodes sync by bundles, so that each test controls what every node knows.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An argument that cannot apply is refused before anything changes, or logs one warning. */
+/*
+ * Tests that an inapplicable argument is either rejected before anything changes or logs one
+ * warning.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that arrays and rows are stored and read as what they were, and that others are refused. */
+/* Tests that arrays and rows survive a round trip and that invalid ones are rejected. */
 #include "unit/api/api_kit.h"
 
 #include <string.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A backup made while writing goes on becomes a node again, and a damaged one does not; without a
- * backup a node begins anew from its peers. */
+/*
+ * Tests that a backup made during writes can be restored, that a corrupt backup cannot, and that a
+ * node without a backup can start over from its peers.
+ */
 #include "unit/api/api_kit.h"
 
 #include <fcntl.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Changes travel as files between nodes that never meet; damaged and foreign files do nothing. */
+/*
+ * Tests syncing by bundle files between nodes that never connect. Corrupt bundles and bundles of
+ * other spaces must have no effect.
+ */
 #include "unit/api/api_kit.h"
 
 #include <fcntl.h>

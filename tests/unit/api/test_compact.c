@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Giving disk space back: how much a space may forget, who holds the rest, and what is refused. */
+/*
+ * Tests the compaction API: how much history can be discarded, which devices block the rest, and
+ * which requests are rejected.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who asks for what a node has forgotten hears so, and what to do; nobody gets half an answer. */
+/*
+ * Tests that a request for compacted history fails with an error that gives the remedy, and never
+ * returns a partial result.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdbool.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A program in C++ does with the library what a program in C does, in loops and with handles that
- * close themselves. It is also compiled without exceptions: what needs them stands at the end.
+ * Tests the C++ API, including its iterators and RAII handles. The file is also compiled without
+ * exceptions; the tests that need them are at the end.
  */
 #include <meshsync/meshsync.hpp>
 

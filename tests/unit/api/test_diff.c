@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What changed between two versions, as a program is told. */
+/* Tests the API that lists the differences between two versions. */
 #include "unit/api/api_kit.h"
 
 #include <stdbool.h>

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a name that stands for several nodes, as of a headless service, leads to all of them,
- * and to those that it stands for later; that a late answer will do, and that a node closes though
- * there is none. The system's look-up is this program's own. */
+/*
+ * Tests that a host name with several addresses, such as a headless service, leads to all of them,
+ * including addresses added later. A slow lookup must still work, and one that never returns must
+ * not block closing the node. The test overrides the system resolver.
+ */
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <semaphore.h>

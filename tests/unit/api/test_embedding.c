@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The programs of docs/guides/embedding.md do what it says: a node on its own thread, on the
- * caller's loop, turned by hand, and behind a queue. */
+/*
+ * Tests the programs in docs/guides/embedding.md: a node on its own thread, on the caller's event
+ * loop, driven manually, and behind an event queue.
+ */
 #include "unit/api/api_kit.h"
 
 #include <poll.h>

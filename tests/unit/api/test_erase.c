@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Erasing values for good: what goes and what stays, long histories, full stores, and what is
- * refused. */
+/*
+ * Tests permanent erasure: which values are removed and which remain, long histories, full stores
+ * and rejected requests.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdbool.h>

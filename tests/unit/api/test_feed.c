@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The change feed resumes where it was left, shows only what was asked for, and watches end as
- * they should. */
+/*
+ * Tests that the change feed resumes from its cursor and applies its filters, and that watches end
+ * correctly.
+ */
 #include "unit/api/api_kit.h"
 
 #include <poll.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a collection tells the columns of its rows, here and at other nodes, and that they
- * only grow at their end. */
+/*
+ * Tests that a collection reports the columns of its rows on every node, and that columns can only
+ * be appended.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A node starts where little can be relied on, or says what is wrong; and a new one is not made
- * where one was before, or where its disk should be. */
+/*
+ * Tests that a node in a restricted environment either starts or reports the problem. A new node
+ * must not be created where a node was lost or where a disk is not mounted.
+ */
 #include "unit/api/api_kit.h"
 
 #include <errno.h>

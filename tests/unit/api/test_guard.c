@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Guards against mass deletion: what is refused, what is allowed, and what other nodes are told. */
+/*
+ * Tests delete guards: which mass deletes are refused or allowed, and what other nodes are notified
+ * of.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>

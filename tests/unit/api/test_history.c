@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Looking back: commits that say why, and the history of a path. */
+/* Tests commit lineage and the history of a path. */
 #include "unit/api/api_kit.h"
 
 #include <stdatomic.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that one space more between two nodes that share many costs the list of their names, and
- * nothing for each of the others; and that each of them still works. */
+/*
+ * Tests adding a space between two nodes that already share many. It may cost one list of the
+ * spaces but no traffic for each existing space, and all spaces must keep working.
+ */
 #include <stdio.h>
 #include <string.h>
 

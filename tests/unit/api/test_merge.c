@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A custom view shows what its function says; the self-test finds functions that are no views. */
+/*
+ * Tests that a custom view returns the result of its merge function, and that the self-test detects
+ * invalid merge functions.
+ */
 #include "unit/api/api_kit.h"
 
 #include <string.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows a node whose links cost, as a program sees it: nothing comes until it syncs, then as much
- * as it says, and the rest the next time. */
+/*
+ * Tests metered links through the public API. No data arrives until the node starts a sync round,
+ * each round respects its byte limit, and the next round continues from there.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>

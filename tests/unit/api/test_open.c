@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Nodes open and close any number of times, in every mode, and say clearly why they do not. */
+/* Tests opening and closing nodes repeatedly in every mode, and the errors when opening fails. */
 #include "unit/api/api_kit.h"
 
 #include <fcntl.h>

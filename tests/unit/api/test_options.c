@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every option has its default, its range and its text form, and what is wrong has words. */
+/*
+ * Tests the default, range and text form of every option, and the error messages for invalid
+ * values.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Two nodes in one process find each other by a ticket, and what one commits the other has. */
+/* Tests that two nodes in one process connect by a ticket and replicate each other's commits. */
 #include "unit/api/api_kit.h"
 
 #include <poll.h>

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a node says which port a router gave it and that it lost it, maps what listens later,
- * and closes in order while a router is silent. The router is a thread of this test on loopback. */
+/*
+ * Tests that a node reports gaining and losing a port mapping, maps listeners that are added later,
+ * and closes cleanly while the router is unresponsive. The router is a thread of this test on
+ * loopback.
+ */
 #include <arpa/inet.h>
 #include <poll.h>
 #include <pthread.h>

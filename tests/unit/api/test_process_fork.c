@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One folder in several nodes, of one process and of forked children: who reads may always, and a
- * child that lives on keeps nothing of its parent's. */
+/*
+ * Tests opening one data directory several times, in one process and in forked children. Readers
+ * must always be allowed, and a surviving child must hold none of its parent's resources.
+ */
 #include "unit/api/api_kit.h"
 
 #include <errno.h>

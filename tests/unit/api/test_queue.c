@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A queue gives the events of a space and of the node, results of commits and log messages; its
- * descriptor is readable while there are some, and its wait can be ended. */
+/*
+ * Tests that an event queue delivers space events, node events, commit results and log messages.
+ * Its descriptor must be readable while events are pending, and a wait must be interruptible.
+ */
 #include "unit/api/api_kit.h"
 
 #include <poll.h>

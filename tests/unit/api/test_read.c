@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Snapshots stay what they were, end when they are too old, and are walked both ways. */
+/*
+ * Tests that snapshots are immutable, expire when they are too old, and can be scanned in both
+ * directions.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a node hands on what a peer sent before its own disk has it: three nodes on loopback,
- * of which the one between the others is stopped in the middle of a sync.
+ * Tests that a node forwards a change before the change is durable locally. Three nodes run on
+ * loopback, and the middle one is paused during a disk sync.
  */
 #include "unit/api/api_kit.h"
 

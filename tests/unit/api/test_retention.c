@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Collections that keep different histories: what can still be read of each after compacting, what
- * is refused, and what feeds are told. */
+/*
+ * Tests collections with different retention periods: which history stays readable after
+ * compaction, which requests are rejected, and what feeds report.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdbool.h>

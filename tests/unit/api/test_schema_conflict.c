@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Programs that disagree on a collection: what is there stays readable, and the clash is shown. */
+/*
+ * Tests nodes that define a collection differently. Existing data must stay readable, and the
+ * conflict must be reported.
+ */
 #include <stdio.h>
 #include <string.h>
 

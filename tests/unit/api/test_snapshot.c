@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a snapshot tells of itself, and what threads and processes may do with it. */
+/* Tests the metadata of snapshots and their use across threads and processes. */
 #include "unit/api/api_kit.h"
 
 #include <pthread.h>

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a node whose store takes no more asks its peers ever more seldom for what it cannot
- * keep, goes on serving reads and removals, and catches up when it is opened with more room.
- * It gives peers what it has meanwhile. Values that end make room in it, and so do deletes and
- * compacting where an administrator has to confirm them. */
+/*
+ * Tests a node whose store is full. It must back off from fetching, keep serving reads, deletes and
+ * its peers, and catch up when reopened with a higher limit. Expiring values must free space, as
+ * must deletes and compaction that an administrator has to acknowledge.
+ */
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>

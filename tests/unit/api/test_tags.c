@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tags: a version with a name reads the same at every node, whatever else is there. */
+/* Tests that a tagged version reads the same on every node, whatever other changes the node has. */
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Transactions, snapshots, feeds and queues belong to one thread at a time: a call that comes while
- * another is under way is refused in words, breaks nothing, and the object serves on afterwards.
+ * Tests that transactions, snapshots, feeds and queues are used by one thread at a time. A
+ * concurrent call must fail with an error message and leave the object usable.
  */
 #include "unit/api/api_kit.h"
 

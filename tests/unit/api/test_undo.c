@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Taking mistakes back: what goes, what comes back, what stays, and what the report says. */
+/* Tests the undo API: which values are removed, restored or kept, and what the report contains. */
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One call writes one thing durably, values are made from C's types, and ids, digests and cursors
- * have a text form that leads back to the same bytes. */
+/*
+ * Tests single-call writes, building values from C types, and the round trip of ids, digests and
+ * cursors through their text forms.
+ */
 #include "unit/api/api_kit.h"
 
 #include <string.h>

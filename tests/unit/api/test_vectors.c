@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What bindings/vectors.json says is true of the C API: its stories end in the state or the error
- * that stands there, and its packed values are stored as they are, or refused. Bindings for other
- * languages run the same file.
+ * Runs bindings/vectors.json against the C API. Each scenario must end in the listed state or
+ * error, and each packed value must be stored unchanged or rejected. The other language bindings
+ * run the same file.
  */
 #include "unit/api/api_kit.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The stories of bindings/vectors.json end in C++ as they do in every language. */
+/* Runs the scenarios in bindings/vectors.json against the C++ API. */
 #include <meshsync/meshsync.hpp>
 
 #include <cstdio>

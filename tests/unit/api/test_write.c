@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transactions: what they show of themselves, when they are answered, and what they refuse. */
+/*
+ * Tests transactions: reading uncommitted writes, when commits are acknowledged, and rejected
+ * operations.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdatomic.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that the allocator keeps its cap and its count, zeroes, and fails when a test says so. */
+/* Tests the allocator's limit, accounting, zeroing and fault injection. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

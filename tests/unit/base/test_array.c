@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Arrays grow, stay sorted, and are as before when there is no memory. */
+/* Tests that arrays grow, stay sorted, and are unchanged after a failed allocation. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

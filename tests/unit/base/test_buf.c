@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that buffers keep their maximum, cursors never pass their end, and numbers come back. */
+/* Tests buffer size limits, cursor bounds and the round trip of encoded numbers. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that CRC32C is the published one with and without hardware, and that texts decode strictly.
+/*
+ * Tests CRC32C against published values, with and without hardware support, and strict decoding of
+ * text encodings.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that the same seed gives the same numbers for ever, and that bounded ones are even. */
+/* Tests that a seed always yields the same random numbers and that bounded numbers are uniform. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that encoded paths sort like lists of parts, come back part by part, and are bounded. */
+/*
+ * Tests that encoded paths sort like lists of their parts, decode to the same parts, and respect
+ * their limits.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

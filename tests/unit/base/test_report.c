@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that errors, status words, log lines and assertions say what happened, and no more. */
+/* Tests the text of errors, status descriptions, log lines and assertions. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that stamps only grow, whatever the wall clock does, that stamps from far ahead are told
- * apart, and that a vector keeps one greatest entry per actor, in order. */
+/*
+ * Tests that HLC timestamps increase whatever the wall clock does, that far-future timestamps are
+ * detected, and that a version vector keeps the highest entry of each actor, in order.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

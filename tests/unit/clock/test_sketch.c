@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that two sets of any kind are told apart by sketches exactly where they differ, with about
- * one and a half symbols for each difference, that too few symbols and damaged ones are noticed,
- * and that the guess of how many there are is good enough to ask for the rest at once.
- * MESHSYNC_SKETCHES says how many pairs of sets are drawn; MESHSYNC_SEED the first seed. */
+/*
+ * Tests that sketches find the exact difference between two sets with about 1.5 symbols per
+ * differing item. Insufficient or corrupt symbols must be detected, and the size estimate must be
+ * good enough to request the remaining symbols at once. MESHSYNC_SKETCHES sets the number of random
+ * pairs, and MESHSYNC_SEED the first seed.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

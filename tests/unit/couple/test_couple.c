@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Each effect of one machine that concerns the other becomes the right event for it, and no other
- * effect does. */
+/*
+ * Tests that each effect of one state machine that concerns the other is translated into the right
+ * event, and that no other effect is.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a leaf keeps its dots in order, counts and resets without loss, is stored and read
- * again as it was, and never comes back from damaged bytes. */
+/*
+ * Tests that a leaf keeps its dots sorted, handles increments and resets without loss, survives a
+ * round trip through the store, and is never decoded from corrupt bytes.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

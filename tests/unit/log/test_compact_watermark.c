@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows what the rows of forgotten changes say: names are read back as they were written, dead ops
- * are counted once each, by change and by space, debts end with the number that settles them, and
- * a store that never forgot anything has none of these rows.
+ * Tests the store rows that compaction writes. Stubs must survive a round trip, dead ops must be
+ * counted once per change and per space, and pending reconciliations must end at the sequence
+ * number that settles them. A store that was never compacted must have none of these rows.
  */
 #include <setjmp.h>
 #include <stdarg.h>

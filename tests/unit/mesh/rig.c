@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Drives the nodes and links of the mesh test rig. */
 #include "unit/mesh/rig.h"
 
 #include <setjmp.h>

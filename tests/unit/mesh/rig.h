@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A few nodes made of the two real machines over stores in memory, and links that carry bytes after
- * a fixed time. For tests that look closely at the mesh machine; whole clusters are in tests/sim.
+ * A test rig of a few nodes, each with real mesh and replica state machines on a memory store,
+ * joined by links with a fixed delay. It is for detailed tests of the mesh state machine; tests/sim
+ * covers whole clusters.
  */
 #ifndef MESHSYNC_TESTS_UNIT_MESH_RIG_H
 #define MESHSYNC_TESTS_UNIT_MESH_RIG_H

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that peers which break the protocol, damage bytes, do not read, ask without end or bring
- * bad changes cost others nothing but their session. */
+/*
+ * Tests peers that violate the protocol, corrupt bytes, stop reading, send endless requests or send
+ * invalid changes. The only consequence may be the loss of their own session.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a few mesh machines with real replicas find each other, catch up, push, acknowledge,
- * survive lost links, and let nobody in who may not. */
+/*
+ * Tests that mesh state machines with real replicas connect, catch up, push, acknowledge, survive
+ * lost links and reject unauthorized peers.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

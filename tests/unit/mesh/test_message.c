@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that each message of a session comes back from its bytes, that nothing malformed is taken
- * for one, and that encoding without memory leaves the buffer as it was. */
+/*
+ * Tests that each session message survives a round trip, that malformed messages are rejected, and
+ * that a failed allocation during encoding leaves the buffer unchanged.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

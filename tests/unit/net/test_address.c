@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Addresses are read strictly, written as they are read, and spread over interfaces. */
+/*
+ * Tests strict parsing of addresses, formatting them, and expanding them to the local interfaces.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Addresses outlive a restart, newest first, bounded, and damage in the file is left out. */
+/*
+ * Tests that saved peer addresses survive a restart, newest first and limited in number, and that
+ * corrupt entries are skipped.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>

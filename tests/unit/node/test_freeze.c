@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows what a broken invariant does in a release build: nothing of the step reaches the disk, the
- * node writes no more and says so, reads go on, the application lives, and the node can be closed
- * and opened again, with all that was durable.
+ * Tests a violated invariant in a release build. Nothing from the failing step may reach the disk,
+ * and the node must reject further writes with an error. Reads must continue, the process must
+ * survive, and reopening must recover all durable data.
  */
 #include "unit/api/api_kit.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a job shared with the writer's helper is done exactly once, chunk by chunk, that a
- * finished job is left by everybody, and that what the helper has hashed and summed is what one
- * thread finds: a store filled in large changes verifies.
+ * Tests that each chunk of a job shared with the hash thread is processed exactly once, and that
+ * both threads leave a finished job. A store filled with large changes must verify, which shows
+ * that the hashes and sums equal the single-threaded results.
  */
 #include "unit/api/api_kit.h"
 

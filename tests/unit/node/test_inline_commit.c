@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a caller who finds the writer idle commits on its own thread, and that this changes
- * nothing else: errors, a file that may not grow, closing in the middle, callbacks, many at once,
- * and the writer's own turn.
+ * Tests that a caller commits on its own thread when the writer is idle, with no other change in
+ * behaviour. Covers errors, a file that cannot grow, closing during a commit, callbacks, concurrent
+ * callers and the writer's own work.
  */
 #include "unit/api/api_kit.h"
 

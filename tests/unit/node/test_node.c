@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A node whose memory or store runs out says so, goes on, and leaves nothing behind. */
+/*
+ * Tests that a node which runs out of memory or store space reports it, keeps working and leaks
+ * nothing.
+ */
 #include "unit/api/api_kit.h"
 
 #include <stdatomic.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that in steady state a put of a batch costs no allocation and no system call of its own:
- * batches four times as large make as many of both, but for writing the pages that are larger by
- * as much. Allocations are counted by the node's allocator, system calls by tracing a child.
+ * Tests that a put in a batch needs no allocation or system call of its own in steady state. A
+ * batch four times as large must make the same number of both, apart from writing more pages. The
+ * node's allocator counts allocations, and a traced child process counts system calls.
  */
 #include "unit/api/api_kit.h"
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How long the work in steps rests, beside writers of several kinds. Time is counted, not taken. */
+/*
+ * Tests how long background work pauses between steps under several write patterns, on virtual
+ * time.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

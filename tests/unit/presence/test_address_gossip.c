@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows whose addresses peers tell each other, and that one at which a router lets others in
- * reaches them even from a node with many others, and is no longer told once it is gone; that a
- * device is looked for where it said last, however long it was away. */
+/*
+ * Tests which addresses peers advertise to each other. A mapped external address must be advertised
+ * even by a node with many addresses, and withdrawn when the mapping ends. A device must be dialled
+ * at its last advertised address, however long it was offline.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that members find each other by beacons alone, that a beacon that is altered, sent from
- * elsewhere or of strangers leads nowhere, and that floods of them are bounded. */
+/*
+ * Tests that members find each other by beacons alone. Beacons that are altered, replayed from
+ * another address or sent by non-members must be ignored, and the cost of a flood must be bounded.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

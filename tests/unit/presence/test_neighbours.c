@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows the machine of neighbours (presence/neighbours.h) step by step: joining, being let in,
- * being asked in need, failing neighbours, farewells; and that whatever a peer says, views keep to
- * their bounds and effects agree with them.
+ * Tests the neighbour state machine (presence/neighbours.h) step by step: joins, acceptance, urgent
+ * requests, failures and disconnects. Whatever a peer sends, the views must stay within their
+ * bounds and agree with the effects.
  */
 #include <inttypes.h>
 #include <setjmp.h>

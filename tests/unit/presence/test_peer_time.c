@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that the middle of the peers' clocks is found, that few or absurd ones decide nothing, and
- * that nothing is judged by what was known before a jump or a sleep. */
+/*
+ * Tests the median of the peers' clocks. Too few or absurd samples must have no effect, and samples
+ * from before a clock jump or a suspend must be discarded.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

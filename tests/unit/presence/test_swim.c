@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows the rules by which a machine judges who is alive, one by one, and that whatever peers say
- * it keeps its bounds, sends only to who is in session, and believes its own eyes.
+ * Tests each rule of the failure detector. Whatever peers send, it must stay within its bounds,
+ * send only to connected peers, and trust its own observations over their reports.
  */
 #include <setjmp.h>
 #include <stdarg.h>

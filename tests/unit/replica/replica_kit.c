@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Drives a single replica state machine for unit tests. */
 #include "unit/replica/replica_kit.h"
 
 #include <setjmp.h>

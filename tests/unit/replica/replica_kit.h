@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One replica machine over a store in memory, for tests that look closely at what it answers. */
+/*
+ * A fixture with one replica state machine on a memory store, for tests that inspect its effects in
+ * detail.
+ */
 #ifndef TESTS_UNIT_REPLICA_KIT_H
 #define TESTS_UNIT_REPLICA_KIT_H
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows who is let in by a ticket for a number of devices, and by whom: the maker of the ticket at
- * once, another member after a while, only devices of the maker's own where the ticket says so, and
- * nobody once it is used up or over. */
+/*
+ * Tests admission by limited-use tickets. The issuer admits a device immediately, and another
+ * member does so after a delay. A ticket may be restricted to the issuer's own devices, and admits
+ * no device once it is used up or expired.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows which changes count in a space of version 2: those that were allowed where they stand in
- * the history of their device, in whatever order they and the decisions arrive, and also when any
- * operation of the store fails on the way.
+ * Tests that a change in a version 2 space is authorized exactly if its device had the right at
+ * that point of its history. This must hold for any order of changes and decisions, and when any
+ * store operation fails.
  */
 #include "replica/access_update.h"
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows how a replica names what it holds for its stamp, how a device whose clock is right again
- * vouches for it, and that nobody waits for ever for what a vouching change speaks of.
+ * Tests how a replica reports changes that it holds back for their future timestamps, and how a
+ * device with a corrected clock vouches for them. No replica may wait forever for the changes that
+ * a vouching change refers to.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows which changes a node forgets: those of which nothing lives any more leave their names, all
- * others stay whole, and what lives reads as before. A store that fails at any operation has the
- * old or the new state.
+ * Tests that compaction replaces the changes without live ops by stubs, keeps all other changes,
+ * and leaves live values unchanged. After a failure of any store operation, the store must hold
+ * either the old or the new state.
  */
 #include <setjmp.h>
 #include <stdarg.h>

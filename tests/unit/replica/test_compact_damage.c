@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Damage in what a store keeps of forgotten changes: names, notes of dead ops, floor. It is found
- * and told, and whatever goes on meanwhile, all that lives stays as it is. */
+/*
+ * Corrupts compaction metadata: stubs, dead marks and the watermark. The corruption must be
+ * detected and reported, and live values must stay unchanged.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows what the name of a forgotten change does at a node that gets it from a peer: it stands for
- * the change wherever that is asked for, whatever else comes under its number is told as a fork,
- * and nothing that a peer may say breaks anything.
+ * Tests a replica that receives stubs from a peer. A stub must stand in for its change, a different
+ * change with the same sequence number must be reported as a fork, and no input from a peer may
+ * break the replica.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that cost follows the work: operations of the store are counted at 100 and at 1,000 of a
- * kind, and ten times as many cost at most twelve times as much. No clock is looked at.
+ * Tests that cost scales linearly, by counting store operations instead of time. A workload of
+ * 1,000 items may cost at most twelve times as much as one of 100.
  */
 #include <setjmp.h>
 #include <stdarg.h>

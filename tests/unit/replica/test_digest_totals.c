@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that in new and upgraded spaces the digest of a counter is made of its totals, as
- * docs/internals/protocol.md says, and needs none of its increments; and that all other digests
- * stay. */
+/*
+ * Tests that, in new and upgraded spaces, the digest of a counter depends only on its totals, as
+ * docs/internals/protocol.md specifies. All other digests must be unchanged.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>

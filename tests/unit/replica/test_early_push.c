@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows which received changes may go on to others before the store has committed them: those of a
- * delivery that is all good, once, and nothing that waits, is refused or is here already.
+ * Tests which received changes may be forwarded before they are committed. Only the changes of a
+ * fully valid delivery qualify, once each. Pending, rejected and duplicate changes do not.
  */
 #include "unit/replica/replica_kit.h"
 

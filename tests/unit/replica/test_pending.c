@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that what waits is kept within its bounds, becomes ready for exactly what it waits for, in
- * order, and is forgotten with its space.
+ * Tests that pending changes stay within their bounds, become ready in order exactly when their
+ * dependencies arrive, and are discarded with their space.
  */
 #include <setjmp.h>
 #include <stdarg.h>

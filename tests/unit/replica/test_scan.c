@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that scans give exactly what a filter over the sorted keys gives, for every combination of
- * prefix, from, until, direction, limit and depth over keys that are hard to order, and that
- * bounds which are too long are refused.
+ * Compares scans with a filter over the sorted keys, for every combination of prefix, from, until,
+ * direction, limit and depth, using keys with tricky ordering. Overlong bounds must be rejected.
  */
 #include <setjmp.h>
 #include <stdarg.h>

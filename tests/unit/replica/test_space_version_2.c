@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that spaces of version 2 can be founded and joined, that every node knows their version and
- * their recovery key, and that only their changes have records that version 1 would misread. */
+/*
+ * Tests founding and joining version 2 spaces. Every node must know the space version and the
+ * recovery key, and records that version 1 would misread may occur only in version 2 spaces.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows how spaces are founded, joined, left, erased and joined again, what is refused and with
- * which words, that all of it survives a store that fails at any operation, and that concurrent
- * schema records have one winner at every replica.
+ * Tests founding, joining, leaving, erasing and rejoining spaces, including the error messages and
+ * a failure of each store operation. Concurrent schema records must have the same winner on every
+ * replica.
  */
 #include <setjmp.h>
 #include <stdarg.h>

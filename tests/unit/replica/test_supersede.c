@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that the names of dead values never make a transaction too large or slow: as many puts as
- * one may have go to keys that another device has replaced again and again, and that device takes
- * the change.
+ * Tests that references to superseded values never make a transaction too large or too slow. A
+ * transaction with the maximum number of puts writes keys that another device overwrote many times,
+ * and that device must accept the change.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that values of every type have one order that is total and the same from both sides,
- * numbers compared exactly, that they come back from msgpack as they were, and that what is no
- * value is refused with words.
+ * Tests that values of all types have one total order, with exact comparison of numbers, that they
+ * survive a MessagePack round trip, and that invalid values are rejected with a message.
  */
 #include <math.h>
 #include <setjmp.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Shared helpers for the tests of lib/secure. */
 #include "unit/secure/secure_kit.h"
 
 #include <dirent.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the tests of lib/secure share: bytes from hex, a temporary folder, valgrind's eye. */
+/*
+ * Shared helpers for the tests of lib/secure: hex decoding, a temporary directory and Valgrind
+ * annotations.
+ */
 #ifndef MSY_TESTS_SECURE_KIT_H
 #define MSY_TESTS_SECURE_KIT_H
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that the primitives are the published ones, that the homomorphic digest adds up, and which
- * signatures every replica accepts. */
+/*
+ * Tests the cryptographic primitives against published vectors, the additivity of the homomorphic
+ * digest, and the exact set of signatures that replicas accept.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that an identity is kept for its owner alone, is made once whoever is first, and that a
- * damaged file is refused instead of becoming somebody else. */
+/*
+ * Tests that an identity file is accessible only to its owner, is created once even under a race,
+ * and is rejected if corrupt instead of yielding a different identity.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

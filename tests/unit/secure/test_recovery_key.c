@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a recovery key reads back as it was written, also when somebody typed it, and that a
- * slip is found. */
+/*
+ * Tests that a recovery key survives a round trip through text, also when typed by hand, and that
+ * typing errors are detected.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a ticket says the same on both sides, has one form only, and that whatever was cut,
- * altered or made by others is refused with words that say what is wrong. */
+/*
+ * Tests that a ticket survives a round trip and has one canonical form. Truncated, altered and
+ * forged tickets must be rejected with a message that names the problem.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

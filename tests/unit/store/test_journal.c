@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that the journal tells what was written to it and nothing else: when its last record is
- * torn anywhere, when older ones are left in the file, when the tree has moved on; and that what
- * cannot have come of a crash is damage.
+ * Tests that the journal returns exactly the records written to it, even with a torn last record,
+ * stale records in the file or a newer B-tree. Any state that a crash cannot explain must be
+ * reported as corruption.
  */
 #include <fcntl.h>
 #include <setjmp.h>

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that the newest rows, as each snapshot sees them, are those of a plain array that was
- * copied at that moment, wherever a cursor is moved to; and that readers beside the writer see
- * whole transactions only.
+ * Compares each memtable snapshot, at every cursor position, with an array that was copied at the
+ * same time. Concurrent readers must see only complete transactions.
  */
 #include <pthread.h>
 #include <setjmp.h>

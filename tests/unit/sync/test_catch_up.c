@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a node which was away for long catches up with hardly a change sent twice and within
- * memory that does not grow with what it lacks, while the others go on writing and have each
- * other's changes at once; and that it goes on where it was when its links break again and again.
- * MESHSYNC_BEHIND says how many changes it lacks. */
+/*
+ * Tests that a node with a large backlog catches up with few duplicates and bounded memory, while
+ * the other nodes keep replicating new writes without delay. The node must resume after repeated
+ * link failures. MESHSYNC_BEHIND sets the number of missing changes.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

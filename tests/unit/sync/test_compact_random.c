@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a small mesh ends equal whatever its nodes forget and whenever: drawn writes,
- * deletions, newcomers, restarts and broken links, at any moment of a stream or a roll call. What
- * was deleted stays so, and nothing else is lost. MESHSYNC_SEEDS says how many meshes are drawn. */
+/*
+ * Tests that a small mesh converges under random compaction, writes, deletes, joins, restarts and
+ * link failures, at any point of a stream or a live-set reconciliation. Deleted values must stay
+ * deleted, and no other value may be lost. MESHSYNC_SEEDS sets the number of meshes.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

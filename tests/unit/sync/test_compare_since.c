@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that two nodes that had the same vector tell each other only what changed since: what that
- * costs, that they then know each other's vector, that a node which was restarted, restored or
- * forked is not taken for what it was, and that lies and nonsense lead to the next rung.
- * MESHSYNC_SINCE says how many courses are drawn; MESHSYNC_SEED the first seed. */
+/*
+ * Tests that two nodes with a common base exchange only the vector entries that changed since.
+ * Covers the cost, the correctness of the result, and peers that were restarted, restored or
+ * forked. False or malformed replies must lead to the next ASK level. MESHSYNC_SINCE sets the
+ * number of random runs, and MESHSYNC_SEED the first seed.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

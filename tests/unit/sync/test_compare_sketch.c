@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that two nodes whose vectors differ come to know each other's exactly by telling what
- * differs, what that costs beside the whole vectors, that they still do when more is written
- * meanwhile, and that a peer which tells nonsense gains nothing by it.
- * MESHSYNC_RUNGS says how many pairs of vectors are drawn; MESHSYNC_SEED the first seed. */
+/*
+ * Tests that two nodes learn each other's version vectors exactly by exchanging only the
+ * differences, even during concurrent writes, and compares the cost with sending whole vectors. A
+ * peer must gain nothing from malformed replies. MESHSYNC_RUNGS sets the number of random pairs,
+ * and MESHSYNC_SEED the first seed.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows what leads from each state of learning what a peer holds to each other one, as drawn in
- * lib/sync/compare_states.c. Each row of the table is an arrow; an arrow without a row, or a row
- * that no arrow allows, fails. */
+/*
+ * Tests every transition of the state diagram in lib/sync/compare_states.c. Each table row is one
+ * transition. The test fails if a transition has no row, or a row has no transition.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that replicas which hold the same tell each other so by a digest, that a digest which does
- * not say all is followed by the vector, and that nodes without digests are told as before. */
+/*
+ * Tests that replicas with equal version vectors exchange only a digest, that the vector follows if
+ * the digest is not enough, and that peers without digest support still get the vector.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

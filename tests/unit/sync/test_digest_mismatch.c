@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that two nodes whose digests differ at equal vectors say so, look for themselves, mend what
- * is not as the log says, and agree again without anybody's help; and that where neither finds
- * anything the alarm stays, ever more seldom. */
+/*
+ * Tests two nodes with equal version vectors but different digests. They must report the mismatch,
+ * verify themselves, repair any state that differs from the log, and converge unaided. If neither
+ * finds an error, the alarm must repeat at growing intervals.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

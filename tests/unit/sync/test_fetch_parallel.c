@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows when a fetch is shared among peers and when not, that all sides may or may not know of it,
- * and that who lies about parts costs time alone. How much it brings is in
- * sim/test_parallel_fetch. */
+/*
+ * Tests when a fetch is split among peers, including peers without support for it. A peer that lies
+ * about the parts may only cost time. tests/sim/test_parallel_fetch.c measures the speedup.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a damaged record of the log is fetched again from a peer and written into its place,
- * as it was to the last byte, and that nothing but the very change is written there. */
+/*
+ * Tests that a corrupt log record is fetched from a peer and restored byte for byte, and that no
+ * other change is accepted in its place.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

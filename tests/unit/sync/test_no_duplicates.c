@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that nothing is sent twice between two nodes where pushing ends and fetching begins, and
- * however long the receiver's disk takes. */
+/*
+ * Tests that no change is sent twice between two nodes at the switch from pushing to fetching,
+ * however slow the receiver's disk is.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

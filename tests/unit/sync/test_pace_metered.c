@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows what goes over links that cost: notes of what there is and few signs of life, critical
- * changes if wanted, and the rest in rounds that spend so many bytes and go on where the last one
- * ended; and that notes are gathered longer where that is worth it.
+ * Tests the traffic on metered links: announcements, infrequent heartbeats and, optionally,
+ * critical changes. All other changes travel in sync rounds that have a byte limit and resume where
+ * the last round ended. Announcements are batched for longer where that saves traffic.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows what goes first when not all can: changes of critical collections with all that they follow
- * from, then normal ones, bulk last; that equals share a rate evenly by bytes, whatever the size of
- * their changes; and that who sets no priorities pays nothing for them.
+ * Tests the send order under limited bandwidth: critical changes and their dependencies, then
+ * normal changes, then bulk. Equal priorities must share the rate evenly by bytes, and a node that
+ * sets no priorities must have no overhead.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that changes are sent at the hours that were set only, and no more of them in a day than
- * was set; that peers know meanwhile what they lack, and get it when it may go; and what jumps of
- * the wall clock do to this.
+ * Tests that changes are sent only during the configured hours and within the daily quota. Peers
+ * must know meanwhile which changes they lack, and receive them once allowed. Also covers jumps of
+ * the wall clock.
  */
 #include <setjmp.h>
 #include <stdarg.h>

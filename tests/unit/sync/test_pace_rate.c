@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that changes go no faster than a node was told, to one peer or to all, that peers share a
- * rate evenly, and that what is live does not wait for what is fetched in bulk. */
+/*
+ * Tests the per-peer and total rate limits. Peers must share a rate evenly, and live changes must
+ * not wait behind a bulk fetch.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that what shrinks is sent compressed, that streams are given back and made again, that a
- * peer without them is served as before, and that hostile units end the session, nothing else. */
+/*
+ * Tests that compressible data is sent compressed, that compression streams are released and
+ * recreated, and that peers without compression are still served. Malicious units may only end the
+ * session.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that nodes end equal when some of them have forgotten changes: newcomers get names in
- * their place, and learn from a peer which values are dead. Nothing that was deleted comes back,
- * and peers of earlier versions are left in peace. */
+/*
+ * Tests syncing with compacted peers. New nodes receive stubs and learn the live set from a peer.
+ * The nodes must converge, no deleted value may reappear, and peers of older releases must not be
+ * disrupted.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows what peers make of trimmed changes: those that compacting has left a part of, and those in
- * which values were erased. Newcomers and sleepers end equal, earlier versions are left in peace,
- * a value that a peer withholds is noticed, and damaged records come back in any form. */
+/*
+ * Tests syncing changes that were trimmed by compaction or erasure. New and returning nodes must
+ * converge, and peers of older releases must not be disrupted. A withheld value must be detected,
+ * and a corrupt record must be repairable from any form of its change.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that messages come out of a stream as they went in, that what does not shrink goes plain,
- * and that a hostile stream gets a status and no more memory than the bounds say. */
+/*
+ * Tests that messages survive a round trip through a compressed stream and that incompressible data
+ * is sent uncompressed. A malicious stream must produce an error without exceeding the memory
+ * bounds.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that the validator takes exactly the canonical forms: of the published msgpack test suite,
- * of random values, and of random damage, with msgpack-c as the judge. */
+/*
+ * Tests that the validator accepts exactly the canonical forms, using the published MessagePack
+ * test suite, random values and random corruption. msgpack-c is the oracle.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

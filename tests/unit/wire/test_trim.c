@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a trimmed change has the root and the op hashes of the full one, however and however
- * often it was trimmed; that what was taken out is not in it; and that nobody can alter the rest.
- * With --write it makes tests/vectors/trimmed.json anew, for the second reader. */
+/*
+ * Tests that a trimmed change keeps the root and op hashes of the full change, however it was
+ * trimmed. The removed data must be absent, and any alteration of the rest must be detected. With
+ * --write, it regenerates tests/vectors/trimmed.json for the independent reader.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that changes come out byte for byte as tests/vectors/changes.json has them, that these are
- * what docs/format.md says of them, and that every damaged one is refused. With --write the file is
- * made anew. */
+/*
+ * Tests that changes encode exactly as in tests/vectors/changes.json, that those vectors match
+ * docs/internals/format.md, and that every corrupted change is rejected. With --write, it
+ * regenerates the file.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
