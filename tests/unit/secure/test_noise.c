@@ -65,9 +65,11 @@ struct ends {
     struct msy_buf plain; /* Its decrypted payload. */
 };
 
-static void ends_init_as(struct ends *ends, const char *names[2], const meshsync_bytes prologue[2])
+static const char *const usual_ephemerals[2] = {"ephemeral of a", "ephemeral of b"};
+
+static void ends_init_as(struct ends *ends, const char *names[2], const char *const ephemerals[2],
+                         const meshsync_bytes prologue[2])
 {
-    static const char *ephemerals[2] = {"ephemeral of a", "ephemeral of b"};
     memset(ends, 0, sizeof *ends);
     msy_alloc_init(&ends->alloc, NULL, NULL, 0);
     msy_buf_init(&ends->wire, &ends->alloc, WIRE_BYTES_MAX);
@@ -86,7 +88,7 @@ static void ends_init(struct ends *ends)
 {
     static const char *names[2] = {"static of a", "static of b"};
     const meshsync_bytes prologue[2] = {bytes_of("meshsync"), bytes_of("meshsync")};
-    ends_init_as(ends, names, prologue);
+    ends_init_as(ends, names, usual_ephemerals, prologue);
 }
 
 static void ends_fini(struct ends *ends)
@@ -521,7 +523,7 @@ static void ends_differ_in(const char *prologue_of_b)
     static const char *names[2] = {"static of a", "static of b"};
     const meshsync_bytes prologue[2] = {bytes_of("meshsync"), bytes_of(prologue_of_b)};
     struct ends ends;
-    ends_init_as(&ends, names, prologue);
+    ends_init_as(&ends, names, usual_ephemerals, prologue);
     assert_int_equal(ends_exchange(&ends, 0, 1), MESHSYNC_OK);
     assert_int_equal(ends_write(&ends, 1), MESHSYNC_OK);
     assert_int_equal(ends_read(&ends, 1), MESHSYNC_E_AUTH);
@@ -713,9 +715,10 @@ static void records_pass_once_in_order_in_their_direction(void **state)
 
     struct ends other; /* A record from another session between the same devices. */
     const char *names[2] = {"static of a", "static of b"};
-    const meshsync_bytes prologue[2] = {bytes_of("another session"), bytes_of("another session")};
+    const char *const ephemerals[2] = {"second ephemeral of a", "second ephemeral of b"};
+    const meshsync_bytes prologue[2] = {bytes_of("meshsync"), bytes_of("meshsync")};
     ends_live(&ends);
-    ends_init_as(&other, names, prologue);
+    ends_init_as(&other, names, ephemerals, prologue);
     assert_int_equal(ends_exchange(&other, 0, HANDSHAKE_MESSAGES), MESHSYNC_OK);
     ends_split(&other);
     assert_int_equal(ends_seal(&other, 0, "elsewhere"), MESHSYNC_OK);
