@@ -31,6 +31,9 @@ REWORDED = {
     ("0.2", "tests/e2e/versions.py"): [("as its maker had it", "matches its creator's data")],
     ("0.2", "tests/e2e/test_files.py"): [("no number", "not a number"),
                                          ("no whole number", "not a whole number")],
+    ("0.2", "tests/e2e/test_mistake.py"): [("is no version", "is not a version")],
+    ("0.2", "bindings/python/tests/test_decide.py"): [
+        ("has ended: it let in 1 of 1, to read,", "is closed: admitted 1 of 1, allowed to read,")],
     ("0.2", "bindings/python/tests/test_tables.py"): [("5 is no str", "5 is not a valid str")],
 }
 
