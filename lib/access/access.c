@@ -13,6 +13,9 @@
 #include "secure/ticket.h"
 #include "wire/msgpack_check.h"
 
+/* Maximum number of changes to one member record or invitation that are read, newest first. */
+#define MSY_ACCESS_PAST_MAX 1024
+
 /* ---- Records ---- */
 
 /* Selects the control records to read. */

@@ -8,6 +8,11 @@
 #include "base/limits.h"
 #include "wire/msgpack_check.h"
 
+/* Maximum length of the list `parts` in an access decision. The list has no effect yet. */
+#define MSY_DECISION_PARTS_MAX 64
+/* Maximum length of the list `labels` in an access decision. The list has no effect yet. */
+#define MSY_DECISION_LABELS_MAX 16
+
 enum {
     DECISION_LEVELS = 16,
     DECISION_LEVEL_OTHERS = 255,

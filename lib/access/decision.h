@@ -8,6 +8,9 @@
 #include "base/buf.h"
 #include "clock/dot.h"
 
+/* Maximum number of tips in the cutoff of one access decision. */
+#define MSY_DECISION_TIPS_MAX 65536
+
 /* A validated list inside a record. It borrows the record's bytes. */
 struct msy_decision_list {
     meshsync_bytes items; /* The encoded items, without the array header. */

@@ -9,6 +9,9 @@
 
 #include "base/limits.h"
 
+/* File descriptors at or above this number stay open in a forked child. Few systems reach it. */
+#define MSY_DESCRIPTORS_MAX (1 << 20)
+
 enum { INHERIT_WORD_BITS = 64, INHERIT_WORDS = MSY_DESCRIPTORS_MAX / INHERIT_WORD_BITS };
 
 static _Atomic uint64_t inherit_noted[INHERIT_WORDS]; /* One bit per descriptor. */

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Internal limits of the library. The public limits are in meshsync/types.h and meshsync/options.h.
- * The rows of docs/reference/limits.md are generated from this file, so each constant needs its own
- * one-line comment directly above it. */
+/* Internal limits that several modules share. The public limits are in meshsync/types.h and
+ * meshsync/options.h. Each constant here needs a row in docs/reference/limits.md. */
 #ifndef MSY_BASE_LIMITS_H
 #define MSY_BASE_LIMITS_H
 
@@ -33,12 +32,6 @@
 #define MSY_MSGPACK_DEPTH_MAX 32
 /* Maximum size of the lineage in one change, in bytes. */
 #define MSY_CHANGE_META_BYTES_MAX MESHSYNC_LINEAGE_BYTES_MAX
-/* Maximum number of tips in the cutoff of one access decision. */
-#define MSY_DECISION_TIPS_MAX 65536
-/* Maximum length of the list `parts` in an access decision. The list has no effect yet. */
-#define MSY_DECISION_PARTS_MAX 64
-/* Maximum length of the list `labels` in an access decision. The list has no effect yet. */
-#define MSY_DECISION_LABELS_MAX 16
 /* Maximum number of tips in a tagged version. Each device and each fork needs one. */
 #define MSY_CUT_TIPS_MAX 65536
 /* Maximum length of a chain of aliases that leads to a tag. */
@@ -46,24 +39,6 @@
 
 /* ---- Committing and applying changes ---- */
 
-/* Maximum number of ops up to which group commit combines commits into one change. */
-#define MSY_GROUP_OPS_MAX 4096
-/* Maximum size up to which group commit combines commits into one change, in bytes. */
-#define MSY_GROUP_BYTES_MAX 65536
-/* Maximum number of ops batched into one store transaction. This bounds its dirty pages. */
-#define MSY_BATCH_OPS_MAX 131072
-/* Maximum earlier ops of a path that a write searches for superseded values to reference. */
-#define MSY_SUPERSEDE_OPS_MAX 64
-/* Default clock skew beyond which a future-dated change is held back, in milliseconds. */
-#define MSY_HLC_AHEAD_MS_MAX 60000
-/* Maximum changes whose paths are rebuilt after a fork. With more, all state is compared. */
-#define MSY_FORKED_CHANGES_MAX 4096
-/* Maximum total size of the received changes that cannot be applied yet, in bytes. */
-#define MSY_PENDING_BYTES_MAX (32u << 20)
-/* Maximum size of one actor's received changes that cannot be applied yet, in bytes. */
-#define MSY_PENDING_ACTOR_BYTES_MAX (8u << 20)
-/* Maximum number of changes to one member record or invitation that are read, newest first. */
-#define MSY_ACCESS_PAST_MAX 1024
 /* Maximum number of devices queued for admission. Others are found when these are admitted. */
 #define MSY_GUESTS_MAX 64
 
@@ -71,26 +46,11 @@
 
 /* Largest payload stored inline in a leaf, in bytes. Larger ones are stored only in the log. */
 #define MSY_LEAF_INLINE_BYTES_MAX 256
-/* Number of 16-byte slots in the cache of large payloads whose checksums were verified. */
-#define MSY_CHECKSUM_CACHE_SLOTS 16384
-/* Maximum paths that a diff holds in memory, at 24 bytes each. More require another pass. */
-#define MSY_DIFF_PATHS_MAX (1u << 20)
-/* Maximum number of paths that an undo lists. With more, it scans whole collections. */
-#define MSY_UNDO_PATHS_MAX (1u << 18)
-
-/* ---- Process resources ---- */
-
-/* Maximum number of open handles (nodes, spaces, transactions and so on) in one process. */
-#define MSY_HANDLES_MAX (1u << 20)
-/* File descriptors at or above this number stay open in a forked child. Few systems reach it. */
-#define MSY_DESCRIPTORS_MAX (1 << 20)
 
 /* ---- Network ---- */
 
 /* Maximum size of one network message, in bytes. */
 #define MSY_MESSAGE_BYTES_MAX (MSY_CHANGE_BYTES_MAX + 64u)
-/* Maximum size of a message to a peer that does not accept trimmed changes, in bytes. */
-#define MSY_MESSAGE_FULL_BYTES_MAX (MSY_CHANGE_FULL_BYTES_MAX + 64u)
 /* Maximum send backlog of one session, in bytes, not counting one maximum-size message. */
 #define MSY_SESSION_OUT_BYTES_MAX (4u << 20)
 /* Maximum number of sessions of one node. */
@@ -111,11 +71,5 @@
 #define MSY_DIAL_BACKOFF_MS_MIN 100
 /* Default maximum backoff between attempts to dial a peer, in milliseconds. */
 #define MSY_DIAL_BACKOFF_MS_MAX 15000
-/* Initial flow control window of a catch-up stream, in bytes. */
-#define MSY_STREAM_CREDIT_BYTES (1u << 20)
-/* Maximum flow control window of a catch-up stream, in bytes. */
-#define MSY_STREAM_CREDIT_BYTES_MAX (8u << 20)
-/* Bytes that a node reads from the store for one peer before it turns to other work. */
-#define MSY_SERVE_TURN_BYTES (256u << 10)
 
 #endif

@@ -13,6 +13,9 @@
 #include "presence/presence.h"
 #include "sync/sync.h"
 
+/* Maximum plaintext size of a record: the most that Noise can encrypt in one message. */
+#define MSY_RECORD_PLAIN_BYTES_MAX 65519u
+
 enum { LINK_PREAMBLE_BYTES = 4 };
 
 static const uint8_t link_preamble[LINK_PREAMBLE_BYTES] = {'m', 's', 'y', 1};

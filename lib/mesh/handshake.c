@@ -11,6 +11,12 @@
 #include "peer/peer.h"
 #include "presence/presence.h"
 
+/* A version vector with fewer tips is sent in full, because a sketch would save little and take
+ * longer. */
+#define MSY_SKETCH_TIPS_MIN 64u
+/* Maximum number of sessions that may use compression at the same time. */
+#define MSY_PACK_SESSIONS_MAX 16u
+
 enum {
     HANDSHAKE_VERSION_MIN = 1,
     HANDSHAKE_VERSION_MAX = 1,

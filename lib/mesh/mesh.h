@@ -56,6 +56,6 @@ void msy_mesh_get_stats(const struct msy_mesh *mesh, struct msy_mesh_stats *stat
 /* Returns true if all sessions appear to be in sync and nothing is in flight. For the simulator. */
 bool msy_mesh_quiet(const struct msy_mesh *mesh);
 /* The protocol is specified in docs/internals/protocol.md. Its limits are in base/limits.h and
- * peer/bounds.h. */
+ * peer/limits.h. */
 
 #endif

@@ -6,6 +6,10 @@
 
 #include "peer/peer.h"
 
+/* Interval at which a refusal is re-evaluated even if the space is unchanged, because it may depend
+ * on the time. */
+#define MSY_RECONSIDER_MS 10000u
+
 /* Sets *reason to the enum meshsync_refusal_reason for refusing the peer, or to
  * MESHSYNC_REFUSAL_NONE if the peer may be served. If the peer is not a member, also schedules the
  * next check. */

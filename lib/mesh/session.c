@@ -11,6 +11,17 @@
 #include "presence/presence.h"
 #include "sync/sync.h"
 
+/* Delay before a duplicate session is resolved. It gives the peer time to answer a PING on the
+ * older session. */
+#define MSY_DUPLICATE_SESSION_MS 500u
+/* When two known peers reconnect, messages that only a long-lived session needs are deferred by
+ * this time. */
+#define MSY_DEFERRED_MS 250u
+/* Minimum round-trip sample, used when the round trip is shorter than the clock's resolution. */
+#define MSY_RTT_US_MIN 500u
+/* Maximum size of a message to a peer that does not accept trimmed changes, in bytes. */
+#define MSY_MESSAGE_FULL_BYTES_MAX (MSY_CHANGE_FULL_BYTES_MAX + 64u)
+
 /* A larger difference between the peer's clock and ours is logged as a warning. */
 enum { SESSION_CLOCK_MS_MAX = 60000 };
 

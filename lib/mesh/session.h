@@ -5,6 +5,9 @@
 
 #include "peer/peer.h"
 
+/* Maximum message size before the peer has opened a space. The largest such message is SPACES. */
+#define MSY_CLOSED_MESSAGE_BYTES_MAX (2u * MSY_SESSION_SPACES_MAX * 16u + 64u)
+
 /* Starts the session after the handshake has completed. */
 void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link);
 /* Releases the session's requests and reports the disconnect, after its link has closed. */

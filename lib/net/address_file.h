@@ -17,8 +17,15 @@
 #include <meshsync/sync.h>
 
 #include "base/alloc.h"
+#include "base/limits.h"
 #include "base/log.h"
-#include "net/bounds.h"
+
+#define MSY_ADDRFILE_LISTENS_MAX 8u
+#define MSY_ADDRFILE_ADVERTISED_MAX 128u
+
+/* Maximum number of addresses saved for the next run: dialled peers, this node's listeners, and
+ * addresses that devices advertised. */
+#define MSY_ADDRFILE_PEERS_MAX 64u
 
 #define MSY_ADDRFILE_NAME "addresses.txt"
 

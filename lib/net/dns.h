@@ -17,6 +17,10 @@
 #include "net/address.h"
 #include "net/network.h"
 
+#define MSY_DNS_MS_MAX 30000
+#define MSY_DNS_LOOKUPS_MAX 16u
+#define MSY_DNS_ADDRESSES_MAX 64u
+
 /* The result of a lookup. */
 struct msy_dns_result {
     char text[MESHSYNC_ADDRESS_BYTES_MAX]; /* The address that was looked up. */

@@ -17,7 +17,15 @@
 #include <meshsync/status.h>
 
 #include "base/alloc.h"
-#include "net/bounds.h"
+#include "base/limits.h"
+
+/* Port mapping: the timeout for a router's reply, the requested lease, the longest renewal interval
+ * and the first retry delay. Mappings are renewed well before the lease ends, because a router
+ * loses them when it restarts. The retry delay doubles up to MSY_PORTS_RENEW_MS. */
+#define MSY_PORTS_ANSWER_MS 2000
+#define MSY_PORTS_LEASE_S 3600u
+#define MSY_PORTS_RENEW_MS 300000u
+#define MSY_PORTS_RETRY_MS_MIN 1000u
 
 /* A router, with the internal and external addresses of the mapping. */
 struct msy_gateway {

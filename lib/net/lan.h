@@ -13,6 +13,9 @@
 #include "net/address.h"
 #include "net/network.h"
 
+/* Maximum number of interface addresses per IP version that send and receive beacons. */
+#define MSY_LAN_HOSTS_MAX 16u
+
 union msy_lan_name {
     struct sockaddr any;
     struct sockaddr_in v4;

@@ -15,6 +15,18 @@
 #include "net/dns.h"
 #include "system/clock.h"
 
+/* Maximum number of open links, including accepted ones. Further connections are closed
+ * immediately. */
+#define MSY_LINKS_MAX (2 * MSY_SESSIONS_MAX)
+/* A link with more unsent bytes is closed. The mesh state machine stops sending long before
+ * that. */
+#define MSY_LINK_OUT_BYTES_MAX (256u << 20)
+/* Timeouts for connecting a link and for closing it gracefully, in ms. */
+#define MSY_LINK_CONNECT_MS_MAX 5000
+/* Timeout for the DNS lookup before connecting, in ms. The system resolver tries the next name
+ * server after 5 s. */
+#define MSY_LINK_DNS_MS_MAX 30000
+
 /* ---- Link table ---- */
 
 struct msy_link *msy_link_find(struct msy_network *net, uint32_t number)

@@ -17,6 +17,12 @@
 
 #include "net/network.h"
 
+/* Size of one read, and maximum reads per link in one loop iteration, so that no link starves the
+ * others. */
+#define MSY_LINK_READ_BYTES (64u << 10)
+#define MSY_LINK_READS_MAX 4
+#define MSY_LINK_LINGER_MS_MAX 1000
+
 enum { MSY_LINK_TARGETS_MAX = 8 };
 
 enum msy_link_state {

@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "base/inherit.h"
 #include "net/link.h"
+#include "net/local_addresses.h"
 #include "system/clock.h"
 
 /* Removes the file of a Unix socket on which no process listens any more. */

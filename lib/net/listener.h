@@ -6,6 +6,9 @@
 #include "net/address.h"
 #include "net/network.h"
 
+#define MSY_ACCEPTS_MAX 16
+#define MSY_LISTEN_PAUSE_MS 200
+
 struct msy_listener {
     struct msy_listener *next;
     struct msy_network *net;

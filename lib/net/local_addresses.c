@@ -3,6 +3,7 @@
 #include "net/local_addresses.h"
 
 #include "net/address.h"
+#include "net/address_file.h"
 #include "system/clock.h"
 
 typedef char local_text[MESHSYNC_ADDRESS_BYTES_MAX];

@@ -7,6 +7,10 @@
 
 #include "net/network.h"
 
+/* Interval for checking the local addresses while a listener is bound to a wildcard address, in
+ * ms. */
+#define MSY_LOCAL_ADDRESSES_MS 10000u
+
 /* Call these functions on the loop thread only. */
 /* Reports addresses that were added or removed, and sets net->hosts_at_ms to the time of the next
  * check. */

@@ -3,7 +3,12 @@
  * to the caller, or is stepped by the caller. */
 #include "base/error.h"
 #include "net/lan.h"
+#include "net/link.h"
+#include "net/network.h"
 #include "system/thread.h"
+
+/* Slots in the cache of verified membership proofs, 32 bytes each. Must be a power of two. */
+#define MSY_SIG_CACHE_SLOTS 4096u
 
 /* ---- Dedicated thread ---- */
 

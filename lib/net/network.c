@@ -24,6 +24,9 @@
 #include "net/port_mapping.h"
 #include "system/clock.h"
 
+/* Maximum time that a closing node spends on shutting down its sessions, in ms. */
+#define MSY_CLOSE_MS_MAX 2000
+
 /* ---- Effects ---- */
 
 static void net_submit(struct msy_network *net, const struct msy_mesh_effect *effect)

@@ -13,9 +13,18 @@
 
 #include <uv.h>
 
+#include "base/limits.h"
 #include "couple/couple.h"
-#include "net/bounds.h"
 #include "net/net.h"
+
+#define MSY_LINK_BUCKETS 256u
+/* Maximum number of listeners, and of connections accepted per loop iteration. When file
+ * descriptors run out, accepting pauses for MSY_LISTEN_PAUSE_MS. */
+#define MSY_LISTENERS_MAX 16u
+
+#define MSY_RESTART_MS_MAX 30000u
+/* Maximum rounds of work before the loop handles other events. */
+#define MSY_SETTLE_ROUNDS_MAX 16
 
 struct msy_link;
 struct msy_listener;

@@ -15,6 +15,7 @@
 #include <pthread.h>
 
 #include "net/gateway.h"
+#include "net/listener.h"
 #include "net/network.h"
 
 enum { MSY_PORTS_TEXT_BYTES = 32, MSY_PORTS_AT_BYTES = 256 };

@@ -7,6 +7,7 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "base/inherit.h"
+#include "net/address_file.h"
 #include "net/lan.h"
 #include "net/listener.h"
 #include "net/port_mapping.h"

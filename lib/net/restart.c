@@ -2,8 +2,17 @@
 /* Restarts the mesh state machine, with backoff, after it has failed or the store has become
  * full. */
 #include "net/link.h"
+#include "net/network.h"
 #include "net/port_mapping.h"
 #include "system/clock.h"
+
+/*
+ * Minimum and maximum backoff around a restart of the mesh state machine, in ms. Backoff is needed
+ * because each restart redials all peers, which then resend their data. A repeated failure within
+ * the maximum delays the restart, and a full store delays only the intake of changes. The delay
+ * doubles each time. The failure backoff is reset if the previous instance sent or stored changes.
+ */
+#define MSY_RESTART_MS_MIN 200u
 
 /* Destroys all links and closes the mesh state machine. Resets the backoff if the state machine
  * made progress. */

@@ -7,6 +7,12 @@
 #include "wire/change.h"
 #include "wire/message.h"
 
+/* Target sizes in bytes of a CHANGES message in a bundle, and of a work item for the writer when a
+ * bundle is applied. */
+#define MSY_BUNDLE_MESSAGE_BYTES_GOOD (256u << 10)
+/* Maximum number of earlier epochs that a bundle lists in addition to the tips. */
+#define MSY_BUNDLE_EPOCHS_MAX 4096u
+
 enum {
     BUNDLE_VERSION = 1,
     BUNDLE_HEADER_BYTES = 128,

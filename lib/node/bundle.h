@@ -9,6 +9,8 @@
 
 #include "node/common.h"
 
+#define MSY_BUNDLE_BATCH_BYTES_GOOD (4u << 20)
+
 enum msy_bundle_content { MSY_BUNDLE_VECTOR_ONLY = 0, MSY_BUNDLE_CHANGES = 1 };
 
 /* Writes a bundle to path. base is the path of another bundle; the changes that its version vector

@@ -13,6 +13,9 @@
 #include "base/error.h"
 #include "base/limits.h"
 
+/* Maximum number of open handles (nodes, spaces, transactions and so on) in one process. */
+#define MSY_HANDLES_MAX (1u << 20)
+
 enum {
     HANDLE_SLOT_BITS = 20, /* The remaining bits count a slot's uses, up to at least 2^11. */
     HANDLE_CHUNK_SLOTS = 1024,

@@ -10,7 +10,8 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "node/bounds.h"
+#include "base/limits.h"
+#include "node/wait.h"
 #include "system/clock.h"
 
 meshsync_status msy_notices_init(struct msy_notices *notices)

@@ -9,6 +9,10 @@
 #include "wire/msgpack_canonicalize.h"
 #include "wire/value.h"
 
+/* Maximum number of transaction objects kept for reuse, and the largest buffer that such an object
+ * keeps, in bytes. */
+#define MSY_TXN_IDLE_MAX 4096u
+
 /* ---- The pool ---- */
 
 static meshsync_txn *txn_of_owned(struct msy_owned *owned)

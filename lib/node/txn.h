@@ -7,6 +7,11 @@
 
 #include "node/snapshot.h"
 
+#define MSY_TXN_KEEP_BYTES_MAX (256u << 10)
+
+/* Number of collections whose type a transaction caches. */
+#define MSY_TXN_TYPES_MAX 8u
+
 /* Cache entry: the type of a collection at one schema generation. */
 struct msy_txn_type {
     uint64_t generation; /* 0 if the entry is empty. */

@@ -8,6 +8,9 @@
 #include "node/common.h"
 #include "system/clock.h"
 
+/* Maximum number of asynchronous commits and waits that are waiting for peers. */
+#define MSY_WAITS_MAX 65536u
+
 /* ---- Wait conditions ---- */
 
 /* Checks whether this node has accepted all tips. */

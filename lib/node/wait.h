@@ -13,6 +13,9 @@
 #include "clock/vector.h"
 #include "node/progress.h"
 
+/* Interval in ms at which a read-only node polls for new changes. */
+#define MSY_READER_POLL_MS 20
+
 struct msy_work;
 
 /* The asynchronous commits and waits that are waiting for peers or for a version. */

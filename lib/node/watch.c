@@ -6,6 +6,9 @@
 #include "base/call.h"
 #include "node/common.h"
 
+/* Maximum number of events delivered to one watch per iteration of the event loop. */
+#define MSY_WATCH_EVENTS_MAX 256
+
 meshsync_status msy_watches_init(struct msy_watches *watches)
 {
     return pthread_mutex_init(&watches->lock, NULL) == 0 ? MESHSYNC_OK : MESHSYNC_E_RESOURCE;

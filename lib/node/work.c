@@ -6,6 +6,7 @@
 
 #include "base/call.h"
 #include "node/common.h"
+#include "node/writer.h"
 
 void msy_work_init(struct msy_work *work, meshsync_node *node,
                    void (*release)(struct msy_work *work))

@@ -10,6 +10,25 @@
 #include "node/compact.h"
 #include "system/clock.h"
 
+/* Maximum number of ops batched into one store transaction. This bounds its dirty pages. */
+#define MSY_BATCH_OPS_MAX 131072
+/* When the writer's inbox holds more bytes than this, the node stops reading from its connections
+ * until the inbox has drained to half of this size. */
+#define MSY_INBOX_BYTES_HIGH (16u << 20)
+/* Maximum work items and bytes in one store transaction, which is also limited to MSY_BATCH_OPS_MAX
+ * ops. Writing a megabyte takes longer than a disk sync, and much larger transactions bypass the
+ * journal. */
+#define MSY_BATCH_COUNT_MAX 4096u
+/*
+ * Group commit. After a batch of at least MSY_GATHER_COUNT_MIN commits, the writer waits until half
+ * as many new commits have arrived, because the same callers will soon commit again. The wait is
+ * limited to an eighth of the last batch's duration, and to MSY_GATHER_US_MAX microseconds.
+ */
+#define MSY_GATHER_COUNT_MIN 8u
+/* When a store is opened after an unclean shutdown and has more records and leaves than this, the
+ * node checks only the pages and does not replay the log. */
+#define MSY_CHECK_ENTRIES_MAX 20000u
+
 /* Wakes all callers whose result is ready. */
 static void writer_wake_callers(struct msy_writer *writer)
 {

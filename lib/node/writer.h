@@ -18,12 +18,24 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "node/bounds.h"
+#include "base/limits.h"
 #include "node/hash_thread.h"
 #include "node/simulation.h"
 #include "node/wakeup.h"
 #include "node/work.h"
 #include "replica/replica.h"
+
+/* Maximum bytes and work items in the writer's inbox. Above either limit, asynchronous commits fail
+ * with E_BUSY and blocking commits wait. */
+#define MSY_INBOX_BYTES_MAX (64u << 20)
+#define MSY_INBOX_COUNT_MAX 65536u
+#define MSY_BATCH_BYTES_MAX (1u << 20)
+#define MSY_GATHER_US_MAX 2000
+#define MSY_WRITER_SWEEP_MS 10000
+
+/* Intervals in ms between ticks of the replica state machine, and between sweeps for the reader
+ * slots of dead processes. */
+#define MSY_WRITER_TICK_MS 1000
 
 enum { MSY_WRITER_WAKEUPS = 4 };
 

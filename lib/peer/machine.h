@@ -16,8 +16,8 @@
 #define MSY_PEER_MACHINE_H
 
 #include "base/sm.h"
-#include "peer/bounds.h"
 #include "peer/events.h"
+#include "peer/limits.h"
 #include "secure/noise.h"
 #include "wire/change.h"
 #include "wire/message.h"

@@ -4,10 +4,10 @@
 #ifndef MSY_PEER_PEER_H
 #define MSY_PEER_PEER_H
 
-#include "peer/bounds.h"
 #include "peer/channel.h"
 #include "peer/effect.h"
 #include "peer/events.h"
+#include "peer/limits.h"
 #include "peer/link.h"
 #include "peer/machine.h"
 #include "peer/metered.h"

@@ -7,6 +7,9 @@
 #include "base/array.h"
 #include "peer/machine.h"
 
+/* Maximum number of pruned devices per channel. Their changes are announced instead of pushed. */
+#define MSY_PRUNED_MAX 1024u
+
 /* Returns the index of the first entry that is not less than device. */
 static uint32_t lazy_lower(const struct msy_pruned_set *set, const uint8_t device[MSY_DEVICE_BYTES])
 {

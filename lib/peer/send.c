@@ -5,6 +5,9 @@
 #include "peer/link.h"
 #include "peer/machine.h"
 
+/* A session buffer that has grown beyond this capacity is freed when it becomes empty. */
+#define MSY_SESSION_KEPT_BYTES_MAX (256u << 10)
+
 void msy_buf_trim(struct msy_buf *buf)
 {
     if (buf->len == 0 && buf->cap > MSY_SESSION_KEPT_BYTES_MAX) {

@@ -14,6 +14,15 @@
 #include "presence/state.h"
 #include "presence/swim_table.h"
 
+/* Addresses learned from peers are dialled only while there are fewer sessions than this. */
+#define MSY_LEARNT_SESSIONS_MAX 8u
+/* Consecutive dial failures after which a learned address is dropped. An address that its own
+ * device advertised is retried occasionally instead. */
+#define MSY_LEARNT_FAILURES_MAX 5u
+/* Soft limit on stored addresses. From this count on, a new address evicts the address of a device
+ * that is in neither neighbour view. */
+#define MSY_ADDRESSES_SOFT_MAX 192u
+
 /* The dial timeout exceeds the worst case of the network layer: 30 s for DNS and 5 s to connect. */
 enum { ADDRESS_DIAL_MS_MAX = 8 * MSY_HANDSHAKE_MS_MAX, ADDRESS_SHIFT_MAX = 16 };
 

@@ -7,6 +7,9 @@
 #include "peer/peer.h"
 #include "wire/message.h"
 
+/* Maximum number of addresses whose device is not yet known. They come from beacons and DNS. */
+#define MSY_CANDIDATES_MAX 64u
+
 struct msy_mesh_address;
 
 /* Event handlers. The first handles PEER_ADD and PEER_REMOVE, and the second handles FOUND. */

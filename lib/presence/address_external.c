@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "peer/peer.h"
+#include "presence/address_gossip.h"
 #include "presence/state.h"
 
 static uint32_t external_find(const struct msy_mesh *mesh, const char *text)

@@ -6,6 +6,11 @@
 
 #include "peer/peer.h"
 
+/* Maximum number of addresses stored for one device. */
+#define MSY_DEVICE_ADDRESSES_MAX 4u
+/* Delay between an address change and its announcement to peers. */
+#define MSY_ADDRESS_ANNOUNCE_MS 200u
+
 struct msy_store_txn;
 
 void msy_mesh_address_listening(struct msy_mesh *mesh, const struct msy_mesh_event *event);

@@ -12,6 +12,13 @@
 #include "presence/address_book.h"
 #include "presence/state.h"
 
+/* Initial interval between LAN beacons. The interval doubles after each beacon. */
+#define MSY_BEACON_MS_MIN 500u
+/* Maximum beacon interval while the node has no session. */
+#define MSY_BEACON_LONELY_MS_MAX 5000u
+/* Maximum beacon interval while the node has a session. */
+#define MSY_BEACON_MS_MAX 60000u
+
 enum {
     BEACON_NONCE_BYTES = 16,
     BEACON_COUNT_AT = 4 + BEACON_NONCE_BYTES + 2,

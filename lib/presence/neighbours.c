@@ -7,6 +7,12 @@
 
 #include "base/error.h"
 
+/* Number of outbound neighbours, each in a different network, that are never evicted. They prevent
+ * an eclipse attack through inbound connections. */
+#define MSY_NEIGHBOURS_DIALLED_MIN 2u
+/* Number of neighbours with the shortest round trips that are never evicted. */
+#define MSY_NEIGHBOURS_NEAREST 2u
+
 /*
  * A device's state is determined by the view that contains it:
  *

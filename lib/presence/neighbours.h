@@ -22,6 +22,60 @@
 #include "base/entropy.h"
 #include "peer/peer.h"
 
+/* A node of a large mesh looks for more neighbours while it has fewer than this. */
+#define MSY_NEIGHBOURS_ACTIVE_MIN 5u
+/* Maximum number of neighbours (the active view). */
+#define MSY_NEIGHBOURS_ACTIVE_MAX 8u
+/* Maximum number of other known devices that can replace a neighbour (the passive view). */
+#define MSY_NEIGHBOURS_PASSIVE_MAX 30u
+/* Maximum number of hops of a random walk or a shuffle. */
+#define MSY_NEIGHBOURS_HOPS_MAX 6u
+/* A node adds the origin of a walk to its passive view when this many hops remain. */
+#define MSY_NEIGHBOURS_HOPS_PASSIVE 3u
+/* Maximum number of devices listed in one shuffle, in addition to its origin. */
+#define MSY_NEIGHBOURS_SHOWN_MAX 8u
+/* Maximum number of the origin's neighbours in one shuffle. The other devices come from its passive
+ * view. */
+#define MSY_NEIGHBOURS_SHOWN_ACTIVE_MAX 3u
+/* Unanswered requests after which a device is dropped from the passive view. A third of the mesh
+ * may be dead before any node has noticed. */
+#define MSY_NEIGHBOURS_FAILS_MAX 2u
+/* Initial interval between shuffles. It doubles after each shuffle. */
+#define MSY_NEIGHBOURS_SHUFFLE_MS_MIN 1000u
+/* Maximum interval between shuffles. */
+#define MSY_NEIGHBOURS_SHUFFLE_MS_MAX 30000u
+/* One in this many shuffles is replaced by a walk through a contact. This reunites two halves of a
+ * mesh that no longer know of each other. */
+#define MSY_NEIGHBOURS_SHUFFLES_CONTACT 8u
+/* One in this many walks from nodes that already have neighbours evicts a neighbour of a full
+ * node. */
+#define MSY_NEIGHBOURS_DISPLACE_ONE_OF 16u
+/* Initial interval between attempts to join through a contact. It doubles after each attempt. */
+#define MSY_NEIGHBOURS_JOIN_MS_MIN 1000u
+/* Maximum interval between attempts to join through a contact. */
+#define MSY_NEIGHBOURS_JOIN_MS_MAX 30000u
+/* Maximum number of NEAR messages that wait for a session with their recipient. */
+#define MSY_NEIGHBOURS_POSTS_MAX 16u
+
+/* Maximum number of contacts: configured peers through which the node joins the mesh. */
+#define MSY_NEIGHBOURS_CONTACTS_MAX 8u
+/* Maximum number of walks that are started for one joining node. */
+#define MSY_NEIGHBOURS_WALKS_MAX 4u
+/* Maximum number of JOIN requests that are handled per second. */
+#define MSY_NEIGHBOURS_JOINS_PER_S_MAX 50u
+/* Maximum number of outstanding requests to become neighbours. */
+#define MSY_NEIGHBOURS_ASKS_MAX 3u
+/* Timeout for a request to become neighbours. */
+#define MSY_NEIGHBOURS_ANSWER_MS 1000u
+/* Delay before a device that refused or evicted this node is asked again. */
+#define MSY_NEIGHBOURS_REFUSED_MS 10000u
+/* Minimum interval between evictions, so that a burst of joining nodes cannot displace all
+ * neighbours. */
+#define MSY_NEIGHBOURS_EVICT_MS 200u
+/* Maximum number of effects of one step of the neighbour state machine: the walks for a joining
+ * node, a LEAVE, and requests. */
+#define MSY_NEIGHBOURS_EFFECTS_MAX 32u
+
 #define MSY_NEIGHBOURS_DEVICE_BYTES 32
 
 struct msy_neighbours_device {

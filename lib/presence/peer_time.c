@@ -9,6 +9,11 @@
 #include "peer/peer.h"
 #include "presence/state.h"
 
+/* Maximum number of peers whose clocks are used to estimate the time. */
+#define MSY_PEER_TIME_VOTES_MAX 64u
+/* Interval at which the time estimate is recomputed from the peers' clocks. */
+#define MSY_PEER_TIME_COUNT_MS 1000u
+
 enum {
     WALL_RTT_MS_MAX = 5000, /* Samples with a longer round trip are too imprecise to use. */
     WALL_JUMP_MS_MIN = 1000 /* Smallest difference that counts as a clock jump. */

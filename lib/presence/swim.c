@@ -9,6 +9,16 @@
 #include "presence/swim_failure_detector.h"
 #include "presence/swim_table.h"
 
+/* Lifetime of an incarnation. After this time everything known about it is discarded. */
+#define MSY_SWIM_LEASE_MS (48u * 3600000u)
+/* An update about an unknown device is ignored if its incarnation is older than this. Otherwise
+ * nodes that have discarded it would learn it again from nodes that have not. */
+#define MSY_SWIM_ADOPT_MS (47u * 3600000u)
+/* Time after which a node that does not monitor a suspect itself declares it dead. */
+#define MSY_SWIM_HEARSAY_QUARTERS 60u
+/* Minimum interval between membership updates to one peer. */
+#define MSY_SWIM_GOSSIP_MS 100u
+
 enum {
     SWIM_AGE_ERROR_MS = 600000, /* Tolerated error in an age, from clock drift and network
                                    delays. */

@@ -23,6 +23,26 @@
 #include "peer/peer.h"
 #include "wire/message_member.h"
 
+/* Maximum number of devices whose state (alive, suspect, dead or left) is tracked. Further devices
+ * are ignored. */
+#define MSY_SWIM_MEMBERS_MAX 16384u
+/* Maximum extra time that a slow node may ask its peers to wait before they suspect it. */
+#define MSY_SWIM_PATIENCE_S_MAX 30u
+/* Minimum interval between comparisons of membership checksums (TALLY) after membership changes. */
+#define MSY_SWIM_TALLY_MS 1000u
+/* Maximum number of messages that one SWIM step emits. The rest follow in the next step. */
+#define MSY_SWIM_SENDS_MAX 32u
+/* Maximum number of member state changes that one SWIM step reports. */
+#define MSY_SWIM_TURNS_MAX 128u
+
+/* Maximum increase of an incarnation number in one update, so that a malicious peer cannot exhaust
+ * the numbers. */
+#define MSY_SWIM_JUMP_MAX (1u << 20)
+/* Minimum interval between two refutations by this node. */
+#define MSY_SWIM_REFUTE_MS 500u
+/* Maximum number of membership updates that one SWIM step emits. */
+#define MSY_SWIM_UPDATES_MAX 256u
+
 struct msy_swim_ports {
     /* Decides whether updates about device may be sent to peer or, if `incoming` is set, accepted
      * from peer. A NULL callback allows everything. */

@@ -2,6 +2,8 @@
 /* Appends outgoing messages and state changes to the effects of a SWIM step. */
 #include "presence/swim_effects.h"
 
+#include "presence/swim.h"
+
 #include <string.h>
 
 struct msy_swim_send *msy_swim_send(struct msy_swim_run *run, const struct msy_swim_peer *peer,

@@ -21,6 +21,29 @@
 #include "presence/swim_effects.h"
 #include "presence/swim_table.h"
 
+/* The *_QUARTERS times are in quarters of the heartbeat interval. With the default of 2 s, a
+ * failure is detected after 8.5 to 9.5 s. */
+
+/* A peer that was heard within this time is considered alive, whatever other nodes report. */
+#define MSY_SWIM_TRUST_QUARTERS 6u
+/* Silence after which other peers are asked whether they still hear the peer. */
+#define MSY_SWIM_ASK_QUARTERS 10u
+/* Silence after which the peer is declared suspect. */
+#define MSY_SWIM_ACCUSE_QUARTERS 14u
+/* Time that a suspect has to refute when all possible witnesses confirm the suspicion. */
+#define MSY_SWIM_REFUTE_QUARTERS_MIN 3u
+/* Time that a suspect has to refute when no other node confirms the suspicion. */
+#define MSY_SWIM_REFUTE_QUARTERS_MAX 5u
+/* Maximum number of peers that are asked at once about a silent peer. */
+#define MSY_SWIM_ASKS_MAX 3u
+/* A timer that fires this late indicates that this node itself is slow. */
+#define MSY_SWIM_LATE_MS 500u
+/* Maximum local health score (Lifeguard). Suspicion timeouts are multiplied by the score plus
+ * one. */
+#define MSY_SWIM_HEALTH_MAX 8u
+/* Time after which the local health score decreases by one. */
+#define MSY_SWIM_HEALTH_MS 10000u
+
 static uint64_t watch_quarters(const struct msy_swim_peer *peer, uint32_t quarters)
 {
     return peer->beat_ms * quarters / 4;

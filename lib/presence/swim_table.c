@@ -6,6 +6,7 @@
 
 #include "base/array.h"
 #include "peer/peer.h"
+#include "presence/swim.h"
 #include "secure/crypto.h"
 
 uint32_t msy_swim_lower(const struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES])

@@ -17,6 +17,17 @@
 #include "presence/state.h"
 #include "presence/swim_table.h"
 
+/* Minimum number of sessions kept for each space. A random graph with three links from each node is
+ * almost surely connected. */
+#define MSY_KEEP_SPACE_MIN 3u
+/* Time after which the dialling side closes a session that neither side needs. The accepting side
+ * waits four times as long. */
+#define MSY_KEEP_SPARE_MS 5000u
+/* Interval between searches for members of spaces that have too few sessions. */
+#define MSY_KEEP_SEEK_MS 5000u
+/* Maximum number of membership lookups in one search, across all spaces. */
+#define MSY_KEEP_LOOKUPS_MAX 256u
+
 static void need_count(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     for (uint32_t i = 0; i < link->channels_count; i++) {

@@ -8,6 +8,9 @@
 #include "replica/access_exclude.h"
 #include "replica/common.h"
 
+/* Maximum changes whose paths are rebuilt after a fork. With more, all state is compared. */
+#define MSY_FORKED_CHANGES_MAX 4096
+
 /* Lists the LSNs of the affected changes in ascending order. Sets *all to false if there are too
  * many to list. */
 static meshsync_status rebuild_list(const struct msy_replica *replica,

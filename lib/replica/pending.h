@@ -12,6 +12,11 @@
 #include "base/buf.h"
 #include "clock/dot.h"
 
+/* Maximum total size of the received changes that cannot be applied yet, in bytes. */
+#define MSY_PENDING_BYTES_MAX (32u << 20)
+/* Maximum size of one actor's received changes that cannot be applied yet, in bytes. */
+#define MSY_PENDING_ACTOR_BYTES_MAX (8u << 20)
+
 enum msy_pending_reason {
     MSY_PENDING_DEPENDENCY = 0, /* A dependency is missing; see `wants` and `wants_seq`. */
     MSY_PENDING_PROOF = 1,      /* The signature is invalid, but a successor's may cover it. */

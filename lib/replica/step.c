@@ -26,6 +26,11 @@
 #include "replica/ttl.h"
 #include "wire/message.h"
 
+/* Maximum number of ops up to which group commit combines commits into one change. */
+#define MSY_GROUP_OPS_MAX 4096
+/* Maximum size up to which group commit combines commits into one change, in bytes. */
+#define MSY_GROUP_BYTES_MAX 65536
+
 /* ---- Flushing ---- */
 
 static meshsync_status replica_put_u64(struct msy_replica *replica, const char *name,

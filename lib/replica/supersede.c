@@ -10,6 +10,9 @@
 #include "replica/common.h"
 #include "wire/msgpack_check.h"
 
+/* Maximum earlier ops of a path that a write searches for superseded values to reference. */
+#define MSY_SUPERSEDE_OPS_MAX 64
+
 enum {
     SUPERSEDE_SLOTS = 256,    /* Slots for cached changes; must be a power of two. */
     SUPERSEDE_LARGE_OPS = 32, /* A change with this many ops is always cached. */

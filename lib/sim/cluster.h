@@ -15,6 +15,9 @@
 #include "sim/queue.h"
 #include "state/state.h"
 
+/* Default clock skew beyond which a future-dated change is held back, in milliseconds. */
+#define MSY_HLC_AHEAD_MS_MAX 60000
+
 enum {
     MSY_SIM_DIALS_MAX = 64,             /* Maximum addresses that one node dials. */
     MSY_SIM_BATCH_MAX = 32,             /* Maximum events in one commit. */

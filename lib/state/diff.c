@@ -8,6 +8,9 @@
 #include "base/path.h"
 #include "state/view.h"
 
+/* Maximum paths that a diff holds in memory, at 24 bytes each. More require another pass. */
+#define MSY_DIFF_PATHS_MAX (1u << 20)
+
 void msy_diff_init(struct msy_diff *diff, struct msy_alloc *alloc, const struct msy_diff_params *of)
 {
     const struct msy_cut *before = of->before;

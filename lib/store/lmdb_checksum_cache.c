@@ -12,6 +12,9 @@
 #include "base/limits.h"
 #include "store/lmdb_store.h"
 
+/* Number of 16-byte slots in the cache of large payloads whose checksums were verified. */
+#define MSY_CHECKSUM_CACHE_SLOTS 16384
+
 /* Parts shorter than a page are not cached, because they can move within their leaf. */
 enum { CACHE_BLOCK_BITS = 12, CACHE_BYTES_MIN = 1 << CACHE_BLOCK_BITS, CACHE_READS_PER_CHECK = 64 };
 

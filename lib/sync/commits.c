@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "peer/peer.h"
+#include "sync/compare.h"
 #include "sync/compare_acks.h"
 #include "sync/compare_advertise.h"
 #include "sync/compare_content.h"

@@ -7,6 +7,14 @@
 #include "peer/peer.h"
 #include "sync/compare_states.h"
 
+/* Maximum number of tips in a peer's version vector for one space. */
+#define MSY_PEER_TIPS_MAX 65536u
+/* Number of common bases (version vectors that both sides once had) kept per peer and space. */
+#define MSY_BASES_MAX 2u
+/* Content digests are compared after a space has been unchanged for this long. This is also the
+ * minimum interval between comparisons. */
+#define MSY_DIGEST_MS 2000u
+
 struct msy_sketching; /* Defined in compare_sketch_local.h. */
 
 /* Our progress in learning the peer's version vector. */

@@ -9,6 +9,9 @@
 #include "peer/peer.h"
 #include "sync/compare.h"
 
+/* Maximum number of spaces for which the version vector of one such peer is cached. */
+#define MSY_KNOWN_SPACES_MAX 64u
+
 /* Maximum number of epochs to walk back from one tip. Beyond that, a vector may keep a redundant
  * entry, which is harmless. */
 enum { HOLDS_EPOCHS_MAX = 256 };

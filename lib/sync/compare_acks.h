@@ -6,6 +6,9 @@
 
 #include "peer/peer.h"
 
+/* Maximum number of disconnected peers whose version vectors are cached. */
+#define MSY_KNOWN_MAX 1024u
+
 struct msy_store_txn;
 
 /* Returns true if the tip's hash was omitted. Such a tip matches any change with its actor and

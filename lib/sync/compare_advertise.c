@@ -8,6 +8,7 @@
 #include "sync/compare_early_push.h"
 #include "sync/compare_sketch_local.h"
 #include "sync/pace_batching.h"
+#include "sync/serve_push.h"
 
 void msy_advertise_vector(struct msy_mesh *mesh, struct msy_mesh_link *link,
                           struct msy_channel *channel)

@@ -6,6 +6,13 @@
 
 #include "peer/peer.h"
 
+/* Minimum time for which new tips are batched into one NOTE. */
+#define MSY_NOTE_MS 5u
+
+/* Delay of a NOTE to a peer that received its changes before they were durable here. That peer
+ * needs the NOTE only as an acknowledgement. */
+#define MSY_NOTE_EARLY_MS 250u
+
 /* Sends our full vector. */
 void msy_advertise_vector(struct msy_mesh *mesh, struct msy_mesh_link *link,
                           struct msy_channel *channel);

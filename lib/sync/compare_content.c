@@ -16,6 +16,9 @@
 #include "sync/compare_since.h"
 #include "sync/fetch_want.h"
 
+/* Minimum interval between content digests on a metered link. */
+#define MSY_METERED_DIGEST_MS 3600000u
+
 /* Minimum interval between two comparisons of a peer's DIGESTs. */
 enum { DIGEST_COMPARE_MS = 500 };
 /* Initial and maximum delay before a DIGEST is resent after a mismatch. */

@@ -9,6 +9,10 @@
 
 #include "peer/peer.h"
 
+/* Maximum number of actors per channel for which early pushes are tracked, which covers a few disk
+ * syncs. Changes of further actors are pushed once they are durable here. */
+#define MSY_EARLY_TIPS_MAX 256u
+
 /* Returns the highest seq of the actor that the peer stores or has received, including by early
  * push. */
 uint64_t msy_early_peer_seq(const struct msy_channel *channel, const struct msy_actor *actor);

@@ -6,6 +6,11 @@
 
 #include "peer/peer.h"
 
+/* Maximum base wait for the push of an announced change. */
+#define MSY_PUSH_WAIT_MS_MAX 200u
+/* Jitter of up to this multiple of the base wait is added. It differs for each node and change. */
+#define MSY_PUSH_WAIT_SPREAD 3u
+
 struct msy_store_txn;
 
 /* Sends ASK, to request either the peer's full vector or its delta from a common base. */

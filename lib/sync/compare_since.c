@@ -18,6 +18,9 @@
 
 #include <string.h>
 
+/* Maximum number of log records that are rolled back to reconstruct a common base. */
+#define MSY_SINCE_RECORDS_MAX 8192u
+
 static const char since_label[] = "meshsync base 1";
 
 /* --- common bases ----------------------------------------------------------------------------- */

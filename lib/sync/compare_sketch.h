@@ -7,6 +7,9 @@
 
 #include <meshsync/types.h>
 
+/* Minimum number of symbols in the first SEEK. */
+#define MSY_SKETCH_FIRST_MIN 8u
+
 struct msy_mesh; /* Defined in peer/machine.h. */
 struct msy_mesh_link;
 struct msy_mesh_space;

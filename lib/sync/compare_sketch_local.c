@@ -8,6 +8,9 @@
 
 #include "sync/compare_hash.h"
 
+/* How long a copy of the version vector is kept for a peer that compares by sketch. */
+#define MSY_SKETCH_KEPT_MS 30000u
+
 static const char sketch_label[] = "meshsync sketch 1";
 
 void msy_sketching_free(struct msy_mesh *mesh, struct msy_sketching **sketching)

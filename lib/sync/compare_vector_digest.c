@@ -19,6 +19,14 @@
 #include "sync/compare_sketch_local.h"
 #include "sync/serve_push.h"
 
+/* A version vector with fewer tips is sent in full, because it is no larger than its digest. */
+#define MSY_CLOCK_TIPS_MIN 2u
+/* Maximum size of a vector delta that is sent unrequested. With its digest it then fits the 64
+ * bytes that comparing two equal vectors may cost. */
+#define MSY_SINCE_SHOWN_BYTES_MAX 42u
+/* Maximum size of a vector delta that is sent on request. */
+#define MSY_SINCE_BYTES_MAX 4096u
+
 /* --- sending ---------------------------------------------------------------------------------- */
 
 static void clock_send(struct msy_mesh *mesh, struct msy_mesh_link *link,

@@ -18,6 +18,7 @@
 #include "base/error.h"
 #include "base/sm.h"
 #include "peer/peer.h"
+#include "sync/compare.h"
 #include "sync/fetch.h"
 #include "sync/fetch_submit.h"
 #include "sync/fetch_want.h"

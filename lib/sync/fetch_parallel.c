@@ -19,6 +19,27 @@
 #include "sync/fetch_want.h"
 #include "sync/pace_metered.h"
 
+/* Maximum total size of the requested parts, unless the first part alone is larger. This bounds the
+ * buffer that restores their order for the replica. */
+#define MSY_PARTS_BYTES_MAX (8u << 20)
+/* Maximum number of spaces with a parallel fetch. Other spaces fetch from a single peer
+ * meanwhile. */
+#define MSY_FETCH_PARTS_MAX 2u
+/* Assumed request latency. A peer is asked for as many parts at a time as it delivers in this
+ * period. */
+#define MSY_PULL_MS 250u
+/* Interval between progress checks during a parallel fetch. */
+#define MSY_FETCH_PARTS_CHECK_MS 250u
+/* A part is reassigned to an idle peer once it has taken this multiple of the idle peer's time per
+ * part, plus MSY_PULL_SLOW_MS. */
+#define MSY_PULL_SLOW_TIMES 4u
+/* How long no parts are requested from a peer that was too slow. */
+#define MSY_PULL_BACKOFF_MS 10000u
+/* A parallel fetch is abandoned after this long without progress. */
+#define MSY_FETCH_PARTS_STUCK_MS 6000u
+/* Delay before a new parallel fetch may start after a failed one. */
+#define MSY_FETCH_PARTS_BACKOFF_MS 10000u
+
 /* The range of one actor's changes in a part. */
 struct fetch_span {
     struct msy_actor actor;

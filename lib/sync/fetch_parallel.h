@@ -13,6 +13,23 @@
 #include "log/log.h"
 #include "wire/message.h"
 
+/* A parallel fetch starts when one peer has streamed for this long and other peers have the data
+ * too. */
+#define MSY_FETCH_PARTS_AFTER_MS 300u
+/* Target size of one part of a parallel fetch. */
+#define MSY_PART_BYTES (128u << 10)
+/* Maximum number of actors in one part. */
+#define MSY_PART_ACTORS_MAX 1024u
+/* Maximum number of parts that a parallel fetch tracks at a time. */
+#define MSY_PARTS_MAX 64u
+/* Maximum number of parts that may be requested from one peer at a time. */
+#define MSY_PULL_MAX 8u
+
+/* Initial number of parts that may be requested from one peer at a time. */
+#define MSY_PULL_MIN 2u
+/* Fixed allowance before a part is reassigned to an idle peer. */
+#define MSY_PULL_SLOW_MS 500u
+
 struct msy_mesh;
 struct msy_mesh_link;
 struct msy_mesh_space;

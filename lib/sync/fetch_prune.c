@@ -7,6 +7,9 @@
 #include "peer/peer.h"
 #include "sync/fetch.h"
 
+/* Minimum interval between PRUNE messages to one peer for the same device. */
+#define MSY_PRUNE_MS 1000u
+
 void msy_prune_ask(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
                    struct msy_channel *channel, const struct msy_actor *actor)
 {

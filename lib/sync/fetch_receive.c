@@ -20,6 +20,10 @@
 #include "sync/serve_introduction.h"
 #include "wire/message_stubs.h"
 
+/* Maximum pushed bytes of one session that may wait for the replica. Further pushes are dropped and
+ * fetched later. */
+#define MSY_SUBMIT_PUSH_BYTES_MAX (8u << 20)
+
 /* Properties of a received batch of changes. */
 struct intake_list {
     struct msy_submit submit;

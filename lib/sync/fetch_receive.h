@@ -6,6 +6,9 @@
 
 #include "peer/peer.h"
 
+/* A pushed change is requested if it is not durable here after this time. */
+#define MSY_PUSH_DURABLE_MS 1000u
+
 meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      meshsync_bytes content);
 /* Handles NAMES, which carries the stubs of compacted changes in a stream. */

@@ -13,7 +13,23 @@
 #include "secure/crypto.h"
 #include "sync/fetch.h"
 #include "sync/fetch_submit.h"
+#include "sync/serve_push.h"
 #include "sync/serve_stream.h"
+
+/* Maximum number of index rows that one step scans to identify a damaged log record. */
+#define MSY_LOG_REPAIR_ROWS_MAX 8192u
+/* Pause between two steps of the index scan for damaged records. */
+#define MSY_LOG_REPAIR_SCAN_MS 10u
+/* Timeout for a peer's reply to a repair request. */
+#define MSY_LOG_REPAIR_REPLY_MS 5000u
+/* Time allowed for the replica to store the replacement of a damaged record. */
+#define MSY_LOG_REPAIR_STORE_MS 1000u
+/* Retry interval while no peer can be asked for a damaged record. */
+#define MSY_LOG_REPAIR_NO_PEER_MS 2000u
+/* Initial backoff after a failed repair. It doubles with each failure. */
+#define MSY_LOG_REPAIR_BACKOFF_MS_MIN 500u
+/* Maximum backoff after a failed repair. */
+#define MSY_LOG_REPAIR_BACKOFF_MS_MAX 60000u
 
 /* --- identifying damaged records -------------------------------------------------------------- */
 

@@ -5,6 +5,9 @@
 
 #include "sync/fetch.h"
 
+/* Maximum number of batches that the replica has been given and has not yet answered. */
+#define MSY_SUBMITS_MAX 16384u
+
 /* Returns true if no batch can be submitted, because too many are outstanding or the store is
  * full. */
 bool msy_submit_is_full(const struct msy_mesh *mesh);

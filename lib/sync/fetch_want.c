@@ -11,9 +11,26 @@
 #include "sync/compare_acks.h"
 #include "sync/compare_advertise.h"
 #include "sync/fetch.h"
+#include "sync/fetch_parallel.h"
 #include "sync/fetch_prune.h"
 #include "sync/pace_batching.h"
 #include "sync/pace_metered.h"
+
+/* Maximum number of wanted tips in one space. */
+#define MSY_WANTS_MAX 65536u
+/* Maximum number of wanted tips of one actor in addition to its highest. After a fork, each fork
+ * line is requested separately. */
+#define MSY_WANTS_ACTOR_MAX 16u
+/* Maximum attempts to fetch a dependency that no peer has advertised. After that it is requested
+ * again only if another tip refers to it. */
+#define MSY_WANT_TRIES_MAX 10
+/* Delay before a dependency is requested separately, if an existing request should deliver it. */
+#define MSY_WANT_ALSO_MS 1000u
+/* Maximum number of times to defer a request for a tip while the replica is still applying that
+ * actor's changes. The delays grow and total about 7 s, to allow for a slow disk. */
+#define MSY_WANT_WAITS_MAX 16u
+/* Initial backoff for a wanted tip that was not delivered. It doubles with each failure. */
+#define MSY_WANT_BACKOFF_MS_MIN 50u
 
 /* --- table of wants --------------------------------------------------------------------------- */
 

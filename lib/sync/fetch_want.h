@@ -6,6 +6,20 @@
 
 #include "peer/peer.h"
 
+/* Minimum base wait for the push of an announced change before it is requested. The base wait is
+ * two round trips. */
+#define MSY_PUSH_WAIT_MS_MIN 20u
+/* A wanted tip is requested from another peer when its stream has made no progress for this
+ * long. */
+#define MSY_WANT_PROGRESS_MS 3000u
+
+/* Maximum backoff for a wanted tip that was not delivered. */
+#define MSY_WANT_BACKOFF_MS_MAX 30000u
+/* Initial flow control window of a catch-up stream, in bytes. */
+#define MSY_STREAM_CREDIT_BYTES (1u << 20)
+/* Maximum flow control window of a catch-up stream, in bytes. */
+#define MSY_STREAM_CREDIT_BYTES_MAX (8u << 20)
+
 struct msy_store_txn;
 
 /* Adds a want for a tip, to be requested at at_ms, unless we already have the change. Set `cause`

@@ -3,7 +3,25 @@
 #include "sync/pace_batching.h"
 
 #include "peer/peer.h"
+#include "sync/compare_advertise.h"
 #include "sync/pace.h"
+
+/* The NOTE batching time grows by 1 ms for each multiple of this many changes per second. */
+#define MSY_NOTE_CHANGES_PER_MS 500u
+/* Maximum NOTE batching time that a high rate of changes can cause. */
+#define MSY_NOTE_BUSY_MS_MAX 40u
+/* Maximum interval between NOTEs that a slow link can cause. */
+#define MSY_NOTE_SLOW_MS_MAX 500u
+/* Estimated fixed size of a NOTE, used to compute its transmission time. */
+#define MSY_NOTE_BYTES 60u
+/* Estimated size of each tip in a NOTE. */
+#define MSY_NOTE_TIP_BYTES 36u
+/* Interval between NOTEs on a metered link. */
+#define MSY_METERED_NOTE_MS 10000u
+/* Minimum duration of one throughput sample of a link. */
+#define MSY_FLOW_MS_MIN 200u
+/* Minimum number of bytes in one throughput sample. */
+#define MSY_FLOW_BYTES_MIN 16384u
 
 enum { PACE_MS_PER_S = 1000, PACE_US_PER_MS = 1000 };
 

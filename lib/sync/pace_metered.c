@@ -5,6 +5,10 @@
 #include "peer/peer.h"
 #include "sync/pace.h"
 
+/* Delay before changes are requested again from a peer that has sent all that its metering limits
+ * allow. */
+#define MSY_METERED_ASK_MS 600000u
+
 /* Returns the number of priorities, from the highest down, that this node exchanges outside a sync
  * round. */
 static uint32_t terms_ranks(const struct msy_mesh *mesh)

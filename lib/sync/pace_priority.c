@@ -6,6 +6,10 @@
 #include "peer/peer.h"
 #include "wire/msgpack_check.h"
 
+/* Maximum number of collections per space with a priority other than normal. Further collections
+ * are treated as normal. */
+#define MSY_RANKED_MAX 1024u
+
 /* Schemas are reloaded at most once per (number of schemas / RANKS_PER_MS) ms, so that creating
  * many collections does not reload all schemas for each one. */
 enum { RANKS_PER_MS = 16 };

@@ -7,6 +7,10 @@
 
 #include <meshsync/node.h>
 
+/* Maximum delay before a pause due to the sending hours or the daily quota is checked again. The
+ * wall clock may have been set meanwhile. */
+#define MSY_QUOTA_CHECK_MS 60000u
+
 struct msy_quota {
     uint64_t bytes_per_day; /* 0 for no limit. */
     uint64_t hours;         /* Bit h allows the hour that starts at h:00; 0 allows all hours. */

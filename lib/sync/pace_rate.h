@@ -8,6 +8,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Maximum rate (bytes per second) and burst size. It keeps their products with durations within 64
+ * bits. */
+#define MSY_RATE_BYTES_MAX ((uint64_t)1 << 40)
+
+/* Extra delay for a rate-limited sender, so that several changes can share a message. */
+#define MSY_RATE_BATCH_MS 20u
+
 /* BULK traffic needs a positive level. LIVE traffic may overdraw the bucket by one burst, and
  * URGENT traffic by two. */
 enum msy_rate_class { MSY_RATE_LIVE = 0, MSY_RATE_BULK = 1, MSY_RATE_URGENT = 2 };

@@ -17,6 +17,15 @@
 #include "sync/fetch_want.h"
 #include "sync/pace.h"
 #include "sync/pace_metered.h"
+#include "sync/pace_rate.h"
+
+/* Maximum heartbeat interval that a peer may announce. */
+#define MSY_HEARTBEAT_MS_MAX 3600000u
+/* Minimum interval between TERMS messages that make this node repeat its requests. Each one causes
+ * a scan of all wanted tips. */
+#define MSY_PACE_METERED_AGAIN_MS 50u
+/* A peer's turn in a sync round ends when nothing has been in flight for this long. */
+#define MSY_PACE_ROUND_IDLE_MS 20u
 
 static struct msy_mesh_link *round_link(struct msy_mesh *mesh)
 {

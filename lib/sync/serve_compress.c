@@ -13,6 +13,15 @@
 #include "sync/pace_rate.h"
 #include "sync/serve.h"
 
+/* Default zstd compression level. */
+#define MSY_PACK_LEVEL 1
+/* Minimum size of a message that starts a compression stream. */
+#define MSY_PACK_START_BYTES 4096u
+/* Minimum size of a message that is compressed once a stream exists. */
+#define MSY_PACK_BYTES_MIN 128u
+/* Idle time after which a compression stream is freed. */
+#define MSY_PACK_IDLE_MS 10000u
+
 enum { PACK_CHANNEL_BYTES = 4 };
 
 /* --- compression ------------------------------------------------------------------------------ */

@@ -6,6 +6,9 @@
 
 #include "peer/peer.h"
 
+/* Maximum number of compression streams per session and direction. */
+#define MSY_PACK_STREAMS_MAX 4u
+
 /* Compresses the messages written in this step. On failure the caller must close the session,
  * because the compressors have already advanced. */
 meshsync_status msy_pack_link(struct msy_mesh *mesh, struct msy_mesh_link *link);

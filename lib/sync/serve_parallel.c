@@ -5,6 +5,8 @@
 #include "sync/serve_parallel.h"
 
 #include "peer/peer.h"
+#include "sync/compare.h"
+#include "sync/fetch_parallel.h"
 #include "sync/serve.h"
 
 /* Maximum number of stream segments queued on a channel. It allows for a full version vector plus

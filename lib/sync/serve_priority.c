@@ -9,8 +9,17 @@
 #include "sync/serve_priority.h"
 
 #include "peer/peer.h"
+#include "sync/compare.h"
 #include "sync/pace_priority.h"
 #include "sync/serve.h"
+
+/* Maximum number of log records that the priority scan of a stream reads in one step. */
+#define MSY_SERVE_ORDER_RECORDS_MAX 4096u
+/* Minimum pause between two priority scans of a stream. */
+#define MSY_SERVE_ORDER_MS_MIN 50u
+/* The pause between priority scans grows by 1 ms for this many scanned records, so scanning takes
+ * at most a fifth of the time. */
+#define MSY_SERVE_ORDER_RECORDS_PER_MS 256u
 
 struct msy_serve_order {
     bool running;

@@ -23,6 +23,12 @@
 #include "sync/serve_priority.h"
 #include "sync/serve_stream.h"
 
+/* Maximum size of the missing changes that are pushed unrequested to a peer with no other session.
+ * A new connection carries about this much in its first round trip. */
+#define MSY_PUSH_MISSING_BYTES_MAX 16384u
+/* Maximum number of log records that are read to find the changes for that unrequested push. */
+#define MSY_PUSH_MISSING_RECORDS_MAX 256u
+
 /* --- pushing ---------------------------------------------------------------------------------- */
 
 static bool push_is_pruned(struct msy_store_txn *txn, const struct msy_channel *channel,

@@ -6,6 +6,10 @@
 
 #include "peer/peer.h"
 
+/* Send backlog of a session above which changes of normal priority are announced instead of
+ * pushed. */
+#define MSY_PUSH_OUT_BYTES_MAX (1u << 20)
+
 struct msy_store_txn;
 
 /* A change to push. It is durable here, or is about to be. */

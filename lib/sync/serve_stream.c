@@ -17,6 +17,17 @@
 #include "sync/serve_priority.h"
 #include "sync/serve_stubs.h"
 
+/* Maximum flow-control credit that a peer may grant on one channel. */
+#define MSY_CREDIT_BYTES_HELD_MAX (16u << 20)
+/* Minimum interval between retransmissions of a change that the peer cannot apply yet, for example
+ * because its timestamp is in the future. */
+#define MSY_SERVE_HELD_MS 600000
+/* Number of bytes by which a link may get ahead of other links that wait for the node's rate
+ * limit. */
+#define MSY_TURN_BYTES 65536u
+/* Bytes that a node reads from the store for one peer before it turns to other work. */
+#define MSY_SERVE_TURN_BYTES (256u << 10)
+
 meshsync_status msy_serve_on_credit(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                     meshsync_bytes content)
 {

@@ -18,6 +18,7 @@
 #include "sync/compare_acks.h"
 #include "sync/pace_metered.h"
 #include "sync/serve.h"
+#include "sync/serve_push.h"
 #include "sync/serve_stream.h"
 #include "wire/message_stubs.h"
 

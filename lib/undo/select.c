@@ -10,6 +10,9 @@
 #include "state/compact_horizon.h"
 #include "undo/path.h"
 
+/* Maximum number of paths that an undo lists. With more, it scans whole collections. */
+#define MSY_UNDO_PATHS_MAX (1u << 18)
+
 enum { SELECT_DEVICES = 256, SELECT_HLC_COUNTER_BITS = 16, SELECT_LOG_BYTES_MAX = 1 << 30 };
 
 /* Per-actor cache entry: whether the actor belongs to the selected device, and its open run. */

@@ -25,7 +25,7 @@ import sys
 
 MARK = re.compile(r"<!--\s*example:\s*(\S+)(?:\s+(\S+))?\s*-->")
 FENCE = re.compile(r"^(\s*)```(\w*)")
-MESH_BOUNDS = "lib/peer/bounds.h"
+SHARED_LIMITS = ("include/meshsync/types.h", "lib/base/limits.h")
 LIMITS_PAGE = "docs/reference/limits.md"
 OPTIONS_PAGE = "docs/reference/options.md"
 # The structs whose members OPTIONS_PAGE must list, by header.
@@ -144,7 +144,7 @@ def check_links(path, text):
 
 def known_names():
     names = set()
-    for path in glob.glob("include/meshsync/*.h") + ["lib/base/limits.h", MESH_BOUNDS]:
+    for path in glob.glob("include/meshsync/*.h") + glob.glob("lib/*/*.[ch]"):
         names |= set(re.findall(r"\b(?:meshsync|MESHSYNC|MSY)_\w+", read(path)))
     # Environment variables and build switches.
     for path in glob.glob("tests/**/*.[chp]*", recursive=True) + ["mk/flags.mk"]:
@@ -196,7 +196,7 @@ def check_status(path, text):
 def limits(*headers):
     """Returns (name, value, comment) for every limit, with arithmetic expressions evaluated."""
     found = []
-    for header in headers or ("include/meshsync/types.h", "lib/base/limits.h"):
+    for header in headers or SHARED_LIMITS:
         comment = ""
         for line in read(header).splitlines():
             described = re.match(r"\s*/\*+ (.*?)\s*(?:\*/)?$", line)
@@ -204,8 +204,8 @@ def limits(*headers):
             match = re.match(r"#define ((?:MESHSYNC|MSY)_\w+)\s+(.+)$", line)
             if match:
                 value = re.sub(r"\s*/\*.*", "", match.group(2))
-                for name, known, _ in found:
-                    value = re.sub(rf"\b{name}\b", known, value)
+                known = {name: number for name, number, _ in found}
+                value = "".join(known.get(word, word) for word in re.split(r"(\w+)", value))
                 plain = re.sub(r"\(uint64_t\)|UINT64_C|(?<=\d)[uUlL]+", "", value)
                 if re.fullmatch(r"[\d\s()+*<-]+", plain):
                     value = str(eval(plain))  # Safe: it has only digits and operators.
@@ -252,12 +252,13 @@ def check_all_statuses():
 
 
 def check_all_limits():
-    """Every limit must have a row with its value. The limits in MESH_BOUNDS are optional."""
+    """Each public or shared limit must have a row, and every row must have the right value."""
     if not os.path.exists(LIMITS_PAGE):
         yield f"{LIMITS_PAGE}: the page does not exist"
         return
     text = read(LIMITS_PAGE)
-    for required, found in ((True, limits()), (False, limits(MESH_BOUNDS))):
+    everything = limits(*SHARED_LIMITS, *sorted(glob.glob("lib/*/*.[ch]")))
+    for required, found in ((True, limits()), (False, everything)):
         for name, value, _ in found:
             row = re.search(rf"^\|\s*`{name}`\s*\|\s*([^|]*?)\s*\|", text, re.MULTILINE)
             if row is None and required:

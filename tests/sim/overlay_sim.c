@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The overlay simulator: packet delivery, the dissemination model and failures. */
 #include "overlay_sim.h"
+#include "presence/neighbours.h"
+#include "sync/compare_receive.h"
+#include "sync/fetch_want.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

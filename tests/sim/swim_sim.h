@@ -10,6 +10,7 @@
 
 #include "base/alloc.h"
 #include "cpu_stalls.h"
+#include "presence/neighbours.h"
 #include "presence/swim.h"
 #include "sim/queue.h"
 

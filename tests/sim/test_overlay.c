@@ -17,6 +17,8 @@
 
 #include "overlay_sim.h"
 
+#include "presence/neighbours.h"
+
 enum { START_MS = 20, SETTLE_MS = 180000, GAP_MS = 1000, MINUTE_MS = 60000 };
 
 static struct crowd crowd;

@@ -13,6 +13,7 @@
 
 #include "base/path.h"
 #include "log/history.h"
+#include "replica/pending.h"
 #include "sim/faulty_member.h"
 #include "sim/scenario_fixture.h"
 

@@ -12,10 +12,13 @@
 
 #include <cmocka.h>
 
+#include "mesh/handshake.h"
+#include "mesh/session.h"
 #include "peer/machine.h"
 #include "peer/send.h"
 #include "sync/compare.h"
 #include "sync/fetch.h"
+#include "sync/serve_push.h"
 #include "unit/mesh/rig.h"
 #include "wire/msgpack_check.h"
 

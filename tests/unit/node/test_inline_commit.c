@@ -16,6 +16,7 @@
 
 #include "net/network.h"
 #include "node/node.h"
+#include "node/writer.h"
 #include "system/clock.h"
 
 enum {

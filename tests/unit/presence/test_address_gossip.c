@@ -13,6 +13,7 @@
 
 #include "peer/machine.h"
 #include "presence/address_book.h"
+#include "presence/address_gossip.h"
 #include "presence/state.h"
 #include "unit/mesh/rig.h"
 

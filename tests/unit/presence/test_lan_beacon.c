@@ -12,6 +12,7 @@
 
 #include "peer/machine.h"
 #include "presence/address_book.h"
+#include "presence/lan_beacon.h"
 #include "presence/state.h"
 #include "unit/mesh/rig.h"
 

@@ -14,6 +14,7 @@
 
 #include "base/buf.h"
 #include "presence/swim.h"
+#include "presence/swim_failure_detector.h"
 #include "presence/swim_table.h"
 
 enum {

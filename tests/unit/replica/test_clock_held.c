@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "sim/cluster.h"
 #include "unit/replica/replica_kit.h"
 #include "verify/verify.h"
 #include "wire/msgpack_check.h"

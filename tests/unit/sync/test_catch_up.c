@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "peer/machine.h"
+#include "sync/fetch_want.h"
 #include "unit/mesh/rig.h"
 
 enum {

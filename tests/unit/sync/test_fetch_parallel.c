@@ -13,6 +13,7 @@
 
 #include "peer/machine.h"
 #include "sync/fetch.h"
+#include "sync/fetch_parallel.h"
 #include "unit/mesh/rig.h"
 
 enum { LATE = 3, NODES = 4, CHANGES = 400, SETTLE_MS = 60000 };

@@ -11,6 +11,7 @@
 
 #include "peer/machine.h"
 #include "sync/compare.h"
+#include "sync/fetch_want.h"
 #include "unit/mesh/rig.h"
 
 static struct rig rig;

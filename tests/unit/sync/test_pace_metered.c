@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "peer/machine.h"
+#include "sync/fetch_want.h"
 #include "sync/pace.h"
 #include "sync/pace_batching.h"
 #include "sync/pace_metered.h"
