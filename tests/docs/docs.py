@@ -113,7 +113,7 @@ def blank_out(pattern, text):
     return re.sub(pattern, lambda match: "\n" * match.group(0).count("\n"), text, flags=re.DOTALL)
 
 
-@functools.lru_cache(maxsize=None)
+@functools.cache
 def anchors(path):
     """Returns the anchors of a page's headings, as GitHub derives them from the heading text."""
     found = set()
