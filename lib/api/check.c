@@ -172,8 +172,10 @@ meshsync_status msy_check_path(const meshsync_path *path, uint8_t *encoded, mesh
         }
         if (!msy_path_append(encoded, &len, MESHSYNC_PATH_BYTES_MAX, path->parts[i])) {
             return msy_fail(error, MESHSYNC_E_LIMIT,
-                            "path: part %zu (%zu bytes) makes it exceed %d encoded bytes", i,
-                            path->parts[i].len, MESHSYNC_PATH_BYTES_MAX);
+                            "the %s (%zu bytes) is too long: a key is limited to %d bytes, and a "
+                            "whole path to %d, counting 2 extra bytes per part and 1 per zero byte",
+                            i == 0 ? "key" : "field or element", path->parts[i].len,
+                            MESHSYNC_PATH_BYTES_MAX - 2, MESHSYNC_PATH_BYTES_MAX);
         }
     }
     *out = (meshsync_bytes){encoded, len};

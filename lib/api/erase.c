@@ -27,9 +27,8 @@ static meshsync_status erase_paths(meshsync_space *space, const meshsync_erasure
         meshsync_bytes path;
         status = msy_check_path(&erasure->paths[i], encoded, &path, error);
         if (status == MESHSYNC_OK && type != MESHSYNC_MAP && erasure->paths[i].parts_count > 1) {
-            status = msy_fail(error, MESHSYNC_E_TYPE,
-                              "\"%s\" is a register: paths must have one part, not %zu",
-                              erasure->collection, erasure->paths[i].parts_count);
+            status = msy_fail(error, MESHSYNC_E_TYPE, "\"%s\" is a register: only maps have fields",
+                              erasure->collection);
         }
         if (status == MESHSYNC_OK) {
             const size_t start = msy_buf_begin(keys);

@@ -193,9 +193,11 @@ meshsync_status meshsync_options_set(meshsync_options *options, const char *key,
             return msy_fail(error, inner.status, "option %s: %.200s", key, inner.message);
         }
     } else if (!option_parse(option, value, &number)) {
-        return msy_fail(
-            error, MESHSYNC_E_INVALID, "option %s: \"%.64s\" is not a decimal number%s", key, value,
-            option->kind == MSY_OPTION_BYTES ? " with optional KiB, MiB, GiB or TiB" : "");
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "option %s: \"%.64s\" is not a decimal number from %llu to %llu%s", key,
+                        value, (unsigned long long)option->min, (unsigned long long)option->max,
+                        option->kind == MSY_OPTION_BYTES ? "; the units are KiB, MiB, GiB and TiB"
+                                                         : "");
     }
     status = option_check(option, number, error);
     if (status == MESHSYNC_OK) {
@@ -211,6 +213,10 @@ meshsync_status msy_options_complete(const meshsync_options *given, meshsync_opt
     meshsync_status status = msy_check_given(given, "options", error);
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (given->size < sizeof given->size) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "options: size is %zu, call meshsync_options_init() first", given->size);
     }
     status = msy_check_read_sized(given, full, sizeof *full, "options", error);
     if (status != MESHSYNC_OK) {

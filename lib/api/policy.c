@@ -40,10 +40,7 @@ static meshsync_status policy_read(meshsync_space *space, const char *collection
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     msy_node_end_read(txn);
-    return status == MESHSYNC_OK
-               ? status
-               : msy_fail(error, status, "collection \"%s\": %s", collection,
-                          status == MESHSYNC_E_NOT_FOUND ? "not found" : "read failed");
+    return status == MESHSYNC_OK ? status : msy_node_collection_failed(status, collection, error);
 }
 
 meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char *collection,

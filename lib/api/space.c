@@ -207,15 +207,14 @@ static meshsync_status collection_check(const struct msy_collection_spec *spec,
                         (int)MESHSYNC_VIEW_LWW, (int)MESHSYNC_VIEW_CUSTOM);
     }
     if (view != MESHSYNC_VIEW_LWW && type != MESHSYNC_REGISTER && type != MESHSYNC_MAP) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "view: %d is for registers and maps, not for type %d", view, type);
+        return msy_fail(error, MESHSYNC_E_INVALID, "a view needs a register or a map, not a %s",
+                        msy_schema_type_name(type));
     }
     if (view == MESHSYNC_VIEW_CUSTOM) {
         return msy_check_name(spec->merge_name, "merge function name", error);
     }
     if (spec->merge_name[0] != '\0') {
-        return msy_fail(error, MESHSYNC_E_INVALID, "a merge function is named, but the view is %d",
-                        view);
+        return msy_fail(error, MESHSYNC_E_INVALID, "a merge function needs the custom view");
     }
     return MESHSYNC_OK;
 }

@@ -199,10 +199,10 @@ static meshsync_status tag_check_name(const char *name, meshsync_error *error)
     meshsync_status status = msy_check_name(name, "tag name", error);
     return status != MESHSYNC_OK || !msy_resolve_is_reserved(name)
                ? status
-               : msy_fail(
-                     error, MESHSYNC_E_INVALID,
-                     "tag name \"%s\" could be a time or a version token: begin it with a word",
-                     name);
+               : msy_fail(error, MESHSYNC_E_INVALID,
+                          "tag name \"%s\" could be a time or a version token: begin it with a "
+                          "prefix such as \"v-\"",
+                          name);
 }
 
 static meshsync_status tag_check_note(const char *note, meshsync_error *error)
@@ -444,6 +444,6 @@ meshsync_status meshsync_tag_check(meshsync_space *space, const char *name,
                ? status
                : msy_fail(error, MESHSYNC_E_CONFLICT,
                           "the data at tag \"%s\" differs from what was tagged: values were erased "
-                          "since, or the store is damaged; run 'verify'",
+                          "since, or the store is damaged; verify the space to find out",
                           name);
 }

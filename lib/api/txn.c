@@ -174,9 +174,7 @@ static meshsync_status txn_check_depth(const char *collection, int32_t type,
 {
     if ((type == MESHSYNC_REGISTER || type == MESHSYNC_COUNTER || type == MESHSYNC_SET) &&
         path->parts_count != 1) {
-        char text[64];
-        (void)snprintf(text, sizeof text, "paths must have one part, not %zu", path->parts_count);
-        return txn_wrong_type(collection, type, text, error);
+        return txn_wrong_type(collection, type, "only maps have fields", error);
     }
     return MESHSYNC_OK;
 }
@@ -202,7 +200,7 @@ static meshsync_status txn_put(meshsync_txn *txn, const char *collection, const 
         return status;
     }
     if (type != MESHSYNC_REGISTER && type != MESHSYNC_MAP) {
-        return txn_wrong_type(collection, type, "put needs a register or a map", error);
+        return txn_wrong_type(collection, type, "only registers and maps can store a value", error);
     }
     status = txn_check_path(collection, type, path, encoded, &intent.path, error);
     if (status != MESHSYNC_OK) {
@@ -288,7 +286,7 @@ static meshsync_status txn_add_number(meshsync_txn *txn, const char *collection,
         return status;
     }
     if (type != MESHSYNC_COUNTER && type != MESHSYNC_MAP) {
-        return txn_wrong_type(collection, type, "add needs a counter or a map", error);
+        return txn_wrong_type(collection, type, "only counters and maps can be incremented", error);
     }
     status = txn_check_path(collection, type, path, encoded, &intent.path, error);
     if (status != MESHSYNC_OK) {
@@ -460,7 +458,7 @@ static meshsync_status txn_options(const meshsync_txn *txn, const meshsync_commi
     }
     if (full->ack >= 1 && !msy_network_started(node->network)) {
         return msy_fail(error, MESHSYNC_E_UNREACHABLE,
-                        "%d peers were asked for, but the node is not started", (int)full->ack);
+                        "cannot wait for peers: the node is not started");
     }
     if (full->timeout_ms == 0) {
         full->timeout_ms = TXN_TIMEOUT_MS;
@@ -505,7 +503,11 @@ static meshsync_status txn_call(meshsync_txn *txn, const meshsync_commit_options
                                       .count = 1,
                                       .k = (uint32_t)options->ack,
                                       .deadline_ms = deadline_ms};
-        status = msy_wait_for(space, &wait, error);
+        meshsync_error inner;
+        status = msy_wait_for(space, &wait, &inner);
+        if (status != MESHSYNC_OK) {
+            (void)msy_fail(error, status, "committed, but %.232s", inner.message);
+        }
     }
     return status;
 }

@@ -118,7 +118,9 @@ meshsync_status msy_address_parse(const char *text, struct msy_address *address,
     const char *colon = strrchr(text, ':');
     if (colon == NULL || !address_port(colon + 1, &address->port)) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "address \"%.120s\": expected a colon and a port of 0 to 65535", text);
+                        "address \"%.120s\": expected HOST:PORT with a port of 0 to 65535, such as "
+                        "127.0.0.1:7001",
+                        text);
     }
     const char *host = text;
     size_t host_len = (size_t)(colon - text);
@@ -128,7 +130,9 @@ meshsync_status msy_address_parse(const char *text, struct msy_address *address,
         host_len -= 2;
     }
     if (host_len == 0) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "address \"%.120s\": missing host", text);
+        return msy_fail(
+            error, MESHSYNC_E_INVALID,
+            "address \"%.120s\": missing host; expected HOST:PORT, such as 127.0.0.1:7001", text);
     }
     memcpy(address->host, host, host_len);
     address->host[host_len] = '\0';

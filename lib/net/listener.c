@@ -84,7 +84,8 @@ static void listener_polled(uv_poll_t *poll, int status, int events)
     }
     if (pause) {
         msy_log_write(net->port.log, MSY_LOG_WARN, "network",
-                      "out of descriptors; not accepting for %d ms", MSY_LISTEN_PAUSE_MS);
+                      "out of descriptors; not accepting for %d ms: raise ulimit -n",
+                      MSY_LISTEN_PAUSE_MS);
         (void)uv_poll_stop(&listener->poll);
         listener->resume_at_ms = msy_clock_mono_ms() + MSY_LISTEN_PAUSE_MS;
     }

@@ -80,7 +80,8 @@ meshsync_status msy_network_listen(struct msy_network *net, const char *text, ch
     int fd = -1;
     meshsync_status status = msy_address_parse(text, &address, error);
     if (status == MESHSYNC_OK && !atomic_load(&net->started)) {
-        status = msy_fail(error, MESHSYNC_E_STATE, "listen: the node is not started");
+        status = msy_fail(error, MESHSYNC_E_STATE,
+                          "cannot listen: the node is not started; start it first");
     }
     if (status == MESHSYNC_OK && msy_address_resolve(&address, error) != MESHSYNC_OK) {
         status = MESHSYNC_E_INVALID;
@@ -117,7 +118,8 @@ meshsync_status msy_network_lan(struct msy_network *net, const char *group, cons
     struct msy_mesh_event nothing;
     struct msy_lan *lan = NULL;
     if (!atomic_load(&net->started)) {
-        return msy_fail(error, MESHSYNC_E_STATE, "lan: the node is not started");
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        "cannot enable LAN discovery: the node is not started; start it first");
     }
     meshsync_status status = msy_lan_bind(net->port.alloc, group, interface, &lan, error);
     if (status != MESHSYNC_OK) {

@@ -80,19 +80,19 @@ static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *f
     meshsync_status status = msy_store_copy(node->store, file->fd, &inner);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         return msy_fail(error, status,
-                        "backup: the store is damaged: %.120s; set it aside and join again, or "
+                        "the store is damaged: %.120s; set it aside and join again, or "
                         "restore an earlier backup",
                         inner.message);
     }
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "backup: copy failed: %.160s", inner.message);
+        return msy_fail(error, status, "cannot copy the store: %.160s", inner.message);
     }
     status = msy_file_size(file, &end, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (end <= BACKUP_HEADER_BYTES) {
-        return msy_fail(error, MESHSYNC_E_IO, "backup: the copy is empty");
+        return msy_fail(error, MESHSYNC_E_IO, "the copy of the store is empty");
     }
     status = backup_header(node, end - BACKUP_HEADER_BYTES, header, error);
     return status == MESHSYNC_OK ? msy_file_seal(file, end, error) : status;
@@ -148,8 +148,12 @@ static meshsync_status restore_check_empty(const struct restore *restore)
         entry = readdir(entries);
     }
     (void)closedir(entries);
-    return empty ? MESHSYNC_OK
-                 : msy_fail(restore->error, MESHSYNC_E_EXISTS, "the folder is not empty");
+    return empty
+               ? MESHSYNC_OK
+               : msy_fail(
+                     restore->error, MESHSYNC_E_EXISTS,
+                     "the folder is not empty: restore into a new or empty folder, not into %.150s",
+                     restore->folder);
 }
 
 static meshsync_status restore_check(struct restore *restore, const char *path)
@@ -363,7 +367,8 @@ static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd
     }
     if (fcntl(lock_fd, F_OFD_SETLK, &lock) != 0) {
         return errno == EAGAIN || errno == EACCES
-                   ? msy_fail(error, MESHSYNC_E_STORE_LOCKED, "%.120s is open for writing", folder)
+                   ? msy_fail(error, MESHSYNC_E_STORE_LOCKED,
+                              "%.120s is open for writing: close the node first", folder)
                    : aside_fail(folder, "cannot lock writer.lock", error);
     }
     while (taken == 0 && number < ASIDE_COUNT_MAX) {
@@ -372,7 +377,9 @@ static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd
         taken = fstatat(folder_fd, name, &found, AT_SYMLINK_NOFOLLOW);
     }
     if (taken == 0) {
-        return msy_fail(error, MESHSYNC_E_LIMIT, "%.120s: too many stores were set aside", folder);
+        return msy_fail(
+            error, MESHSYNC_E_LIMIT,
+            "%.120s: too many stores were set aside: delete old data.mdb.damaged-* files", folder);
     }
     if (errno != ENOENT) { /* The file may exist, and must not be overwritten. */
         return aside_fail(folder, "cannot stat data.mdb.damaged-*", error);

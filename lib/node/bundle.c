@@ -601,7 +601,7 @@ meshsync_status msy_bundle_apply(meshsync_node *node, const char *path, bool tru
     }
     if (status == MESHSYNC_OK && bundle.info.rejected > 0) {
         status = msy_fail(error, MESHSYNC_E_PROTOCOL,
-                          "%llu changes of the bundle were rejected; %llu new ones were applied",
+                          "the bundle has invalid changes: %llu rejected, %llu applied",
                           (unsigned long long)bundle.info.rejected,
                           (unsigned long long)bundle.info.accepted);
     }

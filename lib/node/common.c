@@ -10,7 +10,8 @@
 meshsync_status msy_node_check(const meshsync_node *node, meshsync_error *error)
 {
     if (!msy_process_mark_here(&node->mark)) {
-        return msy_fail(error, MESHSYNC_E_FORKED, "the node was opened by the parent process");
+        return msy_fail(error, MESHSYNC_E_FORKED,
+                        "the node was opened by the parent process: open a node after the fork");
     }
     return MESHSYNC_OK;
 }
@@ -18,7 +19,8 @@ meshsync_status msy_node_check(const meshsync_node *node, meshsync_error *error)
 meshsync_status msy_node_may_write(const meshsync_node *node, meshsync_error *error)
 {
     if (node->read_only) {
-        return msy_fail(error, MESHSYNC_E_READ_ONLY, "the node is read-only");
+        return msy_fail(error, MESHSYNC_E_READ_ONLY,
+                        "the node is read-only: reopen it for writing");
     }
     return MESHSYNC_OK;
 }
@@ -69,6 +71,15 @@ meshsync_status msy_node_begin_read(meshsync_node *node, struct msy_store_txn **
 void msy_node_end_read(struct msy_store_txn *txn)
 {
     msy_store_abort(txn);
+}
+
+meshsync_status msy_node_collection_failed(meshsync_status status, const char *name,
+                                           meshsync_error *error)
+{
+    return msy_fail(error, status,
+                    status == MESHSYNC_E_NOT_FOUND ? "there is no collection \"%s\""
+                                                   : "collection \"%s\" cannot be read",
+                    name);
 }
 
 /* ---- Merge functions ---- */
@@ -175,10 +186,12 @@ void msy_node_report_guard(meshsync_node *node, const struct msy_replica_effect 
     memcpy(notice.version, version.bytes, version.len);
     msy_notices_post(&node->notices, &notice);
     (void)msy_base64url_encode(text, version.bytes, version.len);
+    /* Only the notification names the collection, because the log must not contain user data. */
     msy_log_write(&node->log, MSY_LOG_WARN, "replica",
-                  "a peer removed %llu values of a guarded collection of space %u; version %s "
-                  "shows them",
-                  (unsigned long long)effect->lsn_first, (unsigned)effect->space, text);
+                  "device %016llx triggered a delete guard in space %u (values removed: %llu); if "
+                  "that was a mistake, undo its changes back to version %s",
+                  (unsigned long long)msy_get_be64(effect->device), (unsigned)effect->space,
+                  (unsigned long long)effect->lsn_first, text);
 }
 
 void msy_node_alarm(meshsync_node *node, uint32_t space, const meshsync_error *error)

@@ -120,6 +120,9 @@ void msy_node_disown(meshsync_node *node, struct msy_owned *owned);
 meshsync_status msy_node_begin_read(meshsync_node *node, struct msy_store_txn **txn,
                                     meshsync_error *error);
 void msy_node_end_read(struct msy_store_txn *txn);
+/* Sets the error message for a failed lookup of the named collection, and returns status. */
+meshsync_status msy_node_collection_failed(meshsync_status status, const char *name,
+                                           meshsync_error *error);
 /* Returns the node's merge functions, for msy_view_init(). */
 struct msy_merge_port msy_node_merges(meshsync_node *node);
 meshsync_status msy_node_add_merge(meshsync_node *node, const char *name, uint32_t version,

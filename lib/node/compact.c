@@ -54,8 +54,9 @@ meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn 
     }
     return allowed ? MESHSYNC_OK
                    : msy_fail(error, MESHSYNC_E_UNSUPPORTED,
-                              "\"%s\" was created to keep all history forever: export its data and "
-                              "import it into a compactable space",
+                              "nothing can be erased or compacted in \"%s\", which was created to "
+                              "keep all history forever: export its data and import it into a "
+                              "space created with the compactable option",
                               space->name);
 }
 
@@ -431,10 +432,11 @@ static uint64_t compact_all(meshsync_node *node)
             msy_log_write(&node->log, MSY_LOG_WARN, "forget", "space %u: %s, will retry",
                           (unsigned)job.space->number, meshsync_strerror(status));
         } else if (report.changes + report.trimmed > 0) {
-            msy_log_write(&node->log, MSY_LOG_INFO, "forget",
-                          "space %u: %llu changes forgotten, %llu trimmed, %llu bytes freed",
-                          (unsigned)job.space->number, (unsigned long long)report.changes,
-                          (unsigned long long)report.trimmed, (unsigned long long)report.bytes);
+            msy_log_write(
+                &node->log, MSY_LOG_INFO, "forget",
+                "space %u compacted: changes discarded: %llu, trimmed: %llu, bytes freed: %llu",
+                (unsigned)job.space->number, (unsigned long long)report.changes,
+                (unsigned long long)report.trimmed, (unsigned long long)report.bytes);
         }
     }
     return shortest_ms;

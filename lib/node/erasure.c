@@ -23,8 +23,7 @@ meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, 
     if (status == MESHSYNC_OK) {
         status = msy_schema_find(txn, space->number, msy_key_name(collection), &schema);
         if (status != MESHSYNC_OK) {
-            (void)msy_fail(error, status, "collection \"%s\": %s", collection,
-                           status == MESHSYNC_E_NOT_FOUND ? "not found" : "read failed");
+            (void)msy_node_collection_failed(status, collection, error);
         }
     }
     msy_node_end_read(txn);

@@ -23,8 +23,7 @@ static meshsync_status fields_schema(meshsync_space *space, const char *name,
     status = msy_schema_find(*txn, space->number, msy_key_name(name), schema);
     if (status != MESHSYNC_OK) {
         msy_node_end_read(*txn);
-        return msy_fail(error, status, "collection \"%s\": %s", name,
-                        status == MESHSYNC_E_NOT_FOUND ? "not found" : "read failed");
+        return msy_node_collection_failed(status, name, error);
     }
     return MESHSYNC_OK;
 }

@@ -60,7 +60,7 @@ static meshsync_status decide_refuse_version(struct decide *decide)
 {
     return msy_fail(decide->error, MESHSYNC_E_REFUSED,
                     "\"%s\" has space version 1, where nobody can be removed or restricted: its "
-                    "founder can run 'space upgrade'",
+                    "founder must first do a space upgrade",
                     decide->space->name);
 }
 
@@ -95,6 +95,14 @@ static void decide_describe(struct decide *decide, const uint8_t device[32], cha
     }
 }
 
+/* Says who can change the access of an administrator with the given level. */
+static const char *decide_remedy(uint32_t level)
+{
+    return level > DECIDE_LEVEL_FOUNDER    ? "ask an administrator who outranks it"
+           : level == DECIDE_LEVEL_FOUNDER ? "only the recovery key outranks it"
+                                           : "nobody outranks the recovery key";
+}
+
 /* Checks that the author is an administrator who outranks both the device and the level to be
  * granted. */
 static meshsync_status decide_check(struct decide *decide, const uint8_t device[32],
@@ -110,17 +118,15 @@ static meshsync_status decide_check(struct decide *decide, const uint8_t device[
                         why);
     }
     if (memcmp(device, decide->author, sizeof decide->author) == 0) {
-        return msy_fail(
-            decide->error, MESHSYNC_E_REFUSED,
-            "a device cannot change its own access: ask an administrator who outranks level %u",
-            (unsigned)decide->level);
+        return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                        "a device cannot change its own access: %s", decide_remedy(decide->level));
     }
     if (now.level <= decide->level) {
         decide_describe(decide, device, why, sizeof why);
-        return msy_fail(decide->error, MESHSYNC_E_REFUSED,
-                        "%s is an administrator of level %u%s%s; ask one who outranks it",
-                        decide_name(decide, device, name), (unsigned)now.level,
-                        now.level == decide->level ? ", like you" : "", why);
+        return msy_fail(
+            decide->error, MESHSYNC_E_REFUSED, "%s is an administrator of level %u%s%s; %s",
+            decide_name(decide, device, name), (unsigned)now.level,
+            now.level == decide->level ? ", like you" : "", why, decide_remedy(now.level));
     }
     if (spec->level <= decide->level) {
         return msy_fail(decide->error, MESHSYNC_E_REFUSED,

@@ -66,7 +66,7 @@ static meshsync_status invites_check(const meshsync_space *space, const struct i
                    ? MESHSYNC_OK
                    : msy_fail(error, MESHSYNC_E_REFUSED,
                               "\"%s\" has space version 1, where tickets cannot limit uses or "
-                              "rights: see 'space upgrade'",
+                              "rights: its founder must first do a space upgrade",
                               space->name);
     }
     /* A device that is still joining does not know its rights yet. If it turns out to lack the
@@ -315,7 +315,8 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
     if (facts.row.version != 2) {
         msy_node_end_read(txn);
         return msy_fail(error, MESHSYNC_E_REFUSED,
-                        "\"%s\" has space version 1, where tickets cannot be withdrawn",
+                        "\"%s\" has space version 1, where tickets cannot be withdrawn: its "
+                        "founder must first do a space upgrade",
                         space->name);
     }
     meshsync_invite invite = {.uses = 0};

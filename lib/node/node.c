@@ -327,11 +327,11 @@ meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **o
 meshsync_status msy_node_start(meshsync_node *node, enum msy_net_mode mode, struct uv_loop_s *loop,
                                meshsync_error *error)
 {
-    meshsync_status status = msy_node_may_write(node, error);
-    if (status != MESHSYNC_OK) {
-        return MESHSYNC_E_STATE;
+    if (node->read_only) {
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        "a read-only node cannot be started: reopen it for writing");
     }
-    status = msy_node_not_simulated(node, "meshsync_sim_run_for()", error);
+    meshsync_status status = msy_node_not_simulated(node, "meshsync_sim_run_for()", error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -475,11 +475,12 @@ meshsync_status msy_node_may_block(const meshsync_node *node, bool peers, meshsy
     const struct msy_network *net = node->network;
     if (msy_writer_is_current(&node->writer)) {
         return msy_fail(error, MESHSYNC_E_IN_CALLBACK,
-                        "this call would deadlock on the writer thread");
+                        "this call would deadlock on the writer thread: make it on another thread");
     }
     if (msy_network_on_loop_thread(net) &&
         (msy_network_mode(net) == MSY_NET_THREAD || node->in_callback || peers)) {
-        return msy_fail(error, MESHSYNC_E_IN_CALLBACK, "this call would block the network thread");
+        return msy_fail(error, MESHSYNC_E_IN_CALLBACK,
+                        "this call would block the network thread: make it on another thread");
     }
     return MESHSYNC_OK;
 }

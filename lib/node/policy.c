@@ -126,14 +126,13 @@ meshsync_status msy_policy_set(meshsync_space *space, const char *collection,
         status = MESHSYNC_E_REFUSED;
     }
     msy_node_end_read(txn);
-    if (status != MESHSYNC_OK) {
+    if (status == MESHSYNC_E_REFUSED || status == MESHSYNC_E_TYPE) {
         (void)msy_fail(error, status, "collection \"%s\": %s", collection,
-                       status == MESHSYNC_E_NOT_FOUND ? "not found"
-                       : status == MESHSYNC_E_REFUSED
+                       status == MESHSYNC_E_REFUSED
                            ? "this device may not change a policy; ask an administrator"
-                       : status == MESHSYNC_E_TYPE
-                           ? "only registers and maps support a time to live"
-                           : "read failed");
+                           : "only registers and maps support a time to live");
+    } else if (status != MESHSYNC_OK) {
+        (void)msy_node_collection_failed(status, collection, error);
     } else if (array.len > 0) {
         status = policy_write(space, name, msy_buf_bytes(&array), error);
     }

@@ -17,16 +17,28 @@
 
 enum { FILE_BLOCK_BYTES = 1 << 20, FILE_FOLDER_BYTES_MAX = 2048 };
 
+static meshsync_status file_status(int errno_value)
+{
+    return errno_value == ENOSPC || errno_value == EDQUOT || errno_value == EFBIG
+               ? MESHSYNC_E_DISK_FULL
+           : errno_value == EACCES || errno_value == EPERM ? MESHSYNC_E_PERMISSION
+           : errno_value == ENOENT                         ? MESHSYNC_E_NOT_FOUND
+           : errno_value == EEXIST                         ? MESHSYNC_E_EXISTS
+                                                           : MESHSYNC_E_IO;
+}
+
 meshsync_status msy_file_fail(const struct msy_file *file, int errno_value, const char *doing,
                               meshsync_error *error)
 {
-    meshsync_status status = errno_value == ENOSPC || errno_value == EDQUOT || errno_value == EFBIG
-                                 ? MESHSYNC_E_DISK_FULL
-                             : errno_value == EACCES || errno_value == EPERM ? MESHSYNC_E_PERMISSION
-                             : errno_value == ENOENT                         ? MESHSYNC_E_NOT_FOUND
-                             : errno_value == EEXIST                         ? MESHSYNC_E_EXISTS
-                                                                             : MESHSYNC_E_IO;
-    return msy_fail_errno(error, status, errno_value, "%s: %s", file->label, doing);
+    return msy_fail_errno(error, file_status(errno_value), errno_value, "%s: %s", file->label,
+                          doing);
+}
+
+static meshsync_status file_fail_path(const struct msy_file *file, int errno_value,
+                                      const char *verb, const char *path, meshsync_error *error)
+{
+    return msy_fail_errno(error, file_status(errno_value), errno_value, "cannot %s %s \"%.150s\"",
+                          verb, file->label, path);
 }
 
 static meshsync_status file_truncated(const struct msy_file *file, meshsync_error *error)
@@ -206,6 +218,13 @@ static meshsync_status file_is_directory(const struct msy_file *file, const char
                           path);
 }
 
+/* Fails for a file that is shorter than a header, so that its format cannot be identified. */
+static meshsync_status file_no_header(const struct msy_file *file, meshsync_error *error)
+{
+    return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is truncated, or is another kind of file",
+                    file->label);
+}
+
 meshsync_status msy_file_open(struct msy_file *file, const char *path, meshsync_error *error)
 {
     struct stat info;
@@ -216,19 +235,20 @@ meshsync_status msy_file_open(struct msy_file *file, const char *path, meshsync_
         file->fd = fcntl(file_descriptor(path), F_DUPFD_CLOEXEC, 3);
     }
     if (file->fd < 0 || fstat(file->fd, &info) != 0) {
-        return msy_file_fail(file, errno, "cannot open the file", error);
+        return file_fail_path(file, errno, "open", path, error);
     }
     if (S_ISDIR(info.st_mode)) {
         return file_is_directory(file, path, MESHSYNC_E_IO, error);
     }
     if (S_ISREG(info.st_mode)) {
-        return msy_file_read(file, file->header, len, 0, error);
+        return info.st_size < (off_t)len ? file_no_header(file, error)
+                                         : msy_file_read(file, file->header, len, 0, error);
     }
     meshsync_status status = file_begin_stream(file, error);
     if (status == MESHSYNC_OK) {
         status = file_transfer(file, POLLIN, file->header, &len, error);
     }
-    return status == MESHSYNC_OK && len < file->header_len ? file_truncated(file, error) : status;
+    return status == MESHSYNC_OK && len < file->header_len ? file_no_header(file, error) : status;
 }
 
 /* Copies the rest of the stream to the spool. Stops early once it has more than len bytes. */
@@ -302,14 +322,14 @@ static meshsync_status file_open_existing(struct msy_file *file, const char *pat
         return file_is_directory(file, path, MESHSYNC_E_EXISTS, error);
     }
     if (errno_value != EEXIST || lstat(path, &info) != 0 || !file_may_stream(&info)) {
-        return msy_file_fail(file, errno_value, "cannot create the file", error);
+        return file_fail_path(file, errno_value, "create", path, error);
     }
     file->fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY);
     if (file->fd < 0 || fstat(file->fd, &info) != 0) {
-        return msy_file_fail(file, errno, "cannot open the file", error);
+        return file_fail_path(file, errno, "open", path, error);
     }
     return file_may_stream(&info) ? MESHSYNC_OK
-                                  : msy_file_fail(file, EEXIST, "cannot create the file", error);
+                                  : file_fail_path(file, EEXIST, "create", path, error);
 }
 
 meshsync_status msy_file_create(struct msy_file *file, const char *path, const char *folder,
@@ -319,7 +339,7 @@ meshsync_status msy_file_create(struct msy_file *file, const char *path, const c
     meshsync_status status = MESHSYNC_OK;
     if (descriptor >= 0) {
         file->fd = fcntl(descriptor, F_DUPFD_CLOEXEC, 3);
-        status = file->fd >= 0 ? status : msy_file_fail(file, errno, "cannot open the file", error);
+        status = file->fd >= 0 ? status : file_fail_path(file, errno, "open", path, error);
     } else {
         file->fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
         if (file->fd >= 0) {

@@ -221,7 +221,8 @@ meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *
         return MESHSYNC_OK;
     }
     msy_snapshot_unpin(snapshot);
-    return msy_fail(error, MESHSYNC_E_EXPIRED, "the snapshot expired after %llu ms",
+    return msy_fail(error, MESHSYNC_E_EXPIRED,
+                    "the snapshot expired after %llu ms: open a new one, or raise snapshot_ms_max",
                     (unsigned long long)age_ms_max);
 }
 

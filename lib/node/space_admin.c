@@ -442,8 +442,7 @@ meshsync_status msy_admin_priority(meshsync_space *space, const char *name, int3
     status = msy_schema_find(txn, space->number, msy_key_name(name), &schema);
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "collection \"%s\": %s", name,
-                        status == MESHSYNC_E_NOT_FOUND ? "not found" : "read failed");
+        return msy_node_collection_failed(status, name, error);
     }
     const struct msy_collection_spec spec = {.name = name,
                                              .merge_name = schema.merge_name,

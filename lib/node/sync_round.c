@@ -9,6 +9,9 @@
  * still be ending, or the mesh state machine may have restarted. */
 enum { ROUND_RETRY_MS = 200 };
 
+static const char round_no_peer[] =
+    "no peer to sync with: check that a peer is running and that this node has its address";
+
 static meshsync_status round_storage_full(meshsync_status full, meshsync_error *error)
 {
     return msy_fail(
@@ -37,12 +40,12 @@ static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_eve
             return round_storage_full(full, error);
         }
         if (status != MESHSYNC_OK && begun) {
-            return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the network was restarted");
+            return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the network was restarted: sync again");
         }
         begun = status == MESHSYNC_OK;
         uint64_t now_ms = msy_clock_mono_ms();
         if (now_ms >= deadline_ms) {
-            return msy_fail(error, MESHSYNC_E_TIMEOUT, "no peer to sync with");
+            return msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", round_no_peer);
         }
         if (!begun) {
             msy_network_post(node->network, event);
@@ -69,7 +72,8 @@ meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint
     bool started = msy_network_started(net);
     if (!started || msy_network_metered(net) == MESHSYNC_METERED_NOT) {
         return msy_fail(error, MESHSYNC_E_STATE,
-                        started ? "the node is not metered: it syncs continuously"
+                        started ? "the node is not metered: it syncs continuously; use wait to "
+                                  "learn when peers have its changes"
                                 : "the node is not started");
     }
     if (atomic_exchange(&node->syncing, true)) {
@@ -84,7 +88,7 @@ meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint
     }
     atomic_store(&node->syncing, false);
     if (status == MESHSYNC_OK && round.peers == 0) {
-        status = msy_fail(error, MESHSYNC_E_TIMEOUT, "no peer to sync with");
+        status = msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", round_no_peer);
     }
     meshsync_space *space = NULL;
     for (uint32_t i = 0;

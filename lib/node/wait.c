@@ -315,11 +315,11 @@ static meshsync_status wait_not_agreed(meshsync_space *space, const struct msy_w
     (void)wait_agreement(space->node, space->number, wait, &agreement); /* The same read has just
                                                                            succeeded. */
     if (agreement.differs) {
-        return msy_fail(error, MESHSYNC_E_TIMEOUT,
-                        "peer %016llx has the same changes but different content, %u agree: erase "
-                        "the space on the faulty node and join it again",
-                        (unsigned long long)msy_get_be64(agreement.device),
-                        (unsigned)agreement.agree);
+        return msy_fail(
+            error, MESHSYNC_E_TIMEOUT,
+            "peer %016llx has the same changes but different content (agreeing peers: %u): erase "
+            "the space on the faulty node and join it again",
+            (unsigned long long)msy_get_be64(agreement.device), (unsigned)agreement.agree);
     }
     return msy_fail(error, MESHSYNC_E_TIMEOUT,
                     "%u of %u peers have shown the same content in time: connected peers compare "
@@ -332,10 +332,13 @@ static meshsync_status wait_timed_out(const struct msy_wait *wait, bool here, me
     if (here && wait->peer != NULL) {
         return msy_fail(error, MESHSYNC_E_TIMEOUT, "the peer did not confirm the version in time");
     }
+    if (here && wait->k > 1) {
+        return msy_fail(error, MESHSYNC_E_TIMEOUT,
+                        "fewer than %u peers confirmed the version in time", (unsigned)wait->k);
+    }
     return msy_fail(error, MESHSYNC_E_TIMEOUT,
-                    here ? "fewer than %u peers confirmed the version in time"
-                         : "the version did not arrive in time (%u peers were asked for)",
-                    (unsigned)wait->k);
+                    here ? "no peer confirmed the version in time"
+                         : "the version did not arrive in time");
 }
 
 static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *wait,
@@ -388,7 +391,7 @@ meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
     /* A simulated node has peers although its own network is never started. */
     if (wait->k > 0 && node->simulation == NULL && !msy_network_started(node->network)) {
         return msy_fail(error, MESHSYNC_E_UNREACHABLE,
-                        "%u peers were asked for, but the node is not started", (unsigned)wait->k);
+                        "cannot wait for peers: the node is not started");
     }
     status = msy_progress_enter(&node->progress);
     if (status != MESHSYNC_OK) {

@@ -421,7 +421,7 @@ static void writer_failed(struct msy_writer *writer, meshsync_status status, mes
     const bool loses_received = writer_loses_received(writer);
     msy_node_explain_full(writer->node, status, error);
     msy_log_write(&writer->node->log, MSY_LOG_WARN, "writer",
-                  "a batch of %u failed, restarting: %s", (unsigned)writer->count,
+                  "a store transaction failed, restarting the writer: %s",
                   error->status == status ? error->message : meshsync_strerror(status));
     if (writer->replica != NULL) {
         writer_drop_machine(writer);
