@@ -199,8 +199,8 @@ static void link_flush(struct msy_mesh *mesh, struct msy_mesh_link *link)
         link->sent_ms = mesh->now_ms;
         mesh->stats.bytes_out += n;
     } else if (n > 0 || status != MESHSYNC_OK) {
-        /* The cipher and compressor have advanced, so the peer cannot decode later output without
-         * these bytes. */
+        /* The output could not be emitted, so close the link. The cipher and compressor have
+         * already advanced, and the peer could not decode any later output. */
         msy_mesh_fail(mesh, MESHSYNC_E_NO_MEMORY);
         msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "out of memory");
         msy_buf_reset(&link->plain);

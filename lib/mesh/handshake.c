@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The Noise XX handshake, which carries the greetings of both sides in its encrypted payloads
- * (docs/internals/protocol.md, section 3). A greeting is trusted only after the peer has proved
- * that it owns its key. */
+/* The Noise XX handshake (docs/internals/protocol.md, section 3). Its encrypted payloads carry each
+ * side's greeting: the device key, protocol versions and features. A greeting is trusted only after
+ * the peer has proved that it has the matching private key. */
 #include "mesh/handshake.h"
 
 #include <string.h>
@@ -11,8 +11,8 @@
 #include "peer/peer.h"
 #include "presence/presence.h"
 
-/* A version vector with fewer tips is sent in full, because a sketch would save little and take
- * longer. */
+/* Minimum number of tips for comparing a version vector by sketch. A smaller vector is sent in
+ * full, because a sketch would save little and take longer. */
 #define MSY_SKETCH_TIPS_MIN 64u
 /* Maximum number of sessions that may use compression at the same time. */
 #define MSY_PACK_SESSIONS_MAX 16u
@@ -32,9 +32,9 @@ enum {
  * preamble closes the link first. */
 static const char handshake_prologue[] = "meshsync link 1 msy\x01msy\x01";
 
-/* Returns MSY_FEATURE_ALONE if we have no session, so that the first peer pushes what we lack. Not
- * while the log is damaged: new changes may depend on the damaged records, which must be repaired
- * first. */
+/* Returns MSY_FEATURE_ALONE if we have no session. The flag asks our first peer to push the changes
+ * that we lack. We omit it while the log is damaged, because new changes may depend on records that
+ * must be repaired first. */
 static uint64_t handshake_alone(const struct msy_mesh *mesh)
 {
     uint64_t damaged[MSY_STORE_DAMAGED_MAX];
@@ -51,7 +51,8 @@ static bool handshake_brief(const struct msy_mesh_link *link)
                : (link->features & MSY_FEATURE_SHORT) != 0;
 }
 
-/* Writes our next handshake message. Set `greet` only for messages whose payload is encrypted. */
+/* Writes our next handshake message. `greet` includes our greeting, and must be set only if the
+ * payload is encrypted. */
 static meshsync_status handshake_write(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                        bool greet)
 {

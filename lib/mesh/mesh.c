@@ -109,8 +109,7 @@ static void mesh_due(struct msy_mesh *mesh)
     msy_spaces_offer_due(mesh);
     if (mesh->links_at_ms <= mesh->now_ms) {
         mesh_links_due(mesh);
-        msy_links_notify_closed(
-            mesh); /* Lets other peers take over the requests to closed links. */
+        msy_links_notify_closed(mesh); /* Reassign the requests of closed links. */
     }
     for (uint32_t i = 0; i < mesh->spaces_count && mesh->spaces_at_ms <= mesh->now_ms; i++) {
         if (msy_timer_expired(mesh, &mesh->spaces[i]->recheck_at_ms)) {
@@ -127,7 +126,7 @@ static void mesh_stop(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     mesh->stopping = true;
     msy_presence_leave(mesh);
     for (uint32_t i = 0; i < mesh->links_count; i++) {
-        msy_advertise_flush(mesh, mesh->links[i]); /* The peer cannot ask us later. */
+        msy_advertise_flush(mesh, mesh->links[i]); /* Send queued NOTEs while we still can. */
         msy_mesh_link_close(mesh, mesh->links[i], MESHSYNC_E_CANCELLED, "node is stopping");
     }
 }

@@ -30,16 +30,16 @@ meshsync_status msy_mesh_step(struct msy_mesh *mesh, const struct msy_mesh_event
 meshsync_status msy_mesh_holders(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  const uint8_t *peer, uint32_t *count);
 /* Gets the results of the content digest comparisons with connected peers. A match counts only if
- * the local log had reached `lsn` at the time. */
+ * the local log had reached `lsn` when the digests were compared. */
 void msy_mesh_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
                         struct msy_agreement *agreement);
-/* Sets *lacking if more connected peers report that they lack the tip than that they have it. */
+/* Sets *lacking if the connected peers that lack the tip outnumber those that have it. */
 meshsync_status msy_mesh_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  bool *lacking);
 /* Gets information about the peer at `index`. Returns E_END after the last peer. */
 meshsync_status msy_mesh_peer_at(struct msy_mesh *mesh, uint32_t index, meshsync_peer_info *info);
-/* Gets the reason, direction and space of the refusal at `index` in the session with refusal->peer.
- * Returns E_END after the last refusal. */
+/* Gets one of the access refusals between this node and the device refusal->peer. Fills in the
+ * reason, direction and space of the refusal at `index`. Returns E_END after the last refusal. */
 meshsync_status msy_mesh_refusal_at(struct msy_mesh *mesh, uint32_t index, uint32_t *space,
                                     meshsync_refusal *refusal);
 /* Gets the known member of the mesh at `index`, in id order. Returns E_END after the last
@@ -53,7 +53,8 @@ void msy_mesh_get_peer_time(const struct msy_mesh *mesh, struct msy_peer_time *a
 meshsync_status msy_mesh_get_round(const struct msy_mesh *mesh, uint64_t id,
                                    struct msy_pace_round *round);
 void msy_mesh_get_stats(const struct msy_mesh *mesh, struct msy_mesh_stats *stats);
-/* Returns true if all sessions appear to be in sync and nothing is in flight. For the simulator. */
+/* Returns true if all sessions appear to be in sync and nothing is in flight. The simulator uses
+ * this check. */
 bool msy_mesh_quiet(const struct msy_mesh *mesh);
 /* The protocol is specified in docs/internals/protocol.md. Its limits are in base/limits.h and
  * peer/limits.h. */

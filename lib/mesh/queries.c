@@ -34,8 +34,8 @@ static int32_t query_state(const struct msy_mesh_link *link)
     return link->channels_count == 0 ? MESHSYNC_PEER_LIVE : MESHSYNC_PEER_REFUSED;
 }
 
-/* Returns why we refuse the peer, or 0. A joining node that serves another joining node cannot
- * verify that node's changes and leaves them pending. This is reported as a refusal too. */
+/* Returns why we refuse the peer, or 0. If both nodes are still joining, we cannot verify the
+ * peer's changes even though the channel is open. That case is reported as a refusal too. */
 static int32_t query_refusal(struct msy_mesh *mesh, const struct msy_channel *channel)
 {
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
@@ -57,7 +57,7 @@ static void query_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
     info->outbound = link->accepted ? 0 : 1;
     if (link->state == MSY_LINK_LIVE) {
         info->has_id = 1;
-        const uint64_t second = MSY_FEATURE_SPACE_V2 | MSY_FEATURE_TOTALS; /* An upgrade needs
+        const uint64_t second = MSY_FEATURE_SPACE_V2 | MSY_FEATURE_TOTALS; /* Version 2 needs
                                                                               both. */
         info->space_version = (link->features & second) == second ? 2 : 1;
         memcpy(info->id, link->device, sizeof info->id);

@@ -7,16 +7,16 @@
 #include "secure/ticket.h"
 
 /*
- * Decides whether a joining node may serve a peer whose membership it can neither confirm nor rule
- * out. The node serves:
- * - the creator of its own ticket;
- * - a holder of the same ticket, if the node is blank or the space has version 1;
- * - if the node is blank, the holder of an unlimited ticket that the node created, and the holder
- *   of any ticket in a space of version 1, which has no revocation;
- * - if the node is blank and has changed its ticket, a peer that awaits the new member record,
- *   because that record depends on the node's earlier changes.
- *
- * A node is blank while it has no data from members of the space.
+ * While this node is joining a space, it cannot always tell whether a peer is a member. Returns
+ * true if we may serve such a peer anyway. Some cases require that our store is blank, that is, has
+ * no data from members of the space. We serve the peer if:
+ * - it issued our ticket;
+ * - it has the same ticket as we do, and our store is blank or the space has version 1;
+ * - our store is blank, and the peer has an unlimited ticket that we issued;
+ * - our store is blank, and the peer has any ticket for a space of version 1 (such spaces have no
+ *   revocation);
+ * - our store is blank, and we have switched to a new ticket. The peer then needs our earlier
+ *   changes, because our new member record depends on them.
  */
 static bool refusals_trusts(const struct msy_mesh_space *space, const struct msy_channel *channel,
                             const struct msy_join_claim *claim,
@@ -65,8 +65,8 @@ meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_tx
         status = ports->may_join(ports->user, txn, space->number, &claim, &may);
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        /* The member records are damaged. Keep the current grant, because the repair may need this
-         * session. The peer is evaluated again after the repair. */
+        /* The member records are damaged. If the peer already has access, it keeps access, because
+         * the repair may need this session. The peer is evaluated again after the repair. */
         msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
                       "link %u: cannot read members of space %u: %s", link->number, space->number,
                       meshsync_strerror(status));
@@ -75,7 +75,7 @@ meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_tx
         status = MESHSYNC_OK;
     }
     if (verdict.reason == MESHSYNC_REFUSAL_INVITER && verdict.blank && verdict.limited) {
-        verdict.reason = MESHSYNC_REFUSAL_PENDING; /* We can admit it once we have synced. */
+        verdict.reason = MESHSYNC_REFUSAL_PENDING; /* We can admit the peer after we sync. */
     }
     *reason = verdict.reason;
     if (may || (space->joining && refusals_trusts(space, channel, &claim, &verdict))) {
@@ -83,7 +83,7 @@ meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_tx
     } else if (space->joining && *reason == MESHSYNC_REFUSAL_UNKNOWN_DEVICE) {
         *reason = MESHSYNC_REFUSAL_STILL_JOINING;
     }
-    /* The result for a non-member can change with time alone, so schedule another check. */
+    /* A ticket can expire without any change to the space, so check a non-member again later. */
     if (!member) {
         uint64_t wait_ms = MSY_RECONSIDER_MS;
         if (verdict.expires_ms != 0 && verdict.expires_ms >= mesh->unix_ms) {
@@ -103,8 +103,8 @@ bool msy_refusals_noted(struct msy_store_txn *txn, const struct msy_mesh_space *
                          &row) != MESHSYNC_E_NOT_FOUND;
 }
 
-/* Returns true if the peer refuses us because of this device's status, and not because the peer
- * lacks information. */
+/* Returns true if the peer's refusal says something about this device, for example that it is
+ * revoked. Returns false if the peer merely lacks information. */
 static bool refusals_concern(const struct msy_mesh_space *space, const struct msy_channel *channel)
 {
     if (!space->joining) {
@@ -130,8 +130,8 @@ void msy_refusals_report(struct msy_mesh *mesh, struct msy_store_txn *txn,
             memcpy(report + 1, link->device, MSY_DEVICE_BYTES);
         }
     }
-    /* A grant from a member overrides any unverified refusal. If there is neither, the stored
-     * refusal is kept. */
+    /* A refusal cannot be verified, so we disregard refusals once any member grants us access. If
+     * no peer grants or refuses access, the stored refusal is kept. */
     report[0] = admitted ? MESHSYNC_REFUSAL_NONE : report[0];
     if (report[0] == MESHSYNC_REFUSAL_NONE && !(admitted && msy_refusals_noted(txn, space))) {
         return;

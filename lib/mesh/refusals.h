@@ -6,8 +6,8 @@
 
 #include "peer/peer.h"
 
-/* Interval at which a refusal is re-evaluated even if the space is unchanged, because it may depend
- * on the time. */
+/* Interval at which a refusal is re-evaluated even if the space is unchanged. The result can depend
+ * on the current time. */
 #define MSY_RECONSIDER_MS 10000u
 
 /* Sets *reason to the enum meshsync_refusal_reason for refusing the peer, or to
@@ -19,7 +19,8 @@ meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_tx
                                       struct msy_mesh_space *space, int32_t *reason);
 /* Returns true if the store records that a peer refused this device. */
 bool msy_refusals_noted(struct msy_store_txn *txn, const struct msy_mesh_space *space);
-/* Asks the replica to store or clear the reason for which connected peers refuse this device. */
+/* Asks the replica to store why connected peers refuse this device, or to clear the stored
+ * reason. */
 void msy_refusals_report(struct msy_mesh *mesh, struct msy_store_txn *txn,
                          const struct msy_mesh_space *space);
 

@@ -14,15 +14,16 @@
 /* Delay before a duplicate session is resolved. It gives the peer time to answer a PING on the
  * older session. */
 #define MSY_DUPLICATE_SESSION_MS 500u
-/* When two known peers reconnect, messages that only a long-lived session needs are deferred by
- * this time. */
+/* Delay of the messages that only a long-lived session needs, when two known peers reconnect. */
 #define MSY_DEFERRED_MS 250u
-/* Minimum round-trip sample, used when the round trip is shorter than the clock's resolution. */
+/* Lower limit of a round-trip sample. It applies when the round trip is too short for the clock to
+ * measure. */
 #define MSY_RTT_US_MIN 500u
-/* Maximum size of a message to a peer that does not accept trimmed changes, in bytes. */
+/* Maximum size of a message in bytes, if the peer does not support trimmed changes (changes with
+ * ops removed by compaction or erasure). */
 #define MSY_MESSAGE_FULL_BYTES_MAX (MSY_CHANGE_FULL_BYTES_MAX + 64u)
 
-/* A larger difference between the peer's clock and ours is logged as a warning. */
+/* A warning is logged if the peer's clock differs from ours by more than this. */
 enum { SESSION_CLOCK_MS_MAX = 60000 };
 
 /* Imitates a future release for tests: sends unknown optional message types and extra elements. */
@@ -48,7 +49,8 @@ static void session_notice(struct msy_mesh *mesh, const struct msy_mesh_link *li
     }
 }
 
-/* Returns the oldest other session with the same device and instance, or NULL. */
+/* Returns the oldest other session with the same running node (same device key and instance id), or
+ * NULL. */
 static struct msy_mesh_link *session_duplicate(struct msy_mesh *mesh,
                                                const struct msy_mesh_link *link)
 {
@@ -65,9 +67,9 @@ static struct msy_mesh_link *session_duplicate(struct msy_mesh *mesh,
     return oldest;
 }
 
-/* Returns true if this side resolves duplicate sessions. Only one side does, or each might close
- * the session that the other keeps. It is the side with the smaller device key or, between clones,
- * the smaller instance. */
+/* Returns true if this side chooses which duplicate session to close. If both sides chose, they
+ * might close different sessions. The side with the smaller device key chooses. If the keys are
+ * equal, the side with the smaller instance id chooses. */
 static bool session_decides(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     int order = memcmp(mesh->device, link->device, sizeof link->device);
@@ -139,7 +141,8 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
 }
 
-/* Returns true if the device has another session, or had one whose end is not yet reported. */
+/* Returns true if the device has another session. A closed session counts until its end has been
+ * reported. */
 static bool session_has_other(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {
@@ -208,8 +211,9 @@ static void session_heartbeat(struct msy_mesh *mesh, struct msy_mesh_link *link)
     uint64_t ask_ms = beat_ms > MSY_PEER_TIME_ASK_MS ? beat_ms : MSY_PEER_TIME_ASK_MS;
     bool ask = mesh->clock_ahead_ms_max > 0 && !link->ping_out && now_ms - link->ping_ms >= ask_ms;
     if (next_ms <= now_ms || ask) {
-        /* Send a heartbeat whenever we have been idle, even if we hear from the peer. The peer must
-         * keep hearing us while its own output is backed up. */
+        /* Send a heartbeat whenever we have sent nothing for a while, even if we hear from the
+         * peer. Otherwise a peer whose PINGs are stuck in its send backlog would hear nothing from
+         * us. */
         msy_session_ping(mesh, link);
         next_ms = now_ms + beat_ms;
     }
@@ -246,7 +250,7 @@ void msy_session_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if (session_timer_expired(mesh, link, &link->addresses_at_ms) &&
         link->deferred_at_ms == MSY_NEVER) {
         msy_mesh_address_advertise(
-            mesh, link); /* Otherwise session_send_deferred() sets the timer again. */
+            mesh, link); /* If deferred, session_send_deferred() resets the timer. */
     }
     if (session_timer_expired(mesh, link, &link->serve_at_ms)) {
         msy_serve_turn(mesh, link);
@@ -343,7 +347,7 @@ static meshsync_status session_message(struct msy_mesh *mesh, struct msy_mesh_li
         msy_pace_metered_got(link, content.len);
     }
     if (type == MSY_MESSAGE_MEMBERS || type == MSY_MESSAGE_SIGHT || type == MSY_MESSAGE_TALLY) {
-        session_send_deferred(mesh, link); /* A peer that gossips about members intends to stay. */
+        session_send_deferred(mesh, link); /* Membership gossip implies a long-lived session. */
     }
     msy_on_message on = msy_subsystems_message(type);
     if (on != NULL) {

@@ -10,7 +10,8 @@
 
 /* Starts the session after the handshake has completed. */
 void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Releases the session's requests and reports the disconnect, after its link has closed. */
+/* Call this after a session's link has closed. Releases the session's requests and reports the
+ * disconnect. */
 void msy_session_end(struct msy_mesh *mesh, struct msy_mesh_link *link);
 void msy_session_record(struct msy_mesh *mesh, struct msy_mesh_link *link, meshsync_bytes record);
 /* Runs the expired timers of a link. */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Finds the spaces that two peers share, and grants or refuses access to them
- * (docs/internals/protocol.md, section 5). Messages identify a space by a blinded id: a hash that
- * only nodes with the space's discovery secret can compute. The id differs for each session and
- * direction, so it reveals nothing and cannot be replayed.
+ * (docs/internals/protocol.md, section 5). Messages identify a space by a blinded id, which is a
+ * hash keyed with the space's discovery secret. The id differs for each session and direction, so
+ * it reveals nothing and cannot be replayed.
  */
 #include "mesh/spaces.h"
 
@@ -19,8 +19,9 @@
 
 enum {
     SPACES_LIST_MIN = 8, /* Lists are padded to a power of two of at least this size. */
-    /* The list is resent at most once per (number of spaces / SPACES_PER_MS) ms, so that creating
-     * many spaces does not send the whole list for each one. */
+    /* The minimum interval between two sends of the list is 1 ms per SPACES_PER_MS spaces.
+     * Otherwise an application that creates many spaces would send the whole list after each
+     * one. */
     SPACES_PER_MS = 16
 };
 
@@ -144,7 +145,7 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
     msy_wipe(&row, sizeof row);
     msy_store_abort(txn);
     if (status != MESHSYNC_E_END) {
-        return status; /* A partial list does not show which spaces are gone. */
+        return status; /* The list is incomplete, so do not remove any space. */
     }
     spaces_sweep(mesh, changed);
     return MESHSYNC_OK;
@@ -170,8 +171,8 @@ static int spaces_compare_ids(const void *a, const void *b)
     return memcmp(a, b, MSY_BLIND_BYTES); /* struct msy_expected also starts with the id. */
 }
 
-/* Returns true if the peer has the features that the space requires. Otherwise we send it no data
- * of the space, but still accept its changes. */
+/* Returns true if the peer has the features that the space requires. A peer without them gets no
+ * data of the space, but we still accept its changes. */
 static bool spaces_supported(const struct msy_mesh_link *link, const struct msy_mesh_space *space)
 {
     return (link->features & space->needs) == space->needs;
@@ -232,7 +233,8 @@ void msy_spaces_offer(struct msy_mesh *mesh, struct msy_mesh_link *link)
             spaces_blind(link, mesh->spaces[i], !link->accepted, id);
             continue;
         }
-        /* The padding is constant within a session, so comparing two lists does not reveal it. */
+        /* The padding ids are constant within a session, so a peer cannot identify them by
+         * comparing two lists. */
         const meshsync_bytes parts[2] = {
             {(const uint8_t *)spaces_pad_label, sizeof spaces_pad_label - 1}, {index, 4}};
         msy_hash_keyed(id, MSY_BLIND_BYTES, (meshsync_bytes){link->pad_key, sizeof link->pad_key},
@@ -280,12 +282,12 @@ static uint64_t spaces_revocation(const struct msy_mesh *mesh, struct msy_store_
 
 /*
  * Opens or closes the inbound direction. We accept data from a peer that grants us access, unless
- * the peer is revoked or is joining with a ticket that may be invalid. The timestamp of its member
- * record makes no difference. There are three exceptions:
- * - A peer that disputes a revocation or an unknown ticket is accepted, because it has records that
- *   we lack.
- * - While we are joining we know few tickets, so we accept the holder of an unknown one.
- * - A pending peer is accepted, so that its member record reaches a member that can admit it.
+ * the peer is revoked or is joining with a ticket that may be invalid. The timestamp of the peer's
+ * member record is not considered. We accept such a peer anyway in three cases:
+ * - The peer disputes its revocation, or our claim that its ticket is unknown. It then has records
+ *   that we lack.
+ * - The peer's ticket is unknown to us, but we are still joining and know few tickets.
+ * - The peer's admission is pending. Its member record must reach a member that can admit it.
  */
 static void spaces_update_inbound(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                   struct msy_channel *channel, const struct msy_mesh_space *space,
@@ -300,7 +302,8 @@ static void spaces_update_inbound(struct msy_mesh *mesh, struct msy_mesh_link *l
                                        : revoked && !channel->disputes;
     bool accepts = channel->grants && !unheard;
     if (channel->ignored && accepts) {
-        /* We ignored the peer's version vector, and only a new session makes it send that again. */
+        /* We ignored the peer's version vector earlier. Reconnect, because the peer resends its
+         * vector only in a new session. */
         msy_mesh_link_close(mesh, link, MESHSYNC_OK, "reconnecting after admission");
         return;
     }
@@ -319,7 +322,7 @@ static void spaces_update_inbound(struct msy_mesh *mesh, struct msy_mesh_link *l
     }
 }
 
-/* Sends OPEN, and opens or closes the outbound direction to match it. */
+/* Sends OPEN to grant or refuse access, and opens or closes the outbound direction accordingly. */
 static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                        struct msy_mesh_link *link, struct msy_channel *channel,
                                        struct msy_mesh_space *space, bool objects)
@@ -335,8 +338,8 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
     msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: %s in space %u", link->number,
                   may ? "admitted" : "refused", space->number);
     if (may && !was && channel->was_granted) {
-        /* Requests made under the earlier grant may still be in flight. Ignore them, because the
-         * peer no longer expects replies. */
+        /* Access is being granted again. Requests from before we withdrew access may still be in
+         * flight. Ignore them, because the peer no longer expects replies. */
         channel->fence = msy_session_fence(mesh, link);
     }
     meshsync_status status = spaces_put_open(mesh, link, channel, space,
@@ -359,7 +362,7 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
 }
 
 /* Decides whether to serve the peer and whether to accept its data. Sends OPEN if `again` is set,
- * or if anything in our last OPEN has changed. */
+ * or if the message would differ from our last OPEN. */
 static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                        struct msy_mesh_link *link, struct msy_channel *channel,
                                        struct msy_mesh_space *space, bool again)
@@ -393,8 +396,8 @@ static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_t
     return again ? spaces_announce(mesh, txn, link, channel, space, objects) : MESHSYNC_OK;
 }
 
-/* Releases before 0.3 do not report when they finish joining, so the ticket that such a peer
- * presented may be out of date. Reopening the channel makes the peer send a new OPEN. */
+/* Returns true if the peer's ticket may be out of date. Releases before 0.3 do not report when they
+ * finish joining. The caller then reopens the channel, which makes the peer send a new OPEN. */
 static bool spaces_is_stale(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                             const struct msy_channel *channel)
 {
@@ -446,8 +449,8 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
         if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE && space->joining &&
             channel->refused == MESHSYNC_REFUSAL_PENDING && channel->state == MSY_CHANNEL_REFUSED &&
             mesh->now_ms - channel->opened_ms >= MSY_RECONSIDER_MS) {
-            /* Resend the introduction. A busy peer may have dropped it, and has no other way to get
-             * our member record. */
+            /* Resend our introduction (the change by which we joined). A busy peer may have dropped
+             * it, and has no other way to get our member record. */
             channel->opened_ms = mesh->now_ms;
             status = msy_introduce_pending(mesh, txn, channel, space);
             if (status == MESHSYNC_OK) {
@@ -463,7 +466,7 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
         msy_refusals_report(mesh, txn, space);
     }
     msy_store_abort(txn);
-    mesh->acked = true; /* Acknowledgements start to count once this device is admitted. */
+    mesh->acked = true; /* This device may now be admitted, so wake waiting callers. */
     msy_mesh_fail(mesh, status);
     if (status != MESHSYNC_OK) {
         msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + mesh->keepalive_ms);
@@ -563,7 +566,7 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
         return MESHSYNC_E_PROTOCOL;
     }
     struct msy_mesh_space *space = spaces_unblind(mesh, link, open.id);
-    if (space == NULL) { /* We have left the space, but the channel number is still used up. */
+    if (space == NULL) { /* We have left the space. Still mark the channel number as used. */
         return msy_channel_set_slot(mesh, link, NULL, open.channel);
     }
     struct msy_channel *channel = msy_channel_open(mesh, link, space->number);
@@ -598,8 +601,8 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
     if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE) {
         status = spaces_evaluate(mesh, txn, link, channel, space, false);
     }
-    /* A joining node may be unable to serve anyone until it has caught up, and its ticket may
-     * expire meanwhile. So it sends its member record first. */
+    /* Send our introduction (the change by which we joined) now. A joining node may be unable to
+     * serve it until the node has caught up, and the ticket could expire in the meantime. */
     if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE && (!open.grant || space->joining)) {
         status = msy_introduce_send(mesh, txn, link, channel, space);
     }

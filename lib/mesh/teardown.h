@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Teardown of links and channels: notifies the subsystems and frees their state. Opening a channel
- * is here too, because a failed open needs the teardown. */
+/* Teardown of links and channels: notifies the subsystems and frees their state. This file also
+ * opens channels, because a channel that fails to open must be torn down. */
 #ifndef MSY_MESH_TEARDOWN_H
 #define MSY_MESH_TEARDOWN_H
 

@@ -5,7 +5,7 @@
  * been granted access receives announcements for the space and may fetch from it.
  *
  *                peer's grant                              peer's grant
- *      REFUSED <------------> LISTENS            TELLS <------------> OPEN
+ *      REFUSED <------------> INBOUND         OUTBOUND <------------> OPEN
  *         ^                      ^                 ^                    ^
  *         +----- our grant ------|-----------------+                    |
  *                                +------------- our grant --------------+

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Input and output types of the mesh state machine: options, store callbacks, events, effects and
- * statistics. Its host (the network layer or the simulator) includes mesh/mesh.h, which also
- * declares the functions. */
+ * statistics. The network layer and the simulator get these types through mesh/mesh.h. */
 #ifndef MSY_PEER_EVENTS_H
 #define MSY_PEER_EVENTS_H
 
@@ -23,7 +22,7 @@ struct msy_mesh_collection {
     int32_t priority;                       /* enum meshsync_priority. */
 };
 
-/* Buffers for comparing a peer's live-set reply with the local live values. See struct
+/* Buffers for comparing a peer's list of live (not superseded) values with ours. See struct
  * msy_living_pass. */
 struct msy_mesh_live_set {
     struct msy_buf *owed;
@@ -34,7 +33,7 @@ struct msy_mesh_live_set {
 /* The result of evaluating a device that is not a member of the space. */
 struct msy_mesh_verdict {
     int32_t reason;      /* enum meshsync_refusal_reason, or 0 if the ticket is sufficient. */
-    bool blank;          /* The store lacks even the first change of the space. */
+    bool blank;          /* The store has no change of the space, not even the first. */
     bool recorded;       /* The store has a record of the device's ticket. */
     bool limited;        /* The ticket has a limited number of uses. */
     uint64_t expires_ms; /* Expiry time of the ticket, or 0 if it has none or is unknown. */
@@ -56,11 +55,12 @@ struct msy_mesh_ports {
      * callback is NULL, no device is considered revoked. */
     meshsync_status (*revocation)(void *user, struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], uint64_t *lsn);
-    /* Checks whether a device has the delete permission. Only such devices are trusted about
-     * compacted changes. If this callback is NULL, all devices are trusted. */
+    /* Checks whether a device has the delete permission. We believe claims about compacted changes
+     * only from such devices. If this callback is NULL, we believe all devices. */
     meshsync_status (*may_delete)(void *user, struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], bool *may);
-    /* Gets the content digest of the space, which peers with equal version vectors compare. */
+    /* Gets the content digest of the space. Peers compare digests when their version vectors are
+     * equal. */
     meshsync_status (*digest)(void *user, struct msy_store_txn *txn, uint32_t space,
                               uint8_t digest[32]);
     /* Advances *collection to the next collection in name order, or returns E_END. If this callback
@@ -77,8 +77,8 @@ struct msy_mesh_ports {
     void *user;
 };
 
-/* Overrides that let the simulator imitate a node of another release, to test mixed meshes. A
- * member that is 0 selects the behaviour of this release. */
+/* Overrides that let the simulator imitate a node of another release, to test mixed meshes. A field
+ * that is 0 selects the behaviour of this release. */
 struct msy_mesh_offer {
     uint64_t version_min, version_max;
     uint64_t features;        /* Additional feature bits to offer. */
@@ -100,10 +100,11 @@ struct msy_mesh_options {
     uint64_t clock_ahead_ms_max; /* 0 disables checks of the peers' clocks. */
     uint64_t rate_bytes_per_s;   /* Rate limit for changes sent to all peers, or 0 for none. */
     uint64_t peer_bytes_per_s;   /* Rate limit for changes sent in one session, or 0 for none. */
-    uint64_t burst_bytes;        /* Burst size of both limits; 0 selects one second's worth. */
+    uint64_t burst_bytes;        /* Burst size of both rate limits; 0 means one second of data. */
     uint64_t day_bytes;          /* Quota for changes sent per UTC day, or 0 for none. */
     uint64_t metered;            /* enum meshsync_metered. */
-    uint64_t hours;              /* Bit h allows sending changes in UTC hour h; 0 allows all. */
+    uint64_t hours;              /* Bit h allows sending changes in UTC hour h; 0 allows all
+                                    hours. */
     uint64_t compression;        /* enum meshsync_compression, or a zstd level. */
     uint64_t exchange;           /* enum meshsync_exchange. */
     uint64_t full_until_ms;      /* The store was full: accept no changes before this time. */
@@ -119,29 +120,30 @@ enum msy_mesh_event_type {
     MSY_MESH_LINK_DRAINED = 5, /* `link` sent data; `out_bytes` are still unsent. */
     MSY_MESH_COMMITTED = 6,    /* Log records `lsn_first` to `lsn_last` are durable. */
     MSY_MESH_RECEIVED = 7,     /* The replica has processed the SUBMIT with this `id`. */
-    /* The membership of `space` changed. If `space` is 0, the list of spaces changed, and
-     * `lsn_first` is the number of the affected space, or 0 if there may be several. */
+    /* The membership of `space` changed. If `space` is 0, the list of spaces changed instead.
+     * `lsn_first` is then the number of the affected space, or 0 if there may be several. */
     MSY_MESH_SPACES = 8,
-    MSY_MESH_MISSING = 9,      /* The replica lacks the dependency `tip` in `space`: fetch it. */
+    MSY_MESH_MISSING = 9,      /* Fetch `tip` in `space`: the replica needs it as a dependency. */
     MSY_MESH_PEER_ADD = 10,    /* Dial the address `text`, and redial it indefinitely. */
-    MSY_MESH_PEER_REMOVE = 11, /* Stop dialling `text`. The step fails with E_NOT_FOUND if that
-                                  address was not being dialled. */
+    MSY_MESH_PEER_REMOVE = 11, /* Stop dialling the address `text`. The step fails with E_NOT_FOUND
+                                  if that address was never added. */
     MSY_MESH_LISTENING = 12,   /* This node listens at `text`, which is advertised to peers. */
     MSY_MESH_STOP = 13,        /* Send BYE on all sessions and close them. */
     MSY_MESH_FOUND = 14,       /* A peer may listen at `text`: dial it if there are few peers. */
     MSY_MESH_LAN = 15,         /* LAN beacons can be sent and received from now on. */
-    /* Reply to BEACON_DUE: build a beacon to be sent from the local host `text`. `id` is the
-     * listening port, or 0 for the port that LISTENING reported. */
+    /* Reply to BEACON_DUE. Build a beacon to send from the local IP address `text`. `id` is the
+     * listening port, or 0 for the port from the LISTENING event. */
     MSY_MESH_BEACON_FROM = 16,
     MSY_MESH_BEACON_IN = 17, /* The datagram `bytes` arrived from the host `text`. */
     MSY_MESH_OUTSIDE = 18,   /* A router forwards the external address `text` to this node. If
                                 `status` is not OK, the mapping has ended. */
-    MSY_MESH_VERIFIED = 19,  /* The changes in `bytes`, from a SUBMIT with `early` set, are valid
-                                and about to be committed to `space`. RECEIVED follows. */
+    /* The changes in `bytes` are valid and about to be committed to `space`. Sent only for a SUBMIT
+     * with `early` set. A RECEIVED event follows. */
+    MSY_MESH_VERIFIED = 19,
     MSY_MESH_LATER = 20, /* The replica will not accept `tip` in `space` for `lsn_last` ms. Neither
                             the tip nor its successors are requested until then. */
-    MSY_MESH_KNOWN = 21, /* Restores a TOLD effect of an earlier run: the device whose key is in
-                            `bytes` listened at `text`. */
+    MSY_MESH_KNOWN = 21, /* The device whose key is in `bytes` listened at `text`, according to a
+                            SAVE_ADDRESS effect from an earlier run. */
     MSY_MESH_METER = 30, /* Set the metering mode to `id` (enum meshsync_metered). */
     MSY_MESH_ROUND = 31  /* Start a sync round on metered links, limited to `out_bytes` in each
                             direction and to `lsn_last` ms. `id` must be nonzero and unique. Ignored
@@ -175,14 +177,14 @@ enum msy_mesh_effect_type {
                             disconnected, and `status` is the reason. */
     MSY_MESH_SYNCED = 6, /* Notification: nothing in `space` is left to fetch from `device`. */
     MSY_MESH_ALARM = 7,  /* Notification: an alarm with the message `text`. */
-    MSY_MESH_ACKED = 8,  /* Notification: a peer acknowledged more changes, so check waiting callers
-                            again. */
-    MSY_MESH_BEACON_DUE = 9, /* After this step, deliver BEACON_FROM for each local host. */
+    MSY_MESH_ACKED = 8,  /* Notification: a peer acknowledged more changes, so blocked calls may be
+                            able to return. */
+    MSY_MESH_BEACON_DUE = 9, /* After this step, deliver BEACON_FROM for each local IP address. */
     MSY_MESH_BEACON = 10,    /* Send `bytes` as one datagram to the local network. */
     MSY_MESH_REMEMBER = 11,  /* Pass `bytes` of `space` to the replica, to be stored. */
     MSY_MESH_SAVE_ADDRESS =
-        12,              /* Store for the next run that `device` listens at `text`. If `status` is
-                            not OK, delete that entry. */
+        12,              /* Save the address `text` of `device` for the next run. If `status` is not
+                            OK, delete the saved address instead. */
     MSY_MESH_MEMBER = 20 /* Notification: the state of `device` changed to `id` (enum
                             meshsync_member_state). */
 };
@@ -193,7 +195,7 @@ enum msy_mesh_load {
     MSY_MESH_LOAD_STUBS = 1,   /* Stubs of compacted changes to store. */
     MSY_MESH_LOAD_SUPERSEDED =
         2, /* Values to remove, because a compacted change superseded them. */
-    MSY_MESH_LOAD_RECONCILED = 3, /* Stubs whose reconciliation is complete. */
+    MSY_MESH_LOAD_RECONCILED = 3, /* Stubs whose live-set reconciliation is complete. */
     MSY_MESH_LOAD_REFUSAL = 4     /* For REMEMBER: the reason why peers refuse this device. */
 };
 
@@ -221,11 +223,12 @@ struct msy_mesh_effects {
 };
 
 struct msy_mesh_stats {
-    MESHSYNC_STATS_MAP(MSY_STATS_MEMBER) /* changes_in counts changes that the replica accepted. */
+    MESHSYNC_STATS_MAP(MSY_STATS_MEMBER) /* changes_in counts only changes that the replica
+                                            accepted. */
     uint64_t clock_bytes_out;   /* Bytes sent to compare version vectors, without record framing. */
     uint64_t packed_bytes_in;   /* Size of compressed messages before compression. */
     uint64_t packed_bytes_out;  /* Size of compressed messages after compression. */
-    uint64_t rate_waits;        /* Times that streaming waited for a rate limit. */
+    uint64_t rate_waits;        /* Number of times that a stream waited for a rate limit. */
     uint64_t clocks_equal;      /* Peer vectors that were found equal by their digest. */
     uint64_t clocks_asked;      /* Peer vectors that were requested in full. */
     uint64_t clocks_since;      /* Peer vectors that were derived from a common base. */

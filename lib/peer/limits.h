@@ -8,21 +8,20 @@
 
 /* Target size of a CHANGES message. It is small enough that other traffic can be interleaved. */
 #define MSY_CHANGES_BYTES_TARGET 65536u
-/* Send backlog at which a session is closed. It stops a peer that sends requests but does not read
- * the replies. */
+/* Size of the send backlog at which a session is closed. The limit protects against a peer that
+ * sends requests but does not read the replies. */
 #define MSY_SESSION_OUT_BYTES_HARD (MSY_SESSION_OUT_BYTES_MAX + MSY_MESSAGE_BYTES_MAX)
-/* Delay between a change in a space and the re-evaluation of the peers that were refused access to
- * it. */
+/* After a space changes, peers that were refused access are re-evaluated after this delay. */
 #define MSY_RECHECK_MS 50u
 /* A session is closed when nothing has been received for this many heartbeat intervals. */
 #define MSY_SILENT_KEEPALIVES 4u
-/* Age at which a peer's clock reading is requested again. */
+/* A peer's clock is requested again when the last reading is this old. */
 #define MSY_PEER_TIME_ASK_MS 10000u
 /* Streaming continues only while the send backlog of the session is below this size. */
 #define MSY_SERVE_OUT_BYTES_LOW (256u << 10)
 /* Timeout for a peer's reply during live-set reconciliation. */
 #define MSY_ROLL_ANSWER_MS 10000u
-/* How long a live-set reply is kept while the changes that it depends on are still missing here. */
+/* Maximum time to keep a live-set reply while we wait for the changes that it depends on. */
 #define MSY_ROLL_WAIT_MS 3000u
 /* Maximum number of times a live-set request is repeated after MSY_ROLL_WAIT_MS has expired. */
 #define MSY_ROLL_REPEATS_MAX 8u
@@ -35,7 +34,7 @@
 #define MSY_ROLL_REST_MS_MAX 3600000u
 /* Heartbeat interval on a metered link. Heartbeats keep NAT mappings alive. */
 #define MSY_METERED_HEARTBEAT_MS 60000u
-/* Maximum number of its own addresses that this node advertises. */
+/* Maximum number of listening addresses that this node advertises for itself. */
 #define MSY_LISTENING_MAX 8u
 
 #endif

@@ -44,17 +44,18 @@ struct msy_channel {
     uint32_t theirs; /* Channel number in the peer's messages, if has_theirs is set. */
     bool has_ours;
     bool has_theirs;
-    bool was_granted; /* We have withdrawn a grant on this channel before. */
-    uint64_t fence;   /* Requests are ignored until the peer answers the PING with this number,
-                         because they were made under the withdrawn grant. */
+    bool was_granted; /* We have granted and then withdrawn access on this channel. */
+    uint64_t fence;   /* The peer's requests are ignored until it answers the PING with this number.
+                         Earlier requests date from before we withdrew its access. */
     bool grants;      /* The peer's last OPEN granted us access. */
     bool has_invite;  /* The peer is joining and has presented an invitation. */
     bool ignored;     /* We accept no data from the peer: it is revoked or its ticket is invalid. */
-    bool disputes;    /* The peer disputes our refusal, based on records that we lack. */
-    bool rejoined;    /* The peer awaits a member record of ours that is not in our introduction. */
+    bool disputes;    /* The peer disputes our refusal, because it has records that we lack. */
+    bool rejoined;    /* We joined again with a new ticket, and the peer awaits our new member
+                         record. */
     uint8_t refuses;  /* Why we refuse the peer (enum meshsync_refusal_reason), or 0. */
     uint8_t refused;  /* Why the peer refuses us according to its last OPEN, or 0. */
-    uint32_t ticket;  /* The value of the space's `ticket` when we sent our last OPEN. */
+    uint32_t ticket;  /* The space's `ticket` counter when we sent our last OPEN. */
     uint64_t opened_ms; /* When the peer's last OPEN arrived. */
     uint8_t invite[32];
     uint8_t proof[64];
@@ -128,8 +129,8 @@ struct msy_mesh_link {
     struct msy_buf message; /* Decrypted bytes that do not yet form a complete message. */
     struct msy_buf plain;   /* Outgoing messages of this step, before encryption. */
     struct msy_buf out;     /* Outgoing bytes of this step, as sent on the wire. */
-    size_t changes_start;   /* Offset in `plain` of the last CHANGES message, which can be extended
-                               as long as no other message follows it. */
+    size_t changes_start;   /* Offset in `plain` of the last CHANGES message. More changes can be
+                               appended to that message while it is the last one in `plain`. */
     size_t changes_end;
     uint64_t out_bytes; /* Bytes that the host has not yet reported as sent. */
     uint64_t bytes_in;
@@ -149,7 +150,7 @@ struct msy_mesh_link {
     struct msy_channel **channels; /* Owned, sorted by space. */
     uint32_t channels_count;
     uint32_t channels_cap;
-    struct msy_channel **slots; /* Indexed by the peer's number; entries may be NULL. */
+    struct msy_channel **slots; /* Indexed by the peer's channel number; may contain NULL. */
     uint32_t slots_count;
     uint32_t slots_cap;
     uint32_t ours_next;
@@ -174,11 +175,11 @@ struct msy_mesh_link {
 struct msy_mesh_space {
     uint32_t number;
     uint32_t version;
-    uint32_t needs;  /* Feature bits that a peer needs to be sent data of this space. */
-    uint32_t ticket; /* Incremented whenever the invitation that we present changes. */
+    uint32_t needs;  /* Feature bits that a peer must have before we send it data. */
+    uint32_t ticket; /* Incremented whenever the ticket that we present changes. */
     bool joining;
     bool newcomer; /* This node joined the space and has not yet caught up. */
-    bool seen;     /* Mark used while the list of spaces is reloaded. */
+    bool seen;     /* Set for each space that is found when the list is reloaded. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     uint8_t discovery[32];
     uint8_t invite_seed[32];
@@ -194,8 +195,8 @@ struct msy_mesh_space {
     uint64_t digest_at_ms;
     bool touched;                        /* The current commit has records of this space. */
     struct msy_mesh_space *touched_next; /* Next in the list of touched spaces. */
-    uint32_t kept_count;                 /* Number of sessions kept for this space, as last
-                                            counted. */
+    uint32_t kept_count;                 /* Number of needed sessions in which this space is
+                                            open. */
     /* Private state of the components; owned by the space. */
     struct msy_compare_space *compare;
     struct msy_fetch_space *fetch;
@@ -219,9 +220,9 @@ struct msy_mesh {
     uint64_t burst_bytes;
     uint64_t metered;               /* enum meshsync_metered. */
     uint64_t clock_ahead_ms_max;    /* 0 disables checks of the peers' clocks. */
-    struct msy_mesh_offer offer;    /* With the defaults filled in. */
+    struct msy_mesh_offer offer;    /* The options' `offer`, with defaults filled in. */
     struct msy_sig_cache *verified; /* Borrowed; may be NULL. */
-    uint64_t assertions;            /* The process's count of failed assertions at opening. */
+    uint64_t assertions;            /* Failed assertions in the process before msy_mesh_open(). */
     uint8_t device[MSY_DEVICE_BYTES];
     uint8_t instance[MSY_INSTANCE_BYTES];
     uint64_t now_ms;
@@ -243,8 +244,8 @@ struct msy_mesh {
     uint32_t spaces_cap;
     uint64_t committed_lsn; /* The last LSN that a COMMITTED event reported. */
     uint64_t reload_at_ms;  /* When to retry a failed reload of the list of spaces. */
-    uint64_t links_at_ms;   /* Lower bound of all link timers. */
-    uint64_t spaces_at_ms;  /* Lower bound of all space timers. */
+    uint64_t links_at_ms;   /* No link timer expires before this time. */
+    uint64_t spaces_at_ms;  /* No space timer expires before this time. */
     struct msy_mesh_stats stats;
     struct msy_change_header header; /* Scratch space; too large for the stack. */
     struct msy_buf scratch;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A bounded set of pruned devices, stored as a sorted array. */
+/* A bounded set of pruned devices (devices whose changes are not pushed), stored as a sorted
+ * array. */
 #include "peer/pruned.h"
 
 #include <string.h>

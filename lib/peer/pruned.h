@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The set of pruned devices of a channel. After a PRUNE message, the changes of a device are
- * announced instead of pushed ("lazy push"). */
+/* The set of pruned devices of a channel. A peer prunes a device by sending PRUNE. That device's
+ * changes are then announced to the peer instead of pushed ("lazy push"). */
 #ifndef MSY_PEER_PRUNED_H
 #define MSY_PEER_PRUNED_H
 

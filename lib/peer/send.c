@@ -40,7 +40,7 @@ meshsync_status msy_session_change(struct msy_mesh_link *link, const struct msy_
 {
     size_t start = link->changes_start;
     bool extends =
-        (flags & MSY_CHANGES_INTRODUCTION) == 0 && /* An introduction holds exactly one change. */
+        (flags & MSY_CHANGES_INTRODUCTION) == 0 && /* An introduction is always sent alone. */
         link->changes_end == link->plain.len && link->changes_end > 0 &&
         link->plain.data[start + MSY_MESSAGE_HEAD_BYTES] == flags &&
         msy_get_be32(link->plain.data + start + MSY_MESSAGE_HEAD_BYTES + 1) == channel->ours &&
@@ -78,7 +78,7 @@ void msy_session_ping(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 uint64_t msy_session_fence(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    link->ping_out = false; /* The PONG for an outstanding PING may already be in flight. */
+    link->ping_out = false; /* Force a new PING number: the old PONG may be in flight. */
     msy_session_ping(mesh, link);
     return link->ping_number;
 }

@@ -16,11 +16,11 @@
 
 /* Addresses learned from peers are dialled only while there are fewer sessions than this. */
 #define MSY_LEARNT_SESSIONS_MAX 8u
-/* Consecutive dial failures after which a learned address is dropped. An address that its own
- * device advertised is retried occasionally instead. */
+/* Number of consecutive dial failures after which a learned address is dropped. If the device
+ * itself advertised the address, it is kept and retried occasionally. */
 #define MSY_LEARNT_FAILURES_MAX 5u
-/* Soft limit on stored addresses. From this count on, a new address evicts the address of a device
- * that is in neither neighbour view. */
+/* Soft limit on the number of stored addresses. At the limit, adding an address evicts another one.
+ * The addresses of devices in the active or passive view are never evicted. */
 #define MSY_ADDRESSES_SOFT_MAX 192u
 
 /* The dial timeout exceeds the worst case of the network layer: 30 s for DNS and 5 s to connect. */
@@ -117,8 +117,9 @@ static void address_wake(struct msy_mesh *mesh, uint64_t at_ms)
     mesh->presence->addresses_at_ms = msy_min_u64(mesh->presence->addresses_at_ms, at_ms);
 }
 
-/* In a large mesh, peers keep advertising new addresses. Once the book is large, this evicts one
- * unused address whose device is in neither neighbour view. */
+/* Evicts one unused address if the book has reached its soft limit. Devices in the active or
+ * passive view keep their addresses. Eviction is needed because peers in a large mesh keep
+ * advertising new addresses. */
 static void address_evict(struct msy_mesh *mesh)
 {
     uint32_t count = mesh->presence->addresses_count;
@@ -214,16 +215,16 @@ void msy_mesh_address_discovered(struct msy_mesh *mesh, const struct msy_mesh_ev
 
 /* --- Dialling --- */
 
-/* True if the device itself advertised this address but repeatedly failed to answer there. Such a
- * dormant address is dialled only occasionally, except while the node has no session at all. */
+/* True if the address is dormant: its device advertised it, but has repeatedly failed to answer
+ * there. A dormant address is dialled only occasionally, unless this node has no session at all. */
 static bool address_is_dormant(const struct msy_mesh_address *address)
 {
     return !address->seed && address->first_hand && address->failures >= MSY_LEARNT_FAILURES_MAX;
 }
 
 /* Returns the failure count that determines the backoff. A device that is dead or has left gets the
- * longest backoff. It is still dialled, because two halves of a mesh that consider each other dead
- * would otherwise never reconnect. */
+ * longest backoff, but is still dialled. Otherwise two halves of a mesh that consider each other
+ * dead would never reconnect. */
 static uint32_t address_failures(const struct msy_mesh *mesh,
                                  const struct msy_mesh_address *address)
 {
@@ -292,8 +293,8 @@ static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address
     effect->text = text;
 }
 
-/* True if the address's device already has a session. For a seed the instance must match too,
- * because another instance may be a clone that must also be reached. */
+/* True if the address's device already has a session. For a seed, the session's instance id must
+ * match too. A different instance may be a clone of the device, and we must connect to both. */
 static bool address_is_connected(const struct msy_mesh *mesh,
                                  const struct msy_mesh_address *address)
 {
@@ -334,9 +335,9 @@ static uint32_t address_busy(const struct msy_mesh *mesh)
     return count;
 }
 
-/* True if the address belongs to a device that appears unreachable. In a small mesh the address
- * must be dormant. In a large mesh SWIM must report the device as dead, which excludes devices that
- * have left. */
+/* True if the address belongs to a device that appears unreachable. In a small mesh, that means the
+ * address is dormant. In a large mesh, it means that SWIM reports the device as dead (not as having
+ * left). */
 static bool address_is_lost(const struct msy_mesh *mesh, const struct msy_mesh_address *address)
 {
     if (address_is_dormant(address) && !msy_neighbour_large_mesh(mesh)) {
@@ -349,8 +350,8 @@ static bool address_is_lost(const struct msy_mesh *mesh, const struct msy_mesh_a
     return member != NULL && member->reported == MSY_SWIM_DEAD;
 }
 
-/* Occasionally dials one random unreachable device, so that a partition heals as soon as either
- * side tries. Returns the time of the next attempt. */
+/* Occasionally dials one random unreachable device, so that the mesh reconnects after a network
+ * partition. Returns the time of the next attempt. */
 static uint64_t address_heal_partition(struct msy_mesh *mesh)
 {
     struct msy_mesh_address *chosen = NULL;

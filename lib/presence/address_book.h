@@ -25,8 +25,8 @@ void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *l
                             meshsync_status status, const char *message);
 /* Called when a session with device has ended, so that its addresses may be dialled again. */
 void msy_mesh_address_device_gone(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
-/* Called when SWIM changes a device's state. Reschedules its addresses, with the longest backoff if
- * it is dead or has left. */
+/* Called when SWIM changes a device's state. Reschedules the dialling of the device's addresses. A
+ * device that is dead or has left gets the longest backoff. */
 void msy_mesh_address_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
                                 bool alive);
 void msy_mesh_address_free(struct msy_mesh *mesh);
@@ -50,14 +50,15 @@ void msy_mesh_address_schedule(struct msy_mesh *mesh, struct msy_mesh_address *a
 
 /* True if any address of the device is known. */
 bool msy_mesh_address_has(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
-/* True if an address of the device is a seed, that is, was supplied by the user. */
+/* True if the user supplied one of the device's addresses. Such an address is called a seed. */
 bool msy_mesh_address_is_seed(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
 /* Schedules an immediate check for addresses to dial. */
 void msy_mesh_address_wake(struct msy_mesh *mesh);
 /* Returns a nonzero hash of an address's network prefix: the first 16 bits for IPv4, or 32 for
  * IPv6. */
 uint32_t msy_mesh_address_group(const char *text);
-/* Returns the network group of one of a device's addresses, or 0 if none is known. */
+/* Returns msy_mesh_address_group() of one of the device's addresses, or 0 if no address is
+ * known. */
 uint32_t msy_mesh_address_group_of(const struct msy_mesh *mesh,
                                    const uint8_t device[MSY_DEVICE_BYTES]);
 

@@ -40,8 +40,8 @@ void msy_mesh_address_listening(struct msy_mesh *mesh, const struct msy_mesh_eve
     }
 }
 
-/* True if the peer may learn about device, which requires that both have a session with this node
- * in the same space. */
+/* True if we may tell the peer about `device`. Both must have a session with this node in the same
+ * space. */
 static bool address_shares(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                            const uint8_t device[MSY_DEVICE_BYTES])
 {
@@ -146,9 +146,9 @@ static bool address_translate(const struct msy_mesh_link *link, bool own, meshsy
     return true;
 }
 
-/* Sets *good if device is a member of a space shared with the peer. A node that is still joining
- * does not know the members yet. It believes incoming addresses (`trusts` is set) but does not pass
- * them on. */
+/* Sets *good if `device` is a member of a space that we share with the peer. While we are joining,
+ * we do not know the members yet. *good then equals `trusts`, which callers set for incoming
+ * addresses and clear for outgoing ones. */
 static meshsync_status address_check_member(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                             const struct msy_mesh_link *link, const uint8_t *device,
                                             bool trusts, bool *good)
@@ -249,9 +249,12 @@ static meshsync_status address_receive(struct msy_mesh *mesh, struct msy_store_t
     return status;
 }
 
-/* Marks a device's earlier addresses as stale before its new list is read. The mark is cleared for
- * each address that the list repeats. Addresses that could not be advertised over this link are
- * exempt. Nothing is marked if the device has another session, which may belong to a clone. */
+/*
+ * Marks a device's known addresses as stale before we read its new list. The mark is cleared for
+ * each address that is in the new list. Machine-local addresses are not marked on a remote link,
+ * because the peer omits them there. Nothing is marked if the device has another session, which may
+ * belong to a clone.
+ */
 static void address_mark_stale(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     bool local = msy_mesh_address_is_local(link->remote);

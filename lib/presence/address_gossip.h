@@ -23,8 +23,8 @@ void msy_mesh_address_restore(struct msy_mesh *mesh, const struct msy_mesh_event
 meshsync_status msy_mesh_address_put(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      const struct msy_mesh_link *link, const uint8_t *device,
                                      struct msy_buf *out, uint32_t *count);
-/* Processes one advertised entry. Sets *good if the device is an acceptable member with a known
- * address. */
+/* Processes one advertised entry. Sets *good if the device is accepted as a member and we know an
+ * address for it. */
 meshsync_status msy_mesh_address_take(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       const struct msy_mesh_link *link, const uint8_t *device,
                                       meshsync_bytes advertised, bool *good);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* LAN discovery (docs/internals/protocol.md, section 11). A beacon is a multicast datagram that
- * announces a listening member. It carries one keyed tag per space, which only holders of that
- * space's discovery secret can recognize. */
+ * announces a listening node. It carries one tag per space. A tag is a keyed hash, so only nodes
+ * with the space's discovery secret can recognize it. */
 #include "presence/lan_beacon.h"
 
 #include <stdio.h>
@@ -31,16 +31,16 @@ enum {
 static const uint8_t beacon_magic[4] = {'m', 's', 'b', 1};
 static const char beacon_label[] = "meshsync beacon 1";
 
-/* Returns the host in the form that both sides agree on. An IPv6 address loses its brackets and its
- * interface name, which differs between machines. */
+/* Returns the host in the form that sender and receiver both hash. The brackets and interface name
+ * of an IPv6 address are removed, because interface names differ between machines. */
 static meshsync_bytes beacon_host(const char *host)
 {
     const char *first = host[0] == '[' ? host + 1 : host;
     return (meshsync_bytes){(const uint8_t *)first, strcspn(first, "%]")};
 }
 
-/* Computes a space's tag for a beacon with this header (magic, nonce, port) that is sent from
- * host. */
+/* Computes a space's tag for a beacon. `head` is the beacon's header (magic, nonce, port), and
+ * `host` is the sender's address. */
 static void beacon_tag(const struct msy_mesh_space *space, const uint8_t *head, const char *host,
                        uint8_t tag[MSY_BLIND_BYTES])
 {
@@ -86,7 +86,7 @@ void msy_beacon_due(struct msy_mesh *mesh)
     }
     mesh->entropy.fill(mesh->entropy.user, mesh->presence->beacon_nonce,
                        sizeof mesh->presence->beacon_nonce);
-    mesh->presence->beacon_cursor += BEACON_TAGS_MAX; /* Rotate if the spaces exceed one beacon. */
+    mesh->presence->beacon_cursor += BEACON_TAGS_MAX; /* Rotate, in case not all spaces fit. */
     mesh->presence->beacon_wait_ms = wait_ms * 2;
     mesh->presence->beacon_at_ms =
         mesh->now_ms + wait_ms / 2 + msy_prng_below(&mesh->prng, wait_ms);

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Connects the neighbour views (presence/neighbours.h) to sessions (docs/internals/protocol.md,
- * section 16). It reports session changes to the views and sends their messages as NEAR. A device
- * without a session is dialled when there is a request for it. */
+/*
+ * Connects the neighbour views (presence/neighbours.h) to sessions (docs/internals/protocol.md,
+ * section 16). This file reports session changes to the views, and sends the views' messages as
+ * NEAR messages. If a request is addressed to a device without a session, that device is dialled.
+ */
 #include "presence/neighbour_sessions.h"
 
 #include <string.h>
@@ -61,8 +63,8 @@ void msy_neighbour_note(struct msy_mesh *mesh)
 
 /* --- Sending --- */
 
-/* Writes the addresses of a message's devices to the scratch buffer. *count stays 0 if the message
- * has an origin without an address that the peer may learn. */
+/* Writes the addresses of the devices in a message to the scratch buffer. *count stays 0 if we
+ * cannot give the peer any address of the message's origin. */
 static meshsync_status neighbour_devices(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                          const struct msy_neighbours_message *message,
                                          uint32_t *count)
@@ -191,14 +193,14 @@ void msy_neighbour_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_DEV
     } else if (near->passive_count < MSY_NEIGHBOURS_PASSIVE_MAX &&
                msy_mesh_address_has(mesh, device)) {
         neighbour_step(mesh, MSY_NEIGHBOURS_KNOWN, device,
-                       NULL); /* Only into a free slot: every node gets this news. */
+                       NULL); /* Every node gets this update, so never evict for it. */
     }
 }
 
 /* --- Receiving --- */
 
 /* Reads the devices of a message and learns their addresses. Clears *good if the message's origin
- * is not acceptable. */
+ * is not a member with a known address. */
 static meshsync_status neighbour_read(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                       struct msy_addresses *addresses,
                                       struct msy_neighbours_message *message, bool *good)
@@ -274,7 +276,7 @@ static void neighbour_add_sessions(struct msy_mesh *mesh)
         neighbour_step(mesh, MSY_NEIGHBOURS_KNOWN, link->device, NULL);
         if (msy_neighbour_enough(mesh)) {
             mesh->presence->neighbours.need_at_ms =
-                mesh->now_ms; /* Decide now, to avoid advertising a transient peer. */
+                mesh->now_ms; /* Decide now, so that a transient peer is not advertised. */
         }
     }
 }

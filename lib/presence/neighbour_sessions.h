@@ -9,8 +9,8 @@
 void msy_neighbour_init(struct msy_mesh *mesh);
 /* Handles sessions that have opened or ended, queued messages, and the timer of the views. */
 void msy_neighbour_due(struct msy_mesh *mesh);
-/* Called when SWIM reports that a device is dead or has left, which removes it from the passive
- * view, or that it has returned, which adds it again. */
+/* Called when SWIM reports a new state for a device. A device that is dead or has left is removed
+ * from the passive view. A device that has returned is added again. */
 void msy_neighbour_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
                              bool returned);
 /* Updates the round-trip time and network group of every device in the views. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Neighbour state for the code that dials, advertises addresses and closes sessions. Only
- * neighbour_sessions.c steps the views. */
+/* Read access to the neighbour views, for the code that dials, advertises addresses and closes
+ * sessions. Only neighbour_sessions.c runs the views' state machine. */
 #ifndef MSY_PRESENCE_NEIGHBOUR_STATE_H
 #define MSY_PRESENCE_NEIGHBOUR_STATE_H
 
@@ -41,8 +41,9 @@ struct msy_session_need {
 
 /* True if a queued message is waiting for a session with device. */
 bool msy_neighbour_has_queued(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
-/* True in a large mesh: more devices are known than fit in the active view, at least one is a
- * neighbour, and no join is pending. The views then decide which devices are dialled. */
+/* True if the mesh is large, in which case the neighbour views decide which devices are dialled. A
+ * mesh is large if more devices are known than fit in the active view. This node must also have a
+ * neighbour and must not be joining a space. */
 bool msy_neighbour_large_mesh(const struct msy_mesh *mesh);
 /* True if the mesh is large and this node has enough neighbours, so that other sessions may be
  * closed. */

@@ -7,10 +7,11 @@
 
 #include "base/error.h"
 
-/* Number of outbound neighbours, each in a different network, that are never evicted. They prevent
- * an eclipse attack through inbound connections. */
+/* Number of outbound neighbours that are protected from eviction, each in a different network. An
+ * attacker therefore cannot replace all neighbours by connecting to this node (an eclipse
+ * attack). */
 #define MSY_NEIGHBOURS_DIALLED_MIN 2u
-/* Number of neighbours with the shortest round trips that are never evicted. */
+/* Number of lowest-latency neighbours that are protected from eviction. */
 #define MSY_NEIGHBOURS_NEAREST 2u
 
 /*
@@ -128,8 +129,8 @@ static void passive_remove(struct msy_neighbours *view, uint32_t at)
     view->passive[at] = view->passive[--view->passive_count];
 }
 
-/* Chooses the entry to evict from a full passive view. Prefers a device that the last shuffle
- * passed on, and otherwise picks at random. */
+/* Chooses the entry to evict from a full passive view. Prefers a device that we listed in the last
+ * shuffle, and otherwise picks at random. */
 static uint32_t passive_pick_evicted(struct msy_neighbours *view)
 {
     for (uint32_t i = 0; i < view->shown_count; i++) {
@@ -216,8 +217,9 @@ static uint32_t active_mark_dialled(const struct msy_neighbours *view,
     return count;
 }
 
-/* Chooses a random neighbour to evict for a newcomer. The nearest neighbours are protected. So are
- * some that this node dialled, because an attacker cannot force those on it. */
+/* Chooses a random neighbour to evict. The neighbours with the shortest round trips are protected.
+ * Some neighbours that this node dialled are protected too, because an attacker cannot choose whom
+ * we dial. */
 static uint32_t active_pick_evicted(struct msy_neighbours *view)
 {
     bool stays[MSY_NEIGHBOURS_ACTIVE_MAX];
@@ -300,8 +302,8 @@ static void view_request(struct view_step *step, struct msy_neighbours_peer *pee
     view_send_verb(step, &peer->device, word);
 }
 
-/* Handles an unanswered request. A node without neighbours keeps the entry, because the node itself
- * may be offline. */
+/* Handles an unanswered request. A node without neighbours keeps the device in its passive view,
+ * because the node itself may be offline. */
 static void view_unanswered(struct msy_neighbours *view, uint32_t at, bool lost)
 {
     struct msy_neighbours_peer *peer = &view->passive[at];
@@ -314,9 +316,9 @@ static void view_unanswered(struct msy_neighbours *view, uint32_t at, bool lost)
     peer->at_ms = view_jitter(view, MSY_NEIGHBOURS_REFUSED_MS);
 }
 
-/* Returns the target size of the active view. If all known devices fit, all are wanted. Otherwise
- * the target grows with the number of inbound neighbours, so that some neighbours are always chosen
- * by this node. */
+/* Returns the target size of the active view. If all known devices fit in the view, the target is
+ * their number. Otherwise the target grows with the number of inbound neighbours, so that this node
+ * always chooses some neighbours itself. */
 static uint32_t active_target(const struct msy_neighbours *view)
 {
     uint32_t known = view->active_count + view->passive_count;
@@ -333,9 +335,9 @@ static uint32_t active_target(const struct msy_neighbours *view)
     return wanted < MSY_NEIGHBOURS_ACTIVE_MAX ? wanted : MSY_NEIGHBOURS_ACTIVE_MAX;
 }
 
-/* True if peer should be asked before other. Requests alternate between preferring a lower
- * round-trip time and preferring a network group that no dialled neighbour is in. Ties are broken
- * at random, which keeps the mesh connected. */
+/* True if `peer` should be asked before `other`. Every second request prefers the lower round-trip
+ * time. The remaining requests prefer a network in which we have no outbound neighbour yet. Ties
+ * are broken at random, which keeps the mesh connected. */
 static bool view_prefers(const struct msy_neighbours *view, const struct msy_neighbours_peer *peer,
                          const struct msy_neighbours_peer *other)
 {
@@ -401,9 +403,12 @@ static void view_walk(struct view_step *step, const struct msy_neighbours_device
     walk->hops = MSY_NEIGHBOURS_HOPS_MAX;
 }
 
-/* A node that joined late may know only early nodes, whose views are full. It would keep asking
- * them and keep a session with each. So once all have refused, it starts a MUST walk for each
- * missing neighbour, and the node at the end of the walk evicts a neighbour if necessary. */
+/*
+ * Starts a high-priority (MUST) walk for each missing neighbour, once all known devices have
+ * refused. The node at the end of such a walk evicts a neighbour if necessary. Without these walks,
+ * a new node that knows only nodes with full views would keep asking them, and keep a session with
+ * each.
+ */
 static void view_force_walks(struct view_step *step)
 {
     struct msy_neighbours *view = step->view;
@@ -478,7 +483,8 @@ static void view_shuffle(struct view_step *step)
     }
     if (++view->shuffles_count % MSY_NEIGHBOURS_SHUFFLES_CONTACT == 2 && view->contacts_count > 0) {
         /* After a partition, two halves may have forgotten each other while both have enough
-         * neighbours. Only a walk that starts at a contact can reconnect them. */
+         * neighbours. Only a walk that starts at a contact (a configured peer) can reconnect
+         * them. */
         view_walk(step, &view->contacts[view_random(view, view->contacts_count)],
                   MSY_NEIGHBOURS_PLEASE);
         return;
@@ -575,9 +581,9 @@ static void view_on_join(struct view_step *step, const struct msy_neighbours_dev
     (void)passive_add(view, from);
 }
 
-/* True if a walk that ends here may add a neighbour. A PLEASE walk rarely evicts an existing
- * neighbour, because that would keep disrupting the push trees. It must do so sometimes, so that
- * two halves of a mesh with full views can merge. */
+/* True if a walk that ends here may add a neighbour. A normal (PLEASE) walk rarely evicts an
+ * existing neighbour, because evictions disrupt the paths along which changes are pushed.
+ * Occasional evictions are still needed to merge two halves of a mesh whose views are full. */
 static bool view_may_add(struct msy_neighbours *view, enum msy_neighbours_word word)
 {
     if (view->active_count < MSY_NEIGHBOURS_ACTIVE_MAX) {
@@ -668,7 +674,7 @@ static void view_on_word(struct view_step *step, const struct msy_neighbours_dev
         passive_back_off(view, from);
         return;
     case MSY_NEIGHBOURS_NO:
-        passive_back_off(view, from); /* No effect if it has become a neighbour meanwhile. */
+        passive_back_off(view, from); /* No effect if the sender is now a neighbour. */
         view_force_walks(step);
         return;
     case MSY_NEIGHBOURS_NONE: return;

@@ -22,7 +22,7 @@
 #include "base/entropy.h"
 #include "peer/peer.h"
 
-/* A node of a large mesh looks for more neighbours while it has fewer than this. */
+/* Minimum number of neighbours in a large mesh. A node with fewer looks for more. */
 #define MSY_NEIGHBOURS_ACTIVE_MIN 5u
 /* Maximum number of neighbours (the active view). */
 #define MSY_NEIGHBOURS_ACTIVE_MAX 8u
@@ -37,18 +37,18 @@
 /* Maximum number of the origin's neighbours in one shuffle. The other devices come from its passive
  * view. */
 #define MSY_NEIGHBOURS_SHOWN_ACTIVE_MAX 3u
-/* Unanswered requests after which a device is dropped from the passive view. A third of the mesh
- * may be dead before any node has noticed. */
+/* Number of unanswered requests after which a device is dropped from the passive view. It is small
+ * because a third of the mesh may be dead before any node has noticed. */
 #define MSY_NEIGHBOURS_FAILS_MAX 2u
 /* Initial interval between shuffles. It doubles after each shuffle. */
 #define MSY_NEIGHBOURS_SHUFFLE_MS_MIN 1000u
 /* Maximum interval between shuffles. */
 #define MSY_NEIGHBOURS_SHUFFLE_MS_MAX 30000u
-/* One in this many shuffles is replaced by a walk through a contact. This reunites two halves of a
- * mesh that no longer know of each other. */
+/* One in this many shuffles is replaced by a walk that starts at a contact (a configured peer).
+ * Such walks reconnect two halves of a mesh that no longer know of each other. */
 #define MSY_NEIGHBOURS_SHUFFLES_CONTACT 8u
-/* One in this many walks from nodes that already have neighbours evicts a neighbour of a full
- * node. */
+/* When a normal-priority walk ends at a node with a full active view, it evicts a neighbour with a
+ * probability of one in this number. */
 #define MSY_NEIGHBOURS_DISPLACE_ONE_OF 16u
 /* Initial interval between attempts to join through a contact. It doubles after each attempt. */
 #define MSY_NEIGHBOURS_JOIN_MS_MIN 1000u
@@ -67,13 +67,13 @@
 #define MSY_NEIGHBOURS_ASKS_MAX 3u
 /* Timeout for a request to become neighbours. */
 #define MSY_NEIGHBOURS_ANSWER_MS 1000u
-/* Delay before a device that refused or evicted this node is asked again. */
+/* Delay before this node asks a device again after that device refused or evicted it. */
 #define MSY_NEIGHBOURS_REFUSED_MS 10000u
 /* Minimum interval between evictions, so that a burst of joining nodes cannot displace all
  * neighbours. */
 #define MSY_NEIGHBOURS_EVICT_MS 200u
-/* Maximum number of effects of one step of the neighbour state machine: the walks for a joining
- * node, a LEAVE, and requests. */
+/* Maximum number of effects in one step. The worst case is the walks for a joining node, plus a
+ * LEAVE and the neighbour requests. */
 #define MSY_NEIGHBOURS_EFFECTS_MAX 32u
 
 #define MSY_NEIGHBOURS_DEVICE_BYTES 32
@@ -99,7 +99,7 @@ enum msy_neighbours_word {
     MSY_NEIGHBOURS_LEAVE = 5   /* The sender is no longer the receiver's neighbour. */
 };
 
-/* Members that the message type does not use are zero. */
+/* Fields that the message type does not use are zero. */
 struct msy_neighbours_message {
     enum msy_neighbours_message_type type;
     enum msy_neighbours_word word;
@@ -128,8 +128,8 @@ struct msy_neighbours_event {
 enum msy_neighbours_effect_type {
     MSY_NEIGHBOURS_SEND = 1, /* Send `message` to device. */
     MSY_NEIGHBOURS_UP = 2,   /* device has become a neighbour. */
-    MSY_NEIGHBOURS_DOWN = 3  /* device is no longer a neighbour. Its session may end once
-                                flushed. */
+    MSY_NEIGHBOURS_DOWN = 3  /* device is no longer a neighbour, so its session may be closed once
+                                its output is sent. */
 };
 
 struct msy_neighbours_effect {
@@ -145,7 +145,7 @@ struct msy_neighbours_effects {
         list[MSY_NEIGHBOURS_EFFECTS_MAX + 1]; /* The extra slot absorbs overflow. */
 };
 
-/* Network properties of a device. A member is zero if its value is unknown. */
+/* Network properties of a device. A field is zero if its value is unknown. */
 struct msy_neighbours_traits {
     uint32_t rtt_us; /* Smoothed round-trip time. */
     uint32_t group;  /* Network group: a hash of the address prefix. */
@@ -168,7 +168,7 @@ struct msy_neighbours {
     struct msy_neighbours_peer passive[MSY_NEIGHBOURS_PASSIVE_MAX];
     struct msy_neighbours_device contacts[MSY_NEIGHBOURS_CONTACTS_MAX];
     bool stopped;
-    uint32_t shown_count; /* Devices sent in the last shuffle, which are evicted first. */
+    uint32_t shown_count; /* Devices listed in the last shuffle; they are evicted first. */
     struct msy_neighbours_device shown[MSY_NEIGHBOURS_SHOWN_MAX];
     uint64_t now_ms;
     uint64_t shuffle_at_ms, shuffle_ms; /* Time of the next shuffle, and the current interval. */

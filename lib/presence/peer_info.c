@@ -30,7 +30,7 @@ meshsync_status msy_presence_address_at(struct msy_mesh *mesh, uint32_t index,
 {
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        /* List an address only if its device has no session, which would be listed instead. */
+        /* Skip the address if its device has a session, because the session is listed instead. */
         bool shown =
             address->link == 0 && !address->self &&
             (address->seed || address->sought || !msy_neighbour_large_mesh(mesh)) &&
@@ -65,7 +65,8 @@ static void show_append(char *text, size_t size, const char *more)
     }
 }
 
-/* Updates identify an accuser by a hash, which can be resolved only if that device is known. */
+/* Appends the name of an accuser (a device that suspects the member) to the reason. Updates
+ * identify an accuser by a hash, so we can name it only if we know the device. */
 static void show_accuser(const struct msy_mesh *mesh, const struct msy_swim_update *update,
                          uint32_t index, meshsync_member_info *info)
 {
@@ -88,7 +89,7 @@ static void show_reason(const struct msy_mesh *mesh, const struct msy_swim_membe
                         meshsync_member_info *info)
 {
     if (member->reported == MSY_SWIM_LEFT) {
-        show_append(info->reason, sizeof info->reason, "it said goodbye");
+        show_append(info->reason, sizeof info->reason, "it announced its shutdown");
     }
     if (member->reported != MSY_SWIM_SUSPECT && member->reported != MSY_SWIM_DEAD) {
         return;

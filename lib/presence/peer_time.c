@@ -26,8 +26,8 @@ static int64_t time_offset(uint64_t unix_ms, uint64_t now_ms)
     return (int64_t)unix_ms - (int64_t)now_ms;
 }
 
-/* True if two offsets differ by more than half the allowed skew. A smaller difference hardly
- * affects the result. */
+/* True if two offsets differ by more than half the allowed clock skew. Smaller differences are
+ * ignored. */
 static bool time_apart(const struct msy_peer_time *times, int64_t a, int64_t b)
 {
     uint64_t distance = a > b ? (uint64_t)(a - b) : (uint64_t)(b - a);
@@ -82,8 +82,8 @@ struct msy_peer_time_range msy_peer_time_range(const struct msy_peer_time *times
     if (times->votes == 0 || msy_peer_time_jumped(times, unix_ms, now_ms)) {
         return time;
     }
-    /* With a single peer it is unknown which clock is right, unless the local clock was never
-     * set. */
+    /* With a single peer we cannot tell which clock is right. We trust that peer only if the local
+     * clock was never set. */
     if (times->votes > 1 || unix_ms < MSY_PEER_TIME_UNIX_MS_MIN) {
         time.at_least_ms = (uint64_t)(times->low_ms + (int64_t)now_ms);
     }

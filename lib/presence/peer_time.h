@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Estimates the current time as the median of the peers' wall clocks. Peers report their clock in
- * every PONG, and each member of a shared space has one vote. A wall clock is stored as its offset
- * from the local monotonic clock, so a jump of the local wall clock does not affect the estimate.
+ * Estimates the current time as the median of the peers' wall clocks. Peers report their clock in a
+ * PONG, and each member of a shared space has one vote. Each reading is stored as an offset from
+ * the local monotonic clock. A jump of the local wall clock therefore does not affect the estimate.
  */
 #ifndef MSY_PRESENCE_PEER_TIME_H
 #define MSY_PRESENCE_PEER_TIME_H
@@ -43,10 +43,11 @@ struct msy_peer_time_range {
 /* The end of the year 9999. A later reading is invalid. */
 #define MSY_PEER_TIME_UNIX_MS_MAX UINT64_C(253402300799999)
 
-/* Records a sample, whose age is at most rtt_ms. Returns false if the sample is unusable. */
+/* Records a reading of the peer's clock. The reading is at most rtt_ms old. Returns false if it is
+ * unusable. */
 bool msy_peer_time_sample(struct msy_peer_time_vote *vote, uint64_t peer_unix_ms, uint64_t unix_ms,
                           uint64_t now_ms, uint64_t rtt_ms);
-/* Computes the median of the votes, which it reorders. Ignores votes that predate a jump of the
+/* Computes the median of the votes, and reorders `votes`. Ignores votes from before a jump of the
  * local clock. */
 void msy_peer_time_count(struct msy_peer_time *times, struct msy_peer_time_vote *votes,
                          uint32_t count, uint64_t unix_ms, uint64_t now_ms);

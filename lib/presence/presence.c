@@ -42,7 +42,7 @@ static bool member_is_in(struct msy_mesh *mesh, uint32_t space,
     struct msy_swim_member *member = msy_swim_get(&mesh->presence->swim, device);
     if (member != NULL && member->in_space == space &&
         member->in_epoch == mesh->presence->members_epoch) {
-        return true; /* Cached, because a TALLY checks every member and store reads are too slow. */
+        return true; /* Use the cache: a TALLY checks every member, and store reads are slow. */
     }
     if (mesh->presence->members_txn == NULL &&
         msy_store_begin(mesh->store, MSY_TXN_READ, &mesh->presence->members_txn) != MESHSYNC_OK) {
@@ -58,9 +58,9 @@ static bool member_is_in(struct msy_mesh *mesh, uint32_t space,
     return status == MESHSYNC_OK && has;
 }
 
-/* True if the peer and the device are both members of a space that is open between the peer and
- * this node. A node that is still joining does not know the members yet. It believes incoming
- * updates but sends none about other devices. */
+/* True if we may exchange updates about `device` with the peer. The device must be a member of a
+ * space that is open between the peer and this node. While we are joining, we do not know the
+ * members yet. We then accept incoming updates, but send none about other devices. */
 static bool member_may_share(void *user, const uint8_t peer[MSY_DEVICE_BYTES],
                              const uint8_t device[MSY_DEVICE_BYTES], bool incoming)
 {

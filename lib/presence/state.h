@@ -15,13 +15,13 @@ struct msy_mesh_address {
     bool self;       /* Leads back to this node. */
     bool first_hand; /* Advertised by the device itself. */
     bool advertised; /* Advertised by some peer, so it may be passed on. */
-    bool stale;      /* Not yet repeated in the device's new list of addresses. */
+    bool stale;      /* The device's new list of addresses has not included this one yet. */
     bool near;       /* The device supports NEAR, so a permanent session is optional. */
-    bool sought;     /* Needed by a space that has too few sessions. */
+    bool sought;     /* Dial it because one of its spaces has too few sessions. */
     bool has_device;
     uint8_t device[MSY_DEVICE_BYTES];
     uint8_t instance[MSY_INSTANCE_BYTES]; /* Instance id from the last session. */
-    uint32_t link;                        /* Number of the link that dialled it, or 0. */
+    uint32_t link;                        /* Number of the link that dialled this address, or 0. */
     uint32_t failures;
     uint64_t retry_at_ms;
     uint64_t heard_unix_ms;
@@ -50,7 +50,7 @@ struct msy_presence {
     uint32_t addresses_count;
     uint32_t addresses_cap;
     uint64_t addresses_at_ms; /* Earliest time at which an address is due for dialling. */
-    uint64_t heal_at_ms;      /* When to dial an unreachable device next, or MSY_NEVER. */
+    uint64_t heal_at_ms;      /* When to dial the next unreachable device, or MSY_NEVER. */
     char listening[MSY_LISTENING_MAX][MSY_ADDRESS_BYTES_MAX];
     uint32_t listening_count;
     /* LAN discovery. */

@@ -9,20 +9,21 @@
 #include "presence/swim_failure_detector.h"
 #include "presence/swim_table.h"
 
-/* Lifetime of an incarnation. After this time everything known about it is discarded. */
+/* Lifetime of an incarnation. After this time, a device that has not started a new incarnation is
+ * removed from the table. */
 #define MSY_SWIM_LEASE_MS (48u * 3600000u)
-/* An update about an unknown device is ignored if its incarnation is older than this. Otherwise
- * nodes that have discarded it would learn it again from nodes that have not. */
+/* An update about an unknown device is ignored if its incarnation is older than this. Otherwise a
+ * node that has just removed an expired device would learn it again from slower nodes. */
 #define MSY_SWIM_ADOPT_MS (47u * 3600000u)
-/* Time after which a node that does not monitor a suspect itself declares it dead. */
+/* Time after which a suspect is declared dead if this node does not monitor it directly, in
+ * quarters of the heartbeat interval. */
 #define MSY_SWIM_HEARSAY_QUARTERS 60u
 /* Minimum interval between membership updates to one peer. */
 #define MSY_SWIM_GOSSIP_MS 100u
 
 enum {
-    SWIM_AGE_ERROR_MS = 600000, /* Tolerated error in an age, from clock drift and network
-                                   delays. */
-    SWIM_SLEPT_MS_MIN = 60000   /* A smaller gap between the clocks is not treated as a suspend. */
+    SWIM_AGE_ERROR_MS = 600000, /* Tolerated error in an incarnation's reported age. */
+    SWIM_SLEPT_MS_MIN = 60000   /* The wall clock must gain this much to indicate a suspend. */
 };
 
 /* --- Sending updates --- */
@@ -79,7 +80,8 @@ static void swim_send_news(struct msy_swim_run *run, struct msy_swim_peer *peer,
     }
 }
 
-/* Sends every member in the bins whose checksums differ from the peer's. */
+/* Members are grouped into bins by key, with one checksum per bin. Sends all members of each bin
+ * whose checksum differs from the peer's. */
 static void swim_send_bins(struct msy_swim_run *run, struct msy_swim_peer *peer,
                            struct msy_swim_send *send)
 {
@@ -120,8 +122,8 @@ static bool swim_has_pending(const struct msy_swim *swim, const struct msy_swim_
             peer->sent_change < swim->change || peer->sent_grace_s != swim->grace_s);
 }
 
-/* Schedules a send after a short random delay. If the same update arrives from the peer meanwhile,
- * it need not be sent there. */
+/* Schedules a send after a short random delay. If the peer sends us the same update during the
+ * delay, we skip that update. */
 static void swim_schedule(struct msy_swim *swim, struct msy_swim_peer *peer)
 {
     bool wait = peer->tallies == 0 && !peer->warned;
@@ -190,8 +192,9 @@ static void swim_flush(struct msy_swim_run *run, struct msy_swim_peer *peer)
 
 /* --- Receiving updates --- */
 
-/* Handles an update about this node. A false claim is refuted with a new incarnation. Incarnations
- * from an earlier run are not persisted, and are overridden in the same way. */
+/* Handles an update about this node. We refute a false claim by starting a new incarnation.
+ * Incarnation numbers are not saved, so an update from our previous run is refuted in the same
+ * way. */
 static void swim_on_self(struct msy_swim *swim, const struct msy_swim_update *update)
 {
     const struct msy_swim_member *self = swim->self;
@@ -241,8 +244,9 @@ static bool swim_is_news(struct msy_swim_member *member, const struct msy_swim_u
            (update->incarnation == own->incarnation && update->state > own->state);
 }
 
-/* Handles an update that matches the known state. Merges new accusers, which shorten the suspicion
- * timeout, or records that the peer is up to date. */
+/* Handles an update that matches the known state. If it lists new accusers (nodes that suspect the
+ * member), adds them, which shortens the suspicion timeout. Otherwise records that the sender is up
+ * to date. */
 static void swim_merge(struct msy_swim *swim, struct msy_swim_member *member,
                        const struct msy_swim_update *update, const struct msy_swim_peer *from)
 {
@@ -294,8 +298,8 @@ static void swim_on_update(struct msy_swim_run *run, struct msy_swim_peer *from,
     }
     if (update->state != MSY_SWIM_ALIVE && member->peer != from &&
         msy_swim_hears(swim, member->peer)) {
-        /* This node still hears the device, so it forwards the claim only to the device, which can
-         * refute it. */
+        /* We still hear from the device that the update reports as gone. Forward the update only to
+         * that device, so that it can refute the claim. */
         member->peer->warned = true;
         member->peer->warning = *update;
         return;
@@ -497,8 +501,7 @@ static void swim_clock(struct msy_swim *swim, const struct msy_swim_event *event
     bool slept = swim->unix_ms != 0 && wall_ms > passed_ms + SWIM_SLEPT_MS_MIN;
     swim->long_ms += slept ? wall_ms : passed_ms;
     if (slept) {
-        swim_compare_all(
-            swim); /* If the clock was merely set, peers restore the members that expire now. */
+        swim_compare_all(swim); /* If the clock was only reset, peers resend the expired members. */
         swim->members_at_ms = now_ms;
     }
     if (swim->self->reported_unix_ms == 0) {
@@ -522,7 +525,7 @@ meshsync_status msy_swim_step(struct msy_swim *swim, const struct msy_swim_event
     swim_renew(swim);
     uint32_t first = swim->peers_count > 0
                          ? (uint32_t)msy_prng_below(&swim->prng, swim->peers_count)
-                         : 0; /* A random start is fair when the effects are full. */
+                         : 0; /* Start at random, in case not all sends fit. */
     for (uint32_t i = 0; i < swim->peers_count; i++) {
         swim_flush(&run, swim->peers[(first + i) % swim->peers_count]);
     }

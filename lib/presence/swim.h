@@ -26,7 +26,8 @@
 /* Maximum number of devices whose state (alive, suspect, dead or left) is tracked. Further devices
  * are ignored. */
 #define MSY_SWIM_MEMBERS_MAX 16384u
-/* Maximum extra time that a slow node may ask its peers to wait before they suspect it. */
+/* Maximum grace period: the extra time that a slow node may ask its peers to wait before they
+ * suspect it. */
 #define MSY_SWIM_PATIENCE_S_MAX 30u
 /* Minimum interval between comparisons of membership checksums (TALLY) after membership changes. */
 #define MSY_SWIM_TALLY_MS 1000u
@@ -113,7 +114,8 @@ struct msy_swim_effects {
         transitions[MSY_SWIM_TURNS_MAX]; /* Changes of a device's reported state. */
 };
 
-/* A monitored device: it has a session, or lost its session and has no verdict yet. */
+/* A monitored device. It either has a session, or has lost its session and we have not yet decided
+ * whether it is dead. */
 struct msy_swim_peer {
     struct msy_swim_member *member;
     uint64_t beat_ms; /* The peer's heartbeat interval. */
@@ -122,9 +124,9 @@ struct msy_swim_peer {
     bool parted;      /* The session was closed deliberately, so monitoring ends. */
     bool legacy;      /* The peer does not support the SWIM messages. */
     bool scheduled;   /* A send is scheduled for tell_at_ms. */
-    bool alone;       /* Suspected while no other peer could be asked. */
+    bool alone;       /* We suspected the peer when no other peer could be asked. */
     bool replies;     /* The pending TALLY is a reply. */
-    bool warned;      /* `warning`, an update about this peer, must be sent to it. */
+    bool warned;      /* `warning` (a claim about this peer) must be sent to the peer. */
     struct msy_swim_update warning;
     enum msy_swim_state verdict; /* Local verdict: ALIVE, SUSPECT or DEAD. */
     uint64_t heard_ms;           /* When this node last heard from the peer. */
@@ -134,33 +136,33 @@ struct msy_swim_peer {
     uint64_t tell_at_ms;                 /* Earliest time of the next send. */
     uint32_t tallies;                    /* Number of checksums in the pending TALLY, or 0. */
     uint64_t tallied_ms;                 /* When a full TALLY was last sent, or 0 if never. */
-    uint64_t sent_change;                /* Number of the last table change processed for this
+    uint64_t sent_change;                /* Number of the last table update considered for this
                                             peer. */
     uint64_t own_incarnation;            /* Latest incarnation that the peer reported for itself. */
     uint32_t sent_grace_s;               /* The grace period that was last sent to the peer. */
     uint32_t fill;                       /* Bit mask of the bins whose members must all be sent. */
     uint8_t fill_from[MSY_DEVICE_BYTES]; /* The device at which to resume sending bins. */
-    uint32_t asked_count;                /* Most peers probed in one round since the peer fell
-                                            silent. */
+    uint32_t asked_count;                /* Largest number of peers asked at once during this
+                                            silence. */
 };
 
 struct msy_swim_member {
-    struct msy_swim_update update; /* Latest update; not gossiped if incarnation is 0. age_s is
-                                      unused. */
+    struct msy_swim_update update; /* Latest update; age_s is unused. It is not gossiped while its
+                                      incarnation is 0. */
     uint64_t born_ms;              /* Start of the incarnation, on the long_ms clock. */
     uint64_t since_ms;             /* When the current state began. */
-    uint64_t change;               /* Number of the last table change to this member. */
+    uint64_t change;               /* Sequence number of the last update to this entry. */
     uint64_t known_by;             /* Bit mask of the peers that already have this update. */
     uint32_t sum;                  /* Checksum of the update, for TALLY. */
     enum msy_swim_state reported;  /* State reported to the application, or 0 if none yet. */
     uint64_t reported_unix_ms;     /* When the reported state began. */
     uint64_t grace_ms;             /* The grace period that the member last requested. */
-    uint32_t silent_s;             /* Length of its silence when this node suspected it. */
+    uint32_t silent_s;             /* How long the member had been silent when we suspected it. */
     uint32_t asked_count;          /* Number of peers probed before this node suspected it. */
     struct msy_swim_peer *peer;    /* Owned, or NULL if the member is not monitored. */
     uint32_t in_space;             /* Cache for the caller: a space that the member belongs to. */
     uint64_t in_epoch;             /* The caller's generation counter for that cache entry. */
-    struct msy_swim_member *newer; /* List ordered by change number. */
+    struct msy_swim_member *newer; /* List of members in order of `change`. */
     struct msy_swim_member *older;
 };
 
@@ -195,8 +197,8 @@ meshsync_status msy_swim_init(struct msy_swim *swim, const struct msy_swim_optio
                               uint64_t now_ms, uint64_t unix_ms);
 void msy_swim_fini(struct msy_swim *swim);
 /* Processes one event. Sets *timer_at_ms to the deadline for the next tick. If memory runs out, a
- * new device stays unknown. For a MET event this returns E_NO_MEMORY, and the caller may repeat the
- * event. */
+ * new device is not added to the table. A MET event then returns E_NO_MEMORY, and the caller may
+ * repeat the event. */
 meshsync_status msy_swim_step(struct msy_swim *swim, const struct msy_swim_event *event,
                               struct msy_swim_effects *effects, uint64_t *timer_at_ms);
 /* Reports that the session with device has ended. `lost` is true for a failure or timeout, and

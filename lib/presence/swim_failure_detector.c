@@ -21,18 +21,18 @@
 #include "presence/swim_effects.h"
 #include "presence/swim_table.h"
 
-/* The *_QUARTERS times are in quarters of the heartbeat interval. With the default of 2 s, a
- * failure is detected after 8.5 to 9.5 s. */
+/* The *_QUARTERS times are in quarters of the heartbeat interval. With the default interval of 2 s,
+ * a failure is detected after 8.5 to 9.5 s. */
 
 /* A peer that was heard within this time is considered alive, whatever other nodes report. */
 #define MSY_SWIM_TRUST_QUARTERS 6u
-/* Silence after which other peers are asked whether they still hear the peer. */
+/* When a peer has been silent for this long, we ask other peers whether they still hear it. */
 #define MSY_SWIM_ASK_QUARTERS 10u
-/* Silence after which the peer is declared suspect. */
+/* When a peer has been silent for this long, it is declared suspect. */
 #define MSY_SWIM_ACCUSE_QUARTERS 14u
-/* Time that a suspect has to refute when all possible witnesses confirm the suspicion. */
+/* Time allowed for refuting a suspicion that all possible witnesses confirm. */
 #define MSY_SWIM_REFUTE_QUARTERS_MIN 3u
-/* Time that a suspect has to refute when no other node confirms the suspicion. */
+/* Time allowed for refuting a suspicion that no other node confirms. */
 #define MSY_SWIM_REFUTE_QUARTERS_MAX 5u
 /* Maximum number of peers that are asked at once about a silent peer. */
 #define MSY_SWIM_ASKS_MAX 3u
@@ -67,14 +67,14 @@ static uint64_t watch_suspect_at(const struct msy_swim *swim, const struct msy_s
            watch_quarters(peer, MSY_SWIM_ACCUSE_QUARTERS) * (1 + swim->health);
 }
 
-/* True if the peer can serve an indirect probe now. Peers on metered links are excluded, because
- * their silence means little and probes cost data. */
+/* True if we can ask this peer about another peer now (an indirect probe). Peers on metered links
+ * are excluded, because their silence means little and probes cost data. */
 static bool watch_can_probe(const struct msy_swim *swim, const struct msy_swim_peer *peer)
 {
     return msy_swim_hears(swim, peer) && peer->beat_ms <= swim->beat_ms;
 }
 
-/* Counts the other peers that can serve an indirect probe. */
+/* Counts the witnesses: the other peers that we can ask about `peer`. */
 static uint32_t watch_witnesses(const struct msy_swim *swim, const struct msy_swim_peer *peer)
 {
     uint32_t count = 0;
@@ -107,7 +107,7 @@ void msy_swim_check_stall(struct msy_swim *swim)
     uint64_t late_ms = now_ms - swim->timer_ms;
     uint64_t patience_s = 2 * late_ms / 1000; /* The next stall may be longer. */
     for (uint32_t i = 0; i < swim->peers_count; i++) {
-        /* Data that the peer sent during the stall has not been read yet. */
+        /* Do not count the stall as silence: we have not yet read what the peer sent during it. */
         struct msy_swim_peer *peer = swim->peers[i];
         peer->heard_ms = peer->heard_ms + late_ms < now_ms ? peer->heard_ms + late_ms : now_ms;
         peer->accused_ms += peer->accused_ms != 0 ? late_ms : 0;
@@ -262,9 +262,9 @@ void msy_swim_watch_on_update(struct msy_swim_run *run, struct msy_swim_member *
 
 /* --- Silent peers --- */
 
-/* Probes a silent peer indirectly: through one other peer at first, then through MSY_SWIM_ASKS_MAX
- * per round. Probes are cheap compared with a suspicion, which is gossiped to every node. The
- * session layer pings the peer directly. */
+/* Asks other peers whether they still hear a silent peer. The first round asks one peer, and later
+ * rounds ask MSY_SWIM_ASKS_MAX. These probes are cheaper than a suspicion, which is gossiped to
+ * every node. The session's heartbeat pings the peer directly. */
 static void watch_probe(struct msy_swim_run *run, struct msy_swim_peer *peer)
 {
     struct msy_swim *swim = run->swim;
@@ -316,8 +316,7 @@ static void watch_suspect(struct msy_swim_run *run, struct msy_swim_peer *peer, 
     msy_swim_report(run, member);
 }
 
-/* Returns the suspicion timeout, which shrinks as more of the possible accusers confirm the
- * suspicion. */
+/* Returns the suspicion timeout. It shrinks as more witnesses confirm the suspicion. */
 static uint64_t watch_refute_ms(const struct msy_swim *swim, const struct msy_swim_peer *peer,
                                 uint32_t witnesses)
 {
@@ -362,8 +361,8 @@ static void watch_declare_dead(struct msy_swim_run *run, struct msy_swim_peer *p
     }
 }
 
-/* True if the peer was declared dead, and the verdict was either gossiped or reached in
- * isolation. */
+/* True if failure detection for the peer is finished. That is the case once we have declared it
+ * dead, and have either gossiped that or have no peer to tell. */
 static bool watch_is_done(const struct msy_swim_peer *peer)
 {
     return peer->verdict == MSY_SWIM_DEAD && peer->accused_ms != 0 &&
@@ -386,8 +385,8 @@ static void watch_one(struct msy_swim_run *run, struct msy_swim_peer *peer)
         return;
     }
     if (peer->alone && witnesses > 0) {
-        /* A verdict reached in isolation is not gossiped. Repeat the detection now that other peers
-         * can be asked. */
+        /* We judged the peer while no other peer was reachable, so the verdict was not gossiped.
+         * Repeat the detection now that other peers can be asked. */
         peer->alone = false;
         peer->accused_ms = 0;
         peer->heard_ms = swim->now_ms - ask_ms;

@@ -6,14 +6,15 @@
 
 #include "presence/swim_effects.h"
 
-/* How long a node keeps asking for extra time after its last late timer. */
+/* How long a node keeps requesting a grace period after its last stall. */
 #define MSY_SWIM_PATIENCE_KEPT_MS 300000u
 
 meshsync_status msy_swim_met(struct msy_swim_run *run, const struct msy_swim_event *event);
 void msy_swim_heard(struct msy_swim_run *run, struct msy_swim_peer *peer, uint64_t heard_ms);
 /* Stops monitoring a peer and frees it. */
 void msy_swim_unwatch(struct msy_swim_run *run, struct msy_swim_peer *peer);
-/* Handles a SIGHT request or reply about peer that was sent by `from`. */
+/* Handles a SIGHT message (an indirect probe or its reply). `from` is the sender, and `peer` is the
+ * device that the message is about. */
 void msy_swim_on_sight(struct msy_swim_run *run, const struct msy_swim_peer *from,
                        struct msy_swim_peer *peer, const struct msy_sight *sight);
 /* Adjusts the local verdict after an update about a member was applied. The update's incarnation

@@ -18,20 +18,20 @@ struct msy_swim_member *msy_swim_by_prefix(const struct msy_swim *swim,
 /* Adds a member that is alive and has no incarnation yet. Returns NULL if the table is full or
  * memory runs out. */
 struct msy_swim_member *msy_swim_add(struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES]);
-/* Removes the member at an index. It must be neither monitored nor this node. */
+/* Removes the member at an index. That member must not be monitored, and must not be this node. */
 void msy_swim_remove(struct msy_swim *swim, uint32_t at);
 /* Records that a member's update has changed, so that it is gossiped to all peers except `from`.
  * `from` is NULL for a local change. */
 void msy_swim_changed(struct msy_swim *swim, struct msy_swim_member *member,
                       const struct msy_swim_peer *from);
-/* Returns a peer's bit in a mask of peers. Returns 0 beyond the first 64 peers, which may therefore
- * receive redundant updates. */
+/* Returns a peer's bit in a mask of peers. Only the first 64 peers have a bit. For the others the
+ * result is 0, so they may receive redundant updates. */
 static inline uint64_t msy_swim_bit(const struct msy_swim_peer *peer)
 {
     return peer != NULL && peer->slot < 64 ? UINT64_C(1) << peer->slot : 0;
 }
-/* Computes the hash that identifies an accuser in updates about device. Only nodes that know the
- * accuser can resolve it. */
+/* Computes the hash that identifies an accuser (a node that suspects `device`) in updates. Only
+ * nodes that know the accuser can recognize the hash. */
 void msy_swim_accuser(const uint8_t accuser[MSY_DEVICE_BYTES],
                       const uint8_t device[MSY_DEVICE_BYTES], uint8_t name[MSY_SWIM_ACCUSER_BYTES]);
 /* Adds an accuser to a member's update. Returns false if it is already listed or the list is

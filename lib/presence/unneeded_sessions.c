@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Closes sessions that neither side needs (docs/internals/protocol.md, section 16). Each side
- * reports with LEAN whether it needs a session, and the side that dialled closes it.
+ * reports in a LEAN message whether it needs a session, and the side that dialled closes it.
  *
  * A node needs the sessions with its neighbours, all sessions while it has few neighbours, and the
  * sessions of spaces that have few sessions. Hubs, spokes, relays and pairs of nodes therefore keep
- * their sessions, while a seed that every node dials sheds most of them.
+ * their sessions. A seed address that every node dials loses most of its sessions.
  */
 #include "presence/unneeded_sessions.h"
 
@@ -125,8 +125,8 @@ static meshsync_status seek_address(struct msy_mesh *mesh, struct msy_store_txn 
     return status;
 }
 
-/* Marks member addresses of spaces with too few sessions for dialling, regardless of the neighbour
- * views. */
+/* For each space with too few sessions, marks some addresses of its members to be dialled. They are
+ * dialled even if the members are not neighbours. */
 static void seek_members(struct msy_mesh *mesh)
 {
     struct msy_store_txn *txn = NULL;
@@ -146,7 +146,8 @@ static void seek_members(struct msy_mesh *mesh)
     }
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     for (uint32_t i = 0; i < 2 * count && lookups_left > 0 && status == MESHSYNC_OK; i++) {
-        /* Dead devices are tried last, but not skipped: they may only be partitioned away. */
+        /* Dead devices are tried last. They are not skipped, because they may only be cut off by a
+         * partition. */
         struct msy_mesh_address *address = mesh->presence->addresses[(first + i) % count];
         if (address->has_device && !address->self && !address->sought &&
             msy_swim_is_gone(&mesh->presence->swim, address->device) == (i >= count) &&

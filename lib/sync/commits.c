@@ -18,7 +18,8 @@
 #include "sync/serve_priority.h"
 #include "sync/serve_push.h"
 
-/* Drops the entries of the peer's vector that a new epoch implies. */
+/* A new epoch has started. Drops the entries of the peer's vector for earlier epochs, which the new
+ * epoch implies. */
 static void commit_imply(struct msy_mesh *mesh, struct msy_store_txn *txn,
                          struct msy_channel *channel, const struct msy_actor *actor)
 {
@@ -56,9 +57,9 @@ static void commit_push(struct msy_mesh *mesh, struct msy_store_txn *txn,
     }
 }
 
-/* Advances the cached local vector. At an epoch boundary the vector is marked stale and reloaded
- * later. Fork lines are applied in place, because there may be many and the vector already uses
- * their new ids. */
+/* Advances the cached local vector. When a new epoch starts, the vector is marked stale and
+ * reloaded later. A change on a fork line updates the vector in place, because such changes may be
+ * numerous and the vector already has an entry under the line's id. */
 static void commit_raise_own(struct msy_store_txn *txn, struct msy_mesh_space *space,
                              const struct msy_push *item)
 {
@@ -73,7 +74,8 @@ static void commit_raise_own(struct msy_store_txn *txn, struct msy_mesh_space *s
     }
 }
 
-/* If any actor has forked, replaces the actor in the item's tips with the id of their chain. */
+/* If any actor has forked, replaces each actor id in the item's tips with a chain id. After a fork,
+ * each branch of the actor's changes is a chain with its own id. */
 static meshsync_status commit_resolve_chain(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                             uint32_t space, struct msy_push *item)
 {
@@ -104,8 +106,8 @@ static meshsync_status commit_resolve_chain(struct msy_mesh *mesh, struct msy_st
                                  : status;
 }
 
-/* Fills in `item` from a log record. Stubs and trimmed changes are announced but never pushed, so
- * their item->change is empty. */
+/* Fills in `item` from a log record. Stubs and trimmed changes (the remains of compacted or erased
+ * changes) are announced but never pushed. item->change is empty for them. */
 static meshsync_status commit_read(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_space *space, const struct msy_record *record,
                                    struct msy_push *item)

@@ -21,7 +21,8 @@ struct msy_sketching; /* Defined in compare_sketch_local.h. */
 struct msy_learning {
     enum msy_learn_state state;
     uint64_t waiting_ms;           /* When we started to wait for the peer's sketch comparison. */
-    bool waited;                   /* We have waited once and will not wait again. */
+    bool waited;                   /* We have already waited for the peer's sketch comparison
+                                      once. */
     bool since_asked;              /* We have already requested a delta from a common base. */
     bool assumed;                  /* The peer omitted the hashes of some tips. */
     struct msy_sketching *seeking; /* Owned sketch comparison that we started, or NULL. */
@@ -32,8 +33,10 @@ struct msy_advertising {
     enum msy_advertise_state state;
     uint8_t clock[MSY_CLOCK_BYTES];  /* The vector digest that we last sent. */
     bool vector_due;                 /* Send our full vector once the send backlog allows it. */
-    bool since_sent;                 /* We have sent the one full-length SINCE that is allowed. */
-    bool since_none;                 /* We sent no SINCE, or one whose base the peer may lack. */
+    bool since_sent;                 /* We have sent a full-size SINCE, which is allowed only
+                                        once. */
+    bool since_none;                 /* We sent no SINCE, or the peer may lack the base that it
+                                        used. */
     struct msy_sketching *sketching; /* Owned sketch comparison that the peer started, or NULL. */
 };
 
@@ -51,8 +54,7 @@ struct msy_compare_channel {
     uint64_t digest_out_ms;   /* When we last sent a DIGEST. */
     uint32_t digest_differs;  /* Number of consecutive mismatches. */
     uint64_t digest_again_ms; /* When to resend our DIGEST after a mismatch. */
-    uint64_t agreed_lsn;      /* Our last LSN at the most recent match, or 0 if there is no
-                                 match. */
+    uint64_t agreed_lsn;      /* Our last LSN when the digests last matched, or 0 if they do not. */
     bool digest_waits;        /* digest_theirs holds a DIGEST that we have not yet compared. */
     uint8_t digest_theirs[2][32];
 };
@@ -63,11 +65,12 @@ struct msy_compare_link {
 
 struct msy_compare_space {
     struct msy_vector fresh;     /* Tips that became durable since the last NOTEs. */
-    struct msy_vector fork_tips; /* Recent tips of fork lines, which are announced to every peer. */
+    struct msy_vector fork_tips; /* Recent tips on the branches of forked actors; announced to all
+                                    peers. */
     uint64_t changed_ms;
     uint64_t compared_ms;
     uint64_t noted_ms;
-    uint64_t scanned_ms; /* When we last scanned the peers' vectors for unknown fork lines. */
+    uint64_t scanned_ms; /* When we last scanned the peers' vectors for unknown forks. */
     uint32_t scan_next;  /* Index in the peers' vectors at which that scan resumes. */
     uint32_t scanned_to; /* Index that the current scan reached, or 0 if it reached the end. */
 };

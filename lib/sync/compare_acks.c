@@ -9,11 +9,11 @@
 #include "peer/peer.h"
 #include "sync/compare.h"
 
-/* Maximum number of spaces for which the version vector of one such peer is cached. */
+/* Maximum number of spaces whose version vectors are cached for one disconnected peer. */
 #define MSY_KNOWN_SPACES_MAX 64u
 
-/* Maximum number of epochs to walk back from one tip. Beyond that, a vector may keep a redundant
- * entry, which is harmless. */
+/* Maximum number of epochs to walk back from one tip. If the limit is reached, a vector may keep a
+ * redundant entry, which is harmless. */
 enum { HOLDS_EPOCHS_MAX = 256 };
 
 /* --- version vectors of peers ----------------------------------------------------------------- */
@@ -29,14 +29,14 @@ meshsync_status msy_acks_imply(struct msy_store_txn *txn, uint32_t space, struct
         struct msy_epoch epoch;
         meshsync_status status = msy_history_epoch(txn, space, &at, &epoch);
         if (status != MESHSYNC_OK || !epoch.has_predecessor) {
-            /* A damaged record implies nothing until it is repaired. */
+            /* If the epoch's record is missing or damaged, keep all entries. */
             bool unknown = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT;
             return unknown ? MESHSYNC_OK : status;
         }
         struct msy_tip before = epoch.predecessor;
         const struct msy_tip *entry = msy_vector_get(vector, &before.actor);
         if (entry != NULL) {
-            /* No entry implies another, so the vector has no entry for an older epoch. */
+            /* The vector has no redundant entries, so there is no entry for an even older epoch. */
             if (entry->seq <= before.seq) {
                 msy_vector_drop(vector, &before.actor);
             }
@@ -70,7 +70,8 @@ meshsync_status msy_acks_is_new(struct msy_store_txn *txn, const struct msy_mesh
         *is_new = true;
         return MESHSYNC_OK;
     }
-    /* The change may belong to an earlier epoch that another entry implies, or to a fork. */
+    /* The vector alone is not enough: the change may be from an earlier epoch or from a fork. Look
+     * it up in the log. */
     meshsync_status status =
         msy_history_find(txn, space->number, &tip->actor, tip->seq, tip->hash, &lsn);
     *is_new = status == MESHSYNC_E_NOT_FOUND;
@@ -250,8 +251,8 @@ static meshsync_status holders_cover(const struct msy_mesh *mesh, const struct h
     if (status != MESHSYNC_OK || !*holds || exact == NULL) {
         return status;
     }
-    /* No peer can be ahead of us in our own chain. An unknown entry there was written by a clone of
-     * this device and does not count. */
+    /* A peer cannot have a change of ours that we lack. If its entry for our actor is unknown here,
+     * a clone of this device wrote that change, so the entry is not an acknowledgement. */
     status =
         msy_history_find(query->txn, query->space, &exact->actor, exact->seq, exact->hash, &lsn);
     if (status == MESHSYNC_E_NOT_FOUND) {
@@ -262,8 +263,8 @@ static meshsync_status holders_cover(const struct msy_mesh *mesh, const struct h
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Checks the sessions with a device. Sets *told if any of them knows the device's vector for the
- * space, and *holds if such a vector covers the tip. */
+/* Checks the sessions with a device. Sets *told if we know the device's vector for the space from
+ * any of them. Sets *holds if such a vector covers the tip. */
 static meshsync_status holders_check_sessions(const struct msy_mesh *mesh,
                                               const struct holders_query *query,
                                               const uint8_t device[MSY_DEVICE_BYTES], bool *told,
@@ -307,8 +308,8 @@ static bool holders_ours(const struct msy_mesh *mesh, const uint8_t device[MSY_D
     return memcmp(device, mesh->device, MSY_DEVICE_BYTES) == 0;
 }
 
-/* Returns true if the device should be counted. This device never is. If `peer` is not NULL, only
- * that device is. */
+/* Returns true if the device should be counted. This node's own device is never counted. If `peer`
+ * is not NULL, only that device is counted. */
 static bool holders_counts(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
                            const uint8_t *peer)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tracks which changes each peer stores durably, that is, has acknowledged
- * (docs/internals/protocol.md, sections 6 and 8). */
+/* Tracks which changes each peer has acknowledged as durable (docs/internals/protocol.md, sections
+ * 6 and 8). */
 #ifndef MSY_SYNC_COMPARE_ACKS_H
 #define MSY_SYNC_COMPARE_ACKS_H
 
@@ -18,10 +18,12 @@ static inline bool msy_tip_lacks_hash(const struct msy_tip *tip)
     static const uint8_t none[MSY_TIP_PREFIX_BYTES] = {0};
     return memcmp(tip->hash, none, sizeof none) == 0;
 }
-/* Advances a peer's vector to a tip, and drops the entries that the tip's epoch implies. */
+/* Advances a peer's vector to a tip. Drops the entries for earlier epochs of the same device,
+ * because the tip implies them. */
 meshsync_status msy_acks_raise(struct msy_store_txn *txn, uint32_t space, struct msy_vector *vector,
                                const struct msy_tip *tip);
-/* Drops the entries of a vector that are implied because they precede the actor's epoch. */
+/* Drops the entries for the epochs that precede `actor`, because the actor's own entry implies
+ * them. */
 meshsync_status msy_acks_imply(struct msy_store_txn *txn, uint32_t space, struct msy_vector *vector,
                                const struct msy_actor *actor);
 /* Sets *is_new if we lack the change. Never clears it. */
@@ -30,8 +32,8 @@ meshsync_status msy_acks_is_new(struct msy_store_txn *txn, const struct msy_mesh
 /* Caches the peer's vector, so that it remains available after the channel closes. */
 void msy_acks_cache(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                     const struct msy_channel *channel);
-/* Discards the peer's cached vector. A newly advertised vector replaces it, because the peer may
- * have lost data. */
+/* Discards the peer's cached vector. Call this when the peer has sent its current vector, which may
+ * be lower if the peer has lost data. */
 void msy_acks_uncache(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space);
 void msy_acks_free(struct msy_mesh *mesh);
 /* Returns the cache entry for a peer and space, or NULL if there is none. If `make` is set, creates
@@ -42,7 +44,7 @@ struct msy_known_space *msy_acks_cached(struct msy_mesh *mesh, const struct msy_
  * is counted. */
 meshsync_status msy_acks_count(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                const uint8_t *peer, uint32_t *count);
-/* Sets *lacking if more connected peers report that they lack the tip than that they have it. */
+/* Sets *lacking if the connected peers that lack the tip outnumber those that have it. */
 meshsync_status msy_acks_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  bool *lacking);
 

@@ -101,8 +101,8 @@ void msy_advertise_drop_fresh(struct msy_mesh_space *space, const struct msy_tip
 }
 
 /* Adds to mesh->tips the tips that must be announced to the peer. Changes that we sent to the peer
- * need no announcement. Tips of fork lines are the exception, because a peer that was unaware of
- * the fork may have confused two lines. */
+ * need no announcement. The tips of a forked actor are announced anyway, because a peer that did
+ * not know of the fork may have confused its branches. */
 static meshsync_status advertise_select(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                                         const struct msy_vector *tips,
                                         const struct msy_channel *channel)
@@ -119,7 +119,7 @@ static meshsync_status advertise_select(struct msy_mesh *mesh, const struct msy_
     return status;
 }
 
-/* Returns true if it is too early to announce mesh->tips, and queues them in `pending`. */
+/* If it is too early to announce mesh->tips, queues them in `pending` and returns true. */
 static bool advertise_defer(struct msy_mesh *mesh, struct msy_mesh_space *space,
                             const struct msy_mesh_link *link, struct msy_channel *channel)
 {

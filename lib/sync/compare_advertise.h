@@ -9,7 +9,7 @@
 /* Minimum time for which new tips are batched into one NOTE. */
 #define MSY_NOTE_MS 5u
 
-/* Delay of a NOTE to a peer that received its changes before they were durable here. That peer
+/* Delay of a NOTE if the peer has already received the announced changes by early push. Such a peer
  * needs the NOTE only as an acknowledgement. */
 #define MSY_NOTE_EARLY_MS 250u
 

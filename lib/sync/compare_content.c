@@ -66,8 +66,9 @@ static void digest_check_read(struct msy_mesh *mesh, uint32_t space, meshsync_st
     msy_mesh_fail(mesh, status);
 }
 
-/* The vector hashes differ. If the peer's vector seemed equal to ours, then a tip whose hash it
- * omitted is a different change. Requests the full vector to find that tip. */
+/* Handles a DIGEST whose vector hash differs from ours. The peer's vector may still look equal to
+ * ours, because the peer omitted some change hashes. One of those tips must then be a different
+ * change, so we request the full vector to find it. */
 static meshsync_status digest_recheck_vector(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                              struct msy_channel *channel)
 {
@@ -137,8 +138,8 @@ static meshsync_status digest_compare(struct msy_mesh *mesh, struct msy_mesh_lin
     return MESHSYNC_OK;
 }
 
-/* Compares the DIGESTs that were deferred, for example during live-set reconciliation. A peer sends
- * each DIGEST only once. */
+/* Compares the DIGESTs that were deferred, for example during live-set reconciliation. They must
+ * not be dropped, because a peer sends each DIGEST only once. */
 static void digest_compare_deferred(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     uint32_t at = 0;
@@ -216,8 +217,9 @@ void msy_digest_session_end(struct msy_mesh *mesh, const struct msy_mesh_link *l
             !digest_equal(&channel->durable, &space->vector)) {
             continue;
         }
-        /* The peer also knows this base if it advertised after our last change. It does too if we
-         * are stopping, because we then flushed our NOTEs. */
+        /* Record the current vector as a common base. The peer is known to have this base too if it
+         * advertised after our last change. The same holds if we are stopping, because we have then
+         * sent all our NOTEs. */
         struct msy_base base = {.confirmed = mesh->stopping || channel->compare->advertised_ms >=
                                                                    space->compare->changed_ms};
         if ((txn != NULL || msy_store_begin(mesh->store, MSY_TXN_READ, &txn) == MESHSYNC_OK) &&
@@ -246,7 +248,8 @@ meshsync_status msy_digest_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
     memcpy(channel->compare->digest_theirs, theirs, sizeof theirs);
     channel->compare->digest_waits = true;
-    /* Until reconciliation completes, our state may include superseded values. */
+    /* Defer the comparison during live-set reconciliation, because our state may still include
+     * superseded values. */
     return msy_want_unreconciled(space) ? MESHSYNC_OK : digest_compare(mesh, link, channel, space);
 }
 

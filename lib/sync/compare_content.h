@@ -7,8 +7,9 @@
 #include "sync/compare.h"
 
 void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
-/* Records a common base for each space that is in sync when a session ends. The session may have
- * been too short for a DIGEST exchange. */
+/* When a session ends, records the version vector of each space that is in sync as a common base
+ * (see compare_since.h). The session may have been too short for the DIGEST exchange that normally
+ * does this. */
 void msy_digest_session_end(struct msy_mesh *mesh, const struct msy_mesh_link *link);
 meshsync_status msy_digest_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
                               meshsync_bytes content);

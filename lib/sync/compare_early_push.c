@@ -11,7 +11,8 @@ uint64_t msy_early_peer_seq(const struct msy_channel *channel, const struct msy_
     return early != NULL && early->seq > seq ? early->seq : seq;
 }
 
-/* Drops the entries that the peer has since acknowledged, or that we have since sent as durable. */
+/* Drops the entries that are no longer needed, because the peer has acknowledged the change or we
+ * have sent it as durable. */
 static void early_sweep(struct msy_channel *channel)
 {
     for (uint32_t i = channel->compare->early.count; i > 0; i--) {

@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Bookkeeping for early push, in which changes from other devices are forwarded before they are
+/* Bookkeeping for early push, in which changes from other devices are forwarded before they are
  * durable here (docs/internals/protocol.md, section 6). These changes are tracked separately from
- * the peer's vector. The tracking avoids duplicates, but never counts as an acknowledgement.
- */
+ * the peer's vector. The tracking only avoids duplicates; it is not an acknowledgement. */
 #ifndef MSY_SYNC_COMPARE_EARLY_PUSH_H
 #define MSY_SYNC_COMPARE_EARLY_PUSH_H
 
 #include "peer/peer.h"
 
-/* Maximum number of actors per channel for which early pushes are tracked, which covers a few disk
- * syncs. Changes of further actors are pushed once they are durable here. */
+/* Maximum number of actors per channel for which early pushes are tracked. That is enough for the
+ * changes that arrive during a few disk syncs. Changes of further actors are pushed once they are
+ * durable here. */
 #define MSY_EARLY_TIPS_MAX 256u
 
 /* Returns the highest seq of the actor that the peer stores or has received, including by early

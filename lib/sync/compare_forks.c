@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Keeps the version vectors of peers correct when an actor forks (docs/internals/protocol.md,
- * section 6). Vector entries identify chains, and a fork gives chains new ids, so stored entries
- * must be renamed. A peer may also have an unknown fork line under an id that makes it look like a
- * change we have. A periodic scan finds such fork lines.
+ * section 6). A fork splits an actor's changes into branches, called fork lines. Each line gets its
+ * own id in version vectors, so stored entries must be renamed. A peer that does not know of the
+ * fork still uses the old id, so its line can be mistaken for ours. A periodic scan finds such
+ * lines.
  */
 #include "sync/compare_forks.h"
 #include "peer/peer.h"
@@ -21,7 +22,7 @@ enum {
     FORK_LOOKUPS_MAX = 200, /* Maximum number of a peer's entries looked up in one scan. */
 };
 
-/* Renames the vector's entry for `id` if its chain now has a different id. */
+/* Renames the vector's entry for `id` if a fork has given that branch a new id. */
 static meshsync_status fork_rename(struct msy_store_txn *txn, uint32_t space,
                                    struct msy_vector *vector, const struct msy_actor *id)
 {
@@ -87,7 +88,8 @@ meshsync_status msy_fork_committed(struct msy_mesh *mesh, struct msy_store_txn *
         }
         id = tip->actor;
     }
-    /* A peer that knew of fewer forks used the id of an ancestor chain. */
+    /* A peer that knew of fewer forks used the id of a parent branch, so rename the entries for
+     * those ids too. */
     for (uint32_t i = 0; i < FORK_DEPTH_MAX && status == MESHSYNC_OK; i++) {
         status = msy_history_epoch(txn, space, &id, &epoch);
         if (status != MESHSYNC_OK || !epoch.fork_line || epoch.first_seq == 1) {
@@ -123,8 +125,9 @@ void msy_fork_fresh(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy
     }
 }
 
-/* Requests tips that the peer advertised and we lack, even if we have a later tip with the same id.
- * Resumes where the previous scan stopped. */
+/* Requests the tips in the peer's vector that we lack. We may lack a tip although we have a later
+ * one with the same id, if the two are on different fork lines. Resumes where the previous scan
+ * stopped. */
 static meshsync_status fork_scan(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  struct msy_mesh_space *space, const struct msy_channel *channel)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Computes the hashes of version vectors that CLOCK, SINCE and DIGEST carry. */
+/* Computes the hashes of version vectors for the CLOCK, SINCE and DIGEST messages. */
 #include "sync/compare_hash.h"
 
 #include "peer/peer.h"

@@ -17,8 +17,8 @@ meshsync_status msy_digest_base(struct msy_mesh *mesh, struct msy_store_txn *txn
 /* Computes the session-specific digest of a vector. */
 meshsync_status msy_clock_digest(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                  const struct msy_vector *vector, uint8_t digest[MSY_CLOCK_BYTES]);
-/* Computes the session-specific digest of our own vector. The underlying hash is cached, so a peer
- * that repeats comparisons cannot cause work proportional to the size of the vector. */
+/* Computes the session-specific digest of our own vector. The hash of the vector is cached, so
+ * repeated requests from a peer are cheap. */
 meshsync_status msy_clock_own(struct msy_mesh *mesh, struct msy_store_txn *txn,
                               const struct msy_mesh_link *link, struct msy_mesh_space *space,
                               uint8_t digest[MSY_CLOCK_BYTES]);

@@ -20,7 +20,7 @@ meshsync_status msy_learn_put_ask(struct msy_mesh *mesh, struct msy_mesh_link *l
     const uint64_t numbers[2] = {channel->ours, level};
     size_t start = link->plain.len;
     if (!channel->has_ours) {
-        return MESHSYNC_E_INTERNAL; /* We reply with OPEN as soon as a space is listed. */
+        return MESHSYNC_E_INTERNAL; /* Unreachable: we send OPEN as soon as a space is listed. */
     }
     msy_learn_move(channel, level == MSY_ASK_LEVEL_SINCE ? MSY_LEARN_SINCE : MSY_LEARN_ASKED);
     meshsync_status status = msy_message_put_numbers(&link->plain, MSY_MESSAGE_ASK, numbers, 2);
@@ -47,9 +47,9 @@ meshsync_status msy_learn_stop_waiting(struct msy_mesh *mesh, struct msy_mesh_li
 
 /*
  * Returns how long to wait for the push of an announced change before requesting it. When a push is
- * late, all nodes downstream of its receiver hear of the change from other peers at about the same
- * time. Jitter lets the first node that requests the change forward it to the others. The jitter
- * depends on the node and the change, so it is the same for all NOTEs of one change.
+ * late, many nodes hear of the change at about the same time. With jitter, one of them requests the
+ * change first and forwards it to the others. The jitter depends on the node and the change, so it
+ * is the same for all NOTEs of one change.
  */
 static uint64_t learn_push_wait_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                    const struct msy_tip *tip)
@@ -65,7 +65,8 @@ static meshsync_status learn_take(struct msy_mesh *mesh, struct msy_store_txn *t
                                   const struct msy_mesh_link *link, struct msy_channel *channel,
                                   struct msy_mesh_space *space, const struct msy_tip *tip)
 {
-    /* Implied entries are dropped only after the first full vector has arrived. */
+    /* Redundant entries for earlier epochs are dropped only after the first full vector has
+     * arrived. */
     meshsync_status status = channel->vector_known
                                  ? msy_acks_raise(txn, space->number, &channel->durable, tip)
                                  : msy_vector_raise(&channel->durable, tip);

@@ -6,9 +6,9 @@
 
 #include "peer/peer.h"
 
-/* Maximum base wait for the push of an announced change. */
+/* Upper limit of the wait for the push of an announced change, before jitter is added. */
 #define MSY_PUSH_WAIT_MS_MAX 200u
-/* Jitter of up to this multiple of the base wait is added. It differs for each node and change. */
+/* Maximum jitter, as a multiple of that wait. The jitter differs for each node and change. */
 #define MSY_PUSH_WAIT_SPREAD 3u
 
 struct msy_store_txn;
@@ -19,7 +19,8 @@ meshsync_status msy_learn_put_ask(struct msy_mesh *mesh, struct msy_mesh_link *l
 /* Requests the peer's full vector. */
 meshsync_status msy_learn_ask(struct msy_mesh *mesh, struct msy_mesh_link *link,
                               struct msy_channel *channel);
-/* Requests the peer's full vector if we are waiting for the peer to run a sketch comparison. */
+/* If we are waiting for the peer to run a sketch comparison, stops waiting and requests the peer's
+ * full vector. */
 meshsync_status msy_learn_stop_waiting(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                        struct msy_channel *channel);
 /* Call this when channel->durable has become the peer's complete vector. */

@@ -3,10 +3,10 @@
  * Encodes a version vector as a delta from a common base, which is a vector that both sides once
  * had (docs/internals/protocol.md, section 6).
  *
- * For each peer we store only the hash of its recent bases and our LSN at the time. To reconstruct
- * a base, we roll the later log records back out of our current vector. If the hash of the result
- * differs, the base is not used. A base therefore takes constant space, and a store that was
- * restored or truncated cannot refer to a wrong one.
+ * For each base we store only its hash and our last LSN at the time, so a base takes constant
+ * space. To reconstruct a base, we start from our current vector and undo the effect of the later
+ * log records. The result is used only if it has the stored hash. A store that was restored or
+ * truncated therefore cannot use a wrong base.
  */
 #include "sync/compare_since.h"
 #include "peer/peer.h"
@@ -91,10 +91,9 @@ void msy_since_note(struct msy_mesh *mesh, const struct msy_mesh_link *link, uin
 }
 
 /*
- * Gets the tip that a record added to the vector, and the tip that it replaced. The replaced tip is
- * the previous change of the chain or the end of the previous epoch, and has seq 0 if there is
- * neither. A stub is never the first of its chain, so the previous hash is read from the previous
- * record.
+ * Gets the tip that a record added to the vector, and the tip that it replaced (*before). *before
+ * is the actor's previous change or the last change of the previous epoch. Its seq is 0 if there is
+ * neither. A stub has no header, but always has a previous change, whose record supplies the hash.
  */
 static meshsync_status since_read(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                   const struct msy_record *record, struct msy_tip *tip,
@@ -131,8 +130,8 @@ static meshsync_status since_read(struct msy_mesh *mesh, struct msy_store_txn *t
     return MESHSYNC_OK;
 }
 
-/* Rolls one record back out of a vector. `seen` holds the actors that were already rolled back to
- * an earlier record. */
+/* Undoes the effect of one log record on a vector. `seen` holds the actors whose entries have
+ * already been rolled back. */
 static meshsync_status since_roll_back(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                        uint32_t space, uint64_t lsn, struct msy_vector *seen,
                                        struct msy_vector *vector)
@@ -307,8 +306,9 @@ meshsync_status msy_since_make(struct msy_mesh *mesh, struct msy_store_txn *txn,
 
 /* --- receiving -------------------------------------------------------------------------------- */
 
-/* Adds an entry of the peer's vector whose hash was omitted. If we have a change with that actor
- * and seq, we assume that it is the same change. Otherwise *whole is cleared. */
+/* Adds an entry to the peer's vector. The peer omitted the entry's hash. If we have a change with
+ * that actor and seq, we assume that it is the same change and use its hash. Otherwise *whole is
+ * cleared. */
 static meshsync_status since_add(const struct msy_since_at *at, struct msy_tip *tip, bool *whole)
 {
     struct msy_record record;
@@ -395,7 +395,8 @@ static meshsync_status since_try(const struct msy_since_at *at, const struct msy
     meshsync_status status = since->base == NULL ? msy_vector_copy(&mesh->tips, base)
                                                  : since_apply(at, base, since, good, &whole);
     if (status == MESHSYNC_OK && *good && whole) {
-        /* With a hash missing, we rely on the later DIGEST exchange to detect errors. */
+        /* Check the digest only if all hashes are known. Otherwise the later DIGEST exchange
+         * detects any error. */
         status = msy_clock_digest(mesh, at->link, &mesh->tips, digest);
         *good = memcmp(digest, since->digest, sizeof digest) == 0;
     }
@@ -465,8 +466,8 @@ meshsync_status msy_since_learn(const struct msy_since_at *at, const struct msy_
     for (uint32_t i = 0; i < at->channel->durable.count && status == MESHSYNC_OK; i++) {
         const struct msy_tip *tip = &at->channel->durable.tips[i];
         if (msy_tip_lacks_hash(tip)) {
-            /* The first change of a chain is needed to verify the later ones. Reading it now
-             * detects damage before the replica needs it. */
+            /* Read the actor's first change, which the replica will need to verify the fetched
+             * ones. If that record is damaged, reading it now starts the repair early. */
             struct msy_epoch epoch;
             (void)msy_history_epoch(at->txn, at->space->number, &tip->actor, &epoch);
             status = msy_want_add(mesh, at->txn, at->space, tip, mesh->now_ms, false);

@@ -19,8 +19,8 @@ struct msy_since_at {
 /* Records a common base. */
 void msy_since_note(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space,
                     const struct msy_base *base);
-/* Loads the peer's bases from the store. Returns true if there is one, which means that both sides
- * shared the space before. */
+/* Loads the peer's bases from the store. Returns true if a base exists, which means that both sides
+ * have synced the space before. */
 bool msy_since_met(struct msy_mesh *mesh, struct msy_store_txn *txn,
                    const struct msy_mesh_link *link, uint32_t space);
 /* Returns true if a common base for the peer and space is in memory. */

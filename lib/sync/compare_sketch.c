@@ -30,7 +30,7 @@
 #include "sync/compare_sketch_local.h"
 #include "sync/fetch_want.h"
 
-/* The first SEEK requests one sketch symbol for this many tips. */
+/* The first SEEK requests (number of tips / this value) sketch symbols. */
 #define MSY_SKETCH_TIPS_PER_FIRST 64u
 /* Maximum number of symbols in the first SEEK. */
 #define MSY_SKETCH_FIRST_MAX 64u
@@ -130,8 +130,8 @@ static meshsync_status sketch_send_symbols(struct msy_mesh *mesh, struct msy_mes
     return status;
 }
 
-/* Fallback for when we cannot continue the peer's sketch comparison. Sends the full vector if the
- * peer is still entitled to request it. */
+/* Sends our full vector because we cannot continue the peer's sketch comparison. Sends nothing if
+ * we have already sent the full vector. */
 static meshsync_status sketch_send_full_vector(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                                struct msy_channel *channel)
 {
@@ -187,9 +187,9 @@ meshsync_status msy_sketch_on_seek(struct msy_mesh *mesh, struct msy_mesh_link *
 
 /* --- exchanging differences ------------------------------------------------------------------- */
 
-/* Appends our vector entries for the rows. If `pairs` is set, it encodes the paired rows, which
- * must be sorted by id. Otherwise it encodes the other rows in full, and they must be sorted by
- * actor. */
+/* Appends our vector entries for some of the rows. If `pairs` is set, encodes the rows for actors
+ * that both sides have, and `rows` must be sorted by id. Otherwise encodes the remaining rows in
+ * full, and `rows` must be sorted by actor. */
 static meshsync_status sketch_put_rows(const struct msy_sketching *side,
                                        const struct msy_sketch_row *rows, uint32_t count,
                                        bool pairs, bool with_id, struct msy_buf *out)
@@ -322,7 +322,7 @@ meshsync_status msy_sketch_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
         return MESHSYNC_E_PROTOCOL; /* These are not the symbols that we requested. */
     }
     if (!msy_channel_is(channel, MSY_DIR_BOTH)) {
-        return msy_learn_ask(mesh, link, channel); /* The peer may not see our entries. */
+        return msy_learn_ask(mesh, link, channel); /* The peer is not allowed to see our entries. */
     }
     status = msy_buf_append(&seeking->symbols, part.symbols.data, part.symbols.len);
     return status == MESHSYNC_OK ? sketch_try(mesh, link, channel, part.tips) : status;
@@ -330,7 +330,7 @@ meshsync_status msy_sketch_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
 
 /* --- receiving differences -------------------------------------------------------------------- */
 
-/* Requests the peer's differing entries that we lack. */
+/* Requests the changes that we lack, according to the peer's differing entries. */
 static meshsync_status sketch_want(const struct sketch_at *at, const struct msy_sketching *side,
                                    const struct msy_sketch_row *rows, uint32_t count,
                                    const struct msy_swap *swap)
@@ -356,7 +356,7 @@ static meshsync_status sketch_want(const struct sketch_at *at, const struct msy_
 }
 
 /* Derives the peer's vector from a SWAP, and accepts it if the digest matches. Then merges in the
- * tips that the peer has announced since it copied that vector. */
+ * tips that the peer has announced since the comparison began. */
 static meshsync_status sketch_learn(const struct sketch_at *at, const struct msy_sketching *side,
                                     const struct msy_sketch_row *rows, uint32_t count,
                                     const struct msy_swap *swap, bool *good)

@@ -8,7 +8,7 @@
 
 #include "sync/compare_hash.h"
 
-/* How long a copy of the version vector is kept for a peer that compares by sketch. */
+/* How long we keep the copy of our version vector during a peer's sketch comparison. */
 #define MSY_SKETCH_KEPT_MS 30000u
 
 static const char sketch_label[] = "meshsync sketch 1";

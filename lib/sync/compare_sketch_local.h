@@ -12,7 +12,7 @@
 struct msy_sketch_row {
     uint32_t id;
     uint32_t index; /* Index in our vector, or UINT32_MAX if not yet located. */
-    bool pair;      /* The peer has a different entry for the actor, given by seq and prefix. */
+    bool pair;      /* The peer has a different entry for the actor; see seq and prefix. */
     uint64_t seq;
     uint8_t prefix[MSY_TIP_PREFIX_BYTES];
 };
@@ -24,7 +24,7 @@ struct msy_sketching {
     uint64_t began_ms;
     uint32_t given; /* Number of symbols requested or sent so far. */
     uint32_t rounds;
-    /* The remaining members are used only by the requester. */
+    /* The remaining fields are used only by the requester. */
     struct msy_buf symbols;      /* The symbols received so far. */
     struct msy_sketch_row *rows; /* The rows of our SWAP; owned, sorted by id. */
     uint32_t rows_count;

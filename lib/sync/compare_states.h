@@ -17,9 +17,10 @@ enum msy_learn_state {
     MSY_LEARN_STATE_COUNT = 7
 };
 
-/* Which requests about our version vector the peer may still make. */
+/* How far we have advertised our version vector, which determines what the peer may still
+ * request. */
 enum msy_advertise_state {
-    MSY_SHOW_NOTHING = 0, /* None: we sent no digest, or have since sent the full vector. */
+    MSY_SHOW_NOTHING = 0, /* We sent no digest, or already sent the full vector. */
     MSY_SHOW_DIGEST = 1,  /* We sent a digest. The peer may request a sketch or the full vector. */
     MSY_SHOW_SKETCH = 2,  /* The peer requested a sketch, and may still request the full vector. */
     MSY_SHOW_STATE_COUNT = 3

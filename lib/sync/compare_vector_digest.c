@@ -19,10 +19,11 @@
 #include "sync/compare_sketch_local.h"
 #include "sync/serve_push.h"
 
-/* A version vector with fewer tips is sent in full, because it is no larger than its digest. */
+/* Minimum number of tips for sending a digest. A smaller version vector is sent in full, because it
+ * is no larger than its digest. */
 #define MSY_CLOCK_TIPS_MIN 2u
-/* Maximum size of a vector delta that is sent unrequested. With its digest it then fits the 64
- * bytes that comparing two equal vectors may cost. */
+/* Maximum size of a vector delta that is sent unrequested. The delta and its digest then fit in 64
+ * bytes, which is the budget for comparing two equal vectors. */
 #define MSY_SINCE_SHOWN_BYTES_MAX 42u
 /* Maximum size of a vector delta that is sent on request. */
 #define MSY_SINCE_BYTES_MAX 4096u
@@ -139,10 +140,11 @@ void msy_clock_expire(struct msy_mesh *mesh, struct msy_mesh_link *link)
 }
 
 /*
- * The vectors differ and we cannot derive the peer's, so try the next cheapest method. Only the
- * side that accepted the link runs a sketch comparison, and it sends the result to the other side.
- * The dialling side waits for that only if it is sure that the peer will compare: its digest must
- * be unchanged since it was sent, and the peer must not know its vector.
+ * Chooses the next cheapest method after a digest was not enough to derive the peer's vector.
+ * Normally the side that accepted the link runs the sketch comparison, and both sides learn the
+ * result. The dialling side waits for that comparison only if it is sure that the peer will run
+ * one. That requires that our vector is unchanged since we sent its digest, and that the peer
+ * cannot derive our vector.
  */
 static meshsync_status clock_differs(const struct msy_since_at *at, bool since,
                                      const uint8_t ours[MSY_CLOCK_BYTES])
@@ -173,8 +175,8 @@ static meshsync_status clock_differs(const struct msy_since_at *at, bool since,
     return msy_sketch_seek(mesh, link, channel, at->space);
 }
 
-/* The peer's vector equals ours. If ours has changed since we sent its digest, the peer saw a
- * mismatch and may be waiting for us, so we send the new digest. */
+/* Handles a digest that matches our current vector. If our vector has changed since we sent our own
+ * digest, the peer saw a mismatch and may be waiting for us. In that case we send a new digest. */
 static meshsync_status clock_equals(const struct msy_since_at *at,
                                     const uint8_t ours[MSY_CLOCK_BYTES])
 {
@@ -211,8 +213,8 @@ static bool clock_get(const struct msy_mesh_link *link, enum msy_message_type ty
     return msy_message_get_clock(content, &since->channel, digest);
 }
 
-/* We found a common base, but had sent only a digest or a delta from a different base. Sends the
- * delta now, which saves the peer a request. */
+/* Sends our delta after we have found a common base, unless we already sent a delta from that base.
+ * This saves the peer a request. */
 static meshsync_status clock_send_delta(const struct msy_since_at *at)
 {
     struct msy_channel *channel = at->channel;

@@ -27,20 +27,21 @@ struct msy_fetch_channel {
     uint64_t processed;   /* Bytes processed since the window last grew. */
     int64_t fetch_credit; /* Bytes that the peer may still send. */
     uint64_t credit_due;  /* Processed bytes whose credit we have not yet returned. */
-    uint32_t in_flight;   /* Number of the peer's streamed batches that await the replica. */
-    uint32_t wants_count; /* Number of wants that are assigned to this peer. */
+    uint32_t in_flight;   /* Number of streamed batches that the replica is still processing. */
+    uint32_t wants_count; /* Number of wanted tips that are assigned to this peer. */
     uint64_t progress_ms;
     uint64_t failed_ms; /* When the peer last failed to deliver a wanted tip, or 0 if never. */
     struct msy_pull pull;
     struct msy_pruned_set pruned; /* Devices whose changes we asked the peer not to push. */
-    struct msy_buf tips;   /* Stub dependencies that arrived with stubs that we already had. */
-    bool rolling;          /* A live-set request to the peer is outstanding. */
-    uint32_t roll_fails;   /* Consecutive reconciliations in which the peer could not help. */
+    struct msy_buf tips;          /* Dependencies of stubs, saved from a NAMES message with no new
+                              stubs. */
+    bool rolling;                 /* A live-set request to the peer is outstanding. */
+    uint32_t roll_fails;   /* Number of consecutive reconciliations that failed with this peer. */
     uint64_t roll_rest_ms; /* No live-set request is sent to the peer before this time. */
 };
 
 struct msy_fetch_link {
-    uint64_t push_in_flight_bytes; /* Bytes that the peer pushed and that await the replica. */
+    uint64_t push_in_flight_bytes; /* Pushed bytes that the replica is still processing. */
     bool repairing;                /* A MEND request to the peer is outstanding. */
 };
 
@@ -51,14 +52,14 @@ struct msy_want {
     uint32_t avoid; /* A link that failed to deliver the change, or 0. */
     uint32_t tries;
     uint64_t later_ms; /* The replica rejects the change until then, so it is not requested. */
-    uint32_t waits;    /* Times deferred because the replica was still applying this chain. */
+    uint32_t waits;    /* Number of delays while the replica applied this actor's changes. */
     bool cause;        /* The tip is known only as a dependency; no peer has advertised it. */
     bool fresh;        /* The request is to be sent in this step. */
-    bool also;         /* This is an additional want for the same actor. */
+    bool also;         /* This is an additional wanted tip of the same actor. */
 };
 
 struct msy_fetch_space {
-    struct msy_vector in_flight; /* Tips of the received changes that await the replica. */
+    struct msy_vector in_flight; /* Tips of the changes that the replica is still processing. */
     uint32_t in_flight_count;
     struct msy_want *wants; /* Owned, sorted by actor and then by `also`. */
     uint32_t wants_count;
@@ -81,8 +82,9 @@ struct msy_submit {
     uint32_t count; /* Number of changes in the batch. */
     bool early;     /* The changes may be forwarded before they are durable here. */
     enum msy_mesh_load load;
-    bool may_reconcile; /* The batch repairs a record with a trimmed change. That may require
-                           reconciliation, although no new log record signals it. */
+    /* The batch replaces a damaged record with a trimmed (partly compacted) change. Live-set
+     * reconciliation may then be needed, although the log has not grown. */
+    bool may_reconcile;
 };
 
 /* The repair of one damaged log record. */
@@ -109,8 +111,8 @@ struct msy_fetch {
     uint32_t repairs_count;
     uint64_t repair_at_ms; /* Timer for repairs; MSY_NEVER if there are none. */
     uint8_t repair_key[MSY_BY_ACTOR_KEY_BYTES]; /* Key at which the index scan resumes. */
-    struct msy_buf whole;                       /* Scratch space for restoring the omitted prefix of
-                                                   pushed changes. */
+    struct msy_buf whole;                       /* Scratch space for pushed changes with their
+                                                   omitted prefix restored. */
 };
 
 #endif

@@ -19,8 +19,8 @@
 #include "sync/fetch_want.h"
 #include "sync/pace_metered.h"
 
-/* Maximum total size of the requested parts, unless the first part alone is larger. This bounds the
- * buffer that restores their order for the replica. */
+/* Maximum total size of the requested parts. It bounds the buffer in which parts wait for earlier
+ * ones. The first part is requested even if it is larger. */
 #define MSY_PARTS_BYTES_MAX (8u << 20)
 /* Maximum number of spaces with a parallel fetch. Other spaces fetch from a single peer
  * meanwhile. */
@@ -30,10 +30,10 @@
 #define MSY_PULL_MS 250u
 /* Interval between progress checks during a parallel fetch. */
 #define MSY_FETCH_PARTS_CHECK_MS 250u
-/* A part is reassigned to an idle peer once it has taken this multiple of the idle peer's time per
- * part, plus MSY_PULL_SLOW_MS. */
+/* Factor in the timeout for reassigning a part to an idle peer. The timeout is this factor times
+ * the idle peer's usual time per part, plus MSY_PULL_SLOW_MS. */
 #define MSY_PULL_SLOW_TIMES 4u
-/* How long no parts are requested from a peer that was too slow. */
+/* Time for which a peer that was too slow gets no requests for parts. */
 #define MSY_PULL_BACKOFF_MS 10000u
 /* A parallel fetch is abandoned after this long without progress. */
 #define MSY_FETCH_PARTS_STUCK_MS 6000u
@@ -48,15 +48,16 @@ struct fetch_span {
     uint64_t last;
 };
 
-/* The bytes of a part that one link delivered, up to offset `end`. That link is closed if the
- * replica rejects them. */
+/* A piece of a part: the bytes up to offset `end` that one link delivered. If the replica rejects
+ * the piece, that link is closed. */
 struct fetch_piece {
     uint32_t link;
     size_t end;
 };
 
-/* Maximum number of pieces per part (each reassignment can add one), and of failed requests per
- * part. Beyond either limit, the parallel fetch is abandoned for an ordinary one. */
+/* Maximum number of pieces per part, and maximum number of failed requests per part. Each
+ * reassignment can add a piece. Beyond either limit, we fall back to fetching from a single
+ * peer. */
 enum { PART_PIECES_MAX = 8, PART_TRIES_MAX = 8 };
 
 struct fetch_part {
@@ -234,8 +235,8 @@ meshsync_status msy_fetch_parallel_on_part(struct msy_mesh *mesh, struct msy_mes
 
 /* --- receiving changes ------------------------------------------------------------------------ */
 
-/* Updates the peer's statistics after it has completed a part. The number of parts requested at a
- * time grows until they take the peer MSY_PULL_MS to deliver. */
+/* Updates the peer's statistics after it has completed a part. We request more parts at a time
+ * until the peer needs MSY_PULL_MS to deliver them all. */
 static void parts_completed(struct msy_mesh *mesh, struct msy_mesh_space *space,
                             struct msy_channel *channel, const struct fetch_part *part)
 {
@@ -417,9 +418,9 @@ static uint32_t parts_asked(const struct msy_fetch_parallel *parts, uint32_t lin
     return asked;
 }
 
-/* Returns true if the peer's vector shows that it lacks some of the part. An actor without an entry
- * may be implied by an epoch that we do not know, so we try anyway. If the peer lacks those
- * changes, its stream ends without them. */
+/* Returns true if the peer's vector shows that it lacks some changes of the part. A missing entry
+ * proves nothing, because an entry for a later epoch may imply it. If the peer does lack such
+ * changes, its stream simply ends without them. */
 static bool parts_lacks(const struct msy_channel *channel, const struct fetch_part *part)
 {
     for (uint32_t i = 0; i < part->spans_count; i++) {
@@ -439,8 +440,9 @@ static bool parts_may_request(const struct msy_mesh *mesh, const struct msy_mesh
            channel->fetch->pull.backoff_until_ms <= mesh->now_ms;
 }
 
-/* Chooses the peer with the fewest outstanding parts, among those below their limit. The peer that
- * last failed to deliver this part is chosen only if there is no other. */
+/* Chooses the peer with the fewest outstanding parts. Peers that have reached their limit of parts
+ * are skipped. The peer that last failed to deliver this part is chosen only if there is no
+ * other. */
 static struct msy_channel *parts_choose(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                                         const struct fetch_part *part,
                                         struct msy_mesh_link **chosen)
@@ -492,8 +494,8 @@ static meshsync_status parts_fetch(struct msy_mesh *mesh, struct fetch_part *par
     return status;
 }
 
-/* Returns true if the assigned peer has taken much longer for the part than the idle peer would. In
- * that case the slow peer gets no parts for a while. */
+/* Returns true if the assigned peer is much slower with this part than the idle peer would be. The
+ * slow peer then gets no parts for a while. */
 static bool parts_slow(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                        const struct fetch_part *part, const struct msy_channel *idle)
 {
@@ -583,8 +585,8 @@ static bool parts_helps(const struct msy_mesh_space *space, const struct msy_cha
     return false;
 }
 
-/* Chooses as planner a peer that has streamed to us for long enough, provided that another peer can
- * help. Sets *again if the caller should retry later. */
+/* Chooses the planner: a peer that has been streaming to us for long enough. Returns NULL if there
+ * is none, or if no other peer has wanted changes. Sets *again if the caller should retry later. */
 static struct msy_channel *parts_choose_planner(struct msy_mesh *mesh,
                                                 const struct msy_mesh_space *space,
                                                 struct msy_mesh_link **chosen, bool *again)

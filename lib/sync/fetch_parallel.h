@@ -27,7 +27,7 @@
 
 /* Initial number of parts that may be requested from one peer at a time. */
 #define MSY_PULL_MIN 2u
-/* Fixed allowance before a part is reassigned to an idle peer. */
+/* Fixed part of the timeout after which a part is reassigned to an idle peer. */
 #define MSY_PULL_SLOW_MS 500u
 
 struct msy_mesh;
@@ -41,7 +41,7 @@ void msy_fetch_parallel_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
 void msy_fetch_parallel_free(struct msy_mesh *mesh, struct msy_mesh_space *space);
 meshsync_status msy_fetch_parallel_on_part(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                            meshsync_bytes content);
-/* Consumes a batch of streamed changes and returns true, if the batch belongs to a part. */
+/* If a batch of streamed changes belongs to a part, consumes the batch and returns true. */
 bool msy_fetch_parallel_take(struct msy_mesh *mesh, struct msy_mesh_link *link,
                              struct msy_channel *channel, struct msy_mesh_space *space,
                              meshsync_bytes list);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Prunes redundant push paths: asks a peer to stop pushing changes that arrive sooner from another
- * peer (docs/internals/protocol.md, section 6). */
+/* Prunes redundant push paths. If a device's changes reach us sooner from another peer, we ask the
+ * slower peer to stop pushing them (docs/internals/protocol.md, section 6). */
 #ifndef MSY_SYNC_FETCH_PRUNE_H
 #define MSY_SYNC_FETCH_PRUNE_H
 
@@ -15,8 +15,8 @@ void msy_prune_ask(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_
  * changes of that tip's device. */
 void msy_prune_end(struct msy_store_txn *txn, struct msy_channel *channel,
                    const struct msy_tip *tip);
-/* Returns true if some peer may push the change, or false if its device is pruned on all
- * channels. */
+/* Returns true if some peer may push the change. Returns false if we have asked all peers not to
+ * push the changes of its device. */
 bool msy_prune_expects_push(struct msy_mesh *mesh, struct msy_store_txn *txn,
                             const struct msy_mesh_space *space, const struct msy_tip *tip);
 

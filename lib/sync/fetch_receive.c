@@ -20,8 +20,8 @@
 #include "sync/serve_introduction.h"
 #include "wire/message_stubs.h"
 
-/* Maximum pushed bytes of one session that may wait for the replica. Further pushes are dropped and
- * fetched later. */
+/* Maximum number of pushed bytes per session that can be queued for the replica. Further pushes are
+ * dropped and fetched later. */
 #define MSY_SUBMIT_PUSH_BYTES_MAX (8u << 20)
 
 /* Properties of a received batch of changes. */
@@ -29,12 +29,12 @@ struct intake_list {
     struct msy_submit submit;
     bool durable; /* The sender stores the changes durably. */
     bool is_new;  /* We lack at least one of the changes. */
-    bool trimmed; /* The batch may contain trimmed changes. */
+    bool trimmed; /* The batch may contain changes trimmed by compaction or erasure. */
     bool partial; /* At least one change has had ops removed. */
 };
 
-/* Inspects one received change. Checks whether it is new, records that the sender has it, and sets
- * a deadline after which it is fetched if it is still not durable here. */
+/* Inspects one received change. Checks whether it is new, and records that the sender has it. Also
+ * schedules a request for the change, in case it does not become durable here in time. */
 static meshsync_status intake_inspect(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       struct msy_channel *channel, struct msy_mesh_space *space,
                                       meshsync_bytes change, struct intake_list *list)
@@ -67,8 +67,8 @@ static meshsync_status intake_inspect(struct msy_mesh *mesh, struct msy_store_tx
     }
     const struct msy_tip *theirs = msy_vector_get(&channel->durable, &tip.actor);
     if (list->submit.stream && (theirs == NULL || theirs->seq >= tip.seq)) {
-        /* The peer has already advertised this change. Only changes that it committed after our
-         * request need recording. */
+        /* The peer's vector already covers this streamed change. The vector needs updating only for
+         * changes that the peer committed after our request. */
         return status;
     }
     if (!list->durable) {
@@ -140,8 +140,9 @@ static meshsync_status intake_complete(struct msy_mesh *mesh, const struct msy_m
     return status;
 }
 
-/* Closes the session with a peer that is not trusted about compacted changes. This is not a
- * protocol violation, because either side may not yet know the peer's current permissions. */
+/* Closes the session because the peer sent compacted changes without having the delete permission.
+ * This is not a protocol violation, because either side may not yet know the peer's current
+ * permissions. */
 static void intake_refuse(struct msy_mesh *mesh, struct msy_mesh_link *link,
                           const struct msy_mesh_space *space)
 {
@@ -153,9 +154,11 @@ static void intake_refuse(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_mesh_link_close(mesh, link, MESHSYNC_E_REFUSED, "compacted data needs delete permission");
 }
 
-/* Submits a streamed batch. If ops are missing from it, first submits the stub dependencies that
- * arrived earlier with stubs that we already had. They were held back because a node that stores no
- * new stubs has nothing to reconcile. */
+/*
+ * Submits a streamed batch. An earlier NAMES message may have listed the dependencies of stubs that
+ * we already had. Those dependencies were saved, because they are needed only for reconciliation.
+ * If ops are missing from this batch, reconciliation is needed, so they are submitted first.
+ */
 static meshsync_status intake_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                   struct msy_channel *channel, struct msy_mesh_space *space,
                                   const struct intake_list *list, meshsync_bytes bytes)
@@ -163,8 +166,8 @@ static meshsync_status intake_put(struct msy_mesh *mesh, struct msy_mesh_link *l
     struct msy_buf *tips = &channel->fetch->tips;
     const struct msy_submit before = {.load = MSY_MESH_LOAD_STUBS}; /* Credit already returned. */
     uint64_t id = 0;
-    /* With an old ticket, a new node is admitted long before it has read the current delete
-     * permissions. It therefore trusts all peers until it has caught up. */
+    /* A new node trusts all peers until it has caught up. If its ticket is old, the node is
+     * admitted long before it has read the current delete permissions. */
     if (list->trimmed && !space->newcomer && !msy_space_trusts(mesh, NULL, space, link->device)) {
         intake_refuse(mesh, link, space);
         return MESHSYNC_OK;
@@ -258,8 +261,8 @@ meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link
     return msy_submit_put(mesh, link, channel, space, &list.submit, bytes);
 }
 
-/* Sets *is_new if we lack the last stub of a run. If we have that stub, we have the earlier ones
- * too. */
+/* Sets *is_new if we lack the last stub of a run of consecutive stubs. If we have that stub, we
+ * have the earlier ones too. */
 static meshsync_status intake_inspect_run(struct msy_store_txn *txn, struct msy_mesh_space *space,
                                           const struct msy_names_run *run, bool *is_new)
 {

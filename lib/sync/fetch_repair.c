@@ -43,7 +43,7 @@ static struct msy_log_repair *repair_find(struct msy_mesh *mesh, uint64_t lsn)
     return NULL;
 }
 
-/* Newly found damage is processed immediately, even while other repairs are backing off. */
+/* Newly found damage is processed immediately, even while other repairs are waiting to retry. */
 void msy_fetch_repair_check(struct msy_mesh *mesh)
 {
     uint64_t lsns[MSY_STORE_DAMAGED_MAX];

@@ -5,7 +5,7 @@
 
 #include "sync/fetch.h"
 
-/* Maximum number of batches that the replica has been given and has not yet answered. */
+/* Maximum number of submitted batches that the replica has not yet answered. */
 #define MSY_SUBMITS_MAX 16384u
 
 /* Returns true if no batch can be submitted, because too many are outstanding or the store is
@@ -18,8 +18,8 @@ meshsync_status msy_submit_put(struct msy_mesh *mesh, struct msy_mesh_link *link
 /* Submits a batch that was buffered. The sender's session may have ended since. */
 meshsync_status msy_submit_late(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
                                 meshsync_bytes list);
-/* Submits stub dependencies or a result of live-set reconciliation. *id receives the id that the
- * replica's answer will carry. */
+/* Submits the dependencies of stubs, or a result of live-set reconciliation. Sets *id to the id of
+ * the replica's future RECEIVED event. */
 meshsync_status msy_submit_load(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
                                 const struct msy_submit *about, meshsync_bytes list, uint64_t *id);
 /* Removes a batch from the table when the replica has answered. Returns false if the id is

@@ -18,13 +18,14 @@
 
 /* Maximum number of wanted tips in one space. */
 #define MSY_WANTS_MAX 65536u
-/* Maximum number of wanted tips of one actor in addition to its highest. After a fork, each fork
- * line is requested separately. */
+/* Maximum number of additional wanted tips per actor, besides the highest one. They are needed
+ * after a fork, when each branch is requested separately. */
 #define MSY_WANTS_ACTOR_MAX 16u
-/* Maximum attempts to fetch a dependency that no peer has advertised. After that it is requested
- * again only if another tip refers to it. */
+/* Maximum number of attempts to fetch a dependency that no peer has advertised. After that, the
+ * dependency is requested again only if another change refers to it. */
 #define MSY_WANT_TRIES_MAX 10
-/* Delay before a dependency is requested separately, if an existing request should deliver it. */
+/* Delay before a dependency is requested separately. It gives an existing request time to deliver
+ * the dependency. */
 #define MSY_WANT_ALSO_MS 1000u
 /* Maximum number of times to defer a request for a tip while the replica is still applying that
  * actor's changes. The delays grow and total about 7 s, to allow for a slow disk. */
@@ -182,7 +183,7 @@ meshsync_status msy_want_add(struct msy_mesh *mesh, struct msy_store_txn *txn,
     }
     if (cause && tip->seq <= want->tip.seq && !want_same(&want->tip, tip)) {
         /* The dependency normally arrives with the wanted tip. Request it separately later, in case
-         * that tip is on another fork line or does not exist. */
+         * the wanted tip is on another branch of a fork or does not exist. */
         return msy_want_also(mesh, txn, space, tip, mesh->now_ms + MSY_WANT_ALSO_MS, true);
     }
     if (tip->seq > want->tip.seq) {
@@ -207,7 +208,7 @@ meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *
     while (status == MESHSYNC_OK && want_is_of(space, at, &tip->actor)) {
         const struct msy_tip *wanted = &space->fetch->wants[at].tip;
         bool here = want_same(wanted, tip);
-        if (wanted->seq < tip->seq) { /* Present too, unless it is on another fork line. */
+        if (wanted->seq < tip->seq) { /* We have the earlier change too, unless it is on a fork. */
             status = want_is_here(txn, space, wanted, &here);
         }
         struct msy_want *want = &space->fetch->wants[at];
@@ -216,7 +217,7 @@ meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *
             continue;
         }
         if (want->waits > 0 && want->link == 0 && want->tries == 0) {
-            want->at_ms = mesh->now_ms; /* The want was deferred for this change. */
+            want->at_ms = mesh->now_ms; /* The request was waiting for this commit. */
             msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);
         }
         at += 1;
@@ -258,7 +259,8 @@ void msy_want_later(struct msy_mesh *mesh, const struct msy_mesh_event *event)
         return;
     }
     uint32_t at = want_lower(space, &event->tip.actor);
-    if (!want_is_of(space, at, &event->tip.actor)) { /* Keeps a NOTE from triggering a request. */
+    if (!want_is_of(space, at, &event->tip.actor)) { /* Add a delayed want, so that a NOTE does not
+                                                        trigger a request. */
         const struct msy_want want = {.tip = event->tip, .at_ms = later_ms};
         status = want_insert(mesh, space, at, &want);
     }
@@ -330,8 +332,8 @@ static struct msy_channel *want_choose(struct msy_mesh *mesh, const struct msy_m
     return best;
 }
 
-/* No peer advertises the wanted change, which may be lost forever. Lowers the want to the latest
- * earlier change of its chain that a peer has. Sets *here if there is nothing to fetch. */
+/* Handles a wanted change that no peer advertises, and that may be lost forever. Requests the same
+ * actor's latest earlier change that a peer does have. Sets *here if there is nothing to fetch. */
 static meshsync_status want_fall_back(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       const struct msy_mesh_space *space, struct msy_want *want,
                                       bool *here)
@@ -388,8 +390,9 @@ static bool want_is_moving(struct msy_mesh *mesh, const struct msy_mesh_space *s
     return false;
 }
 
-/* Returns true if the replica is still applying the wanted change, or earlier pushed changes of its
- * chain. A new stream would start at our last advertised tip and send those changes again. */
+/* Returns true if the replica is still applying the wanted change, or earlier pushed changes of the
+ * same actor. A request now would fetch those changes again, because a stream starts at our last
+ * advertised tip. */
 static bool want_is_applying(const struct msy_mesh_space *space, const struct msy_want *want,
                              const struct msy_channel *channel)
 {
@@ -404,7 +407,8 @@ static bool want_is_applying(const struct msy_mesh_space *space, const struct ms
            (channel != NULL && !channel->fetching && (own == NULL || own->seq < flying->seq));
 }
 
-/* Assigns a due want to a peer, or defers it. Sets *remove if the change is no longer wanted. */
+/* Processes a want whose timer has expired: assigns it to a peer, or defers it. Sets *remove if the
+ * change is no longer wanted. */
 static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    const struct msy_mesh_space *space, struct msy_want *want,
                                    bool *remove)
@@ -668,7 +672,8 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
     for (uint32_t i = 0; space != NULL && i < space->fetch->wants_count; i++) {
         struct msy_want *want = &space->fetch->wants[i];
         if (want->link == link->number) {
-            /* The replica may still be applying the change. If not, retry with backoff. */
+            /* The stream ended, but the change is not durable here. Retry after a backoff; the
+             * replica may apply the change in the meantime. */
             want->tries += 1;
             want_fail(mesh, space, want);
             want->at_ms = mesh->now_ms + want_backoff(want);
@@ -683,9 +688,11 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
     return MESHSYNC_OK;
 }
 
-/* Doubles the flow-control window each time a full window has been processed, so that a long
- * catch-up uses larger batches. In a large store a small commit writes almost as many pages as a
- * large one. A larger window also hides long round trips. */
+/*
+ * Doubles the flow-control window each time a full window has been processed, so that a long
+ * catch-up uses larger batches. Larger batches are cheaper, because in a large store a small commit
+ * writes almost as many pages as a large one. A larger window also hides long round trips.
+ */
 static void want_grow_window(struct msy_channel *channel, uint64_t bytes)
 {
     channel->fetch->processed += bytes;

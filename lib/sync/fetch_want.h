@@ -6,8 +6,8 @@
 
 #include "peer/peer.h"
 
-/* Minimum base wait for the push of an announced change before it is requested. The base wait is
- * two round trips. */
+/* Minimum wait for the push of an announced change before we request it. The normal wait is two
+ * round trips, plus jitter. */
 #define MSY_PUSH_WAIT_MS_MIN 20u
 /* A wanted tip is requested from another peer when its stream has made no progress for this
  * long. */
@@ -27,19 +27,20 @@ struct msy_store_txn;
 meshsync_status msy_want_add(struct msy_mesh *mesh, struct msy_store_txn *txn,
                              struct msy_mesh_space *space, const struct msy_tip *tip,
                              uint64_t at_ms, bool cause);
-/* Like msy_want_add(), but adds a separate want, for a tip that the actor's highest wanted tip may
- * not imply. */
+/* Like msy_want_add(), but keeps the tip separate from the actor's highest wanted tip. Use it if
+ * the two tips may be on different branches of a fork. */
 meshsync_status msy_want_also(struct msy_mesh *mesh, struct msy_store_txn *txn,
                               struct msy_mesh_space *space, const struct msy_tip *tip,
                               uint64_t at_ms, bool cause);
-/* Returns true if the actor's highest wanted tip has had no failed attempt. */
+/* Returns true if the actor has a wanted tip, and no request for that tip has failed yet. */
 bool msy_want_is_underway(struct msy_mesh_space *space, const struct msy_actor *actor);
 /* Removes the wants that a newly committed change satisfies. */
 meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_space *space, const struct msy_tip *tip);
 /* Sends requests for the wants that are due. */
 void msy_want_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
-/* Immediately requests all unassigned wants that the peer has advertised. */
+/* Immediately requests the wanted tips that the peer has advertised, unless they are assigned to a
+ * peer already. */
 void msy_want_again(struct msy_mesh *mesh, struct msy_mesh_link *link);
 /* Unassigns the wants that are assigned to the channel, and schedules them again for at_ms. */
 void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -68,9 +69,9 @@ bool msy_want_is_synced(const struct msy_channel *channel);
 bool msy_want_unreconciled(const struct msy_mesh_space *space);
 /* Returns true if the space has no wants and no batches that await the replica. */
 bool msy_want_is_idle(const struct msy_mesh_space *space);
-/* Call this when this device has just been admitted. The next msy_want_update_status() emits SYNCED
- * again, because callers that wait for the initial sync ignore a SYNCED from before the
- * admission. */
+/* Call this when this device has just been admitted to the space. The next msy_want_update_status()
+ * then emits SYNCED again. That is needed because callers that wait for the initial sync ignore any
+ * SYNCED from before the admission. */
 void msy_want_admitted(struct msy_mesh *mesh, const struct msy_mesh_space *space);
 
 #endif

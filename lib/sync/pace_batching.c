@@ -6,11 +6,11 @@
 #include "sync/compare_advertise.h"
 #include "sync/pace.h"
 
-/* The NOTE batching time grows by 1 ms for each multiple of this many changes per second. */
+/* The NOTE batching time in ms grows by the number of changes per second divided by this value. */
 #define MSY_NOTE_CHANGES_PER_MS 500u
-/* Maximum NOTE batching time that a high rate of changes can cause. */
+/* Upper limit of the NOTE batching time at high rates of changes. */
 #define MSY_NOTE_BUSY_MS_MAX 40u
-/* Maximum interval between NOTEs that a slow link can cause. */
+/* Upper limit of the interval between NOTEs on a slow link. */
 #define MSY_NOTE_SLOW_MS_MAX 500u
 /* Estimated fixed size of a NOTE, used to compute its transmission time. */
 #define MSY_NOTE_BYTES 60u

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends TERMS, and enforces the priority limits and byte budgets of a metered link. */
+/* Enforces the priority limits and byte budgets of a metered link, and announces them to the peer
+ * in a TERMS message. */
 #include "sync/pace_metered.h"
 
 #include "peer/peer.h"
 #include "sync/pace.h"
 
-/* Delay before changes are requested again from a peer that has sent all that its metering limits
- * allow. */
+/* Delay before we request changes again from a peer that has reached its metering limit. */
 #define MSY_METERED_ASK_MS 600000u
 
-/* Returns the number of priorities, from the highest down, that this node exchanges outside a sync
- * round. */
+/* Returns how many priority levels this node syncs outside a sync round, counting from the
+ * highest. */
 static uint32_t terms_ranks(const struct msy_mesh *mesh)
 {
     if (mesh->metered == MESHSYNC_METERED_NOT) {
@@ -106,6 +106,7 @@ bool msy_pace_metered_may_request(const struct msy_mesh *mesh, const struct msy_
     if (mesh->metered == MESHSYNC_METERED_NOT || msy_pace_metered_is_round(mesh, link)) {
         return true;
     }
-    /* A peer without TERMS support would send everything. */
+    /* Do not ask a peer that lacks the TERMS message, because it would ignore our limits and send
+     * everything. */
     return terms_supported(link) && terms_ranks(mesh) > 0;
 }

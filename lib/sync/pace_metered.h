@@ -16,18 +16,17 @@ struct msy_mesh_event;
 
 /* The metering limits and counters of one link. */
 struct msy_pace_metered {
-    uint32_t ranks;      /* Number of priorities that the peer accepts; MSY_RANK_COUNT for all. */
-    int64_t in_bytes;    /* Remaining bytes that the peer accepts regardless of priority. */
-    int64_t out_bytes;   /* Remaining bytes that our own metering allows regardless of priority. */
-    uint64_t paused_ms;  /* When the peer ended a stream at its limit, which pauses our requests; or
-                            0. */
+    uint32_t ranks;      /* Number of priority levels that the peer accepts, from the highest. */
+    int64_t in_bytes;    /* Bytes of any priority that the peer will still accept. */
+    int64_t out_bytes;   /* Bytes of any priority that our own budget still allows. */
+    uint64_t paused_ms;  /* When the peer reached its limit and we paused our requests, or 0. */
     uint64_t again_ms;   /* When the peer last asked us to repeat our requests. */
     uint64_t asked_ms;   /* When we last asked the peer to repeat its requests. */
     uint64_t got_bytes;  /* Bytes received in messages that carry changes. */
     uint64_t sent_bytes; /* Bytes of changes sent, after compression. */
     bool cut;            /* We ended a stream early because of a metering limit. */
     uint64_t round;      /* Id of the last sync round that included the peer. */
-    bool answered;       /* The peer has answered that round's PING, so it has sent its requests. */
+    bool answered;       /* The peer has answered the round's PING, so its requests have arrived. */
 };
 
 /* The byte limit of an unlimited round. */
@@ -40,7 +39,7 @@ struct msy_pace_round {
     bool done;
     uint64_t at_ms;     /* Timer of the round; MSY_NEVER if none is running. */
     uint64_t ends_ms;   /* Deadline of the round. */
-    uint64_t idle_ms;   /* Since when nothing has been in flight, or 0 while data is in flight. */
+    uint64_t idle_ms;   /* Start of the period with nothing in flight, or 0 if data is in flight. */
     uint64_t bytes_max; /* Byte budget for each direction. */
     uint32_t link;      /* Link of the current peer, or 0 if there is none. */
     uint64_t in_before, out_before;
@@ -51,8 +50,9 @@ struct msy_pace_round {
 
 /* Call this when a session starts. */
 void msy_pace_metered_start(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Sends TERMS, which allows the peer to send the priorities of our metering mode, plus `bytes` of
- * any priority. If `again` is set, the peer also repeats its unanswered requests. */
+/* Sends our metering limits in a TERMS message. The peer may then send the priorities that our
+ * metering mode allows, plus `bytes` of any priority. If `again` is set, the peer also repeats its
+ * unanswered requests. */
 void msy_pace_metered_send_terms(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t bytes,
                                  bool again);
 /* Returns true if the limits of both sides allow sending a change of this priority. */
@@ -60,11 +60,12 @@ bool msy_pace_metered_may(const struct msy_mesh *mesh, const struct msy_mesh_lin
                           enum msy_rank rank);
 void msy_pace_metered_spend(struct msy_mesh_link *link, uint64_t bytes);
 void msy_pace_metered_refund(struct msy_mesh_link *link, uint64_t bytes);
-/* These record that the peer has answered a PING, and the bytes of changes that it sent. */
+/* The first records that the peer has answered a PING. The second counts bytes of changes received
+ * from the peer. */
 void msy_pace_metered_answered(struct msy_mesh_link *link);
 void msy_pace_metered_got(struct msy_mesh_link *link, uint64_t bytes);
-/* Call this when the peer advertises tips. It may be allowed to send some of them, so requests
- * resume. */
+/* Resumes our requests. Call this when the peer advertises tips, because its limits may allow it to
+ * send some of them. */
 void msy_pace_metered_resume(struct msy_mesh_link *link);
 /* Records that the peer ended a stream without all requested changes. On a metered link this pauses
  * our requests. */

@@ -6,12 +6,12 @@
 #include "peer/peer.h"
 #include "wire/msgpack_check.h"
 
-/* Maximum number of collections per space with a priority other than normal. Further collections
- * are treated as normal. */
+/* Maximum number of collections per space whose priority is not normal. Further collections get
+ * normal priority. */
 #define MSY_RANKED_MAX 1024u
 
-/* Schemas are reloaded at most once per (number of schemas / RANKS_PER_MS) ms, so that creating
- * many collections does not reload all schemas for each one. */
+/* The minimum interval between two reloads is 1 ms per RANKS_PER_MS schemas. Otherwise an
+ * application that creates many collections would reload all schemas after each one. */
 enum { RANKS_PER_MS = 16 };
 
 void msy_ranks_fini(struct msy_ranks *ranks, struct msy_alloc *alloc)

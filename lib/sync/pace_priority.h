@@ -35,15 +35,18 @@ void msy_ranks_fini(struct msy_ranks *ranks, struct msy_alloc *alloc);
  * get the default priority. */
 void msy_ranks_load(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
                     struct msy_ranks *ranks);
-/* Returns the priority of a change, without inheritance. Sets *control if the change may alter
- * schemas. */
+/* Returns the priority of a change, ignoring the changes that depend on it. Sets *control if the
+ * change may alter schemas. */
 enum msy_rank msy_rank_of(const struct msy_ranks *ranks, meshsync_bytes body, bool *control);
 
 /* --- fair queuing ----------------------------------------------------------------------------- */
 
-/* Bytes sent per priority by one link or channel (`own`). The competing senders also share one
- * instance (`all`), which is a lower bound for each of them. A sender that was idle therefore
- * cannot claim the share that it did not use. */
+/*
+ * Bytes sent at each priority, for fair queuing. Each link or channel has its own counters (`own`).
+ * Competing senders also share a set of counters (`all`), and a sender's count is never taken to be
+ * below the shared one. A sender that was idle therefore cannot claim the bandwidth that it did not
+ * use.
+ */
 struct msy_turns {
     uint64_t bytes[MSY_RANK_COUNT];
 };

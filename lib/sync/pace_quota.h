@@ -7,8 +7,8 @@
 
 #include <meshsync/node.h>
 
-/* Maximum delay before a pause due to the sending hours or the daily quota is checked again. The
- * wall clock may have been set meanwhile. */
+/* Maximum interval between checks while sending is paused by the allowed hours or the daily quota.
+ * The checks notice when the wall clock has been set. */
 #define MSY_QUOTA_CHECK_MS 60000u
 
 struct msy_quota {

@@ -8,8 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Maximum rate (bytes per second) and burst size. It keeps their products with durations within 64
- * bits. */
+/* Maximum rate (bytes per second) and maximum burst size. The limit prevents 64-bit overflow when
+ * either is multiplied by a duration. */
 #define MSY_RATE_BYTES_MAX ((uint64_t)1 << 40)
 
 /* Extra delay for a rate-limited sender, so that several changes can share a message. */

@@ -4,9 +4,9 @@
  * highest priority first (see serve_priority.c). The next round continues where the budget ran out,
  * because both sides know which changes arrived.
  *
- * A peer's turn starts with TERMS, which sets its budget and asks it to repeat its requests,
- * followed by a PING. The peer sends its NOTEs and WANTs before the PONG. After the PONG, the turn
- * ends as soon as no stream is active in either direction.
+ * To start a peer's turn we send a TERMS message and then a PING. TERMS sets the peer's budget and
+ * asks it to repeat its requests. The peer sends its NOTEs and WANTs before the PONG. After the
+ * PONG, the turn ends as soon as no stream is active in either direction.
  */
 #include "sync/pace_round.h"
 
@@ -21,8 +21,8 @@
 
 /* Maximum heartbeat interval that a peer may announce. */
 #define MSY_HEARTBEAT_MS_MAX 3600000u
-/* Minimum interval between TERMS messages that make this node repeat its requests. Each one causes
- * a scan of all wanted tips. */
+/* Minimum interval at which a peer's TERMS message can make us repeat our requests. Each repetition
+ * scans all wanted tips. */
 #define MSY_PACE_METERED_AGAIN_MS 50u
 /* A peer's turn in a sync round ends when nothing has been in flight for this long. */
 #define MSY_PACE_ROUND_IDLE_MS 20u
@@ -127,7 +127,7 @@ void msy_pace_round_start(struct msy_mesh *mesh, const struct msy_mesh_event *ev
 {
     struct msy_pace_round *round = &mesh->pace->round;
     if (event->id == round->id || (round->id != 0 && !round->done)) {
-        return; /* A duplicate, or another round is running and the caller will retry. */
+        return; /* Ignore a duplicate. If another round is running, the caller will retry. */
     }
     *round = (struct msy_pace_round){
         .id = event->id, .bytes_max = event->out_bytes, .ends_ms = mesh->now_ms + event->lsn_last};

@@ -19,25 +19,28 @@ struct msy_serve_parallel {
 };
 
 struct msy_serve_channel {
-    bool introduced;                  /* We have sent our introduction. */
+    bool introduced;                  /* We have sent our introduction: the change by which we
+                                         joined. */
     bool revocation_sent;             /* We have sent the peer the change that revoked it. */
-    bool heard_introduction;          /* We have received the peer's introduction. */
-    struct msy_tip revocation;        /* Our revocation as sent by the peer; seq is 0 if none. */
+    bool heard_introduction;          /* We have received the change by which the peer joined. */
+    struct msy_tip revocation;        /* The change that the peer says revoked us; seq is 0 if
+                                         none. */
     bool disputed;                    /* We have disputed the peer's refusal. */
     struct msy_serve_parallel *parts; /* Owned planner state, or NULL. */
     uint64_t heard_want;              /* Serial number of the last WANT received. */
-    uint64_t held_again_ms; /* Until then, changes that the peer cannot apply are not resent. */
+    uint64_t held_again_ms; /* When we may next resend a change that the peer cannot apply yet. */
     int64_t credit;
     struct msy_stream stream;
     struct msy_vector served;          /* The tips at which the stream ends. */
     struct msy_serve_order *order;     /* Owned state of the priority scan, or NULL. */
     bool order_due;                    /* A new priority scan is needed. */
     bool unordered;                    /* Nothing may be streamed until the priority scan ends. */
-    bool cut;                          /* The peer lacks compacted changes and cannot accept their
+    bool cut;                          /* The peer lacks compacted changes and does not support
                                           stubs. */
-    bool told_tips;                    /* We have sent the stub dependencies in this stream. */
-    uint64_t told_past;                /* Compaction watermark plus last erasure when told_tips was
-                                          set. */
+    bool told_tips;                    /* We have sent the dependencies of the stubs in this
+                                          stream. */
+    uint64_t told_past;                /* Sum of the compaction watermark and the last erasure
+                                          position when told_tips was set. */
     struct msy_turns turns;            /* The channel's share of the link, for fair queuing. */
     struct msy_pruned_set pruned;      /* Devices whose changes the peer asked us not to push. */
     struct msy_compressor *compressor; /* Owned compressor for output, or NULL. */
@@ -68,8 +71,8 @@ struct msy_serve {
     bool ranked;                  /* Some collection has a priority other than normal. */
     struct msy_rate rate;         /* Rate limit for changes sent to all peers together. */
     struct msy_turns turns_all;   /* Fair queuing state that all links share. */
-    uint32_t rate_turn;           /* The link that last used the rate limit; the next link goes
-                                     first. */
+    uint32_t rate_turn;           /* The link that sent last under the rate limit; it is served
+                                     last. */
     struct msy_change served;     /* Scratch space for verifying a change before sending it. */
     struct msy_buf served_hashes; /* Scratch space for the op hashes of `served`. */
     struct msy_buf packing;       /* Scratch space for compressed output or decompressed input. */

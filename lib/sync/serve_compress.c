@@ -2,8 +2,8 @@
 /*
  * Compresses outgoing changes and decompresses incoming ones (docs/internals/protocol.md, section
  * 12). Before the output of a step is encrypted, each sufficiently large CHANGES message is
- * replaced by a PACKED message. A channel gets a compressor with its first large message and frees
- * it when idle, so an idle session holds none.
+ * replaced by a PACKED message. A channel allocates a compressor for its first large message and
+ * frees it when idle. An idle session therefore uses no memory for compression.
  */
 #include "sync/serve_compress.h"
 
@@ -152,8 +152,8 @@ static void pack_drop_in(struct msy_mesh_link *link, struct msy_channel *channel
     }
 }
 
-/* Decompresses one unit. The result must be a CHANGES message for the same channel, and must not be
- * an introduction. */
+/* Decompresses the payload of one PACKED message. The result must be a CHANGES message for the same
+ * channel, without the INTRODUCTION flag. */
 static meshsync_status pack_unit(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  struct msy_channel *channel, meshsync_bytes unit,
                                  meshsync_bytes *changes)

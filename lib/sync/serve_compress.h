@@ -15,7 +15,8 @@ meshsync_status msy_pack_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
 /* Frees the link's idle compressors, and tells the peer that their streams have ended. */
 void msy_pack_expire(struct msy_mesh *mesh, struct msy_mesh_link *link);
 /* Decompresses a PACKED message. *changes receives the content of the CHANGES message inside, or is
- * empty if there is none. It points into a scratch buffer and is valid until that is reused. */
+ * empty if there is none. *changes points into a scratch buffer, so it is valid only until the next
+ * compression or decompression. */
 meshsync_status msy_pack_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
                               meshsync_bytes content, meshsync_bytes *changes);
 /* Frees the compressor and decompressor of a closing channel. */

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Introductions and revocation notices (docs/internals/protocol.md, section 5). Two members that
- * each joined while the other was offline do not know each other. A member that is refused
+ * Introductions and revocation notices (docs/internals/protocol.md, section 5). If two members each
+ * joined while the other was offline, they do not know each other. A member that is refused
  * therefore sends an introduction: the change by which it joined. That change has no dependencies
  * and carries its own proof, so the receiver can apply it.
  *
- * In a space of version 2, a member sends a revoked device the change that revoked it. It sends
- * that device nothing else and accepts nothing from it. If the device has that change and is
- * nevertheless a member, it has newer records than the sender. It then disputes the refusal, and
- * the member accepts its data.
+ * In a space of version 2, a member tells a revoked device of its revocation by sending the
+ * revoking change. The member sends nothing else to that device and accepts nothing from it. The
+ * device may already have the revoking change and also a later one that readmits it. The device
+ * then disputes the refusal, and the member accepts its data.
  */
 #include "sync/serve_introduction.h"
 
@@ -19,8 +19,8 @@
 #include "sync/serve.h"
 #include "sync/serve_stream.h"
 
-/* Maximum number of epochs to walk back to this device's first change, and maximum size of an
- * introduction. */
+/* Maximum number of epochs to walk back to this device's first change, and maximum size of that
+ * change when it is sent as an introduction. */
 enum { INTRODUCE_EPOCHS_MAX = 1 << 16, INTRODUCE_BYTES_MAX = 64 << 10 };
 
 /* Finds the actor of this device's earliest epoch in the log. Returns E_NOT_FOUND if there is
@@ -224,7 +224,8 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
     }
     if ((channel->serve->heard_introduction && channel->refuses != MESHSYNC_REFUSAL_PENDING) ||
         channel->ignored || (msy_channel_is(channel, MSY_DIR_OUT) && !channel->has_invite)) {
-        return MESHSYNC_OK; /* Repeated, refused, or from a member that we already know. */
+        return MESHSYNC_OK; /* Ignore the introduction: it is a repeat, or the peer is refused or
+                               already known. */
     }
     channel->serve->heard_introduction = true;
     return introduce_is_new(mesh, space, NULL, is_new);

@@ -9,8 +9,8 @@
 #include "sync/fetch_parallel.h"
 #include "sync/serve.h"
 
-/* Maximum number of stream segments queued on a channel. It allows for a full version vector plus
- * twice the parts that a peer may request at a time. */
+/* Maximum number of stream segments queued on a channel. It allows one segment per entry of a full
+ * version vector, plus the segments of twice as many parts as a peer may request at a time. */
 enum { PARTS_SPANS_MAX = MSY_PEER_TIPS_MAX + 2 * MSY_PULL_MAX * MSY_PART_ACTORS_MAX };
 
 void msy_serve_parallel_free(struct msy_mesh *mesh, struct msy_channel *channel)
@@ -77,9 +77,9 @@ static void parts_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
     parts_put(mesh, link, channel, 0);
 }
 
-/* Returns true if we can act as the planner. We keep streaming alone if priorities differ, the link
- * is metered, an actor has forked (chain ids then differ between nodes), or we have compacted
- * changes. */
+/* Returns true if we can act as the planner. We cannot if priorities differ, the link is metered,
+ * an actor has forked, or we have compacted changes. After a fork, different nodes may use
+ * different ids for the same branch. */
 static bool parts_may(struct msy_mesh *mesh, struct msy_store_txn *txn,
                       const struct msy_mesh_link *link, const struct msy_channel *channel)
 {
@@ -192,8 +192,9 @@ meshsync_status msy_serve_parallel_on_share(struct msy_mesh *mesh, struct msy_me
     return MESHSYNC_OK;
 }
 
-/* Sets *has if we can send all spans in full. It is false if an actor has forked, because chain ids
- * may then differ between nodes, or if we have compacted changes. */
+/* Sets *has if we can send all requested ranges of changes in full. *has is false if we have
+ * compacted changes. It is also false if an actor has forked, because nodes may then use different
+ * ids for the same branch. */
 static meshsync_status parts_has(struct msy_store_txn *txn, uint32_t space, struct msy_tips spans,
                                  bool *has)
 {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The priority scan, which decides what a stream sends first if a space's collections differ in
- * priority. It reads the log backwards from its end to the stream's position. Dependencies precede
- * their dependents in the log, so one pass finds everything that high-priority changes need. The
- * scan reads each header once per stream, and again when a critical change is added. Spaces with a
+ * priority. The scan reads the log backwards, from its end to the stream's position. A change comes
+ * after its dependencies in the log, so one pass finds all dependencies of the high-priority
+ * changes. The scan runs once per stream, and again when a critical change is added. Spaces with a
  * single priority are never scanned.
  */
 #include "sync/serve_priority.h"
@@ -17,8 +17,8 @@
 #define MSY_SERVE_ORDER_RECORDS_MAX 4096u
 /* Minimum pause between two priority scans of a stream. */
 #define MSY_SERVE_ORDER_MS_MIN 50u
-/* The pause between priority scans grows by 1 ms for this many scanned records, so scanning takes
- * at most a fifth of the time. */
+/* The pause between priority scans grows by 1 ms for this many scanned records. Scanning then takes
+ * no more than a fifth of the time. */
 #define MSY_SERVE_ORDER_RECORDS_PER_MS 256u
 
 struct msy_serve_order {
@@ -28,7 +28,7 @@ struct msy_serve_order {
     uint64_t scanned;  /* Number of records scanned in this pass. */
     uint64_t again_ms; /* Earliest time for the next pass. */
     struct msy_vector needs[MSY_RANK_BULK];
-    bool all[MSY_RANK_BULK]; /* This priority needs every earlier change. */
+    bool all[MSY_RANK_BULK]; /* All earlier changes must be sent with this priority. */
 };
 
 void msy_serve_order_free(struct msy_mesh *mesh, struct msy_channel *channel)
@@ -73,7 +73,8 @@ static meshsync_status order_start(struct msy_mesh *mesh, struct msy_store_txn *
     return msy_history_last_lsn(txn, &order->lsn);
 }
 
-/* Adds a tip to `needs` under the id of its chain, which is how streams identify it. */
+/* Adds a tip to `needs`. If the actor has forked, uses the id of the tip's branch, as streams
+ * do. */
 static meshsync_status order_raise(struct msy_store_txn *txn, uint32_t space,
                                    struct msy_vector *needs, const struct msy_tip *tip)
 {
@@ -82,8 +83,8 @@ static meshsync_status order_raise(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_OK ? msy_vector_raise(needs, &named) : status;
 }
 
-/* Adds a change and its direct dependencies to `needs`. Each tip implies the earlier changes of its
- * chain. */
+/* Adds a change and its direct dependencies to `needs`. Each tip also stands for the earlier
+ * changes of its actor. */
 static meshsync_status order_need(struct msy_store_txn *txn, uint32_t space,
                                   struct msy_vector *needs, const struct msy_change_header *header,
                                   const struct msy_tip *own)
@@ -111,8 +112,8 @@ static bool order_needs(const struct msy_serve_order *order, enum msy_rank rank,
     return order->all[rank] || (need != NULL && need->seq >= tip->seq);
 }
 
-/* Scans a stub. A stub does not list its dependencies, so a priority that needs it needs all
- * earlier changes too. */
+/* Scans a stub of a compacted change. A stub does not list its dependencies. If the stub must be
+ * sent with a high priority, all earlier changes therefore get that priority too. */
 static meshsync_status order_stub(struct msy_store_txn *txn, uint32_t space,
                                   struct msy_serve_order *order, const struct msy_record *record)
 {

@@ -3,11 +3,11 @@
  * Pushes new changes to peers (docs/internals/protocol.md, section 6). commits.c calls this file,
  * and fetch_receive.c is the receiving side.
  *
- * A change is pushed to each peer that lacks it and is known to have the previous change of its
- * chain. A peer that has pruned the change's device gets only a NOTE. A receiver may drop a push,
- * so it fetches every pushed or announced change that does not become durable in time. Changes from
- * other devices are forwarded as soon as they are verified, and are announced once they are durable
- * here.
+ * A change is pushed to each peer that lacks it and is known to have the actor's previous change. A
+ * peer that has asked us not to push a device's changes (PRUNE) gets only a NOTE. A receiver is
+ * allowed to drop a push. It later requests any pushed or announced change that has not become
+ * durable in time. Changes from other devices are forwarded as soon as they are verified, and are
+ * announced once they are durable here.
  */
 #include "sync/serve_push.h"
 
@@ -23,10 +23,10 @@
 #include "sync/serve_priority.h"
 #include "sync/serve_stream.h"
 
-/* Maximum size of the missing changes that are pushed unrequested to a peer with no other session.
- * A new connection carries about this much in its first round trip. */
+/* Maximum total size of the changes that are pushed to a reconnecting peer without a request. A new
+ * connection carries about this much in its first round trip. */
 #define MSY_PUSH_MISSING_BYTES_MAX 16384u
-/* Maximum number of log records that are read to find the changes for that unrequested push. */
+/* Maximum number of log records that are read to find the changes for a reconnecting peer. */
 #define MSY_PUSH_MISSING_RECORDS_MAX 256u
 
 /* --- pushing ---------------------------------------------------------------------------------- */
@@ -48,8 +48,8 @@ static bool push_is_pruned(struct msy_store_txn *txn, const struct msy_channel *
     return msy_pruned_has(&channel->serve->pruned, item->device, NULL);
 }
 
-/* Returns true if the peer lacks the change and has the previous change of its chain. A peer that
- * is further behind could not apply the change yet, and will get it in a stream. */
+/* Returns true if the peer lacks the change but has the actor's previous change. A peer that is
+ * further behind could not apply the change yet, and will get it in a stream. */
 static bool push_follows(const struct msy_channel *channel, const struct msy_push *item)
 {
     uint64_t known = msy_early_peer_seq(channel, &item->tip.actor);
@@ -158,8 +158,8 @@ static bool push_is_small(struct msy_store_txn *txn, const struct msy_mesh_space
 }
 
 /*
- * This push saves a request and a round trip. It is skipped in these cases:
- * - The peer has other sessions, so it would get the changes from each of them.
+ * Pushing the missing changes saves a request and a round trip. It is skipped in these cases:
+ * - The peer has other sessions, so it would get the same changes from each of them.
  * - Priorities differ or the link is metered, so the peer must request the changes.
  * - We dialled the link, so the peer has already sent its request.
  */
@@ -222,7 +222,7 @@ static meshsync_status push_early(struct msy_mesh *mesh, struct msy_store_txn *t
         status = msy_acks_is_new(txn, space, &named, &is_new);
     }
     if (status != MESHSYNC_OK || !is_new || !msy_actor_equal(&named.actor, &item.tip.actor)) {
-        return status; /* Fork lines get their ids only at commit. */
+        return status; /* Skip a change on a fork, whose branch gets its id only at commit. */
     }
     memcpy(item.device, mesh->header.device, sizeof item.device);
     if (!item.first) {

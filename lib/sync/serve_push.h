@@ -6,8 +6,8 @@
 
 #include "peer/peer.h"
 
-/* Send backlog of a session above which changes of normal priority are announced instead of
- * pushed. */
+/* When a session's send backlog exceeds this size, changes of normal priority are announced instead
+ * of pushed. */
 #define MSY_PUSH_OUT_BYTES_MAX (1u << 20)
 
 struct msy_store_txn;
@@ -15,12 +15,12 @@ struct msy_store_txn;
 /* A change to push. It is durable here, or is about to be. */
 struct msy_push {
     bool early;         /* The change is not yet durable here. */
-    struct msy_tip tip; /* tip.actor is the id of the change's chain. */
-    bool first;         /* The change is the first of its chain. */
-    bool fork_line;     /* The chain is a fork line. */
+    struct msy_tip tip; /* If the actor has forked, tip.actor is the id of the branch. */
+    bool first;         /* The change is the first of its actor or branch. */
+    bool fork_line;     /* The change is on a branch of a forked actor. */
     bool has_before;
-    struct msy_tip before; /* The tip after which the chain starts, if has_before is set. */
-    struct msy_actor twin; /* The sibling of a fork line. A peer that has it also has `before`. */
+    struct msy_tip before; /* If has_before is set, the change that precedes this first change. */
+    struct msy_actor twin; /* The other branch of the fork. A peer that has it also has `before`. */
     meshsync_bytes change;
     enum msy_rank rank;
     bool has_device;
@@ -31,14 +31,16 @@ struct msy_push {
  * computed. */
 meshsync_status msy_push_read(struct msy_mesh *mesh, meshsync_bytes change, const uint8_t *hash,
                               struct msy_push *item, meshsync_bytes *body);
-/* Pushes the change if the peer lacks it, has not pruned its device, and the limits allow it. */
+/* Pushes the change if the peer lacks it and the limits allow it. Does nothing if the peer has
+ * asked us not to push that device's changes. */
 void msy_push_to(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
                  struct msy_channel *channel, struct msy_push *item);
 meshsync_status msy_push_on_prune(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                   meshsync_bytes content);
 /* Forwards verified changes that are not yet durable here to the peers that accept early pushes. */
 void msy_push_verified(struct msy_mesh *mesh, const struct msy_mesh_event *event);
-/* Pushes the log records after `lsn` to a peer that has no other session, if they are few. */
+/* Pushes the log records after `lsn` to a reconnecting peer, if there are only a few and the peer
+ * has no other session. */
 void msy_push_missing(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
                       struct msy_channel *channel, struct msy_mesh_space *space, uint64_t lsn);
 

@@ -19,13 +19,13 @@
 
 /* Maximum flow-control credit that a peer may grant on one channel. */
 #define MSY_CREDIT_BYTES_HELD_MAX (16u << 20)
-/* Minimum interval between retransmissions of a change that the peer cannot apply yet, for example
- * because its timestamp is in the future. */
+/* Minimum interval between retransmissions of a change that the peer cannot apply yet, such as a
+ * change with a future timestamp. */
 #define MSY_SERVE_HELD_MS 600000
-/* Number of bytes by which a link may get ahead of other links that wait for the node's rate
- * limit. */
+/* When links compete for the node's rate limit, one link can send this many bytes more than the
+ * others before it must yield. */
 #define MSY_TURN_BYTES 65536u
-/* Bytes that a node reads from the store for one peer before it turns to other work. */
+/* Maximum number of bytes read from the store for one peer in one turn. */
 #define MSY_SERVE_TURN_BYTES (256u << 10)
 
 meshsync_status msy_serve_on_credit(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -68,9 +68,9 @@ static meshsync_status serve_find(struct msy_store_txn *txn, uint32_t space, str
     return status;
 }
 
-/* Sets *holds if we already sent this tip in this session and its timestamp is too far in the
- * future for the peer to apply it. A peer that does not recognize this case repeats its request, so
- * we limit how often we resend the change. */
+/* Sets *holds if we already sent this tip in this session, but its timestamp is too far in the
+ * future for the peer to apply it. Some peers keep requesting such a change, so we limit how often
+ * we resend it. */
 static meshsync_status serve_is_held_back(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                           const struct msy_channel *channel,
                                           const struct msy_tip *tip, bool *holds)
@@ -98,8 +98,9 @@ static meshsync_status serve_is_held_back(struct msy_mesh *mesh, struct msy_stor
     return MESHSYNC_OK; /* Damage is reported when the record is streamed. */
 }
 
-/* Collects in mesh->tips the requested tips that we have. Also resumes pushing the changes of their
- * devices, because the request shows that the peer does not get them elsewhere. */
+/* Collects in mesh->tips the requested tips that we have. Also resumes pushing the changes of the
+ * devices that wrote them. The request shows that the peer does not get those changes from anyone
+ * else. */
 static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      struct msy_channel *channel, struct msy_tips *tips)
 {
@@ -199,8 +200,8 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
 meshsync_status msy_serve_replan(struct msy_store_txn *txn, struct msy_channel *channel)
 {
     if (channel->serve->served.count == 0) {
-        return MESHSYNC_OK; /* The stream has only requested parts, which the peer certainly
-                               lacks. */
+        return MESHSYNC_OK; /* The stream holds only parts of a parallel fetch, which need no
+                               replanning. */
     }
     channel->serve->stream.count = 0;
     channel->serve->stream.changes_left = 0;
@@ -210,8 +211,8 @@ meshsync_status msy_serve_replan(struct msy_store_txn *txn, struct msy_channel *
                            channel->serve->served.tips, channel->serve->served.count);
 }
 
-/* Extends the stream with changes that were committed to its chains meanwhile. Pushing can then
- * continue where the stream ends, so a peer can catch up with a busy writer. */
+/* Extends the stream with the changes that its actors have committed since it was planned. Pushing
+ * can then continue where the stream ends, so a peer can catch up with a busy writer. */
 static meshsync_status serve_extend(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                     struct msy_channel *channel)
 {
@@ -498,8 +499,8 @@ static void serve_failed(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_mesh_link_close(mesh, link, status, "cannot send changes");
 }
 
-/* Updates the link's summary flags. With many spaces most turns have no work, and
- * link->serve->serves lets them skip the loop over all channels. */
+/* Updates the link's flags that summarize its channels. With many spaces, most turns have no work.
+ * link->serve->serves lets such turns skip the loop over all channels. */
 static void serve_channels(struct msy_mesh_link *link)
 {
     bool serves = false;
@@ -527,8 +528,8 @@ static bool serve_may_send(struct msy_mesh *mesh, struct msy_mesh_link *link, en
     return true;
 }
 
-/* Returns true if this step's output may still be compressed, which would refund part of the
- * budget. */
+/* Returns true if this step's output may still be compressed. The bytes saved would then be
+ * refunded to the metering budget. */
 static bool serve_packs(const struct msy_mesh_link *link)
 {
     return (link->features & MSY_FEATURE_PACKED) != 0 && link->changes_end > 0;

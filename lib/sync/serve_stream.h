@@ -23,8 +23,8 @@ meshsync_status msy_serve_replan(struct msy_store_txn *txn, struct msy_channel *
  * reordering. */
 void msy_serve_urgent(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       struct msy_channel *channel);
-/* Returns the index of the link to serve first. If there is a node-wide rate limit, the link that
- * used it last is served last. */
+/* Returns the index of the link to serve first. Under a node-wide rate limit, links take turns: the
+ * link that sent most recently is served last. */
 uint32_t msy_serve_first_link(const struct msy_mesh *mesh);
 /* Serves the channels of a link for one turn. */
 void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link);
