@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "mesh/framing.h"
 #include "mesh/handshake.h"
+#include "mesh/heartbeat.h"
 #include "mesh/session.h"
 #include "mesh/spaces.h"
 #include "mesh/subsystems.h"
@@ -26,7 +27,7 @@ meshsync_status msy_mesh_open(const struct msy_mesh_options *options, uint64_t n
     *mesh = NULL;
     struct msy_mesh *made = msy_new(options->alloc, sizeof *made);
     if (made == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "starting network");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "starting the network");
     }
     made->alloc = options->alloc;
     made->store = options->store;

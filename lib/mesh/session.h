@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Start, end, timers and control messages (HELLO, PING, PONG, BYE) of a session. */
+/* Start, end, timers and control messages (HELLO and BYE) of a session. */
 #ifndef MSY_MESH_SESSION_H
 #define MSY_MESH_SESSION_H
 
@@ -18,10 +18,6 @@ void msy_session_record(struct msy_mesh *mesh, struct msy_mesh_link *link, meshs
 void msy_session_due(struct msy_mesh *mesh, struct msy_mesh_link *link);
 meshsync_status msy_session_on_hello(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      meshsync_bytes content);
-meshsync_status msy_session_on_ping(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                    meshsync_bytes content);
-meshsync_status msy_session_on_pong(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                    meshsync_bytes content);
 meshsync_status msy_session_on_bye(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                    meshsync_bytes content);
 

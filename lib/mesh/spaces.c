@@ -309,7 +309,8 @@ static void spaces_update_inbound(struct msy_mesh *mesh, struct msy_mesh_link *l
     }
     if (unheard && !channel->ignored && !revoked) {
         msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
-                      "link %u: a newcomer is not let into space %u: the list of peers says why",
+                      "link %u: a newcomer is not let into space %u: its ticket was refused, and "
+                      "the list of peers says why",
                       link->number, channel->space);
     }
     channel->ignored = unheard;

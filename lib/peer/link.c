@@ -123,6 +123,20 @@ struct msy_mesh_link *msy_session_with(struct msy_mesh *mesh,
     return oldest;
 }
 
+bool msy_link_is_metered(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    return mesh->metered != MESHSYNC_METERED_NOT || link->peer_heartbeat_ms > 0;
+}
+
+uint64_t msy_link_heartbeat_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    uint64_t beat_ms = mesh->keepalive_ms;
+    if (link->heartbeat_announced && beat_ms < MSY_METERED_HEARTBEAT_MS) {
+        beat_ms = MSY_METERED_HEARTBEAT_MS;
+    }
+    return link->peer_heartbeat_ms > beat_ms ? link->peer_heartbeat_ms : beat_ms;
+}
+
 /* --- closing ---------------------------------------------------------------------------------- */
 
 void msy_mesh_link_close(struct msy_mesh *mesh, struct msy_mesh_link *link, meshsync_status status,

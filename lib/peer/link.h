@@ -20,6 +20,10 @@ struct msy_mesh_link *msy_session_with(struct msy_mesh *mesh,
                                        const uint8_t device[MSY_DEVICE_BYTES],
                                        const struct msy_mesh_link *except);
 uint32_t msy_session_count(const struct msy_mesh *mesh);
+/* Returns true if the link is metered, that is, if either side pays for its traffic. */
+bool msy_link_is_metered(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
+/* Returns the heartbeat interval of the link. */
+uint64_t msy_link_heartbeat_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
 /* Closes the link, and sends BYE if it is a session. Buffered output is still sent. mesh/teardown.c
  * notifies the subsystems before the step ends, so `reason` must stay valid until then. */
 void msy_mesh_link_close(struct msy_mesh *mesh, struct msy_mesh_link *link, meshsync_status status,

@@ -10,7 +10,6 @@
 #include "peer/limits.h"
 #include "peer/link.h"
 #include "peer/machine.h"
-#include "peer/metered.h"
 #include "peer/pruned.h"
 #include "peer/send.h"
 #include "peer/space.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The address book: known peer addresses and the schedule for dialling them.
+/* The address book: the known addresses of peers.
  * presence/address_gossip.h exchanges these addresses with peers. */
 #ifndef MSY_PRESENCE_ADDRESS_BOOK_H
 #define MSY_PRESENCE_ADDRESS_BOOK_H
@@ -12,27 +12,9 @@
 
 struct msy_mesh_address;
 
-/* Event handlers. The first handles PEER_ADD and PEER_REMOVE, and the second handles FOUND. */
+/* Handles the PEER_ADD and PEER_REMOVE events. */
 void msy_mesh_address_seed(struct msy_mesh *mesh, const struct msy_mesh_event *event);
-void msy_mesh_address_discovered(struct msy_mesh *mesh, const struct msy_mesh_event *event);
-/* Dials the addresses that are due. */
-void msy_mesh_address_due(struct msy_mesh *mesh);
-/* These functions record the outcome of dialling an address: the link reached a peer, reached this
- * node itself, or ended. */
-void msy_mesh_address_connected(struct msy_mesh *mesh, const struct msy_mesh_link *link);
-void msy_mesh_address_self(struct msy_mesh *mesh, const struct msy_mesh_link *link);
-void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                            meshsync_status status, const char *message);
-/* Called when a session with device has ended, so that its addresses may be dialled again. */
-void msy_mesh_address_device_gone(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
-/* Called when SWIM changes a device's state. Reschedules the dialling of the device's addresses. A
- * device that is dead or has left gets the longest backoff. */
-void msy_mesh_address_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
-                                bool alive);
 void msy_mesh_address_free(struct msy_mesh *mesh);
-/* Adds an address at which an unidentified member may be listening. Does nothing if there are
- * already MSY_CANDIDATES_MAX such addresses. */
-void msy_mesh_address_candidate(struct msy_mesh *mesh, const char *text);
 bool msy_mesh_address_known(struct msy_mesh *mesh, const char *text);
 /* String helpers: the length of the host in "host:port", and tests for a wildcard address and for a
  * loopback or Unix address. */
@@ -44,9 +26,6 @@ bool msy_mesh_address_is_local(const char *text);
 struct msy_mesh_address *msy_mesh_address_find(struct msy_mesh *mesh, const char *text);
 struct msy_mesh_address *msy_mesh_address_make(struct msy_mesh *mesh, const char *text);
 void msy_mesh_address_remove(struct msy_mesh *mesh, struct msy_mesh_address *address);
-/* Schedules a new address to be dialled after a short random delay, so that nodes do not all dial
- * at once. */
-void msy_mesh_address_schedule(struct msy_mesh *mesh, struct msy_mesh_address *address);
 
 /* True if any address of the device is known. */
 bool msy_mesh_address_has(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
@@ -54,6 +33,8 @@ bool msy_mesh_address_has(const struct msy_mesh *mesh, const uint8_t device[MSY_
 bool msy_mesh_address_is_seed(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
 /* Schedules an immediate check for addresses to dial. */
 void msy_mesh_address_wake(struct msy_mesh *mesh);
+/* Schedules a check for addresses to dial, no later than at_ms. */
+void msy_mesh_address_wake_at(struct msy_mesh *mesh, uint64_t at_ms);
 /* Returns a nonzero hash of an address's network prefix: the first 16 bits for IPv4, or 32 for
  * IPv6. */
 uint32_t msy_mesh_address_group(const char *text);

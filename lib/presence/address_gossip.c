@@ -8,6 +8,7 @@
 
 #include "peer/peer.h"
 #include "presence/address_book.h"
+#include "presence/dial_reconnect.h"
 #include "presence/neighbour_state.h"
 #include "presence/state.h"
 

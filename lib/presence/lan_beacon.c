@@ -10,6 +10,7 @@
 
 #include "peer/peer.h"
 #include "presence/address_book.h"
+#include "presence/dial_reconnect.h"
 #include "presence/state.h"
 
 /* Initial interval between LAN beacons. The interval doubles after each beacon. */

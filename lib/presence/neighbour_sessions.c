@@ -17,9 +17,6 @@
 #include "presence/swim_table.h"
 #include "presence/unneeded_sessions.h"
 
-/* How long a NEAR message waits for a session with its recipient. */
-#define MSY_NEIGHBOURS_POST_MS 5000u
-
 /* Maximum number of address entries in one NEAR message. */
 enum { NEIGHBOUR_ENTRIES_MAX = (1 + MSY_NEIGHBOURS_SHOWN_MAX) * MSY_DEVICE_ADDRESSES_MAX };
 

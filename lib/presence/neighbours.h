@@ -56,6 +56,8 @@
 #define MSY_NEIGHBOURS_JOIN_MS_MAX 30000u
 /* Maximum number of NEAR messages that wait for a session with their recipient. */
 #define MSY_NEIGHBOURS_POSTS_MAX 16u
+/* How long a NEAR message waits for a session with its recipient. */
+#define MSY_NEIGHBOURS_POST_MS 5000u
 
 /* Maximum number of contacts: configured peers through which the node joins the mesh. */
 #define MSY_NEIGHBOURS_CONTACTS_MAX 8u

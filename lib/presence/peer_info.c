@@ -97,7 +97,7 @@ static void show_reason(const struct msy_mesh *mesh, const struct msy_swim_membe
     if (member->silent_s > 0) {
         char asked[64] = "no other peer to ask; ";
         if (member->asked_count > 0) {
-            (void)snprintf(asked, sizeof asked, "%u others were asked and did not hear it; ",
+            (void)snprintf(asked, sizeof asked, "other peers (%u asked) did not hear it; ",
                            member->asked_count);
         }
         (void)snprintf(info->reason, sizeof info->reason, "silent for %u s; %s", member->silent_s,

@@ -11,6 +11,7 @@
 #include "presence/address_book.h"
 #include "presence/address_external.h"
 #include "presence/address_gossip.h"
+#include "presence/dial_reconnect.h"
 #include "presence/lan_beacon.h"
 #include "presence/neighbour_sessions.h"
 #include "presence/state.h"

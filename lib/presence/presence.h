@@ -7,6 +7,7 @@
 #include "peer/peer.h"
 #include "presence/address_book.h"
 #include "presence/address_gossip.h"
+#include "presence/dial_reconnect.h"
 #include "presence/peer_info.h"
 #include "presence/peer_time.h"
 

@@ -29,10 +29,14 @@
 /* Maximum grace period: the extra time that a slow node may ask its peers to wait before they
  * suspect it. */
 #define MSY_SWIM_PATIENCE_S_MAX 30u
+/* How long a node keeps requesting a grace period after its last stall. */
+#define MSY_SWIM_PATIENCE_KEPT_MS 300000u
 /* Minimum interval between comparisons of membership checksums (TALLY) after membership changes. */
 #define MSY_SWIM_TALLY_MS 1000u
 /* Maximum number of messages that one SWIM step emits. The rest follow in the next step. */
 #define MSY_SWIM_SENDS_MAX 32u
+/* Maximum number of membership updates that one SWIM step emits. */
+#define MSY_SWIM_UPDATES_MAX 256u
 /* Maximum number of member state changes that one SWIM step reports. */
 #define MSY_SWIM_TURNS_MAX 128u
 
@@ -41,8 +45,6 @@
 #define MSY_SWIM_JUMP_MAX (1u << 20)
 /* Minimum interval between two refutations by this node. */
 #define MSY_SWIM_REFUTE_MS 500u
-/* Maximum number of membership updates that one SWIM step emits. */
-#define MSY_SWIM_UPDATES_MAX 256u
 
 struct msy_swim_ports {
     /* Decides whether updates about device may be sent to peer or, if `incoming` is set, accepted

@@ -6,9 +6,6 @@
 
 #include "presence/swim_effects.h"
 
-/* How long a node keeps requesting a grace period after its last stall. */
-#define MSY_SWIM_PATIENCE_KEPT_MS 300000u
-
 meshsync_status msy_swim_met(struct msy_swim_run *run, const struct msy_swim_event *event);
 void msy_swim_heard(struct msy_swim_run *run, struct msy_swim_peer *peer, uint64_t heard_ms);
 /* Stops monitoring a peer and frees it. */

@@ -9,9 +9,6 @@
 #include "peer/peer.h"
 #include "sync/compare.h"
 
-/* Maximum number of spaces whose version vectors are cached for one disconnected peer. */
-#define MSY_KNOWN_SPACES_MAX 64u
-
 /* Maximum number of epochs to walk back from one tip. If the limit is reached, a vector may keep a
  * redundant entry, which is harmless. */
 enum { HOLDS_EPOCHS_MAX = 256 };

@@ -8,6 +8,8 @@
 
 /* Maximum number of disconnected peers whose version vectors are cached. */
 #define MSY_KNOWN_MAX 1024u
+/* Maximum number of spaces whose version vectors are cached for one disconnected peer. */
+#define MSY_KNOWN_SPACES_MAX 64u
 
 struct msy_store_txn;
 

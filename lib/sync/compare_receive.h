@@ -6,6 +6,9 @@
 
 #include "peer/peer.h"
 
+/* Minimum wait for the push of an announced change before we request it. The normal wait is two
+ * round trips, plus jitter. */
+#define MSY_PUSH_WAIT_MS_MIN 20u
 /* Upper limit of the wait for the push of an announced change, before jitter is added. */
 #define MSY_PUSH_WAIT_MS_MAX 200u
 /* Maximum jitter, as a multiple of that wait. The jitter differs for each node and change. */

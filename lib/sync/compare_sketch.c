@@ -30,10 +30,6 @@
 #include "sync/compare_sketch_local.h"
 #include "sync/fetch_want.h"
 
-/* The first SEEK requests (number of tips / this value) sketch symbols. */
-#define MSY_SKETCH_TIPS_PER_FIRST 64u
-/* Maximum number of symbols in the first SEEK. */
-#define MSY_SKETCH_FIRST_MAX 64u
 /* Maximum number of SEEKs before the full vector is requested. Each SEEK costs a pass over the
  * vector. */
 #define MSY_SKETCH_ROUNDS_MAX 12u

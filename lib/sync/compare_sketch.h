@@ -9,6 +9,10 @@
 
 /* Minimum number of symbols in the first SEEK. */
 #define MSY_SKETCH_FIRST_MIN 8u
+/* Maximum number of symbols in the first SEEK. */
+#define MSY_SKETCH_FIRST_MAX 64u
+/* The first SEEK requests (number of tips / this value) sketch symbols. */
+#define MSY_SKETCH_TIPS_PER_FIRST 64u
 
 struct msy_mesh; /* Defined in peer/machine.h. */
 struct msy_mesh_link;

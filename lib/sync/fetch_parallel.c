@@ -15,6 +15,7 @@
 #include "peer/peer.h"
 #include "sync/compare_advertise.h"
 #include "sync/fetch.h"
+#include "sync/fetch_flow_control.h"
 #include "sync/fetch_submit.h"
 #include "sync/fetch_want.h"
 #include "sync/pace_metered.h"
@@ -30,9 +31,6 @@
 #define MSY_PULL_MS 250u
 /* Interval between progress checks during a parallel fetch. */
 #define MSY_FETCH_PARTS_CHECK_MS 250u
-/* Factor in the timeout for reassigning a part to an idle peer. The timeout is this factor times
- * the idle peer's usual time per part, plus MSY_PULL_SLOW_MS. */
-#define MSY_PULL_SLOW_TIMES 4u
 /* Time for which a peer that was too slow gets no requests for parts. */
 #define MSY_PULL_BACKOFF_MS 10000u
 /* A parallel fetch is abandoned after this long without progress. */

@@ -22,11 +22,14 @@
 #define MSY_PART_ACTORS_MAX 1024u
 /* Maximum number of parts that a parallel fetch tracks at a time. */
 #define MSY_PARTS_MAX 64u
-/* Maximum number of parts that may be requested from one peer at a time. */
-#define MSY_PULL_MAX 8u
 
 /* Initial number of parts that may be requested from one peer at a time. */
 #define MSY_PULL_MIN 2u
+/* Maximum number of parts that may be requested from one peer at a time. */
+#define MSY_PULL_MAX 8u
+/* Factor in the timeout for reassigning a part to an idle peer. The timeout is this factor times
+ * the idle peer's usual time per part, plus MSY_PULL_SLOW_MS. */
+#define MSY_PULL_SLOW_TIMES 4u
 /* Fixed part of the timeout after which a part is reassigned to an idle peer. */
 #define MSY_PULL_SLOW_MS 500u
 

@@ -12,6 +12,7 @@
 #include "sync/compare_acks.h"
 #include "sync/compare_early_push.h"
 #include "sync/fetch.h"
+#include "sync/fetch_flow_control.h"
 #include "sync/fetch_live_set.h"
 #include "sync/fetch_parallel.h"
 #include "sync/fetch_prune.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tracks the missing tips of a space ("wants") and requests them from peers, with credit-based flow
- * control (docs/internals/protocol.md, section 7). Each want is assigned to one peer at a time. If
- * that peer disconnects or does not deliver, the want is assigned to another. */
+/* Tracks the missing tips of a space ("wants") and requests them from peers
+ * (docs/internals/protocol.md, section 7). Each want is assigned to one peer at a time. If that
+ * peer disconnects or does not deliver, the want is assigned to another. */
 #include "sync/fetch_want.h"
 
 #include <string.h>
@@ -10,7 +10,9 @@
 #include "peer/peer.h"
 #include "sync/compare_acks.h"
 #include "sync/compare_advertise.h"
+#include "sync/compare_receive.h"
 #include "sync/fetch.h"
+#include "sync/fetch_flow_control.h"
 #include "sync/fetch_parallel.h"
 #include "sync/fetch_prune.h"
 #include "sync/pace_batching.h"
@@ -30,8 +32,6 @@
 /* Maximum number of times to defer a request for a tip while the replica is still applying that
  * actor's changes. The delays grow and total about 7 s, to allow for a slow disk. */
 #define MSY_WANT_WAITS_MAX 16u
-/* Initial backoff for a wanted tip that was not delivered. It doubles with each failure. */
-#define MSY_WANT_BACKOFF_MS_MIN 50u
 
 /* --- table of wants --------------------------------------------------------------------------- */
 
@@ -460,15 +460,6 @@ static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *
 
 /* --- requests --------------------------------------------------------------------------------- */
 
-/* Sends the peer the credit that is due. */
-static meshsync_status want_put_credit(struct msy_mesh_link *link, struct msy_channel *channel)
-{
-    const uint64_t numbers[2] = {channel->ours, channel->fetch->credit_due};
-    channel->fetch->fetch_credit += (int64_t)channel->fetch->credit_due;
-    channel->fetch->credit_due = 0;
-    return msy_message_put_numbers(&link->plain, MSY_MESSAGE_CREDIT, numbers, 2);
-}
-
 meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                              struct msy_channel *channel, enum msy_message_type type,
                              const struct msy_tip *tips, uint32_t count)
@@ -477,7 +468,7 @@ meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
     if (channel->fetch->window == 0) {
         channel->fetch->window = MSY_STREAM_CREDIT_BYTES;
         channel->fetch->credit_due = MSY_STREAM_CREDIT_BYTES;
-        status = want_put_credit(link, channel);
+        status = msy_want_put_credit(link, channel);
     }
     if (!channel->fetching) {
         channel->fetching = true;
@@ -686,38 +677,6 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
         msy_want_update_status(mesh, space);
     }
     return MESHSYNC_OK;
-}
-
-/*
- * Doubles the flow-control window each time a full window has been processed, so that a long
- * catch-up uses larger batches. Larger batches are cheaper, because in a large store a small commit
- * writes almost as many pages as a large one. A larger window also hides long round trips.
- */
-static void want_grow_window(struct msy_channel *channel, uint64_t bytes)
-{
-    channel->fetch->processed += bytes;
-    if (channel->fetch->processed >= channel->fetch->window &&
-        channel->fetch->window < MSY_STREAM_CREDIT_BYTES_MAX) {
-        channel->fetch->credit_due += channel->fetch->window;
-        channel->fetch->window *= 2;
-        channel->fetch->processed = 0;
-    }
-}
-
-void msy_want_batch_done(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                         struct msy_channel *channel, uint64_t bytes)
-{
-    if (!msy_channel_is(channel, MSY_DIR_IN) || channel->fetch->in_flight == 0) {
-        return;
-    }
-    channel->fetch->in_flight -= 1;
-    channel->fetch->credit_due += bytes;
-    channel->fetch->progress_ms = mesh->now_ms;
-    want_grow_window(channel, bytes);
-    if (channel->fetch->credit_due >= channel->fetch->window / 4 ||
-        channel->fetch->in_flight == 0) {
-        msy_session_wrote(mesh, link, want_put_credit(link, channel));
-    }
 }
 
 void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space)

@@ -5,21 +5,16 @@
 #define MSY_SYNC_FETCH_WANT_H
 
 #include "peer/peer.h"
+#include "sync/fetch_flow_control.h"
 
-/* Minimum wait for the push of an announced change before we request it. The normal wait is two
- * round trips, plus jitter. */
-#define MSY_PUSH_WAIT_MS_MIN 20u
 /* A wanted tip is requested from another peer when its stream has made no progress for this
  * long. */
 #define MSY_WANT_PROGRESS_MS 3000u
+/* Initial backoff for a wanted tip that was not delivered. It doubles with each failure. */
+#define MSY_WANT_BACKOFF_MS_MIN 50u
 
 /* Maximum backoff for a wanted tip that was not delivered. */
 #define MSY_WANT_BACKOFF_MS_MAX 30000u
-/* Initial flow control window of a catch-up stream, in bytes. */
-#define MSY_STREAM_CREDIT_BYTES (1u << 20)
-/* Maximum flow control window of a catch-up stream, in bytes. */
-#define MSY_STREAM_CREDIT_BYTES_MAX (8u << 20)
-
 struct msy_store_txn;
 
 /* Adds a want for a tip, to be requested at at_ms, unless we already have the change. Set `cause`
@@ -47,9 +42,6 @@ void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       struct msy_channel *channel, uint64_t at_ms);
 meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                 meshsync_bytes content);
-/* Call this when a streamed batch has been processed. Returns its credit to the peer. */
-void msy_want_batch_done(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                         struct msy_channel *channel, uint64_t bytes);
 /* Updates the sync status of the space's channels, and emits SYNCED for each one that has just
  * caught up. */
 void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space);

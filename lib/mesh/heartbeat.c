@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sends heartbeats, measures round trips, and closes links that have timed out
+ * (docs/internals/protocol.md, section 4). */
+#include "mesh/heartbeat.h"
+
+#include "peer/peer.h"
+#include "presence/presence.h"
+#include "sync/sync.h"
+
+/* Lower limit of a round-trip sample. It applies when the round trip is too short for the clock to
+ * measure. */
+#define MSY_RTT_US_MIN 500u
+
+/* A warning is logged if the peer's clock differs from ours by more than this. */
+enum { SESSION_CLOCK_MS_MAX = 60000 };
+
+void msy_heartbeat_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    uint64_t beat_ms = msy_link_heartbeat_ms(mesh, link);
+    uint64_t silent_ms = beat_ms * MSY_SILENT_KEEPALIVES;
+    uint64_t now_ms = mesh->now_ms;
+    if (link->state != MSY_LINK_LIVE) {
+        if (now_ms >= link->greet_by_ms) {
+            msy_mesh_link_close(mesh, link, MESHSYNC_E_TIMEOUT,
+                                link->state == MSY_LINK_DIALING ? "connect timed out"
+                                                                : "handshake timed out");
+            return;
+        }
+        msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, link->greet_by_ms);
+        return;
+    }
+    if (now_ms - link->heard_ms >= silent_ms) {
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_UNREACHABLE, "heartbeat timed out");
+        return;
+    }
+    uint64_t next_ms = link->sent_ms + beat_ms;
+    uint64_t ask_ms = beat_ms > MSY_PEER_TIME_ASK_MS ? beat_ms : MSY_PEER_TIME_ASK_MS;
+    bool ask = mesh->clock_ahead_ms_max > 0 && !link->ping_out && now_ms - link->ping_ms >= ask_ms;
+    if (next_ms <= now_ms || ask) {
+        /* Send a heartbeat whenever we have sent nothing for a while, even if we hear from the
+         * peer. Otherwise a peer whose PINGs are stuck in its send backlog would hear nothing from
+         * us. */
+        msy_session_ping(mesh, link);
+        next_ms = now_ms + beat_ms;
+    }
+    msy_pack_expire(mesh, link);
+    msy_clock_expire(mesh, link);
+    if (link->state == MSY_LINK_LIVE) {
+        msy_mesh_link_wake(mesh, &link->heartbeat_at_ms,
+                           msy_min_u64(next_ms, link->heard_ms + silent_ms));
+    }
+}
+
+void msy_heartbeat_check_clock(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                               uint64_t unix_ms)
+{
+    uint64_t apart_ms = unix_ms > mesh->unix_ms ? unix_ms - mesh->unix_ms : mesh->unix_ms - unix_ms;
+    if (apart_ms > SESSION_CLOCK_MS_MAX) {
+        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
+                      "link %u: peer clock differs by %llu ms: correct the wrong clock",
+                      link->number, (unsigned long long)apart_ms);
+    }
+}
+
+meshsync_status msy_session_on_ping(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                    meshsync_bytes content)
+{
+    uint64_t ping[2] = {0, 0};
+    if (!msy_message_get_numbers(content, ping, 1)) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    bool asks = msy_message_get_numbers(content, ping, 2) && ping[1] == 1;
+    const uint64_t answer[2] = {ping[0], mesh->unix_ms};
+    msy_session_numbers(mesh, link, MSY_MESSAGE_PONG, answer, asks ? 2 : 1);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_session_on_pong(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                    meshsync_bytes content)
+{
+    uint64_t number = 0;
+    uint64_t answer[2];
+    if (!msy_message_get_numbers(content, &number, 1)) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    if (number > link->pong_number && number <= link->ping_number) {
+        link->pong_number = number;
+    }
+    if (link->ping_out && number == link->ping_number) {
+        msy_pace_metered_answered(link);
+        if (msy_message_get_numbers(content, answer, 2)) {
+            msy_peer_time_on_pong(mesh, link, answer[1]);
+            if (link->rtt_us == 0 && (link->features & MSY_FEATURE_BRIEF) != 0) {
+                msy_heartbeat_check_clock(mesh, link, answer[1]);
+            }
+        }
+        uint64_t sample_us = (mesh->now_ms - link->ping_ms) * 1000;
+        sample_us = sample_us < MSY_RTT_US_MIN ? MSY_RTT_US_MIN : sample_us;
+        link->rtt_us = link->rtt_us == 0 ? sample_us : (7 * link->rtt_us + sample_us) / 8;
+        link->ping_out = false;
+    }
+    return MESHSYNC_OK;
+}

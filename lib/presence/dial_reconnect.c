@@ -1,0 +1,299 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which addresses to dial, and reconnects with exponential backoff
+ * (docs/internals/protocol.md, section 10). Seeds (addresses that the user supplied) are retried
+ * forever. Addresses learned from peers are dialled only while the node has few sessions. */
+#include "presence/dial_reconnect.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "peer/peer.h"
+#include "presence/address_book.h"
+#include "presence/neighbour_state.h"
+#include "presence/state.h"
+#include "presence/swim_table.h"
+
+/* Addresses learned from peers are dialled only while there are fewer sessions than this. */
+#define MSY_LEARNT_SESSIONS_MAX 8u
+/* Number of consecutive dial failures after which a learned address is dropped. If the device
+ * itself advertised the address, it is kept and retried occasionally. */
+#define MSY_LEARNT_FAILURES_MAX 5u
+
+/* The dial timeout exceeds the worst case of the network layer: 30 s for DNS and 5 s to connect. */
+enum { ADDRESS_DIAL_MS_MAX = 8 * MSY_HANDSHAKE_MS_MAX, ADDRESS_SHIFT_MAX = 16 };
+
+/* True if the address is dormant: its device advertised it, but has repeatedly failed to answer
+ * there. A dormant address is dialled only occasionally, unless this node has no session at all. */
+static bool address_is_dormant(const struct msy_mesh_address *address)
+{
+    return !address->seed && address->first_hand && address->failures >= MSY_LEARNT_FAILURES_MAX;
+}
+
+/* Returns the failure count that determines the backoff. A device that is dead or has left gets the
+ * longest backoff, but is still dialled. Otherwise two halves of a mesh that consider each other
+ * dead would never reconnect. */
+static uint32_t address_failures(const struct msy_mesh *mesh,
+                                 const struct msy_mesh_address *address)
+{
+    bool gone = address->has_device && msy_swim_is_gone(&mesh->presence->swim, address->device);
+    return gone ? ADDRESS_SHIFT_MAX : address->failures;
+}
+
+/* Exponential backoff. Half of the delay is random, so that nodes do not all dial at once. */
+static uint64_t address_backoff(struct msy_mesh *mesh, uint32_t failures)
+{
+    uint64_t wait_ms = (uint64_t)MSY_DIAL_BACKOFF_MS_MIN
+                       << (failures < ADDRESS_SHIFT_MAX ? failures : ADDRESS_SHIFT_MAX);
+    uint64_t max_ms =
+        mesh->retry_ms_max > MSY_DIAL_BACKOFF_MS_MIN ? mesh->retry_ms_max : MSY_DIAL_BACKOFF_MS_MIN;
+    wait_ms = msy_min_u64(wait_ms, max_ms);
+    return wait_ms / 2 + msy_prng_below(&mesh->prng, wait_ms / 2 + 1);
+}
+
+void msy_mesh_address_schedule(struct msy_mesh *mesh, struct msy_mesh_address *address)
+{
+    address->retry_at_ms = mesh->now_ms + address_backoff(mesh, 0);
+    msy_mesh_address_wake_at(mesh, address->retry_at_ms);
+}
+
+void msy_mesh_address_candidate(struct msy_mesh *mesh, const char *text)
+{
+    uint32_t count = 0;
+    if (text == NULL || text[0] == '\0' || strlen(text) >= MSY_ADDRESS_BYTES_MAX ||
+        msy_mesh_address_find(mesh, text) != NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        count +=
+            mesh->presence->addresses[i]->seed || mesh->presence->addresses[i]->has_device ? 0 : 1;
+    }
+    struct msy_mesh_address *address =
+        count < MSY_CANDIDATES_MAX ? msy_mesh_address_make(mesh, text) : NULL;
+    if (address != NULL) {
+        msy_mesh_address_schedule(mesh, address);
+    }
+}
+
+void msy_mesh_address_discovered(struct msy_mesh *mesh, const struct msy_mesh_event *event)
+{
+    msy_mesh_address_candidate(mesh, event->text);
+}
+
+static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address)
+{
+    struct msy_mesh_link *link = msy_mesh_link_new(mesh, mesh->link_next, false);
+    struct msy_mesh_effect *effect = link != NULL ? msy_effect_add(mesh, MSY_MESH_DIAL) : NULL;
+    const char *text = effect != NULL ? msy_effect_text(mesh, address->text) : NULL;
+    address->retry_at_ms = mesh->now_ms + address_backoff(mesh, address->failures + 1);
+    if (link == NULL) {
+        return;
+    }
+    mesh->link_next += 2;
+    memcpy(link->remote, address->text, sizeof link->remote);
+    link->greet_by_ms = mesh->now_ms + ADDRESS_DIAL_MS_MAX;
+    msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, link->greet_by_ms);
+    address->link = link->number;
+    if (text == NULL) {
+        if (effect != NULL) {
+            mesh->effects->count -= 1; /* Discard the DIAL effect, which has no address. */
+        }
+        link->lost = true; /* The host never learned of this link. */
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "out of memory");
+        return;
+    }
+    effect->link = link->number;
+    effect->text = text;
+}
+
+/* True if the address's device already has a session. For a seed, the session's instance id must
+ * match too. A different instance may be a clone of the device, and we must connect to both. */
+static bool address_is_connected(const struct msy_mesh *mesh,
+                                 const struct msy_mesh_address *address)
+{
+    for (uint32_t i = 0; i < mesh->links_count && address->has_device; i++) {
+        const struct msy_mesh_link *link = mesh->links[i];
+        if (link->state == MSY_LINK_LIVE &&
+            memcmp(link->device, address->device, sizeof link->device) == 0 &&
+            (!address->seed ||
+             memcmp(link->instance, address->instance, sizeof link->instance) == 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns when to dial the address, or MSY_NEVER if it is not needed now. */
+static uint64_t address_dial_at(const struct msy_mesh *mesh, const struct msy_mesh_address *address,
+                                bool few)
+{
+    bool large_mesh = msy_neighbour_large_mesh(mesh);
+    bool needed = address->seed ? !large_mesh || !address->near : few && !large_mesh;
+    needed = needed && (!address_is_dormant(address) || msy_session_count(mesh) == 0);
+    needed = needed || address->sought ||
+             (address->has_device && msy_neighbour_has_queued(mesh, address->device));
+    if (address->self || address->link != 0 || mesh->stopping || !needed ||
+        address_is_connected(mesh, address)) {
+        return MSY_NEVER;
+    }
+    return address->retry_at_ms;
+}
+
+static uint32_t address_busy(const struct msy_mesh *mesh)
+{
+    uint32_t count = msy_session_count(mesh);
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        count += mesh->links[i]->state == MSY_LINK_DIALING ? 1 : 0;
+    }
+    return count;
+}
+
+/* True if the address belongs to a device that appears unreachable. In a small mesh, that means the
+ * address is dormant. In a large mesh, it means that SWIM reports the device as dead (not as having
+ * left). */
+static bool address_is_lost(const struct msy_mesh *mesh, const struct msy_mesh_address *address)
+{
+    if (address_is_dormant(address) && !msy_neighbour_large_mesh(mesh)) {
+        return !address_is_connected(mesh, address);
+    }
+    const struct msy_swim_member *member =
+        address->has_device && msy_neighbour_large_mesh(mesh)
+            ? msy_swim_get(&mesh->presence->swim, address->device)
+            : NULL;
+    return member != NULL && member->reported == MSY_SWIM_DEAD;
+}
+
+/* Occasionally dials one random unreachable device, so that the mesh reconnects after a network
+ * partition. Returns the time of the next attempt. */
+static uint64_t address_heal_partition(struct msy_mesh *mesh)
+{
+    struct msy_mesh_address *chosen = NULL;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < mesh->presence->addresses_count && !mesh->stopping; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (!address->self && address->link == 0 && address_is_lost(mesh, address)) {
+            count += 1;
+            chosen = msy_prng_below(&mesh->prng, count) == 0 ? address : chosen;
+        }
+    }
+    if (chosen == NULL) {
+        mesh->presence->heal_at_ms = MSY_NEVER;
+        return MSY_NEVER;
+    }
+    if (mesh->presence->heal_at_ms <= mesh->now_ms) {
+        address_dial(mesh, chosen);
+    }
+    if (mesh->presence->heal_at_ms <= mesh->now_ms || mesh->presence->heal_at_ms == MSY_NEVER) {
+        mesh->presence->heal_at_ms = mesh->now_ms + address_backoff(mesh, ADDRESS_SHIFT_MAX);
+    }
+    return mesh->presence->heal_at_ms;
+}
+
+void msy_mesh_address_due(struct msy_mesh *mesh)
+{
+    uint32_t busy = address_busy(mesh);
+    uint64_t next_ms = MSY_NEVER;
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
+        uint64_t at_ms = address_dial_at(mesh, address, busy < MSY_LEARNT_SESSIONS_MAX);
+        if (at_ms <= mesh->now_ms) {
+            address_dial(mesh, address);
+            busy += 1;
+            at_ms = address_dial_at(mesh, address, busy < MSY_LEARNT_SESSIONS_MAX);
+        }
+        next_ms = msy_min_u64(next_ms, at_ms);
+    }
+    mesh->presence->addresses_at_ms = msy_min_u64(next_ms, address_heal_partition(mesh));
+}
+
+static struct msy_mesh_address *address_of_link(struct msy_mesh *mesh, uint32_t link)
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        if (mesh->presence->addresses[i]->link == link) {
+            return mesh->presence->addresses[i];
+        }
+    }
+    return NULL;
+}
+
+void msy_mesh_address_connected(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    struct msy_mesh_address *address = address_of_link(mesh, link->number);
+    if (address == NULL) {
+        return;
+    }
+    if (!address->has_device ||
+        memcmp(address->device, link->device, sizeof address->device) != 0) {
+        address->has_device = true;
+        address->first_hand = false;
+        memcpy(address->device, link->device, sizeof address->device);
+    }
+    memcpy(address->instance, link->instance, sizeof address->instance);
+    address->heard_unix_ms = mesh->unix_ms;
+    address->last_error = MESHSYNC_OK;
+    address->last_message[0] = '\0';
+}
+
+void msy_mesh_address_self(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    struct msy_mesh_address *address = address_of_link(mesh, link->number);
+    if (address != NULL) {
+        address->self = true;
+    }
+}
+
+void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                            meshsync_status status, const char *message)
+{
+    struct msy_mesh_address *address = address_of_link(mesh, link->number);
+    uint64_t good_ms = mesh->keepalive_ms * MSY_SILENT_KEEPALIVES;
+    mesh->presence->addresses_at_ms = mesh->now_ms; /* With one session fewer, other addresses may
+                                                       be dialled. */
+    if (address == NULL) {
+        return;
+    }
+    bool lasted = link->live_ms != 0 && mesh->now_ms - link->live_ms >= good_ms;
+    address->link = 0;
+    address->near = link->presence != NULL ? link->presence->need.met : address->near;
+    address->heard_unix_ms =
+        link->heard_unix_ms != 0 ? link->heard_unix_ms : address->heard_unix_ms;
+    if (status != MESHSYNC_E_EXISTS) {
+        address->failures = lasted || status == MESHSYNC_OK ? 0 : address->failures + 1;
+        address->last_error = status;
+        (void)snprintf(address->last_message, sizeof address->last_message, "%s", message);
+    }
+    if (status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_AUTH) {
+        address->failures += 3; /* These errors rarely clear up soon, so back off further. */
+    }
+    address->retry_at_ms = mesh->now_ms + address_backoff(mesh, address_failures(mesh, address));
+    if (!address->seed && !address->self && address->failures >= MSY_LEARNT_FAILURES_MAX &&
+        !address_is_dormant(address) && !address_is_lost(mesh, address)) {
+        msy_mesh_address_remove(mesh, address);
+    }
+}
+
+void msy_mesh_address_device_gone(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (address->has_device && address->link == 0 && address->retry_at_ms <= mesh->now_ms &&
+            memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
+            address->retry_at_ms = mesh->now_ms + address_backoff(mesh, address->failures);
+        }
+    }
+    mesh->presence->addresses_at_ms = mesh->now_ms;
+}
+
+void msy_mesh_address_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
+                                bool alive)
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (address->has_device && address->link == 0 &&
+            memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
+            address->failures = alive ? 0 : address->failures;
+            address->retry_at_ms =
+                mesh->now_ms + address_backoff(mesh, address_failures(mesh, address));
+            msy_mesh_address_wake_at(mesh, address->retry_at_ms);
+        }
+    }
+}

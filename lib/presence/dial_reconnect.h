@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Dials peer addresses, and schedules reconnects after a failure or disconnect. */
+#ifndef MSY_PRESENCE_DIAL_RECONNECT_H
+#define MSY_PRESENCE_DIAL_RECONNECT_H
+
+#include "peer/peer.h"
+
+struct msy_mesh_address;
+
+/* Handles the FOUND event. */
+void msy_mesh_address_discovered(struct msy_mesh *mesh, const struct msy_mesh_event *event);
+/* Dials the addresses that are due. */
+void msy_mesh_address_due(struct msy_mesh *mesh);
+/* These functions record the outcome of dialling an address: the link reached a peer, reached this
+ * node itself, or ended. */
+void msy_mesh_address_connected(struct msy_mesh *mesh, const struct msy_mesh_link *link);
+void msy_mesh_address_self(struct msy_mesh *mesh, const struct msy_mesh_link *link);
+void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                            meshsync_status status, const char *message);
+/* Called when a session with device has ended, so that its addresses may be dialled again. */
+void msy_mesh_address_device_gone(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
+/* Called when SWIM changes a device's state. Reschedules the dialling of the device's addresses. A
+ * device that is dead or has left gets the longest backoff. */
+void msy_mesh_address_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
+                                bool alive);
+/* Adds an address at which an unidentified member may be listening. Does nothing if there are
+ * already MSY_CANDIDATES_MAX such addresses. */
+void msy_mesh_address_candidate(struct msy_mesh *mesh, const char *text);
+/* Schedules a new address to be dialled after a short random delay, so that nodes do not all dial
+ * at once. */
+void msy_mesh_address_schedule(struct msy_mesh *mesh, struct msy_mesh_address *address);
+
+#endif
