@@ -37,8 +37,7 @@
 /* Maximum number of the origin's neighbours in one shuffle. The other devices come from its passive
  * view. */
 #define MSY_NEIGHBOURS_SHOWN_ACTIVE_MAX 3u
-/* Number of unanswered requests after which a device is dropped from the passive view. It is small
- * because a third of the mesh may be dead before any node has noticed. */
+/* Number of unanswered requests after which a device is dropped from the passive view. */
 #define MSY_NEIGHBOURS_FAILS_MAX 2u
 /* Initial interval between shuffles. It doubles after each shuffle. */
 #define MSY_NEIGHBOURS_SHUFFLE_MS_MIN 1000u
@@ -65,7 +64,8 @@
 #define MSY_NEIGHBOURS_WALKS_MAX 4u
 /* Maximum number of JOIN requests that are handled per second. */
 #define MSY_NEIGHBOURS_JOINS_PER_S_MAX 50u
-/* Maximum number of outstanding requests to become neighbours. */
+/* Maximum number of outstanding requests to become neighbours. Several devices are asked at once,
+ * because a third of the mesh may be dead before any node has noticed. */
 #define MSY_NEIGHBOURS_ASKS_MAX 3u
 /* Timeout for a request to become neighbours. */
 #define MSY_NEIGHBOURS_ANSWER_MS 1000u
