@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides which dots a CLEAR op supersedes, following the causal history of its change where an
- * actor has forked. */
+/* Decides which dots a CLEAR op (a range delete) supersedes. If an actor has forked, the decision
+ * follows the causal dependencies of the change that contains the op. */
 #include "leaf/clear.h"
 
 #include "leaf/control.h"
@@ -71,9 +71,9 @@ static meshsync_status clear_mark_causes(struct msy_clear *clear,
 
 /*
  * Sets *reaches if the change at lsn is a causal ancestor of clear->header. The log is in causal
- * order, so one backward pass over the marked changes finds all ancestors. The dependencies of a
- * compacted change are no longer known. Because such a change is old, its author is assumed to have
- * seen every earlier change in this log.
+ * order, so one backward pass over the log finds all ancestors. The pass ends at a compacted
+ * change, whose dependencies are no longer known. A compacted change is old, so its author is
+ * assumed to have seen every earlier change in this log.
  */
 static meshsync_status clear_reaches(struct msy_clear *clear, uint64_t lsn, bool *reaches)
 {
@@ -112,7 +112,7 @@ meshsync_status msy_clear_covers(struct msy_clear *clear, const struct msy_vecto
     if (status == MESHSYNC_OK && !msy_actor_equal(&named.actor, &tip->actor)) {
         return clear_reaches(clear, lsn, clears);
     }
-    /* The change precedes every fork of its actor, so the sequence number identifies it. */
+    /* The change is older than every fork of its actor, so its sequence number is unambiguous. */
     return status == MESHSYNC_OK ? msy_history_includes(clear->txn, clear->space, vector,
                                                         &tip->actor, tip->seq, clears)
                                  : status;

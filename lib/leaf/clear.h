@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Determines which dots a CLEAR op (a range delete) supersedes. The op's version vector lists
- * actors and sequence numbers (docs/internals/format.md, section 5). These are ambiguous if an
- * actor has forked; the causal ancestors of the op's change then identify the fork line. */
+/*
+ * Determines which dots a CLEAR op (a range delete) supersedes. The op carries a version vector of
+ * actors and sequence numbers (docs/internals/format.md, section 5). If an actor has forked, two
+ * changes can have the same sequence number. The op then supersedes only the change that its author
+ * had seen.
+ */
 #ifndef MSY_LEAF_CLEAR_H
 #define MSY_LEAF_CLEAR_H
 
@@ -13,29 +16,31 @@
 struct msy_clear {
     struct msy_store_txn *txn;
     uint32_t space;
-    const struct msy_change_header *header; /* Header of the change. Borrowed. */
-    uint64_t lsn;                           /* LSN of the change, even if it is not in the log
+    const struct msy_change_header *header; /* Header of the change that contains the op.
+                                               Borrowed. */
+    uint64_t lsn;                           /* LSN of that change, which need not be in the log
                                                yet. */
     struct msy_change_header *scratch;      /* Borrowed; too large for a stack frame. */
-    uint64_t looked;      /* The dependencies of all marked changes from this LSN on are marked. */
-    uint64_t before;      /* LSN of a stub that was reached. All earlier changes are treated as
-                             ancestors. */
-    struct msy_buf marks; /* Ancestor bitmap: one bit per LSN below lsn, descending. */
+    uint64_t looked;      /* The search for ancestors has gone back to this LSN. */
+    uint64_t before;      /* LSN of the stub that ended the search, or 0. All earlier changes count
+                             as ancestors. */
+    struct msy_buf marks; /* Bitmap of the ancestors found. Bit i stands for the change at lsn - 1 -
+                             i. */
     bool begun;           /* The bitmap has been started; it is built on demand. */
 };
 
-/* The caller must first set the members from txn to scratch. */
+/* The caller must first set txn, space, header, lsn and scratch. */
 void msy_clear_init(struct msy_clear *clear, struct msy_alloc *alloc);
 void msy_clear_fini(struct msy_clear *clear);
-/* Sets *clears if a CLEAR op with this vector, in the change that `clear` describes, supersedes the
- * dots of the change at lsn. tip identifies the change at lsn by actor, seq and 8 bytes of its
- * hash. */
+/* Sets *clears if a CLEAR op supersedes the dots of the change at lsn. `clear` describes the change
+ * that contains the op, and `vector` is the op's version vector. tip holds the actor, the seq and
+ * the first 8 hash bytes of the change at lsn. */
 meshsync_status msy_clear_covers(struct msy_clear *clear, const struct msy_vector *vector,
                                  const struct msy_tip *tip, uint64_t lsn, bool *clears);
 
-/* Sets *knew if the change at lsn, identified by tip, is a causal ancestor of the change that
- * `clear` describes. The caller must have checked that the latter change covers tip's actor and
- * seq. That check alone is insufficient only if the actor has forked. */
+/* Sets *knew if the change at lsn is a causal ancestor of the change that `clear` describes. tip
+ * identifies the change at lsn. The caller must already have checked this by actor and sequence
+ * number. This function handles the remaining case, in which the actor has forked. */
 meshsync_status msy_clear_has_ancestor(struct msy_clear *clear, const struct msy_tip *tip,
                                        uint64_t lsn, bool *knew);
 

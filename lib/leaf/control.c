@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Low-level readers for control records, collection names, and the log records that leaf entries
- * reference. */
+/* Reads control records, collection names, and the log records that hold the values of a leaf. */
 #include "leaf/control.h"
 
 #include "base/path.h"
@@ -202,9 +201,9 @@ meshsync_status msy_control_header(const struct msy_record *record,
     return memcmp(hash, record->hash, sizeof hash) == 0 ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
 }
 
-/* A scan of the state visits a large change once for each of its values, so verifying the record's
- * checksum every time would make the scan quadratic. For a large record, the header is checked
- * against the hash and the LSN against the index instead. */
+/* A scan of the state visits a large change once for each of its values. Verifying the record's
+ * checksum on every visit would make the scan quadratic. A large record therefore gets two cheaper
+ * checks: its header must match its hash, and its LSN must match the index. */
 meshsync_status msy_control_record_at(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                       struct msy_record *record, struct msy_change_header *scratch)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Helpers that read control records, map collection names to local numbers, and look up the change
- * behind a leaf entry. */
+/* Reads control records, which hold the metadata of a space, such as its members, schemas and tags.
+ * Also maps collection names to local numbers, and finds the change that wrote a leaf entry. */
 #ifndef MSY_LEAF_CONTROL_H
 #define MSY_LEAF_CONTROL_H
 
@@ -12,7 +12,7 @@
 enum { MSY_CONTROL_KIND_VALUE = 1 };
 
 /*
- * Build the keys of the NAMES table, which holds both directions of the mapping:
+ * These two functions build keys of the NAMES table, which maps in both directions:
  *   be32 space, 0, name        -> be32 number
  *   be32 space, 1, be32 number -> name
  */
@@ -31,19 +31,21 @@ meshsync_status msy_control_name(struct msy_store_txn *txn, uint32_t space, uint
 meshsync_status msy_control_leaf(struct msy_store_txn *txn, uint32_t space, meshsync_bytes path,
                                  struct msy_leaf *leaf);
 
-/* The stored leaf of the control path (word, name). Valid only during the callback. */
+/* The stored leaf of one control record. The struct is valid only during the callback. */
 struct msy_control_row {
     struct msy_store_txn *txn;
     uint32_t space;
-    meshsync_bytes name; /* Decoded. May be longer than MESHSYNC_NAME_BYTES_MAX. */
+    meshsync_bytes name; /* Second component of the path, decoded. It can be longer than
+                            MESHSYNC_NAME_BYTES_MAX. */
     meshsync_bytes key, value;
 };
 
 /* Parses a row into *out, or returns E_NOT_FOUND to skip the row. */
 typedef meshsync_status (*msy_control_read_fn)(const struct msy_control_row *row, void *out);
 
-/* Finds the first control record at (word, name) whose name sorts after `after` and that read_row
- * does not skip. Returns the result of read_row, or E_END if there is no such record. */
+/* Iterates in name order over the control records whose path is (word, name), starting after the
+ * name `after`. Calls read_row for each record, and stops at the first one that read_row does not
+ * skip. Returns the result of that call, or E_END if no record is left. */
 meshsync_status msy_control_next(struct msy_store_txn *txn, uint32_t space, const char *word,
                                  meshsync_bytes after, msy_control_read_fn read_row, void *out);
 
@@ -55,9 +57,9 @@ meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_
 bool msy_control_array(meshsync_bytes payload, meshsync_bytes *array);
 /* Returns true if word is the first component of a control record's path. */
 bool msy_control_is(meshsync_bytes path, const char *word);
-/* Returns true for control records that take effect even if their change is excluded. Records that
- * define permissions are evaluated by the permission rules alone, and the others only determine
- * which changes are accepted. */
+/* Returns true for control records that take effect even if their change is excluded. There are two
+ * groups. Records that define permissions are evaluated by the permission rules instead. The other
+ * exempt records only determine which changes are accepted into the log. */
 bool msy_control_is_exempt(meshsync_bytes collection, meshsync_bytes path);
 /* Returns true for a record that format version 1 would misread: "access", "upgrade", or a version
  * 2 invitation. payload is the encoded value of the op. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encodes, decodes and updates leaves. The stored format is described in
+/* Encodes and decodes leaves, and adds and removes their entries. The stored format is described in
  * docs/internals/storage.md. */
 #include "leaf/leaf.h"
 
@@ -309,89 +309,6 @@ void msy_leaf_remove(struct msy_leaf *leaf, uint32_t at)
     }
     msy_array_close_gap(leaf->entries, leaf->entries_count, at, sizeof *leaf->entries);
     leaf->entries_count -= 1;
-}
-
-/* Returns true if reset a replaces reset b of the same actor. The greater reset wins, so the order
- * of arrival does not matter, even if a faulty author states different sums for one seq. */
-static bool leaf_reset_wins(const struct msy_leaf_reset *a, const struct msy_leaf_reset *b)
-{
-    if (a->seq != b->seq) {
-        return a->seq > b->seq;
-    }
-    return a->plus != b->plus ? a->plus > b->plus : a->minus > b->minus;
-}
-
-meshsync_status msy_leaf_add_reset(struct msy_leaf *leaf, const struct msy_leaf_reset *reset)
-{
-    uint32_t at = 0;
-    int order = -1;
-    leaf->has_counter = true;
-    while (at < leaf->resets_count) {
-        order = msy_actor_compare(&leaf->resets[at].actor, &reset->actor);
-        if (order >= 0) {
-            break;
-        }
-        at++;
-    }
-    if (at < leaf->resets_count && order == 0) {
-        if (leaf_reset_wins(reset, &leaf->resets[at])) {
-            leaf->resets[at] = *reset;
-        }
-        return MESHSYNC_OK;
-    }
-    meshsync_status status = leaf_reserve_resets(leaf, leaf->resets_count + 1);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    msy_array_open_gap(leaf->resets, leaf->resets_count, at, sizeof *leaf->resets);
-    leaf->resets[at] = *reset;
-    leaf->resets_count += 1;
-    return MESHSYNC_OK;
-}
-
-void msy_leaf_add_delta(struct msy_leaf *leaf, int64_t delta)
-{
-    leaf->has_counter = true;
-    if (delta >= 0) {
-        leaf->plus += (uint64_t)delta;
-    } else {
-        leaf->minus += UINT64_C(0) - (uint64_t)delta;
-    }
-}
-
-void msy_leaf_subtract_delta(struct msy_leaf *leaf, int64_t delta)
-{
-    if (delta >= 0) {
-        leaf->plus -= (uint64_t)delta;
-    } else {
-        leaf->minus -= UINT64_C(0) - (uint64_t)delta;
-    }
-}
-
-bool msy_leaf_resets(const struct msy_leaf *leaf, const struct msy_actor *actor, uint64_t seq)
-{
-    bool found = false;
-    for (uint32_t i = 0; i < leaf->resets_count && !found; i++) {
-        found = leaf->resets[i].seq >= seq && msy_actor_equal(&leaf->resets[i].actor, actor);
-    }
-    return found;
-}
-
-static uint64_t leaf_sum_bits(const struct msy_leaf *leaf)
-{
-    uint64_t sum = leaf->plus - leaf->minus;
-    for (uint32_t i = 0; i < leaf->resets_count; i++) {
-        sum -= leaf->resets[i].plus - leaf->resets[i].minus;
-    }
-    return sum;
-}
-
-int64_t msy_leaf_sum(const struct msy_leaf *leaf)
-{
-    uint64_t bits = leaf_sum_bits(leaf);
-    int64_t sum = 0;
-    memcpy(&sum, &bits, sizeof sum);
-    return sum;
 }
 
 bool msy_leaf_empty(const struct msy_leaf *leaf)

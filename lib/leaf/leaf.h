@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A leaf is the stored CRDT state of one path: a small set of values with their dots, and the sums
- * of a counter. A leaf stores each dot as (LSN, index); the actor, seq and timestamp are in the
- * log. These functions do not access the store. */
+/*
+ * A leaf is the stored CRDT state of one path. It holds the path's concurrent values with their
+ * dots, and the sums of its counter if it has one. A leaf stores each dot as (LSN, op index),
+ * because the actor, seq and timestamp can be read from the log. These functions do not access the
+ * store.
+ */
 #ifndef MSY_LEAF_LEAF_H
 #define MSY_LEAF_LEAF_H
 
@@ -24,8 +27,8 @@ struct msy_leaf_entry {
     uint32_t payload_crc; /* CRC32C of a payload that is not inline. */
 };
 
-/* The sums that a reset subtracts from one actor's increments. A leaf keeps only the greatest reset
- * for each actor. */
+/* A counter reset for one actor. It cancels the actor's increments up to seq, whose sums are plus
+ * and minus. A leaf keeps only the greatest reset for each actor. */
 struct msy_leaf_reset {
     struct msy_actor actor;
     uint64_t seq;
@@ -34,12 +37,13 @@ struct msy_leaf_reset {
 };
 
 struct msy_leaf {
-    uint64_t last_lsn;              /* Last change that wrote the path, or 0 if there is none. */
+    uint64_t last_lsn;              /* LSN of the last change that wrote the path, or 0 if there is
+                                       none. */
     struct msy_leaf_entry *entries; /* Ascending by (lsn, index). */
     uint32_t entries_count, entries_cap;
     struct msy_leaf_reset *resets; /* Ascending by actor. */
     uint32_t resets_count, resets_cap;
-    uint64_t plus, minus; /* Sums of all accepted deltas, modulo 2^64. */
+    uint64_t plus, minus; /* Sums of the positive and of the negative increments, modulo 2^64. */
     bool has_counter;
     struct msy_alloc *alloc;
 };
@@ -48,7 +52,7 @@ void msy_leaf_init(struct msy_leaf *leaf, struct msy_alloc *alloc);
 void msy_leaf_fini(struct msy_leaf *leaf);
 void msy_leaf_reset(struct msy_leaf *leaf);
 /* Decodes a stored leaf. The entries point into value. Returns E_STORE_CORRUPT if the leaf is
- * malformed or its checksum, which covers key and content, is wrong. */
+ * malformed or has a wrong checksum. The checksum covers both the key and the content. */
 meshsync_status msy_leaf_read(struct msy_leaf *leaf, meshsync_bytes key, meshsync_bytes value);
 /* Checks only the checksum of a stored leaf. */
 bool msy_leaf_intact(meshsync_bytes key, meshsync_bytes value);
@@ -63,7 +67,7 @@ void msy_leaf_remove(struct msy_leaf *leaf, uint32_t at);
 meshsync_status msy_leaf_add_reset(struct msy_leaf *leaf, const struct msy_leaf_reset *reset);
 void msy_leaf_add_delta(struct msy_leaf *leaf, int64_t delta);
 void msy_leaf_subtract_delta(struct msy_leaf *leaf, int64_t delta);
-/* Returns true if a reset in the leaf covers the actor's increments with this seq. */
+/* Returns true if a reset in the leaf cancels the increments in the change (actor, seq). */
 bool msy_leaf_resets(const struct msy_leaf *leaf, const struct msy_actor *actor, uint64_t seq);
 int64_t msy_leaf_sum(const struct msy_leaf *leaf);
 /* Returns true if the leaf has no entries, and its counter is absent or completely reset. */

@@ -40,7 +40,8 @@ static int order_class(int32_t type)
     }
 }
 
-/* A number as sign, exponent and 64-bit mantissa, so that integers and doubles compare exactly. */
+/* A number split into sign, exponent and 64-bit mantissa. In this form, integers and doubles can be
+ * compared exactly. */
 struct order_number {
     int sign;      /* -1, 0 or 1; -2 for NaN, which sorts before all numbers. */
     int exponent;  /* Exponent of the highest set bit; ORDER_INFINITE for infinity. */
@@ -117,8 +118,8 @@ static int order_numbers(const meshsync_value *a, const meshsync_value *b)
     return a->type == MESHSYNC_VALUE_INT ? -1 : 1;
 }
 
-/* Releases that do not know ARRAY and ROW compare them as OPAQUE, by their stored bytes. This
- * release does the same, because all nodes must choose the same winner. */
+/* Older releases do not know the types ARRAY and ROW, and compare such values by their stored
+ * bytes. This release does the same, because all nodes must choose the same winner. */
 static int order_stored(const meshsync_value *a, const meshsync_value *b)
 {
     uint8_t fronts[2][MSY_VALUE_FRONT_BYTES];

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The total orders of siblings and of values. They are the same on every replica
- * (docs/internals/format.md, section 6). */
+/* Defines two total orders: one for siblings (concurrent values of a path), and one for values by
+ * content. Every replica uses the same orders (docs/internals/format.md, section 6). */
 #ifndef MSY_LEAF_ORDER_H
 #define MSY_LEAF_ORDER_H
 
@@ -18,8 +18,8 @@ struct msy_sibling_order {
 /* Compares by (hlc, actor, seq, index), then by hash in case an actor forked. Returns a negative
  * number if a sorts first. */
 int msy_sibling_compare(const struct msy_sibling_order *a, const struct msy_sibling_order *b);
-/* Compares values for the max and min views. The order is total and uses no floating-point
- * arithmetic. */
+/* Compares values for collections that resolve conflicts by maximum or minimum. The order is total
+ * and uses no floating-point arithmetic. */
 int msy_value_compare(const meshsync_value *a, const meshsync_value *b);
 
 #endif

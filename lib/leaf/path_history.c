@@ -91,8 +91,8 @@ static int pathlog_order(const void *a, const void *b)
     return order != 0 ? order : (left->op.index < right->op.index ? -1 : 1);
 }
 
-/* Sorts the ops of the parsed change into back->sorted. Ops that were trimmed away are skipped and
- * subtracted from the parsed change's ops_count. */
+/* Sorts the ops of the parsed change into back->sorted. Skips ops that compaction has dropped, and
+ * reduces back->parsed->ops_count to match. */
 static meshsync_status pathlog_sort(struct msy_pathlog *back, uint64_t lsn, meshsync_bytes trailer)
 {
     struct msy_cursor cursor;

@@ -4,8 +4,8 @@
  *
  * For each op, the log stores the LSN of the previous write to the same path. The changes of a path
  * therefore form a linked list, which can be followed without reading unrelated changes. Callers
- * often look up many paths of one change in arbitrary order, so a sorted index of the ops of each
- * loaded change is cached.
+ * often look up many paths in the same change, so each loaded change is cached with a sorted index
+ * of its ops.
  */
 #ifndef MSY_LEAF_PATH_HISTORY_H
 #define MSY_LEAF_PATH_HISTORY_H
@@ -15,12 +15,14 @@
 
 /* Index entry for one op. Entries are sorted by collection, path and op index. */
 struct msy_pathlog_op {
-    uint64_t first;      /* First 8 bytes of the path, big endian. Decides most comparisons. */
-    uint64_t before;     /* LSN of the previous write to the path; 0 if none or in this change. */
+    uint64_t first;      /* First 8 bytes of the path, big endian. Most comparisons need only
+                            these. */
+    uint64_t before;     /* LSN of the previous write to the path, or 0 if there is none or it is in
+                            this same change. */
     uint32_t collection; /* Index into the change's collections. */
     uint32_t index;
     uint32_t at;   /* Offset in the change. */
-    bool redacted; /* Redacted: the op wrote a value that was erased, and now reads as a delete. */
+    bool redacted; /* The op's value was erased, and the op now reads as a delete. */
 };
 
 struct msy_pathlog_change {
@@ -61,9 +63,9 @@ struct msy_pathlog {
 void msy_pathlog_init(struct msy_pathlog *back, struct msy_alloc *alloc, struct msy_store_txn *txn,
                       uint32_t space);
 void msy_pathlog_reset(struct msy_pathlog *back);
-/* Empties the cache and from now on indexes only the ops whose paths pass the filter `wants` (NULL
- * for all). A filter makes large changes load about ten times faster. user is borrowed until the
- * next call. */
+/* Empties the cache and sets the filter `wants`. Only ops whose paths pass the filter are indexed
+ * from then on; NULL indexes all ops. A filter makes large changes load about ten times faster.
+ * user is borrowed until the next call. */
 void msy_pathlog_filter(struct msy_pathlog *back, msy_change_wants_fn wants, const void *user);
 void msy_pathlog_fini(struct msy_pathlog *back);
 /* Loads the change at an LSN. The result is valid until back->generation changes. A stub yields a

@@ -2,13 +2,15 @@
 /*
  * Finds the previous write to a path when compaction has broken the path's history.
  *
- * The log links each op to the previous write to its path. A stub has no such link
- * (log/compact_watermark.h), and neither has an op that was applied after the path's empty leaf was
- * removed. The changes before such a break can still matter: they may hold a concurrent value that
- * was still live, or a CLEAR of a whole set or map.
+ * The log normally links each op to the previous write to its path. Compaction breaks the link in
+ * two ways. It replaces a change with a stub, which has no links (log/compact_watermark.h). It also
+ * deletes empty leaves, so the next write to such a path finds no predecessor. The changes before a
+ * break can still matter, because they can hold a concurrent value or a CLEAR of a whole set or
+ * map.
  *
  * Only a few historical reads need these changes, so nothing is stored on disk. The first lookup
- * reads all full changes before the watermark once and indexes their ops, at 8 bytes each.
+ * reads the remaining changes before the watermark and builds an index in memory, at 8 bytes per
+ * op.
  */
 #ifndef MSY_LEAF_PATH_WRITERS_H
 #define MSY_LEAF_PATH_WRITERS_H
@@ -24,7 +26,7 @@ struct msy_writers {
     uint64_t *ops; /* Owned, ascending. Each item holds bits of the path's hash, then the LSN. */
     uint32_t ops_count, ops_cap, ops_max;
     uint64_t horizon;     /* The index covers the log before this LSN; 0 if it is not built. */
-    bool dead_too;        /* The index includes dead ops. */
+    bool dead_too;        /* The index includes ops that compaction has marked dead. */
     uint32_t part, parts; /* Indexed partition: hash % parts == part. parts is a power of two. */
 };
 
@@ -37,10 +39,11 @@ struct msy_writers_query {
     uint32_t space;
     meshsync_bytes collection; /* Collection name. */
     meshsync_bytes path;
-    bool dead_too; /* Include ops that are marked dead. */
+    bool dead_too; /* Also find ops that compaction has marked dead. */
 };
-/* Sets *before to the last full change before lsn that wrote the path, or to 0 if there is none.
- * After a hash collision the result may be a change that wrote another path. */
+/* Sets *before to the LSN of the last change that wrote the path before lsn, or to 0 if there is
+ * none. Stubs are ignored. If two paths have the same hash, the result can be a change that wrote
+ * the other path. */
 meshsync_status msy_writers_before(struct msy_writers *writers, const struct msy_writers_query *of,
                                    uint64_t lsn, uint64_t *before);
 

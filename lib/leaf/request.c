@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encodes and decodes the intents of a commit request, and the contexts that they carry. */
+/* Encodes and decodes the intents (requested writes) of a commit request, and their causal
+ * contexts. */
 #include "leaf/request.h"
 
 #include <string.h>
 
-/* An intent starts with a type byte and a condition byte. INTENT_EXACT is a flag in the latter. */
+/* An intent starts with a type byte and a condition byte. INTENT_EXACT is a flag in the condition
+ * byte. */
 enum { INTENT_HEAD_BYTES = 2, INTENT_EXACT = 0x80 };
 
 void msy_request_init(struct msy_request *request, struct msy_alloc *alloc)

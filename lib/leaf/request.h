@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A commit request: all intents (requested writes) of a transaction in one buffer. The caller's
- * thread fills the buffer and the writer thread reads it. The writer decides which dots each intent
- * supersedes. */
+/* A commit request holds all intents (requested writes) of a transaction in one buffer. The
+ * caller's thread fills the buffer and the writer thread reads it. The writer decides which dots
+ * each intent supersedes. */
 #ifndef MSY_LEAF_REQUEST_H
 #define MSY_LEAF_REQUEST_H
 
@@ -11,24 +11,23 @@
 
 enum msy_intent_type {
     MSY_INTENT_PUT = 1,        /* payload is a msgpack-encoded value. */
-    MSY_INTENT_DELETE = 2,     /* Removes the path and its descendants: the current data, or the
-                                  dots in the context. */
+    MSY_INTENT_DELETE = 2,     /* Removes the data at the path and its descendants. With a context,
+                                  removes only the dots in that context. */
     MSY_INTENT_ADD = 3,        /* payload is a msgpack integer. */
     MSY_INTENT_SET_ADD = 4,    /* path is the key and the element. */
     MSY_INTENT_SET_REMOVE = 5, /* path is the key and the element. */
     MSY_INTENT_TOUCH = 6,
-    MSY_INTENT_EXACT = 7, /* Writes one op verbatim. The context holds its kind, its precondition
-                             and the dots that it supersedes (struct msy_exact). */
-    MSY_INTENT_CLEAR = 8  /* A DELETE that always ends with a CLEAR op, even if the path has no live
-                             data, so that it covers every value ever seen at the path. Used for
-                             erasures. */
+    MSY_INTENT_EXACT = 7, /* Writes exactly one op. The context (struct msy_exact) gives the op's
+                             kind, its precondition, and the dots to supersede. */
+    MSY_INTENT_CLEAR = 8  /* Like DELETE, but always writes a CLEAR op, even if the path has no live
+                             data. An erasure needs this to cover the path's old values too. */
 };
 
 struct msy_intent {
     enum msy_intent_type type;
     enum meshsync_condition_kind condition;
-    /* Supersede only the dots that the intent removes, as undo requires. An ordinary write also
-     * references the dots that other devices had already superseded at the path. */
+    /* If set, the op lists only the dots that it removes, as undo requires. An ordinary write also
+     * lists the dots at the path that other devices have already superseded. */
     bool exact;
     meshsync_bytes collection; /* Collection name; "" for control records. */
     meshsync_bytes path;       /* Encoded path. */
@@ -64,9 +63,9 @@ bool msy_request_next(const struct msy_request *request, size_t *at, struct msy_
 /* Format of a context: u8 1, the first bytes of the store id, then a varint LSN and a varint index
  * for each dot. */
 enum { MSY_CONTEXT_STORE_BYTES = 8, MSY_CONTEXT_HEAD_BYTES = 1 + MSY_CONTEXT_STORE_BYTES };
-/* The context of an EXACT intent: varint op kind, varint LSN, then a varint LSN and a varint index
- * for each dot. The intent fails with E_CONFLICT if a change after the first LSN wrote its path or
- * an ancestor path. */
+/* The context of an EXACT intent. It is encoded as varints: the op kind, read_lsn, and then an LSN
+ * and an index for each dot. The intent fails with E_CONFLICT if its path or an ancestor path was
+ * written after read_lsn. */
 struct msy_exact {
     uint32_t kind; /* enum msy_op_kind. */
     uint64_t read_lsn;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads and writes the rows of the DIGEST table: each collection's LtHash sum and its pending
- * deltas. */
+/* Reads and writes the DIGEST table, which holds each collection's LtHash sum and the deltas that
+ * have not been applied to that sum yet. */
 #include "leaf/sums.h"
 
 enum { SUMS_KEY_BYTES = 8, SUMS_DELTAS_ROW = 1, SUMS_COUNT_BYTES = 8 };

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The stored LtHash sum of each collection's live dots (docs/internals/storage.md). A sum takes 2
- * KiB, so rewriting it would cost every commit a page. A commit that changes few dots instead
- * appends deltas to a small separate row. */
+/*
+ * Stores the LtHash (an additive hash) of each collection's live dots, from which digests are
+ * computed (docs/internals/storage.md). This hash is called the sum. It takes 2 KiB, so rewriting
+ * it would add a page write to every commit. A commit that affects few dots therefore appends
+ * deltas to a small separate row instead.
+ */
 #ifndef MSY_LEAF_SUMS_H
 #define MSY_LEAF_SUMS_H
 
@@ -12,9 +15,9 @@
 /* Format of a delta: 32-byte key, 12-byte nonce, then u8 1 (added) or 0 (removed). */
 enum { MSY_SUMS_DELTA_BYTES = 45, MSY_SUMS_DELTAS_MAX = 8 };
 
-/* In a space whose digests use counter totals, each counter is one element of the sum, regardless
- * of its number of increments. Computes that element's key from a leaf and its state key. The
- * element's nonce is all zeros, which no dot's nonce is. */
+/* Computes the LtHash key for a counter from its leaf and its state key. This applies to spaces
+ * that hash each counter's totals as one element, instead of hashing every increment. The element
+ * has an all-zero nonce, which never occurs for a dot. */
 void msy_sums_counter_key(meshsync_bytes state, const struct msy_leaf *leaf, uint8_t key[32]);
 /* Adds the element for the leaf's counter to a sum. */
 void msy_sums_add_counter(struct msy_lthash *sum, meshsync_bytes state,

@@ -2,8 +2,8 @@
 /* Reads and writes the per-collection compaction watermarks, which are rows of the NAMES table. */
 #include "log/compact_collections.h"
 
-#include "log/excluded.h"
 #include "log/schema.h"
+#include "log/store_version.h"
 
 enum { ROW_PREFIX_BYTES = 5, ROW_KEY_BYTES = ROW_PREFIX_BYTES + 4 };
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Per-collection compaction watermarks. A collection with its own retention policy has its own
- * watermark, and all other collections share one.
+ * Per-collection compaction watermarks. A watermark is the position in the log up to which
+ * compaction has advanced. A collection with its own retention policy has its own watermark, and
+ * all other collections share one.
  *
- * An op supersedes only ops in its own collection, so the watermarks advance independently. The
- * space watermark (log/compact_watermark.h) is the highest of them: any change before it may have
- * been compacted.
+ * An op supersedes only ops in its own collection, so the watermarks can advance independently. The
+ * watermark of the space (log/compact_watermark.h) is the highest of them.
  */
 #ifndef MSY_LOG_COMPACT_COLLECTIONS_H
 #define MSY_LOG_COMPACT_COLLECTIONS_H
@@ -13,18 +13,18 @@
 #include "log/compact_watermark.h"
 
 /* Special values that can be passed instead of a local collection number. */
-#define MSY_WATERMARKS_SHARED UINT32_C(0)       /* The shared watermark. */
+#define MSY_WATERMARKS_SHARED UINT32_C(0)       /* For collections without their own. */
 #define MSY_WATERMARKS_HIGHEST UINT32_MAX       /* The highest watermark. */
 #define MSY_WATERMARKS_LOWEST (UINT32_MAX - 1U) /* The lowest watermark. */
 
-/* Reads the watermark that applies to a collection. Its `dead` member is not meaningful. */
+/* Reads the watermark that applies to a collection. The caller must ignore watermark->dead. */
 meshsync_status msy_watermarks_read(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
                                     struct msy_watermark *watermark);
 /* Checks whether a collection has its own watermark. With MSY_WATERMARKS_SHARED, checks whether any
  * collection has one. */
 meshsync_status msy_watermarks_has(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
                                    bool *has);
-/* Finds the first collection numbered *collection or higher that has its own watermark. Returns
+/* Finds the next collection that has its own watermark, starting at the number *collection. Returns
  * E_END if there is none. */
 meshsync_status msy_watermarks_next(struct msy_store_txn *txn, uint32_t space, uint32_t *collection,
                                     struct msy_watermark *watermark);
@@ -38,7 +38,7 @@ meshsync_status msy_watermarks_split(struct msy_store_txn *txn, uint32_t space,
  * match. */
 meshsync_status msy_watermarks_advance(struct msy_store_txn *txn, uint32_t space,
                                        uint32_t collection, const struct msy_watermark *watermark);
-/* Records that no collection can be read at a data version before the LSN `past` any more. */
+/* Records that data versions before the LSN `past` can no longer be read in any collection. */
 meshsync_status msy_watermarks_raise(struct msy_store_txn *txn, uint32_t space, uint64_t past,
                                      uint64_t hlc);
 

@@ -36,7 +36,8 @@ struct stubs_row {
     } names[STUBS_LSNS];
 };
 
-/* The key uses the unassigned space number 0, because stub rows span all spaces, like the log. */
+/* A row can hold stubs of several spaces, so its key uses the space number 0, which no space
+ * has. */
 static meshsync_bytes stubs_key(uint8_t key[STUBS_KEY_BYTES], uint64_t lsn)
 {
     msy_put_be32(key, 0);
@@ -195,8 +196,8 @@ static meshsync_status stubs_load(struct msy_store_txn *txn, uint64_t lsn, struc
     return status;
 }
 
-/* Returns the writer index for a stub in the row being built, adding a writer if none matches.
- * *offset receives the stub's distance from that writer's base seq. */
+/* Returns the index of the writer entry (space, actor, base seq) that a stub can use in the new
+ * row. Adds an entry if none fits. *offset receives the stub's seq minus the entry's base seq. */
 static uint8_t stubs_writer(uint8_t *value, const struct stubs_entry *stub, uint8_t *offset)
 {
     uint8_t i = 0;

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Storage for the stubs of compacted changes. The stubs of 32 consecutive LSNs share one row of the
- * NAMES table, because a row per stub would take twice the space. msy_history_record() and related
- * functions return stubs as log records, so most readers need not know this layout. */
+/*
+ * Stores stubs. A stub is what remains of a compacted change: its actor, sequence number and hash.
+ * The stubs of 32 consecutive LSNs share one row of the NAMES table, because a row per stub would
+ * take twice the space. msy_history_record() and related functions return stubs as log records, so
+ * most readers need not know this layout.
+ */
 #ifndef MSY_LOG_COMPACT_STUBS_H
 #define MSY_LOG_COMPACT_STUBS_H
 
@@ -16,8 +19,8 @@ meshsync_status msy_stubs_next(struct msy_store_txn *txn, uint64_t *lsn, uint64_
 /* Finds the last LSN that has a stub, or 0 if there are no stubs. */
 meshsync_status msy_stubs_last(struct msy_store_txn *txn, uint64_t *lsn);
 /* Writes a stub, replacing any stub at the same LSN. Returns E_STORE_CORRUPT if the row is corrupt,
- * unless `force` is set. With `force` the row is replaced, and its other LSNs read as corrupt
- * records from then on. */
+ * unless `force` is set. With `force`, a corrupt row is replaced, and reads of the other LSNs in
+ * that row keep failing with E_STORE_CORRUPT. */
 meshsync_status msy_stubs_put(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                               const struct msy_tip *tip, uint32_t flags, bool force);
 /* Deletes a stub. Returns E_NOT_FOUND if the LSN has no stub. */

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stores the compaction bookkeeping of a space: the watermark, the dead marks, the trim queue, and
- * the per-actor rows for spared changes and reconciliation. */
+/* Stores the progress of compaction in a space: the watermark, the marks on superseded ops, the
+ * queue of changes to trim, and several per-actor counters. */
 #include "log/compact_watermark.h"
 
 #include "log/compact_stubs.h"
-#include "log/excluded.h"
 #include "log/schema.h"
+#include "log/store_version.h"
 
 enum {
     PART_OPS = MSY_DEAD_PART_OPS,
@@ -230,7 +230,7 @@ meshsync_status msy_watermark_mark_dead(struct msy_store_txn *txn, uint32_t spac
     return msy_watermark_mark_part(txn, space, lsn, index / PART_OPS, bits);
 }
 
-/* The information needed to delete the dead marks of a change. */
+/* Describes the dead marks of one change, so that they can be deleted. */
 struct dead_marks {
     uint32_t count;
     uint64_t dead;  /* Number of dead marks in the whole space. */

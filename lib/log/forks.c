@@ -6,11 +6,12 @@
  * Replicas receive the two changes in different orders but must identify them in the same way
  * (docs/internals/format.md, section 9). There are therefore two kinds of id:
  *
- * - An index path is local and never changes. The first successor of a change to arrive continues
- *   that change's path, and each later successor starts a new path. Changes, tips and heads are
- *   indexed by path, so a fork rewrites no keys on disk, however long the fork lines are.
- * - A chain has the same id on all replicas. It ends at a fork, and each forked change starts a new
- *   chain. A row for each forked change maps its path to its chain from that sequence number on.
+ * - An index path is the local id under which a change is indexed. When a change has several
+ *   successors, the one that arrives first keeps the same index path, and each of the others gets a
+ *   new one. An index path never changes, so a fork does not rewrite any keys on disk.
+ * - A chain is a sequence of changes without a fork, and has the same id on all replicas. At a fork
+ *   the chain ends, and each branch starts a new chain, called a fork line. For each branch, a
+ *   stored row maps the index path to the new chain.
  */
 #include "log/history.h"
 
@@ -60,7 +61,8 @@ meshsync_status msy_history_actor(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Finds the index path of a change that is not indexed under its actor's id. */
+/* Finds the index path of a change on a fork line, where the index path differs from the actor
+ * id. */
 static meshsync_status forks_stray(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_actor *actor, uint64_t seq,
                                    const uint8_t *prefix, struct msy_actor *path)
@@ -72,8 +74,8 @@ static meshsync_status forks_stray(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_OK ? forks_get_path(value, path) : status;
 }
 
-/* Checks whether a change with this sequence number is indexed under a path other than its actor's
- * id. */
+/* Sets *has if the actor has a change with this sequence number whose index path differs from the
+ * actor id. */
 static meshsync_status forks_has_stray(struct msy_store_txn *txn, uint32_t space,
                                        const struct msy_actor *actor, uint64_t seq, bool *has)
 {
@@ -240,7 +242,7 @@ meshsync_status msy_history_expect(struct msy_store_txn *txn, uint32_t space,
     status = msy_history_path(txn, space, &before, &path);
     if (status == MESHSYNC_OK) {
         status = msy_history_indexed(txn, space, &path, tip->seq, NULL, &lsn);
-        if (status == MESHSYNC_E_NOT_FOUND) { /* The change continues that chain. */
+        if (status == MESHSYNC_E_NOT_FOUND) { /* The change continues its predecessor's chain. */
             return msy_history_chain(txn, space, &path, tip->seq, &tip->actor);
         }
     }

@@ -61,7 +61,8 @@ meshsync_status msy_history_tips(struct msy_store_txn *txn, enum msy_table table
     return row.status;
 }
 
-/* Reads the tips or heads of a space and converts their ids from index paths to chains. */
+/* Reads the tips or heads of a space, and replaces each local index path with its chain id (see
+ * forks.c). */
 static meshsync_status history_chains(struct msy_store_txn *txn, enum msy_table table,
                                       uint32_t space, struct msy_vector *vector)
 {
@@ -127,8 +128,9 @@ meshsync_status msy_history_last_lsn(struct msy_store_txn *txn, uint64_t *lsn)
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
-/* A corrupt stub row does not reveal which LSNs it held, but it cannot have held an LSN that was
- * never assigned. Converts the error to E_NOT_FOUND for such an LSN. */
+/* Converts E_STORE_CORRUPT to E_NOT_FOUND if the LSN has not been assigned yet. A corrupt row of
+ * stubs makes lookups fail for its whole range of LSNs, including those beyond the end of the
+ * log. */
 static meshsync_status history_unassigned(struct msy_store_txn *txn, uint64_t lsn,
                                           meshsync_status status)
 {
@@ -329,7 +331,7 @@ meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
     struct msy_epoch epoch;
     *includes = exact != NULL && exact->seq >= seq;
     if (exact != NULL) {
-        return MESHSYNC_OK; /* Tips are maximal: no other tip implies more of this actor. */
+        return MESHSYNC_OK; /* No other tip in the vector can imply later changes of this actor. */
     }
     meshsync_status status = history_first(txn, space, actor, &target);
     if (status != MESHSYNC_OK) {
@@ -359,8 +361,8 @@ meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
     return MESHSYNC_OK;
 }
 
-/* Follows a tip back through its device's chains to the chain of `at`, and sets *covers if the tip
- * implies `at`. */
+/* Sets *covers if `tip` implies the change `at`. Follows the device's chains backwards from the tip
+ * until it reaches the chain of `at`. */
 static meshsync_status history_leads(struct msy_store_txn *txn, uint32_t space, struct msy_tip tip,
                                      const struct msy_epoch *target, const struct msy_tip *at,
                                      bool *covers)
@@ -368,7 +370,7 @@ static meshsync_status history_leads(struct msy_store_txn *txn, uint32_t space, 
     struct msy_epoch epoch;
     meshsync_status status = msy_history_epoch(txn, space, &tip.actor, &epoch);
     if (status == MESHSYNC_E_NOT_FOUND) {
-        /* A peer that knows of more forks may use a different chain id for the change. */
+        /* The tip's chain id is unknown. It may come from a peer that knows of more forks. */
         uint64_t lsn = 0;
         status = msy_history_find(txn, space, &at->actor, tip.seq, tip.hash, &lsn);
         if (status == MESHSYNC_OK) {
@@ -380,7 +382,7 @@ static meshsync_status history_leads(struct msy_store_txn *txn, uint32_t space, 
         }
     }
     while (status == MESHSYNC_OK && !msy_actor_equal(&tip.actor, &at->actor)) {
-        /* Fork lines have the ordinal of their actor. */
+        /* A fork line has the same epoch ordinal as the actor that forked. */
         bool later = epoch.ordinal > target->ordinal ||
                      (epoch.ordinal == target->ordinal && epoch.fork_line);
         if (memcmp(target->device, epoch.device, sizeof epoch.device) != 0 || !later ||
@@ -405,8 +407,8 @@ meshsync_status msy_history_covers(struct msy_store_txn *txn, uint32_t space,
     meshsync_status status = msy_history_resolve_seq(txn, space, &at);
     const struct msy_tip *exact = msy_vector_get(vector, &at.actor);
     *covers = exact != NULL && exact->seq >= seq;
-    /* Tips are maximal, so no other tip implies more of this chain. Only tips from before a fork
-     * was known may be outdated. */
+    /* If the vector has a tip for this chain, no other tip can imply later changes of the chain.
+     * The exception is a vector that was built before a fork became known. */
     if (status != MESHSYNC_OK || *covers || (exact != NULL && !msy_store_forked(txn))) {
         return status;
     }

@@ -1,7 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Read-only access to the accepted changes: spaces, version vectors, log records, and streams of
- * the changes that a peer lacks. All reads need a store transaction. The mesh state machine reads
- * the log through these functions. */
+/*
+ * Read-only access to the log: spaces, version vectors, log records, and streams of the changes
+ * that a peer lacks. All reads need a store transaction. The mesh state machine reads the log
+ * through these functions.
+ *
+ * A chain is an actor's sequence of changes. Its id is the actor id, unless the actor has forked.
+ * Each branch of a fork is a new chain, called a fork line. An index path is the local id under
+ * which this node indexes a change. See forks.c for details.
+ */
 #ifndef MSY_LOG_HISTORY_H
 #define MSY_LOG_HISTORY_H
 
@@ -22,13 +28,14 @@ struct msy_join_claim {
  * one. */
 meshsync_status msy_history_next_space(struct msy_store_txn *txn, uint32_t *space,
                                        struct msy_space_row_descriptor *row);
-/* Replaces `vector` with the tips of a space, identified by chain. */
+/* Replaces `vector` with the version vector of a space. The tips carry chain ids. */
 meshsync_status msy_history_vector(struct msy_store_txn *txn, uint32_t space,
                                    struct msy_vector *vector);
-/* Replaces `vector` with the heads of a space, identified by chain. */
+/* Replaces `vector` with the heads of a space. The heads carry chain ids. */
 meshsync_status msy_history_heads(struct msy_store_txn *txn, uint32_t space,
                                   struct msy_vector *vector);
-/* Reads the tips or heads as stored (table CLOCK or HEADS), identified by index path. */
+/* Reads the tips (table CLOCK) or the heads (table HEADS) of a space as they are stored, with index
+ * paths instead of chain ids. */
 meshsync_status msy_history_tips(struct msy_store_txn *txn, enum msy_table table, uint32_t space,
                                  struct msy_vector *vector);
 /* Gets the LSN of the last record, or 0 if the log is empty. */
@@ -36,22 +43,25 @@ meshsync_status msy_history_last_lsn(struct msy_store_txn *txn, uint64_t *lsn);
 /* Reads a log record and verifies its checksum. Returns E_NOT_FOUND or E_STORE_CORRUPT. */
 meshsync_status msy_history_record(struct msy_store_txn *txn, uint64_t lsn,
                                    struct msy_record *record);
-/* Reads a record without verifying its checksum. For callers that have their own checksum of the
- * part they use. */
+/* Reads a record without verifying its checksum. The caller must verify the bytes that it uses in
+ * some other way. */
 meshsync_status msy_history_record_raw(struct msy_store_txn *txn, uint64_t lsn,
                                        struct msy_record *record);
 /* Reads the first record at or after *lsn and sets *lsn to its LSN. Returns E_END if there is
  * none. */
 meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn,
                                         struct msy_record *record);
-/* Finds the LSN of a change from its sequence number and its actor, chain or index path.
- * hash_prefix (8 bytes) selects among the changes of a forked actor; NULL selects the change on the
- * path with that id. Returns E_NOT_FOUND if this node does not have the change. */
+/*
+ * Finds the LSN of a change. `actor` can be an actor id, a chain id or an index path. If the actor
+ * has forked, hash_prefix (8 bytes) selects among its changes with this sequence number. If
+ * hash_prefix is NULL, the id alone selects the change. Returns E_NOT_FOUND if this node does not
+ * have the change.
+ */
 meshsync_status msy_history_find(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_actor *actor, uint64_t seq,
                                  const uint8_t *hash_prefix, uint64_t *lsn);
-/* The start of a chain. For an actor, this is the epoch stated in its first change. For a fork
- * line, it is the actor's epoch, with the last change before the fork as the predecessor. */
+/* Describes the start of a chain. The device and the ordinal come from the actor's first change.
+ * For a fork line, the predecessor is the last change before the fork. */
 struct msy_epoch {
     uint8_t device[32];
     uint64_t ordinal;
@@ -63,8 +73,9 @@ struct msy_epoch {
 /* Reads the start of a chain. Returns E_NOT_FOUND, with *epoch empty, if the chain is unknown. */
 meshsync_status msy_history_epoch(struct msy_store_txn *txn, uint32_t space,
                                   const struct msy_actor *chain, struct msy_epoch *epoch);
-/* Checks whether the tips of `vector` imply the change (actor, seq). An unknown tip implies only
- * changes of its own chain. For a forked actor, `actor` is the id of an index path or chain. */
+/* Sets *covers if the tips of `vector` imply the change (actor, seq). A tip that this node does not
+ * have implies only changes of the same chain. If the actor has forked, pass an index path or a
+ * chain id as `actor`. */
 meshsync_status msy_history_covers(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_vector *vector, const struct msy_actor *actor,
                                    uint64_t seq, bool *covers);
@@ -100,10 +111,11 @@ meshsync_status msy_history_resolve_seq(struct msy_store_txn *txn, uint32_t spac
 /* Applies msy_history_resolve_tip() to every tip of a vector received from another node. */
 meshsync_status msy_history_resolve_vector(struct msy_store_txn *txn, uint32_t space,
                                            struct msy_vector *vector);
-/* Like msy_history_resolve_tip(), for a change that a peer sent and that may not be stored yet. */
+/* Like msy_history_resolve_tip(), for a received change that is possibly not in the log yet. */
 meshsync_status msy_history_expect(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_change_header *header, struct msy_tip *tip);
-/* Gets the chain id, from the fork on, of the forked change that reached this node first. */
+/* Gets the chain id of the other branch of a fork. That is the branch whose first change reached
+ * this node first. */
 meshsync_status msy_history_twin(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_fork_line *fork_line, struct msy_actor *twin);
 /* Looks up a change by index path, in the BY_ACTOR table only. A NULL hash_prefix matches any
@@ -111,7 +123,7 @@ meshsync_status msy_history_twin(struct msy_store_txn *txn, uint32_t space,
 meshsync_status msy_history_indexed(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_actor *path, uint64_t seq,
                                     const uint8_t *hash_prefix, uint64_t *lsn);
-/* The part of msy_history_find() for changes that are indexed under another path. */
+/* Continues msy_history_find() for a change whose index path differs from `actor`. */
 meshsync_status msy_history_find_forked(struct msy_store_txn *txn, uint32_t space,
                                         const struct msy_actor *actor, uint64_t seq,
                                         const uint8_t *hash_prefix, uint64_t *lsn);
@@ -123,9 +135,10 @@ meshsync_status msy_history_has(struct msy_store_txn *txn, uint32_t space,
 enum msy_rank { MSY_RANK_CRITICAL = 0, MSY_RANK_NORMAL = 1, MSY_RANK_BULK = 2, MSY_RANK_COUNT = 3 };
 
 /*
- * A stream of the changes that a peer lacks. For each wanted tip, it contains the device's changes
- * up to that tip that the peer's vector does not imply. Changes are produced in LSN order, which is
- * a causal order. The stream holds no transaction, so the caller can continue it in a later one.
+ * A stream produces the changes that a peer lacks. The caller names the tips that the peer wants.
+ * The stream contains each device's changes up to its tip, except those that the peer's version
+ * vector implies. Changes are produced in LSN order, which is a causal order. The stream holds no
+ * transaction, so the caller can continue it in a later one.
  */
 struct msy_stream_segment {
     struct msy_actor actor; /* Actor or fork line. */
@@ -133,7 +146,8 @@ struct msy_stream_segment {
     uint64_t next_seq;
     uint64_t last_seq;
     uint64_t next_lsn;
-    uint64_t lifted[MSY_RANK_BULK]; /* Highest seq that is critical, and at least normal. */
+    uint64_t lifted[MSY_RANK_BULK]; /* Highest seq to send with critical priority, and highest to
+                                       send with normal priority or better. */
 };
 struct msy_stream {
     uint32_t space;
@@ -142,15 +156,15 @@ struct msy_stream {
     uint32_t cap;
     uint64_t changes_left;
     bool can_retry; /* The peer is able to request missing changes again. */
-    bool insists;   /* For the next plan: the peer lacks the wanted tips, whatever its vector
-                       implies. */
+    bool insists;   /* Makes the next msy_stream_plan() send the wanted tips even if the peer's
+                       vector implies them. */
     struct msy_alloc *alloc;
 };
 
 void msy_stream_init(struct msy_stream *stream, struct msy_alloc *alloc);
 void msy_stream_fini(struct msy_stream *stream);
-/* Plans a stream. Wanted tips that this node lacks are ignored. Later calls add more wanted tips to
- * the same stream, without streaming any change twice. */
+/* Adds the changes that lead up to the wanted tips to the stream. Ignores tips that this node
+ * lacks. The function can be called again with more tips, and no change is streamed twice. */
 meshsync_status msy_stream_plan(struct msy_stream *stream, struct msy_store_txn *txn,
                                 uint32_t space, const struct msy_vector *theirs,
                                 const struct msy_tip *wanted, uint32_t wanted_count);
@@ -160,12 +174,13 @@ meshsync_status msy_stream_span(struct msy_stream *stream, struct msy_store_txn 
                                 uint32_t space, const struct msy_tip *last, uint64_t first);
 /* Copies a stream into the uninitialized `to`. The two streams then advance independently. */
 meshsync_status msy_stream_copy(struct msy_stream *to, const struct msy_stream *from);
-/* Reorders the stream: first the changes covered by lifted[MSY_RANK_CRITICAL], then those covered
- * by lifted[MSY_RANK_NORMAL], then the rest. Each vector must include the dependencies of its
- * changes. */
+/* Reorders the stream by priority. The changes implied by lifted[MSY_RANK_CRITICAL] come first,
+ * then those implied by lifted[MSY_RANK_NORMAL], then the rest. Each vector must also imply the
+ * dependencies of its changes. */
 void msy_stream_prioritize(struct msy_stream *stream,
                            const struct msy_vector lifted[MSY_RANK_BULK]);
-/* Returns the rank of the next record. Without msy_stream_prioritize(), all changes are bulk. */
+/* Returns the priority of the next record. It is MSY_RANK_BULK unless msy_stream_prioritize() was
+ * called. */
 enum msy_rank msy_stream_rank(const struct msy_stream *stream);
 /* Reads the next record without removing it from the stream. The record is valid until the
  * transaction ends, and may be a stub (msy_record_is_stub()). Returns E_END at the end of the

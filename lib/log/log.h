@@ -10,6 +10,7 @@
 #include "log/excluded.h"
 #include "log/history.h"
 #include "log/schema.h"
+#include "log/store_version.h"
 #include "log/ttl_queue.h"
 
 #endif

@@ -36,8 +36,10 @@ enum {
 #define MSY_META_SPACE_NEXT "space-next"           /* be64 */
 #define MSY_META_COLLECTION_NEXT "collection-next" /* be64 */
 #define MSY_META_IDENTITY "identity" /* Public key of the device that owns the store. */
-#define MSY_META_REMOVED "removed"   /* + be32 space, be32 collection; see replica/guard.c. */
-#define MSY_META_ERASED "erased"     /* + be32 space -> 1, while the space is being erased. */
+#define MSY_META_REMOVED                                                                           \
+    "removed"                    /* + be32 space, be32 collection -> recent deletions
+                                        (replica/guard.c) */
+#define MSY_META_ERASED "erased" /* + be32 space -> 1, while the space is being erased. */
 
 /* Row types of the SPACES table. The key is be32 space, then the type. */
 enum msy_space_row {
@@ -47,23 +49,24 @@ enum msy_space_row {
     MSY_SPACE_ROW_WATERMARK =
         3, /* struct msy_watermark (log/compact_watermark.h); absent until the first compaction. */
     MSY_SPACE_ROW_DEAD = 4,   /* be64: number of ops marked dead. */
-    MSY_SPACE_ROW_ACCESS = 6, /* be64: last LSN when the access records last changed. Version 2
-                                 only. */
+    MSY_SPACE_ROW_ACCESS = 6, /* be64: the log's last LSN at the latest access update. Version 2
+                                 spaces only. */
     MSY_SPACE_ROW_REFUSAL = 7 /* struct msy_refusal_note (access/refusal.h); usually absent. */
 };
 
 /* Row types of the NAMES table. The key starts with be32 space, then the type. */
 enum msy_name_row {
-    MSY_NAME_ROW_COLLECTION = 0, /* name -> be32 number */
-    MSY_NAME_ROW_NUMBER = 1,     /* be32 number -> name */
-    MSY_NAME_ROW_FORK_LINE = 2,  /* fork line id -> struct msy_fork_line */
-    MSY_NAME_ROW_POINT = 3,      /* index path, be64 seq -> id of the fork line starting there */
-    MSY_NAME_ROW_STRAY = 4,      /* actor, be64 seq, hash prefix -> index path, if not the actor */
-    MSY_NAME_ROW_EXCLUDED = 5,   /* be64 LSN of an excluded change -> u8 1 */
+    MSY_NAME_ROW_COLLECTION = 0,   /* name -> be32 number */
+    MSY_NAME_ROW_NUMBER = 1,       /* be32 number -> name */
+    MSY_NAME_ROW_FORK_LINE = 2,    /* fork line id -> struct msy_fork_line */
+    MSY_NAME_ROW_POINT = 3,        /* index path, be64 seq -> id of the fork line starting there */
+    MSY_NAME_ROW_STRAY = 4,        /* actor, be64 seq, hash prefix -> index path (log/forks.c) */
+    MSY_NAME_ROW_EXCLUDED = 5,     /* be64 LSN of an excluded change -> u8 1 */
     MSY_NAME_ROW_INVALIDATION = 6, /* -> struct msy_invalidation */
     MSY_NAME_ROW_DEAD = 7,         /* be64 LSN, be32 part -> dead marks (log/compact_watermark.h) */
     MSY_NAME_ROW_PENDING = 8,      /* actor -> be64 seq (log/compact_watermark.h) */
-    MSY_NAME_ROW_SPARED = 9,       /* actor -> be64 LSN of its spared change */
+    MSY_NAME_ROW_SPARED = 9,       /* actor -> be64 LSN of its last change, if compaction skipped
+                                      it */
     MSY_NAME_ROW_STUBS = 10,       /* be64 LSN / 32 -> stubs (log/compact_stubs.h) */
     MSY_NAME_ROW_STUB_DEP = 11,    /* actor -> be64 seq (log/compact_watermark.h) */
     MSY_NAME_ROW_TTL = 12,         /* be64 Unix ms, be64 LSN -> u8 1 (log/ttl_queue.h) */
@@ -74,11 +77,14 @@ enum msy_name_row {
 
 enum msy_record_flag {
     MSY_RECORD_LOCAL = 1,    /* Committed by this store. */
-    MSY_RECORD_EXACT = 2,    /* Local, and its ops supersede only the values that were live. */
+    MSY_RECORD_EXACT = 2,    /* Committed by this store; its ops list no dots that were already
+                                superseded. */
     MSY_RECORD_RETAINED = 4, /* Must not be compacted, because its ops are still needed. */
-    MSY_RECORD_EXCLUDED = 8, /* Excluded when the watermark passed it, so it left no dead marks. */
-    MSY_RECORD_TRIMMED = 16, /* The change is stored in trimmed form. */
-    MSY_RECORD_PARTIAL = 32, /* Trimming dropped ops, which leaves gaps in path histories. */
+    MSY_RECORD_EXCLUDED = 8, /* The change was excluded when compaction examined it, so the ops that
+                                it superseded were not marked dead. */
+    MSY_RECORD_TRIMMED = 16, /* Compaction removed obsolete ops or values from the change. */
+    MSY_RECORD_PARTIAL = 32, /* Compaction dropped whole ops, which leaves gaps in path
+                                histories. */
     MSY_RECORD_ERASED = 64   /* An erasure that this node has carried out. */
 };
 
@@ -181,8 +187,9 @@ static inline meshsync_bytes msy_key_digest(uint8_t key[8], uint32_t space, uint
     return msy_bytes(key, 8);
 }
 
-/* PEERS: be32 space, device 32. The value describes up to two vectors that this node shared with
- * the peer, newest first. Each entry is be64 LSN, hash 32, and u8 1 if the peer reported it. */
+/* PEERS: be32 space, device 32. The value describes up to two version vectors that both this node
+ * and the peer once had, newest first. Each entry is be64 LSN, hash 32, and a u8 that is 1 if the
+ * peer reported the vector. */
 enum { MSY_PEER_KEY_BYTES = 36, MSY_PEER_BASE_BYTES = 41 };
 
 static inline meshsync_bytes msy_key_peer(uint8_t key[MSY_PEER_KEY_BYTES], uint32_t space,
@@ -229,7 +236,8 @@ struct msy_space_row_descriptor {
 void msy_space_row_write(const struct msy_space_row_descriptor *row, struct msy_buf *out);
 meshsync_status msy_space_row_read(meshsync_bytes value, struct msy_space_row_descriptor *row);
 
-/* SPACES value: this device's last change in the space, which is the next epoch's predecessor. */
+/* SPACES value: this device's last change in the space. The device's next epoch names it as its
+ * predecessor. */
 struct msy_own_row {
     struct msy_tip last;
     uint64_t ordinal; /* Ordinal of the epoch that contains `last`. */
@@ -238,7 +246,7 @@ struct msy_own_row {
 /*
  * LOG value: u8 version, u8 flags, be32 space, hash 32, be32 length of the change, the change, and
  * a trailer. The trailer has one varint per op: the LSN that previously wrote the op's path, or 0.
- * Since record version 2, a CRC32C of the key and the preceding bytes follows. Stubs of compacted
+ * Records of version 2 end with a CRC32C over the key and the rest of the value. Stubs of compacted
  * changes are stored separately (log/compact_stubs.h).
  */
 struct msy_record {
@@ -263,7 +271,8 @@ static inline bool msy_record_is_stub(const struct msy_record *record)
 {
     return record->all.data[0] > MSY_RECORD_VERSION;
 }
-/* True if ops of the change are gone, so that the ops they superseded are no longer known. */
+/* True if compaction has dropped some or all ops of the change. It is then unknown what those ops
+ * superseded. */
 static inline bool msy_record_lacks_ops(const struct msy_record *record)
 {
     return msy_record_is_stub(record) || (record->flags & MSY_RECORD_PARTIAL) != 0;

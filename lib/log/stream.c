@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Streams the changes that a peer lacks: segments of actors' chains, merged by LSN. Declared in
- * log/history.h. */
+/* Streams the changes that a peer lacks. The stream keeps one range of sequence numbers (a segment)
+ * per chain, and merges the ranges in LSN order. Declared in log/history.h. */
 #include "log/history.h"
 
 #include "base/array.h"
@@ -99,14 +99,15 @@ static meshsync_status stream_push(struct msy_stream *stream,
 }
 
 /*
- * Estimates how much of a chain the peer has, when its vector lists a tip that this node lacks.
- * Usually the peer is simply ahead. But if it requests a change that its own tip would imply, or
- * this node has another change with the tip's sequence number, the peer is on a different fork
- * line.
+ * Estimates how much of a chain the peer has. This is needed when this node does not have the
+ * change that the peer's vector lists for the chain. Usually the peer is simply ahead. However, the
+ * peer is on another branch of a fork in two cases:
+ * - It requests a change that its own tip should imply.
+ * - This node has a different change with the tip's sequence number.
  *
- * Only the peer knows where that line begins. A peer that can repeat its request gets one change
- * before the requested one, and twice as many each time it asks for an earlier change. Other peers
- * get the whole chain.
+ * Only the peer knows where its branch begins. If the peer can repeat its request, this node starts
+ * one change early, and goes back twice as far on each further request. Otherwise this node sends
+ * the whole chain.
  */
 static uint64_t stream_guess(const struct msy_stream *stream, const struct msy_tip *exact,
                              const struct msy_tip *tip)
@@ -134,7 +135,7 @@ static meshsync_status stream_known(const struct msy_stream *stream, struct msy_
     uint64_t lsn = 0;
     bool covers = false;
     const struct msy_tip *exact = msy_vector_get(theirs, &tip->actor);
-    if (exact != NULL) { /* Tips are maximal: no other tip implies more of this chain. */
+    if (exact != NULL) { /* No other tip in the vector can imply later changes of this chain. */
         static const uint8_t zero_hash[8];
         bool no_hash = memcmp(exact->hash, zero_hash, sizeof zero_hash) == 0;
         meshsync_status found = msy_history_find(txn, stream->space, &exact->actor, exact->seq,
@@ -200,7 +201,8 @@ static meshsync_status stream_add_chain(struct msy_stream *stream, struct msy_st
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Adds a tip's chain, and earlier chains as long as a chain is needed from its first change. */
+/* Adds the needed changes of a tip's chain. If the peer lacks the whole chain, continues with the
+ * chain before it. */
 static meshsync_status stream_add_tip(struct msy_stream *stream, struct msy_store_txn *txn,
                                       const struct msy_vector *theirs, struct msy_tip tip)
 {

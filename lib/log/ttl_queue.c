@@ -22,7 +22,8 @@ meshsync_status msy_ttl_queue_add(struct msy_store_txn *txn, struct msy_ttl_entr
     uint8_t key[TTL_KEY_BYTES];
     const meshsync_bytes mark = msy_bytes(ttl_mark, sizeof ttl_mark);
     meshsync_bytes value;
-    /* Check the row itself, because an aborted transaction may have set msy_store_timed(). */
+    /* Read the META row instead of calling msy_store_timed(), because that flag stays set even if
+     * the transaction that set it was aborted. */
     meshsync_status status =
         msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_TIMED), &value);
     if (status == MESHSYNC_E_NOT_FOUND) {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads and writes checkpoint records, and derives from them which changes are stable. */
+/* Reads and writes checkpoint records. They determine which changes are stable, that is, can no
+ * longer be excluded by an access decision. */
 #include "state/compact_checkpoint.h"
 
 #include "access/query.h"
@@ -62,8 +63,8 @@ static meshsync_status checkpoint_leaf(const struct msy_checkpoints *in, const c
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Sets *until to the first LSN that the record does not cover, or to 0 if the entry is not a valid
- * record written by this device. */
+/* Sets *until to the first LSN that a checkpoint record does not cover. Sets it to 0 if the entry
+ * is invalid or was not written by `device`. */
 static meshsync_status checkpoint_entry(const struct msy_checkpoints *in,
                                         const struct msy_leaf_entry *entry,
                                         const uint8_t device[32], uint64_t *until)
@@ -86,7 +87,8 @@ static meshsync_status checkpoint_entry(const struct msy_checkpoints *in,
     return msy_cut_first_beyond(in->txn, in->alloc, in->space, &tips, until);
 }
 
-/* If clones of a device wrote concurrent records, uses the record that covers the least. */
+/* Sets *until to the first LSN that the device's record does not cover. Clones of a device can
+ * write concurrent records; the lowest LSN is then used. */
 static meshsync_status checkpoint_record(const struct msy_checkpoints *in, const char *word,
                                          const uint8_t device[32], uint64_t *until)
 {
@@ -118,10 +120,10 @@ meshsync_status msy_checkpoint_acked(const struct msy_checkpoints *in, const uin
 /* ---- Stability ---- */
 
 /*
- * An administrator who has not seen an access decision can still invalidate it by revoking its
- * author. Changes that the decision authorized would then be excluded, or a device that has
- * acknowledged nothing could become an administrator again. Therefore *until is set to 0 if any
- * decision lies at or after it, unless the decision's subject also joined at or after it.
+ * Sets *until to 0 if an access decision lies at or after *until. An administrator who has not seen
+ * the decision can still invalidate it by revoking its author. That could exclude changes that the
+ * decision had authorized. It could also reinstate an administrator who has acknowledged nothing. A
+ * decision is ignored if the device that it concerns also joined at or after *until.
  */
 static meshsync_status checkpoint_limit_by_decisions(const struct msy_checkpoints *in,
                                                      uint64_t *until)

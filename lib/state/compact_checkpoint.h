@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Determines which changes of a version 2 space are stable. No access decision can exclude a stable
- * change, so the values that it superseded may be compacted (docs/internals/format.md, section 7).
+ * Determines which changes of a version 2 space are stable. A change is stable if no access
+ * decision (a grant or revocation) can exclude it any more. Only then may compaction discard the
+ * values that the change superseded (docs/internals/format.md, section 7).
  *
- * An access decision never affects the changes that its author already holds. A change is therefore
- * stable once every administrator has acknowledged that change and all access decisions known to
- * this node. A member requests acknowledgements by writing a "checkpoint" record, and
- * administrators reply with a "seen" record. Each record covers all changes that its author holds.
- * These functions only read a store transaction.
+ * An access decision never affects changes that its author had already received. A change is
+ * therefore stable once every administrator has acknowledged both the change and all access
+ * decisions known to this node. A member requests acknowledgements by writing a "checkpoint"
+ * record, and administrators reply with a "seen" record. Each record acknowledges all changes that
+ * its author has received. These functions only read a store transaction.
  */
 #ifndef MSY_STATE_COMPACT_CHECKPOINT_H
 #define MSY_STATE_COMPACT_CHECKPOINT_H
@@ -24,8 +25,8 @@ struct msy_checkpoints {
 };
 
 /* Sets *allowed if nodes may compact the space and accept stubs from peers. This is the case if the
- * space was created as version 1 or its terms permit it. *known is false on a new node that has not
- * received the genesis record yet. */
+ * space was created as version 1, or was created as compactable. *known is false on a new node that
+ * has not received the space's first change yet. */
 meshsync_status msy_checkpoint_allowed(struct msy_store_txn *txn, uint32_t space, bool *known,
                                        bool *allowed);
 
@@ -43,15 +44,15 @@ meshsync_status msy_checkpoint_acked(const struct msy_checkpoints *in, const uin
                                      uint64_t *until);
 
 /* Sets *lsn to the most recent checkpoint record of any member, or to 0 if there is none. If until
- * is not NULL, it receives the first LSN that the checkpoint does not cover, or 0 if the checkpoint
- * misses an access decision. */
+ * is not NULL, it receives the first LSN that the checkpoint does not cover. It receives 0 if there
+ * is an access decision that the checkpoint does not cover. */
 meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in, uint64_t *lsn,
                                     uint64_t *until);
 
 struct msy_stable {
     uint64_t until;     /* Changes before this LSN are stable; UINT64_MAX if no acknowledgement is
                            awaited. */
-    uint8_t device[32]; /* The administrator who has acknowledged the least. */
+    uint8_t device[32]; /* The administrator whose acknowledgement is furthest behind. */
 };
 /* Computes how much of the log is stable. If except is not NULL, that device is assumed to have
  * acknowledged everything. */
@@ -59,8 +60,8 @@ meshsync_status msy_checkpoint_stable(const struct msy_checkpoints *in,
                                       const struct msy_perms *perms, const uint8_t *except,
                                       struct msy_stable *stable);
 
-/* Adds up the sizes of the data changes in [*lsn, until) and sets *lsn to the change at which the
- * total reaches `bytes`. Sets *lsn to 0 if the total stays below that. */
+/* Adds up the sizes of the changes in [*lsn, until) that write data. Sets *lsn to the change at
+ * which the total reaches `bytes`, or to 0 if the total stays smaller. */
 meshsync_status msy_checkpoint_weigh(const struct msy_checkpoints *in, uint64_t until,
                                      uint64_t bytes, uint64_t *lsn);
 

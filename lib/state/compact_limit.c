@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Computes how far compaction may advance, given tags, lagging peers, the retention period and
- * administrators' acknowledgements. */
+/* Decides how much history compaction may discard. History is kept for tags, for lagging peers, for
+ * the retention period, and until the administrators have acknowledged it. */
 #include "state/compact_limit.h"
 
 #include <string.h>
@@ -50,7 +50,8 @@ static meshsync_status limit_timestamp(struct msy_store_txn *txn, uint64_t lsn,
     return MESHSYNC_OK;
 }
 
-/* Finds the first full change in [first, until), of any space, whose timestamp is later than ms. */
+/* Finds the first change in [first, until) whose timestamp is later than ms. Searches all spaces
+ * and ignores stubs. */
 static meshsync_status limit_find_later(struct msy_store_txn *txn, uint64_t first, uint64_t until,
                                         uint64_t ms, struct limit_found *found)
 {
@@ -132,8 +133,8 @@ static void limit_block(struct msy_limit *keep, int32_t held_by, uint64_t lsn, u
     keep->held_ms = ms;
 }
 
-/* A tag blocks compaction unless its version is already compacted or it is unreadable because of a
- * name clash. */
+/* Stops compaction at the oldest change that a tag needs. Ignores aliases, tags whose version is
+ * already compacted, and tags that a name clash has made unreadable. */
 static meshsync_status limit_tag(struct limit_scan *scan, const struct msy_tag *tag)
 {
     struct msy_cut cut;
@@ -144,7 +145,8 @@ static meshsync_status limit_tag(struct limit_scan *scan, const struct msy_tag *
     }
     msy_cut_init(&cut, scan->alloc);
     meshsync_status status = msy_cut_find(&cut, scan->txn, scan->space, &tag->tips, &missing);
-    /* If some of the tag's changes have not arrived, its needs are unknown: keep everything. */
+    /* If some of the tag's changes have not arrived, it is unknown which history the tag needs, so
+     * keep all of it. */
     uint64_t from = missing > 0 ? scan->watermark.lsn : cut.from;
     msy_cut_fini(&cut);
     if (status == MESHSYNC_E_FORGOTTEN) {
@@ -175,10 +177,11 @@ static meshsync_status limit_tags(struct limit_scan *scan)
 }
 
 /*
- * A peer's row holds the LSN up to which the peer had all of this node's changes. The timestamp of
- * the next change approximates when the peer was last connected. If that change is already
- * compacted, the peer has been away too long and blocks nothing. Under continuous writes the row of
- * a connected peer can be stale, so its reported lag is used if that is more recent.
+ * Stops compaction at the first change that a peer lacks. The peer's row in the PEERS table holds
+ * the LSN up to which the peer has all of this node's changes. The timestamp of the next change
+ * shows roughly when the peer was last connected. If that change is already compacted, the peer no
+ * longer blocks compaction. Under continuous writes, the row of a connected peer can be out of
+ * date. The peer's current lag is then used instead.
  */
 static meshsync_status limit_peer(struct limit_scan *scan, meshsync_bytes key, meshsync_bytes value)
 {
@@ -203,7 +206,8 @@ static meshsync_status limit_peer(struct limit_scan *scan, meshsync_bytes key, m
         lacks.ms + MSY_LIMIT_PEER_OFFLINE_MS < params->now_ms) {
         return status;
     }
-    /* An administrator blocks compaction beyond the 14 days, so report it as such. */
+    /* An administrator keeps blocking compaction after MSY_LIMIT_PEER_OFFLINE_MS, so the report
+     * distinguishes it from other peers. */
     const bool is_admin =
         params->perms != NULL && msy_perms_now(params->perms, device).level < MSY_RULES_LEVELS;
     limit_block(scan->keep, is_admin ? MESHSYNC_HELD_BY_ADMINISTRATOR : MESHSYNC_HELD_BY_PEER,
@@ -224,8 +228,9 @@ static meshsync_status limit_peers(struct limit_scan *scan)
     return row.status;
 }
 
-/* Applies the retention period. A time resolves to a position in the log that all spaces share, so
- * changes of other spaces are considered too. */
+/* Stops compaction at the first change within the retention period. The search includes the changes
+ * of other spaces, because a historical read maps a time to a position in the log that all spaces
+ * share. */
 static meshsync_status limit_retention(struct limit_scan *scan)
 {
     const struct msy_limit_params *params = scan->params;
@@ -294,7 +299,7 @@ meshsync_status msy_limit_to_stable(const struct msy_checkpoints *in, const stru
     uint64_t first = stable.until > watermark.lsn ? stable.until : watermark.lsn;
     status = msy_checkpoint_weigh(in, keep->lsn, 1, &first);
     if (status != MESHSYNC_OK || first == 0) {
-        keep->lsn = stable.until; /* Only control records are unstable; they are never compacted. */
+        keep->lsn = stable.until; /* Only control records remain, and those are never compacted. */
         return status;
     }
     status = msy_control_timestamp(in->txn, first, &hlc);

@@ -9,7 +9,7 @@
 #include "state/compact_checkpoint.h"
 
 /* A peer that has been offline this long no longer blocks compaction. When it returns, it receives
- * stubs for the compacted changes and reconciles its live set. */
+ * stubs for the compacted changes, and then asks a peer which values are still live. */
 #define MSY_LIMIT_PEER_OFFLINE_MS (UINT64_C(14) * 24 * 60 * 60 * 1000)
 
 struct msy_limit_params {
@@ -36,8 +36,8 @@ struct msy_limit {
 meshsync_status msy_limit_compute(struct msy_store_txn *txn, struct msy_alloc *alloc,
                                   uint32_t space, const struct msy_limit_params *params,
                                   struct msy_limit *keep, meshsync_error *error);
-/* For a version 2 space, lowers the limit in *keep to the end of the stable changes. The device
- * `self` is assumed to have acknowledged everything. */
+/* For a version 2 space, lowers the limit in *keep to the first change that some administrator has
+ * not acknowledged. The device `self` is assumed to have acknowledged everything. */
 meshsync_status msy_limit_to_stable(const struct msy_checkpoints *in, const struct msy_perms *perms,
                                     const uint8_t self[MESHSYNC_NODE_ID_BYTES],
                                     struct msy_limit *keep);

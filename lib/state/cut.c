@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Converts between the two forms of a cut: a list of tips, which is valid on every node, and a set
- * of LSNs in this node's log. */
+/* Converts between the two forms of a cut (a causally closed set of changes). One form is a list of
+ * tips, which is valid on every node. The other is a set of LSNs in this node's log. */
 #include "state/cut.h"
 
 #include <stdlib.h>
@@ -200,7 +200,7 @@ static meshsync_status cut_mark(struct msy_cut *cut, struct msy_store_txn *txn, 
     if (msy_store_has_compacted(txn)) {
         meshsync_status status = msy_history_record_raw(txn, lsn, &record);
         if (status != MESHSYNC_OK || msy_record_lacks_ops(&record)) {
-            /* The change is outside the cut, but the values it superseded cannot be restored. */
+            /* The cut omits this change, but compaction has lost the values that it superseded. */
             return status == MESHSYNC_OK ? MESHSYNC_E_FORGOTTEN : status;
         }
     }
@@ -218,8 +218,8 @@ static meshsync_status cut_mark(struct msy_cut *cut, struct msy_store_txn *txn, 
     return MESHSYNC_OK;
 }
 
-/* Marks the changes up to cut->last that are not in the cut. They are the first changes that would
- * be streamed to a peer holding exactly the cut. */
+/* Marks the changes up to cut->last that are not in the cut. To find them, it plans a stream for an
+ * imaginary peer that has exactly the changes in the cut. */
 static meshsync_status cut_find_gaps(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
                                      const struct msy_vector *tips, struct msy_vector *now)
 {
@@ -435,8 +435,9 @@ static int cut_order_devices(const void *a, const void *b)
                   ((const struct cut_of_device *)b)->device, MESHSYNC_NODE_ID_BYTES);
 }
 
-/* Drops tips that other tips imply. This can happen when two chains of a cloned device lead back to
- * a common chain, so only tips of the same device are compared. */
+/* Drops every tip that another tip implies. Such tips occur only when two chains of a cloned device
+ * lead back to a common chain. It is therefore enough to compare the tips of each device with each
+ * other. */
 static meshsync_status cut_keep_greatest(struct msy_store_txn *txn, uint32_t space,
                                          struct cut_of_device *all, uint32_t count,
                                          struct msy_vector *tips)
@@ -513,8 +514,8 @@ static int cut_order(const void *a, const void *b)
     return left->seq < right->seq ? -1 : 1;
 }
 
-/* Writes the tips with actor ids instead of chain ids, because other nodes may know a different set
- * of forks and so use different chain ids. */
+/* Writes the tips with actor ids. The ids of fork lines are not portable, because other nodes may
+ * know a different set of forks. */
 static meshsync_status cut_put_tips(struct msy_store_txn *txn, uint32_t space,
                                     struct msy_vector *tips, struct msy_buf *out)
 {

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A cut is a causally closed set of changes. A tag records a cut by its tips, which mean the same
- * on every node. struct msy_cut describes a cut in terms of this node's log: its last LSN, and the
- * earlier changes that it omits because its creator did not have them. */
+/*
+ * A cut is a causally closed set of changes. A tag records a cut as a list of tips, which is valid
+ * on every node. struct msy_cut describes a cut by the LSNs of this node's log. The cut consists of
+ * all changes up to a last LSN, except for gaps. A gap is a change that the creator of the cut had
+ * not received.
+ */
 #ifndef MSY_STATE_CUT_H
 #define MSY_STATE_CUT_H
 
@@ -30,18 +33,19 @@ void msy_cut_until(struct msy_cut *cut, uint64_t last);
 meshsync_status msy_cut_copy(struct msy_cut *to, const struct msy_cut *from);
 /* Returns true if the space's change at this LSN is in the cut. */
 bool msy_cut_has(const struct msy_cut *cut, uint64_t lsn);
-/* Returns E_FORGOTTEN if compaction has removed data of a collection that the cut contains
- * (log/compact_collections.h). The check must be repeated in each transaction. */
+/* Returns E_FORGOTTEN if a collection can no longer be read at the cut because of compaction. The
+ * check must be repeated in each transaction. */
 meshsync_status msy_cut_retained(const struct msy_cut *cut, struct msy_store_txn *txn,
                                  uint32_t space, uint32_t collection);
-/* Makes msy_cut_retained() accept the cut until live-set reconciliation or an access decision
- * removes a value. A node that received stubs after the cut may still have all of the cut's data;
- * the caller confirms this with the tag's digest. */
+/* Makes msy_cut_retained() accept a cut although this node has received stubs since. Such a node
+ * can still have all of the cut's data, which the caller must confirm with the tag's digest. The
+ * effect ends when a value is removed by live-set reconciliation or by an access decision. */
 meshsync_status msy_cut_trust(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space);
 /* Configures a rewind to include only the changes in the cut. The rewind borrows the cut. */
 void msy_cut_apply(const struct msy_cut *cut, struct msy_rewind *rewind);
-/* Narrows the rewind before one state key is read. If no omitted change wrote the path, only the
- * changes after the cut need to be rewound, and most leaves can be used as stored. */
+/* Optimizes the rewind for one state key; call it before reading that key. If none of the cut's
+ * gaps wrote the path, only the changes after the cut need to be rewound. Most leaves can then be
+ * used as stored. */
 void msy_cut_enter(const struct msy_cut *cut, meshsync_bytes key, struct msy_rewind *rewind);
 
 /* Parses the array of tips in a control record. Returns false if it is malformed. */
@@ -56,7 +60,7 @@ meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uin
 meshsync_status msy_cut_first_beyond(struct msy_store_txn *txn, struct msy_alloc *alloc,
                                      uint32_t space, const struct msy_decision_list *tips,
                                      uint64_t *lsn);
-/* Like msy_cut_first_beyond(), for a vector that uses the chain ids of this node's log. */
+/* Like msy_cut_first_beyond(), for a version vector that was read from this node's log. */
 meshsync_status msy_cut_first_lacking(struct msy_store_txn *txn, uint32_t space,
                                       const struct msy_vector *tips, uint64_t *lsn);
 /* Appends the tips of the log up to LSN `last`, in the format of a control record. Returns E_LIMIT
@@ -64,9 +68,9 @@ meshsync_status msy_cut_first_lacking(struct msy_store_txn *txn, uint32_t space,
 meshsync_status msy_cut_write(struct msy_store_txn *txn, uint32_t space, uint64_t last,
                               struct msy_buf *out);
 
-/* Computes the digest of all collections at the cut by reading every value
- * (docs/internals/protocol.md, section 9, without tips). *entries receives the number of live
- * dots. */
+/* Computes the digest of all collections at the cut by reading every value. The digest is that of
+ * docs/internals/protocol.md, section 9, but does not include the version vector. *entries receives
+ * the number of live dots. */
 meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
                                uint8_t digest[MESHSYNC_DIGEST_BYTES], uint64_t *entries);
 /* Computes the current LtHash sum of a collection from its leaves. Counters contribute their

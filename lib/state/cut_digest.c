@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Computes the digest of all collections at a cut. Commits maintain the current digest
- * incrementally; this code instead reads every value as a reader of the cut would, so the digest
- * verifies the data that such a reader sees. Declared in state/cut.h. */
+/* Computes the digest of all collections at a cut. Unlike the current digest, which commits update
+ * incrementally, this one is computed by reading every value at the cut. It therefore verifies the
+ * data that a reader of the cut sees. Declared in state/cut.h. */
 #include "state/cut.h"
 
 #include "log/log.h"
@@ -60,8 +60,8 @@ static meshsync_status sum_op(struct sum *sum, const struct msy_pathlog_change *
     return status;
 }
 
-/* Adds a counter in a space without counter totals. Every increment and reset stays in the digest
- * permanently. They have no leaf entries, so they are read from the log. */
+/* Adds a counter to the sum, in a space that hashes every increment and reset instead of the
+ * counter's totals. The leaf does not list these ops, so they are read from the log. */
 static meshsync_status sum_counter(struct sum *sum, meshsync_bytes path, uint64_t lsn)
 {
     while (lsn != 0) {
@@ -233,7 +233,8 @@ meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *
     if (status == MESHSYNC_OK) {
         status = msy_cut_retained(cut, txn, space, MSY_WATERMARKS_HIGHEST);
     }
-    if (status == MESHSYNC_OK) { /* A cut from before an upgrade keeps its old digest. */
+    if (status == MESHSYNC_OK) { /* A cut from before the space's upgrade must keep its original
+                                    digest. */
         status = msy_access_totals(txn, space, sum_cut_has, cut, &sum->totals);
     }
     if (status == MESHSYNC_OK) {

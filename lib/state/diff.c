@@ -8,7 +8,8 @@
 #include "base/path.h"
 #include "state/view.h"
 
-/* Maximum paths that a diff holds in memory, at 24 bytes each. More require another pass. */
+/* Maximum number of paths that a diff holds in memory, at 24 bytes each. A diff with more paths
+ * reads the log in several passes. */
 #define MSY_DIFF_PATHS_MAX (1u << 20)
 
 void msy_diff_init(struct msy_diff *diff, struct msy_alloc *alloc, const struct msy_diff_params *of)
@@ -38,7 +39,8 @@ static meshsync_status diff_init_rewind(struct msy_diff *diff, size_t place, uin
     if (status == MESHSYNC_OK && diff->collection.len > 0 && msy_store_has_compacted(diff->txn)) {
         status = msy_control_number(diff->txn, diff->space, diff->collection, &collection);
         collection =
-            status == MESHSYNC_OK ? collection : MSY_WATERMARKS_LOWEST; /* It has no data. */
+            status == MESHSYNC_OK ? collection : MSY_WATERMARKS_LOWEST; /* The collection has no
+                                                                           data. */
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (status == MESHSYNC_OK) {
@@ -110,8 +112,8 @@ static int diff_order(const void *a, const void *b)
                                           msy_bytes(right->path, right->path_len));
 }
 
-/* Sorts and deduplicates the paths. If more than paths_max / 2 remain, the greatest are left for a
- * later round. */
+/* Sorts and deduplicates the paths. Keeps the first paths_max / 2 of them, and leaves the rest for
+ * a later pass. */
 static void diff_sort_paths(struct msy_diff *diff)
 {
     struct msy_diff_path *paths = diff->paths;
@@ -136,7 +138,8 @@ static void diff_sort_paths(struct msy_diff *diff)
     }
 }
 
-/* Returns true if the path was already compared, or will be as a descendant of a cleared path. */
+/* Returns true if the path needs no comparison of its own. Either it was already compared, or it
+ * lies below the cleared path that is being scanned. */
 static bool diff_passed(const struct msy_diff *diff, const struct msy_diff_path *path)
 {
     const struct msy_diff_path last = {.collection = (const uint8_t *)diff->name,
@@ -238,9 +241,9 @@ static void diff_want_path(struct msy_diff *diff, meshsync_bytes path)
     }
 }
 
-/* Builds a filter of the candidate paths. Their previous values may be in large old changes, whose
- * other ops need not be indexed. If a candidate was cleared, its descendants are not known yet, so
- * no filter is used. */
+/* Builds a filter that matches the candidate paths. Their previous values can be in large old
+ * changes, and the filter avoids indexing the other ops of those changes. No filter is built if a
+ * candidate path was cleared, because its descendants are not known yet. */
 static meshsync_status diff_want(struct msy_diff *diff)
 {
     uint32_t log2 = DIFF_BITS_LOG2_MIN;

@@ -1,14 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Computes the digests of collections and spaces, and encodes version tokens. Declared in
- * state/state.h. */
+/* Computes the digests of collections and spaces. Declared in state/state.h. */
 #include "state/state.h"
 
 #include "leaf/control.h"
 #include "leaf/sums.h"
 #include "log/log.h"
 #include "secure/crypto.h"
-
-enum { TOKEN_VERSION = 1, TOKEN_TIPS_MAX = 10 };
 
 static meshsync_status digest_row(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
                                   uint64_t *entries, uint8_t digest[32])
@@ -123,51 +120,4 @@ meshsync_status msy_space_digest(struct msy_store_txn *txn, uint32_t space, mesh
         }
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
-meshsync_status msy_token_make(const struct msy_tip *tips, uint32_t count, meshsync_token *token)
-{
-    size_t len = 1;
-    memset(token, 0, sizeof *token);
-    if (count > TOKEN_TIPS_MAX) {
-        return MESHSYNC_E_LIMIT;
-    }
-    if (count == 0) {
-        return MESHSYNC_OK;
-    }
-    token->bytes[0] = TOKEN_VERSION;
-    for (uint32_t i = 0; i < count; i++) {
-        memcpy(token->bytes + len, tips[i].actor.id, sizeof tips[i].actor.id);
-        len += sizeof tips[i].actor.id;
-        len += msy_put_varint(token->bytes + len, tips[i].seq);
-    }
-    token->len = (uint32_t)len;
-    return MESHSYNC_OK;
-}
-
-meshsync_status msy_token_read(const meshsync_token *token, struct msy_tip *tips, uint32_t *count)
-{
-    struct msy_cursor cursor;
-    uint8_t version = 0;
-    *count = 0;
-    if (token->len == 0) {
-        return MESHSYNC_OK;
-    }
-    if (token->len > MESHSYNC_TOKEN_BYTES_MAX) {
-        return MESHSYNC_E_INVALID;
-    }
-    msy_cursor_init(&cursor, msy_bytes(token->bytes, token->len));
-    if (!msy_cursor_u8(&cursor, &version) || version != TOKEN_VERSION) {
-        return MESHSYNC_E_INVALID;
-    }
-    while (msy_cursor_left(&cursor) > 0 && *count < TOKEN_TIPS_MAX) {
-        struct msy_tip *tip = &tips[*count];
-        memset(tip, 0, sizeof *tip);
-        if (!msy_cursor_copy(&cursor, tip->actor.id, sizeof tip->actor.id) ||
-            !msy_cursor_varint(&cursor, &tip->seq) || tip->seq == 0) {
-            return MESHSYNC_E_INVALID;
-        }
-        *count += 1;
-    }
-    return msy_cursor_left(&cursor) == 0 && *count > 0 ? MESHSYNC_OK : MESHSYNC_E_INVALID;
 }

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Lists the erasures of a space (docs/guides/erasure.md). Every erasure writes the same control
- * path, so the history of that path is the list. This node carries out erasures in log order and
- * flags each log record when it is done. */
+ * path, so the history of that path lists them all. This node carries out erasures in log order,
+ * and sets a flag in the log record of each finished one. */
 #ifndef MSY_STATE_ERASED_H
 #define MSY_STATE_ERASED_H
 
 #include "leaf/path_history.h"
 #include "leaf/request.h"
 
-/* Marks a request as an erasure of the data that its MSY_INTENT_CLEAR intents cover. */
+/* Marks a request as an erasure. The request's MSY_INTENT_CLEAR intents name the data to erase. */
 meshsync_status msy_erased_add(struct msy_request *request);
 
 /* Gets the LSN of the most recent erasure, or 0 if there is none. */

@@ -22,9 +22,11 @@ static void feed_cursor(const uint8_t *store_id, uint32_t space, uint64_t lsn, u
     msy_put_be32(cursor->bytes + 20, op);
 }
 
-/* Appends the position of the last invalidation mark seen (struct msy_invalidation) to a cursor.
- * The LSN alone is not always enough, because a mark can be added without a new log record. The
- * value 0 means that an OVERFLOW event is still pending. */
+/*
+ * Extends a cursor with the position of the last invalidation mark that the feed has seen (struct
+ * msy_invalidation). The cursor's LSN does not imply this position, because the mark can change
+ * without a new log record. A position of 0 means that an OVERFLOW event is still pending.
+ */
 static void feed_cursor_marked(meshsync_cursor *cursor, uint64_t marked_at)
 {
     cursor->len = MSY_CURSOR_MARKED_BYTES;
@@ -189,9 +191,12 @@ void msy_feed_fini(struct msy_feed_reader *feed)
     msy_buf_fini(&feed->hashes);
 }
 
-/* Sets *counts if the record has events to deliver. An op that was compacted after the feed started
- * may have deleted a value that was already delivered, so it makes the feed outdated. Deletions by
- * ops that a peer compacted are reported through an invalidation mark instead. */
+/*
+ * Sets *counts if the record has events to deliver. Also marks the feed as outdated if this node
+ * has compacted ops of the record since the feed started. Such an op may have deleted a value that
+ * the feed has already delivered. Ops that were compacted by a peer are handled by the invalidation
+ * mark instead.
+ */
 static meshsync_status feed_has_events(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                                        uint64_t lsn, const struct msy_record *record, bool *counts)
 {
@@ -375,7 +380,8 @@ meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn
             if (!feed_wants(feed, change->collections[op->collection], op->path)) {
                 continue;
             }
-            bool dead = false; /* Skip a dead op: the op that superseded it may be compacted. */
+            bool dead = false; /* Skip ops marked dead, because the feed cannot deliver the
+                                  compacted op that superseded them. */
             meshsync_status status =
                 msy_history_dead(txn, feed->space, feed->parsed_lsn, index, &dead);
             if (status != MESHSYNC_OK) {

@@ -66,8 +66,8 @@ static meshsync_status keylog_leaf(struct msy_keylog *keylog, struct msy_store_t
     if (status == MESHSYNC_OK) {
         status = keylog_push(keylog, leaf->last_lsn);
     }
-    /* A stub has no link to the previous write, which may still be live. After compaction, push the
-     * change of every live entry too. */
+    /* In a compacted store, the path's history can end at a stub although earlier values are still
+     * live. Therefore also push the change that wrote each live value. */
     const uint32_t count = msy_store_has_compacted(txn) ? leaf->entries_count : 0;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         const uint64_t lsn = leaf->entries[i].lsn;
@@ -174,8 +174,8 @@ static meshsync_status keylog_report_op(struct msy_keylog *keylog,
     return MESHSYNC_OK;
 }
 
-/* Pushes the previous write to the op's path. It replaces the heap entry of the change just
- * returned, so the heap has capacity for it. */
+/* Pushes the previous write to the op's path. The heap has capacity for it, because the current
+ * change was just popped. */
 static meshsync_status keylog_follow(struct msy_keylog *keylog,
                                      const struct msy_pathlog_change *found,
                                      const struct msy_pathlog_op *at)
@@ -188,8 +188,8 @@ typedef meshsync_status (*keylog_fn)(struct msy_keylog *keylog,
                                      const struct msy_pathlog_change *found,
                                      const struct msy_pathlog_op *at);
 
-/* Visits a change's ops at the path, its descendants and its ancestors. At an ancestor only CLEAR
- * ops are reported, but the history links of all ops are followed. */
+/* Visits a change's ops at the path, its descendants and its ancestors. At an ancestor,
+ * keylog_follow() visits every op, but other visitors see only CLEAR ops. */
 static meshsync_status keylog_visit(struct msy_keylog *keylog,
                                     const struct msy_pathlog_change *found, keylog_fn visit)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Iterates over the changes that touched a path or its descendants, newest first. The iterator
- * holds no transaction between steps: changes keep their LSNs, so the LSNs suffice to resume. */
+/* Iterates over the changes that touched a path or its descendants, in reverse log order. The
+ * iterator holds no transaction between steps. It remembers only LSNs, which never change. */
 #ifndef MSY_STATE_KEY_HISTORY_H
 #define MSY_STATE_KEY_HISTORY_H
 

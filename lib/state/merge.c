@@ -24,8 +24,8 @@ static meshsync_status merge_reserve(struct msy_view *view, uint32_t count)
     return MESHSYNC_OK;
 }
 
-/* Reads the header of the change at an LSN. The index confirms that the record belongs to this LSN.
- * Checking the record's checksum instead would mean reading the whole change. */
+/* Reads the header of the change at an LSN. Uses the index to confirm that the record belongs to
+ * this LSN, because verifying the checksum would mean reading the whole change. */
 static meshsync_status merge_header(struct msy_view *view, uint64_t lsn, uint64_t *hash_prefix)
 {
     struct msy_record record;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Conflict resolution for a path with several concurrent values. Depending on the collection's
- * view, a read returns the last writer's value, the maximum, the minimum, or the result of the
- * application's merge function. */
+/* Conflict resolution for a path with several concurrent values (siblings). The collection's `view`
+ * setting selects the result of a read: the last writer's value, the maximum, the minimum, or the
+ * result of the application's merge function. */
 #ifndef MSY_STATE_MERGE_H
 #define MSY_STATE_MERGE_H
 

@@ -76,7 +76,8 @@ static void overlay_drop_seen(struct overlay *at)
     }
 }
 
-/* Resets a counter by subtracting its current value in a provisional reset without an actor. */
+/* Resets a counter by adding a provisional reset that subtracts the current value. That reset
+ * belongs to no actor. */
 static meshsync_status overlay_reset(struct msy_leaf *leaf)
 {
     struct msy_leaf_reset rest;
@@ -88,8 +89,8 @@ static meshsync_status overlay_reset(struct msy_leaf *leaf)
     rest.plus += leaf->plus;
     rest.minus += leaf->minus;
     rest.seq = UINT64_MAX;
-    /* If an earlier reset in this transaction left a provisional entry, add to it. Its sums were
-     * already subtracted above. */
+    /* If the transaction has already reset this counter, extend the existing provisional reset.
+     * `rest` does not include the sums of that reset. */
     for (uint32_t i = 0; i < leaf->resets_count; i++) {
         if (leaf->resets[i].seq == UINT64_MAX) {
             leaf->resets[i].plus += rest.plus;
@@ -245,7 +246,7 @@ static meshsync_status overlay_intent(struct overlay *at, meshsync_bytes key)
         overlay_drop(&at->leaf, MSY_OP_MARKER, false);
         status = overlay_add(at, MSY_OP_MARKER, msy_bytes(overlay_nil, 1));
         break;
-    case MSY_INTENT_EXACT: return MESHSYNC_E_INTERNAL; /* Applications never create these. */
+    case MSY_INTENT_EXACT: return MESHSYNC_E_INTERNAL; /* Applications never create this intent. */
     }
     return status == MESHSYNC_OK ? overlay_store(at) : status;
 }

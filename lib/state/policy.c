@@ -8,7 +8,7 @@
 #include "log/log.h"
 #include "wire/msgpack_check.h"
 
-enum { POLICY_FIRST = 2 }; /* Number of history elements, between version and TTL. */
+enum { POLICY_FIRST = 2 }; /* Number of retention elements in the record: history and amount. */
 
 static uint64_t policy_history(meshsync_bytes elements)
 {

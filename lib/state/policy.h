@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the policy of a collection: its retention, TTL and deletion guard. The policy is a separate
- * control record, so neither a view change nor a node of an older release can drop it
- * (docs/internals/format.md, section 7). These functions only read a store transaction. */
+/*
+ * Reads the policy of a collection: its retention, TTL and deletion guard. The policy has its own
+ * control record, separate from the schema. It therefore survives when the schema is rewritten,
+ * even by an older release (docs/internals/format.md, section 7). These functions only read a store
+ * transaction.
+ */
 #ifndef MSY_STATE_POLICY_H
 #define MSY_STATE_POLICY_H
 
@@ -22,7 +25,7 @@ struct msy_policy {
     uint64_t history_ms;                    /* As in meshsync_policy. */
     struct msy_policy_guard guard;
     uint32_t count;       /* Number of elements in the record. */
-    meshsync_bytes first; /* The two raw history elements, kept for rewriting the record. */
+    meshsync_bytes first; /* The encoded retention elements, kept for rewriting the record. */
     meshsync_bytes last;  /* The raw elements after the guard. `first` and `last` are borrowed from
                              the transaction. */
 };

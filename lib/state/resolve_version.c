@@ -16,8 +16,8 @@
 
 enum { RESOLVE_TIPS_MAX = 10, HLC_COUNTER_BITS = 16 };
 
-/* Smaller times are probably in seconds: this is 1973 in Unix milliseconds, but the year 5138 in
- * Unix seconds. */
+/* A time below this value was probably given in seconds by mistake. The value is the year 1973 in
+ * Unix milliseconds, but the year 5138 in Unix seconds. */
 #define RESOLVE_SECONDS_MAX UINT64_C(100000000000)
 
 bool msy_resolve_parse_time(const char *text, uint64_t *ms)
@@ -62,7 +62,7 @@ meshsync_status msy_resolve_check_bound(struct msy_store_txn *txn, uint32_t spac
 {
     struct resolve_genesis genesis;
     meshsync_status status = resolve_genesis(txn, space, &genesis, error);
-    /* The first day of 1970 is a deliberate "from the start", as in time:0. */
+    /* A time on the first day of 1970, such as time:0, deliberately means "from the start". */
     const bool suspect = strict || (ms > MSY_DAY_MS && ms < RESOLVE_SECONDS_MAX);
     return status == MESHSYNC_OK && suspect && ms + MSY_DAY_MS < genesis.ms
                ? resolve_too_early(ms, genesis.ms, error)
@@ -71,9 +71,12 @@ meshsync_status msy_resolve_check_bound(struct msy_store_txn *txn, uint32_t spac
 
 /* ---- Positions in the log ---- */
 
-/* The backward search stopped at LSN `reached`. Stubs before any watermark that it passed have no
- * timestamps and may be later than ms. In that case, moves *lsn before the watermark, so that the
- * read is rejected as compacted. */
+/*
+ * Corrects *lsn if the backward search for the time ms entered compacted history. `reached` is the
+ * LSN at which the search stopped. Stubs have no timestamps, so a stub before a watermark can be
+ * later than ms. If that is possible, *lsn is moved before the watermark, and the read then fails
+ * as compacted.
+ */
 static meshsync_status resolve_clamp_to_watermarks(struct msy_store_txn *txn, uint32_t space,
                                                    uint64_t ms, uint64_t reached, uint64_t *lsn)
 {
@@ -91,10 +94,9 @@ static meshsync_status resolve_clamp_to_watermarks(struct msy_store_txn *txn, ui
 
 /*
  * Finds the LSN that corresponds to a time, searching backwards from the end of the log. A change
- * with a later timestamp must have arrived later. An earlier timestamp proves nothing for a remote
- * change, which may have arrived long after it was written. The search therefore stops only at a
- * local change with an earlier timestamp, or at compacted history, for which only the latest
- * timestamp is known.
+ * with a timestamp after that time must also have arrived after it. A remote change with an earlier
+ * timestamp proves nothing, because it may have arrived long after it was written. The search
+ * therefore stops only at an earlier local change, or at compacted history.
  */
 static meshsync_status resolve_time(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
                                     uint64_t *lsn)
@@ -114,7 +116,7 @@ static meshsync_status resolve_time(struct msy_store_txn *txn, uint32_t space, u
         const uint8_t *signature = NULL;
         status = msy_history_record_raw(txn, last, &record);
         if (status == MESHSYNC_E_NOT_FOUND) {
-            status = MESHSYNC_OK; /* The record's space was dropped. */
+            status = MESHSYNC_OK; /* The record belonged to a space that was dropped. */
             continue;
         }
         if (status == MESHSYNC_OK && last < watermark.past) {
@@ -136,8 +138,8 @@ static meshsync_status resolve_time(struct msy_store_txn *txn, uint32_t space, u
     return status == MESHSYNC_OK ? resolve_clamp_to_watermarks(txn, space, ms, last, lsn) : status;
 }
 
-/* Rejects a time before the space was created or before this node joined it. The log is empty at
- * such a time, but that does not mean that the space had no data. */
+/* Rejects a time before the space was created or before this node joined it. This node's log is
+ * empty at such a time, so a read would wrongly suggest that the space had no data. */
 static meshsync_status resolve_check(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
                                      uint64_t lsn, meshsync_error *error)
 {
@@ -149,8 +151,9 @@ static meshsync_status resolve_check(struct msy_store_txn *txn, uint32_t space, 
         return status;
     }
     if (ms < genesis.ms) {
-        /* For a compacted space, report the history horizon instead. Also, if the founder's clock
-         * was ahead, later changes can have earlier timestamps than the first change. */
+        /* The time is before the space's first change. If the space was compacted, report the
+         * oldest readable time instead. Accept the time if it still maps to a change of the space,
+         * which happens when the founder's clock was ahead. */
         status = msy_horizon_check(txn, space, MSY_WATERMARKS_LOWEST, lsn, error);
         return status != MESHSYNC_OK || lsn >= genesis.lsn
                    ? status
@@ -158,12 +161,13 @@ static meshsync_status resolve_check(struct msy_store_txn *txn, uint32_t space, 
     }
     status = msy_history_next_space(txn, &number, &row);
     const uint64_t created_lsn = row.created_lsn;
-    msy_wipe(&row, sizeof row); /* It may hold the secret of an invitation. */
+    msy_wipe(&row, sizeof row); /* The row may hold the secret of an invitation. */
     return status != MESHSYNC_OK || lsn >= created_lsn
                ? status
-               : msy_fail(error, MESHSYNC_E_NOT_FOUND,
-                          "this node came to the space later and has no history for that time; "
-                          "give a version token, or use a node that joined earlier");
+               : msy_fail(
+                     error, MESHSYNC_E_NOT_FOUND,
+                     "this node came to the space later than that time and has no history for it; "
+                     "give a version token, or use a node that joined earlier");
 }
 
 static bool resolve_read_token(const char *version, struct msy_tip tips[RESOLVE_TIPS_MAX],

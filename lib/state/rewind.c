@@ -163,8 +163,8 @@ static meshsync_status rewind_kill(struct msy_rewind *rewind, const struct msy_r
     return rewind_list(rewind, ref, index, counts);
 }
 
-/* Records the dots that an op supersedes. For changes before `from`, only dots already on the list
- * matter, unless `all` is set. */
+/* Records the dots that an op supersedes. An op before rewind->from only updates dots that are
+ * already on the list, unless rewind->all is set. */
 static meshsync_status rewind_kills(struct msy_rewind *rewind,
                                     const struct msy_pathlog_change *found,
                                     struct msy_pathlog_decoded *decoded)
@@ -190,8 +190,8 @@ static meshsync_status rewind_kills(struct msy_rewind *rewind,
 
 /* ---- Breaks in the history of a path ---- */
 
-/* Finds the previous write to a path when the change at lsn has no link to it, because the change
- * is a stub or the path's empty leaf had been removed. */
+/* Finds the previous write to a path when the change at lsn has no link to it. The link is missing
+ * if the change is a stub, or if compaction had deleted the path's empty leaf. */
 static meshsync_status rewind_cross_break(struct msy_rewind *rewind, meshsync_bytes path,
                                           uint64_t lsn, uint64_t *before)
 {
@@ -229,8 +229,8 @@ static meshsync_status rewind_dot_available(struct msy_rewind *rewind,
     return status;
 }
 
-/* Marks unresolved dots as dead if they were compacted. At a break this is true of most dots, which
- * avoids searching the log for them. */
+/* Marks each listed dot as dead if compaction has removed it. At a break in the history, this
+ * usually settles all dots, so that the log need not be searched for them. */
 static meshsync_status rewind_drop_compacted(struct msy_rewind *rewind)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -424,9 +424,9 @@ struct msy_tip msy_rewind_tip(const struct msy_pathlog_change *found)
     return tip;
 }
 
-/* Restores a dot that is included in the target but missing from the source leaf, either because
- * its own change was omitted or because an op that is now omitted superseded it. The dot stays dead
- * if compaction or an included CLEAR has removed it. */
+/* Restores a dot that the target leaf needs but the source leaf lacks. Either the source omitted
+ * the dot's change, or the target omits the op that superseded the dot. The dot is not restored if
+ * compaction has removed it, or if a CLEAR in the target covers it. */
 static meshsync_status rewind_restore(struct msy_rewind *rewind, struct msy_leaf *leaf,
                                       const struct msy_pathlog_change *found, uint32_t index,
                                       const struct msy_pathlog_decoded *decoded)
@@ -465,8 +465,8 @@ static meshsync_status rewind_dot(struct msy_rewind *rewind, struct msy_leaf *le
                : MESHSYNC_OK;
 }
 
-/* Newly included ops may supersede dots that are older than the end of the walk. Removes those dots
- * from the leaf. */
+/* Removes the older dots that ops in the target supersede. The walk can stop before it reaches
+ * those dots. */
 static meshsync_status rewind_kill_rest(struct msy_rewind *rewind, struct msy_leaf *leaf)
 {
     const bool cleared = rewind->own.done || rewind->removals.done;
@@ -593,7 +593,8 @@ meshsync_status msy_rewind_enter(struct msy_rewind *rewind, meshsync_bytes key)
 
 /* ---- Dots that were superseded before they arrived ---- */
 
-/* Checks whether the space has any such dots, and caches the answer in `early`. */
+/* Checks whether any dot in the space was superseded before it arrived. Caches the answer in
+ * rewind->early. */
 static meshsync_status rewind_check_early(struct msy_rewind *rewind)
 {
     uint8_t prefix[4];
@@ -662,16 +663,19 @@ meshsync_status msy_rewind_superseded(struct msy_rewind *rewind, meshsync_bytes 
 
 /* ---- Rewinding a leaf ---- */
 
-/* Returns true if the target leaf may have no counter at all. Zero sums do not prove this, because
- * an increment can be zero. */
+/* Returns true if the walk has found omitted counter ops, but no counter op that remains in the
+ * target. The sums cannot show this, because an increment can be zero. */
 static bool rewind_no_counter(const struct msy_rewind *rewind)
 {
     return rewind->counter_undone && !rewind->counter_found;
 }
 
-/* Returns true if the walk has gone far enough to determine the resets. If the store has excluded
- * changes, a different reset may now cover an excluded increment, so any difference in the resets
- * requires the whole history. */
+/*
+ * Returns true if the walk has gone far enough to determine the counter's resets. Excluded
+ * increments complicate this, because they stay in the sums only while a reset covers them. In a
+ * store with excluded changes, the walk therefore reads the whole history whenever source and
+ * target differ in a reset.
+ */
 static bool rewind_done_resets(const struct msy_rewind *rewind)
 {
     return rewind->undo_by_ref || msy_store_has_excluded(rewind->pathlog.txn)
@@ -687,9 +691,10 @@ static bool rewind_done(const struct msy_rewind *rewind, uint64_t lsn)
 }
 
 /*
- * Called when the change at lsn has no link to a previous write. Continues past the break if dots
- * are still unresolved, or if a newly included change before the watermark may lie beyond it.
- * Counters need no handling: their history is never broken while any of their ops is in effect.
+ * Continues the walk past a break in the history, where the change at lsn has no link to a previous
+ * write. This is necessary if some listed dots are not settled yet, or if the target may include a
+ * change beyond the break. Counters are ignored here, because compaction never breaks the history
+ * of a counter that still has an op in effect.
  */
 static meshsync_status rewind_continue(struct msy_rewind *rewind, uint64_t lsn, uint64_t *before)
 {
@@ -711,7 +716,8 @@ meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct
     rewind->newest = 0;
     if (status == MESHSYNC_OK && lsn == 0 && rewind->from < rewind->watermark) {
         status =
-            rewind_cross_break(rewind, rewind->path, rewind->watermark, &lsn); /* Leaf removed. */
+            rewind_cross_break(rewind, rewind->path, rewind->watermark, &lsn); /* Compaction deleted
+                                                                                  the leaf. */
     }
     if (status == MESHSYNC_OK) {
         status = rewind_load_ancestors(rewind, key, rewind->from);

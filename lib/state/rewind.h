@@ -1,25 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rewind computes the leaf that a path would have if a different set of changes were in effect. It
- * turns a source leaf (usually the stored one) into a target leaf, and serves historical reads,
- * undo and the exclusion of unauthorized changes.
+ * A rewind computes the leaf that a path would have if a different set of changes were in effect.
+ * It turns a source leaf (usually the stored one) into a target leaf. Historical reads, undo and
+ * the exclusion of unauthorized changes all use it.
  *
- * An op in an included change supersedes exactly the dots that it references. An omitted change
- * neither adds nor supersedes anything. A counter reset subtracts each actor's increments up to a
- * sequence number, so an omitted increment stays in the sums if an included reset covers it.
+ * Each change is either included in the target or omitted from it. An op in an included change
+ * supersedes exactly the dots that it references. An omitted change neither adds nor supersedes
+ * anything. Counters are an exception (state/rewind_counter.h).
  *
  * The rewind walks backwards through the path's own history. Several ops may supersede the same
- * dot. A dot is therefore restored only after all later ops at the path, and all CLEAR ops at its
- * ancestors, have been examined.
+ * dot. Before it restores a dot, the walk therefore examines all later ops at the path, and all
+ * CLEAR ops at the path's ancestors.
  *
- * A faulty author can supersede a dot that is not among its causal dependencies and that arrives
- * later (docs/internals/storage.md, table "kills"). If the space has such a reference, the whole
- * history of the path is read first. Version 1 spaces discard the reference when the dot arrives,
- * so there the dot is restored if another op that superseded it is omitted.
+ * A faulty author can supersede a dot that has not arrived at this node yet
+ * (docs/internals/storage.md, table "kills"). The backward walk would see the two ops in the wrong
+ * order. If the space has such a reference, the whole history of the path is therefore read first.
+ * A version 1 space forgets the reference when the dot arrives. In such a space, a rewind can
+ * restore the dot if it omits another op that superseded it.
  *
- * After compaction (log/compact_watermark.h), the result is valid for states from the watermark on.
- * Dots that compacted changes superseded are marked dead. If a stub breaks the history of a path,
- * the walk continues through leaf/path_writers.h.
+ * After compaction, the result is valid only for states from the watermark on
+ * (log/compact_watermark.h). A dot is marked dead if it was superseded by a compacted change, and
+ * the rewind never restores it. If a stub breaks the history of a path, the walk finds the previous
+ * write with leaf/path_writers.h.
  */
 #ifndef MSY_STATE_REWIND_H
 #define MSY_STATE_REWIND_H
@@ -34,7 +36,7 @@
  * (msy_history_authorized()). */
 typedef bool (*msy_includes_fn)(const void *user, uint64_t lsn, bool holds);
 
-/* A dot that an op visited by the walk supersedes. */
+/* A dot that is superseded by one of the ops that the walk has visited. */
 struct msy_rewind_dot {
     struct msy_ref ref;
     uint32_t index;
@@ -62,8 +64,8 @@ struct msy_rewind_add {
     bool exists, counts, counted;
 };
 
-/* The range of one actor's increments that a reset covers. Collected only if the store has
- * forks. */
+/* The range of one actor's increments that a reset cancels. These ranges are collected only if the
+ * store has forks. */
 struct msy_rewind_reset {
     struct msy_actor actor;
     uint64_t seq;
@@ -71,8 +73,8 @@ struct msy_rewind_reset {
     bool counts, counted;
 };
 
-/* A run of one actor's counter ops, from `low` to `high`, that an undo reverted in a version 2
- * space. */
+/* A run of one actor's counter ops, from `low` to `high`. In a version 2 space, an undo lists the
+ * runs that it reverts. */
 struct msy_rewind_run {
     struct msy_ref low, high;
     uint32_t low_index, high_index;
@@ -88,18 +90,20 @@ struct msy_rewind {
     const void *user;
     uint64_t from;    /* First LSN at which source and target may differ. */
     uint64_t until;   /* The target contains only changes before this LSN. */
-    bool absent;      /* Changes that the target omits are treated as never received, not just
-                         excluded. */
+    bool absent;      /* Treat omitted changes as never received, so that no counter reset covers
+                         them. */
     uint64_t horizon; /* Changes before this LSN may be stubs; 0 if none are. */
     uint64_t
-        watermark; /* Watermark: this node may have compacted earlier changes and their leaves. */
-    struct msy_writers writers; /* Index of the writes before the horizon. */
+        watermark; /* This node may have compacted the changes before this LSN, and deleted empty
+                      leaves. */
+    struct msy_writers writers; /* Index of the writes before `horizon`. */
 
     /* State for the current path. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
     uint32_t collection_number; /* 0 until the first path is entered. */
     meshsync_bytes path;
-    uint64_t newest; /* Last change that wrote the path, included or not; 0 if none. */
+    uint64_t newest; /* LSN of the last change that wrote the path, even if it is omitted; 0 if
+                        none. */
     struct msy_rewind_dot *names;
     uint32_t names_count, names_cap, names_open; /* names_open counts the dots not known to be
                                                     dead. */
@@ -113,12 +117,13 @@ struct msy_rewind {
     struct msy_rewind_run *runs;
     uint32_t runs_count, runs_cap;
     enum { MSY_REWIND_UNKNOWN = 0, MSY_REWIND_NONE, MSY_REWIND_SOME } early;
-    /* Set by the caller if dots may have been superseded before they arrived, even though the KILLS
-     * table records none. */
+    /* Set by the caller if the KILLS table may be incomplete. The rewind then assumes that some
+     * dots were superseded before they arrived. */
     bool early_dropped;
     bool always;      /* Ops at this path take effect even if their change is excluded. */
     bool all;         /* Any past dot may need to be restored. */
-    bool killed;      /* An op that the source omits supersedes some dots. */
+    bool killed;      /* Some dots are superseded by an op that is in the target but not in the
+                         source. */
     bool resets_done; /* Some reset is included in the target but not in the source. */
     bool resets_undone, resets_found;
     /* counter_undone: the target omits a counter op of the source. counter_found: the target
@@ -148,12 +153,13 @@ void msy_rewind_invalidate(struct msy_rewind *rewind);
 meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct msy_leaf *leaf);
 /* Makes the path of a state key the current path. Also used by rewind_counter.c. */
 meshsync_status msy_rewind_enter(struct msy_rewind *rewind, meshsync_bytes key);
-/* Return true if the change is included in the target leaf and in the source leaf, respectively. */
+/* These two functions return true if the change is included in the target leaf or in the source
+ * leaf, respectively. */
 bool msy_rewind_in_target(const struct msy_rewind *rewind, const struct msy_pathlog_change *found);
 bool msy_rewind_in_source(const struct msy_rewind *rewind, const struct msy_pathlog_change *found);
 struct msy_tip msy_rewind_tip(const struct msy_pathlog_change *found);
-/* Sets *killed if an included op has already superseded a newly arrived dot. lsn is the last change
- * that wrote the state key before the dot arrived. */
+/* Sets *killed if a newly arrived dot was already superseded by an included op. lsn is the last
+ * change that wrote the state key before the dot arrived. */
 meshsync_status msy_rewind_superseded(struct msy_rewind *rewind, meshsync_bytes key, uint64_t lsn,
                                       const struct msy_ref *ref, uint32_t index, bool *killed);
 

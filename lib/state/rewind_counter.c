@@ -7,8 +7,8 @@
 #include "log/log.h"
 #include "wire/msgpack_check.h"
 
-/* Returns true if the change exists in the target, whether or not it is included. A reset can cover
- * a change that exists but is omitted. */
+/* Returns true if the change had been received in the target state, even if it is omitted. A reset
+ * can cover an omitted change, but not one that had not been received. */
 static bool rewind_exists(const struct msy_rewind *rewind, uint64_t lsn)
 {
     return lsn < rewind->until &&
@@ -20,7 +20,8 @@ struct sum_op {
     const struct msy_pathlog_change *found;
     const struct msy_pathlog_decoded *said;
     uint32_t index;
-    bool counts, counted; /* Included and not undone, in the target and in the source. */
+    bool counts, counted; /* Whether the op is in effect in the target (counts) and in the source
+                             (counted). */
 };
 
 static meshsync_status rewind_add(struct msy_rewind *rewind, const struct sum_op *op)
@@ -50,8 +51,9 @@ static meshsync_status rewind_add(struct msy_rewind *rewind, const struct sum_op
     return MESHSYNC_OK;
 }
 
-/* Records the range that a reset covers. This is needed only if the store has forks, because actor
- * and seq then do not identify the increments that the reset had seen. */
+/* Records the range of increments that a reset covers. This is needed only if the store has forks.
+ * Two increments can then have the same actor and seq, and the reset covers only the one that its
+ * author had seen. */
 static meshsync_status rewind_add_reset_range(struct msy_rewind *rewind, const struct sum_op *op,
                                               const struct msy_leaf_reset *reset)
 {
@@ -73,9 +75,9 @@ static meshsync_status rewind_add_reset_range(struct msy_rewind *rewind, const s
 }
 
 /*
- * Processes a reset, which states the sums that its author had seen for each actor. A reset
- * committed on this node had seen all earlier changes in this log, so older resets are irrelevant.
- * That does not hold for a reset written by an undo, which covers only the increments that it
+ * Processes a reset, which lists the sums that its author had seen for each actor. A reset that was
+ * committed on this node covers all earlier changes in this log, so the walk can ignore older
+ * resets. A reset written by an undo is an exception, because it covers only the increments that it
  * references.
  */
 static meshsync_status rewind_reset(struct msy_rewind *rewind, const struct sum_op *op)
@@ -159,8 +161,8 @@ static meshsync_status rewind_runs(struct msy_rewind *rewind, const struct sum_o
     return MESHSYNC_OK;
 }
 
-/* Sets *leads if a change of the same actor is an ancestor of the run's last change, or is that
- * change. After a fork, changes on other fork lines can have the same sequence numbers. */
+/* Sets *leads if `found` is the change `high` or one of its ancestors. Both changes have the same
+ * actor. Comparing sequence numbers is not enough, because the actor may have forked. */
 static meshsync_status rewind_is_ancestor(struct msy_rewind *rewind, const struct msy_ref *high,
                                           const struct msy_pathlog_change *found, bool *leads)
 {

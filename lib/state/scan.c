@@ -236,8 +236,9 @@ void msy_scanner_close(struct msy_scanner *walk)
 
 /* ---- Stepping ---- */
 
-/* Returns true if a sorts before b. The first eight bytes are compared as one integer: the keys of
- * a collection share them, but the bounds of most scans differ there. */
+/* Returns true if a sorts before b. As a shortcut, it first compares the first eight bytes (space
+ * and collection) as one integer. This usually decides the comparison with the upper bound of a
+ * scan. */
 static bool scan_less(meshsync_bytes a, meshsync_bytes b)
 {
     if (a.len >= 8 && b.len >= 8) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Returns the entries of a scan in batches. Keys, and values that would not stay valid long enough,
- * are copied into chunks that never move and are released before the next batch. */
+/* Returns the entries of a scan in batches. Keys are copied into chunks of memory, and so are
+ * values that would otherwise become invalid during the batch. A chunk never moves, and its
+ * contents stay valid until the next batch. */
 #include <string.h>
 
 #include "base/error.h"
@@ -58,8 +59,8 @@ static uint8_t *batch_reserve(struct msy_scanner *walk, size_t bytes)
     return chunk->bytes + chunk->used;
 }
 
-/* Decodes the current entry's path component after the scan's base path, and copies it to the
- * chunk. */
+/* Decodes the key of the current entry into the chunk. The key is the path component that follows
+ * the scan's base path. */
 static void batch_key(struct msy_scanner *walk, uint8_t *chunk, meshsync_bytes *key)
 {
     const struct msy_view *view = walk->view;
@@ -107,7 +108,8 @@ meshsync_status msy_scanner_next_batch(struct msy_scanner *walk, meshsync_entry 
     while (status == MESHSYNC_OK && *count < count_max && copied < BATCH_BYTES_MAX) {
         meshsync_entry *entry = &entries[*count];
         uint8_t *chunk =
-            batch_reserve(walk, MSY_KEY_BYTES_MAX); /* First: a step cannot be undone. */
+            batch_reserve(walk, MSY_KEY_BYTES_MAX); /* Reserve first, because a scan cannot step
+                                                       back. */
         status = chunk == NULL ? msy_fail(error, MESHSYNC_E_NO_MEMORY, "scan: no memory")
                                : msy_scanner_next(walk, entry, error);
         if (status == MESHSYNC_OK) {

@@ -21,8 +21,8 @@ bool msy_schema_field(meshsync_bytes *left, meshsync_bytes *name, meshsync_bytes
     return true;
 }
 
-/* Parses the columns: [name, type, name, type, ...]. If this release cannot represent one of them,
- * the schema has no columns. */
+/* Parses the columns: [name, type, name, type, ...]. If this release cannot represent one of the
+ * columns, it ignores them all. */
 static void schema_fields(struct msy_cursor *cursor, struct msy_schema *schema)
 {
     meshsync_bytes name;
@@ -85,7 +85,7 @@ bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema)
     bool known = msy_mp_uint(&cursor, &priority) && priority <= MESHSYNC_PRIORITY_BULK;
     schema->priority = known ? (int32_t)priority : MESHSYNC_PRIORITY_NORMAL;
     if (count >= 8 && (!msy_mp_uint(&cursor, &schema->born) || !msy_mp_uint(&cursor, &views))) {
-        schema->born = 0; /* The element is from a later release. */
+        schema->born = 0; /* A later release wrote something else here. */
     } else if (count >= 9) {
         schema_fields(&cursor, schema);
     }
@@ -120,9 +120,9 @@ static meshsync_status schema_record(struct msy_store_txn *txn, const struct msy
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Chooses among concurrent records. The collection that was created first determines the type, so
- * later records cannot make its data unreadable. All other properties come from the last record
- * with that type. */
+/* Chooses among concurrent schema records of a collection. The earliest creation determines the
+ * type, so that a later record cannot make the existing data unreadable. All other properties come
+ * from the latest record that has this type. */
 static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy_leaf *leaf,
                                      struct msy_schema *schema)
 {
@@ -234,7 +234,8 @@ meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, 
         status = schema_from_leaf(txn, state, value, rewind, schema);
     }
     if (status == MESHSYNC_E_NOT_FOUND && rewind != NULL) {
-        return msy_schema_find_past(txn, space, name, NULL, schema); /* Created later. */
+        return msy_schema_find_past(txn, space, name, NULL, schema); /* The collection was created
+                                                                        later. */
     }
     return status == MESHSYNC_OK ? schema_name(txn, space, name, schema) : status;
 }

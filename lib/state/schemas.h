@@ -17,13 +17,14 @@ struct msy_schema {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     char merge_name[MESHSYNC_NAME_BYTES_MAX + 1];
     uint64_t lsn;    /* LSN of the schema record. */
-    uint64_t born;   /* Timestamp of the record that created the collection; 0 for this record. */
+    uint64_t born;   /* Timestamp of the collection's creation, or 0 if this record created it. */
     uint32_t others; /* Bit t is set if the collection was concurrently created with type t. */
     uint32_t views;  /* Bit v is set if the collection previously had view v. */
     uint32_t fields_count;
     meshsync_bytes fields; /* Columns, for msy_schema_field(). Borrowed from the transaction. */
 };
-/* True if the view was changed back to an earlier one. */
+/* True if the collection's view (its conflict resolution) was changed back to an earlier
+ * setting. */
 static inline bool msy_schema_went_back(const struct msy_schema *schema)
 {
     return schema->view < 32 && (schema->views >> schema->view & 1) != 0;

@@ -49,7 +49,7 @@
 #include "wire/value.h"
 #include "wire/value_ttl.h"
 
-/* Finds the application's merge functions. find returns NULL for functions that are not
+/* Looks up the application's merge functions. find() returns NULL if the function is not
  * registered. */
 struct msy_merge_port {
     meshsync_merge_fn (*find)(void *user, const char *name, uint32_t version, void **fn_user);
@@ -62,15 +62,15 @@ struct msy_view {
                                    NULL. */
     struct msy_rewind *rewind;  /* Borrowed rewind for historical reads, or NULL for the current
                                    state. Cannot be combined with `over`. */
-    const struct msy_cut *cut;  /* Borrowed cut that `rewind` reads, or NULL if the caller
-                                   configured the rewind directly. */
+    const struct msy_cut *cut;  /* The cut that `rewind` is set to, or NULL if the caller configured
+                                   the rewind directly. Borrowed. */
     uint64_t now_ms;    /* Unix time. Values that have expired by then are hidden; 0 hides none. */
     uint64_t expiry_ms; /* Expiry time of the last value returned; 0 if it does not expire. */
     uint32_t space;
     uint8_t store_id[16];
     struct msy_alloc *alloc;
     struct msy_merge_port merge;
-    struct msy_leaf leaf;            /* Belongs to the last entry returned. */
+    struct msy_leaf leaf;            /* Describes the last entry returned. */
     struct msy_sibling_order *order; /* Siblings of leaf, ascending. */
     uint32_t order_cap;
     uint32_t siblings_count;
@@ -79,10 +79,10 @@ struct msy_view {
     struct msy_schema schema; /* Schema of the most recently used collection. */
     bool schema_known;
     bool brief;                     /* Return entries without a context. */
-    bool past_schema;               /* Also rewind the collection's type and view. */
-    bool ordered;                   /* order is valid for leaf. */
+    bool past_schema;               /* Use the collection's schema as of the rewound state. */
+    bool ordered;                   /* `order` is up to date for `leaf`. */
     bool absent;                    /* Nothing is stored at or below the path that was read last. */
-    uint8_t key[MSY_KEY_BYTES_MAX]; /* Belongs to the last entry returned. */
+    uint8_t key[MSY_KEY_BYTES_MAX]; /* Describes the last entry returned. */
     size_t key_len;
     struct msy_change_header header; /* Scratch. */
 };
@@ -93,7 +93,8 @@ meshsync_status msy_view_init(struct msy_view *view, struct msy_alloc *alloc,
                               const struct msy_merge_port *merge);
 void msy_view_fini(struct msy_view *view);
 
-/* Implement meshsync_get() and meshsync_sibling_at(). path is an encoded path. */
+/* These two functions implement meshsync_get() and meshsync_sibling_at(). path is an encoded
+ * path. */
 meshsync_status msy_view_get(struct msy_view *view, meshsync_bytes collection, meshsync_bytes path,
                              meshsync_entry *entry, meshsync_error *error);
 meshsync_status msy_view_sibling(struct msy_view *view, uint32_t index, meshsync_sibling *sibling,
@@ -109,7 +110,7 @@ struct msy_scanner {
     uint8_t low[MSY_KEY_BYTES_MAX], high[MSY_KEY_BYTES_MAX]; /* Keys in [low, high). */
     size_t low_len, high_len;
     size_t base_len; /* Length of the key prefix that all scanned paths share. */
-    uint64_t left;   /* Entries that the scan may still return; UINT64_MAX for no limit. */
+    uint64_t left;   /* Maximum number of entries still to return; UINT64_MAX for no limit. */
     bool descending, deep, conflicts, done;
     bool stepped; /* iter is on the last entry returned, so no seek is needed. */
     struct msy_store_iter *iter, *over_iter;
@@ -139,7 +140,7 @@ void msy_scanner_close(struct msy_scanner *walk);
 meshsync_status msy_overlay_apply(struct msy_view *view, const struct msy_intent *intent,
                                   uint32_t *next_index, meshsync_error *error);
 
-/* Get the current digest of a space or of one collection. */
+/* These two functions get the current digest of a space and of one collection. */
 meshsync_status msy_space_digest(struct msy_store_txn *txn, uint32_t space,
                                  meshsync_digest *digest);
 meshsync_status msy_collection_digest(struct msy_store_txn *txn, uint32_t space,
@@ -154,9 +155,12 @@ meshsync_status msy_collection_describe(struct msy_store_txn *txn, uint32_t spac
                                         const struct msy_schema *schema,
                                         meshsync_collection_info *info);
 
-/* Format of a feed cursor: 8 bytes of the store id, be32 space, be64 LSN and be32 op index. An
- * optional be64 holds the last invalidation mark that was reported (struct msy_invalidation), or 0
- * if an OVERFLOW event is pending. An empty cursor means the beginning of the log. */
+/*
+ * Format of a feed cursor: 8 bytes of the store id, be32 space, be64 LSN and be32 op index. An
+ * optional be64 follows. It holds the position of the last invalidation mark that the feed reported
+ * (struct msy_invalidation), or 0 if an OVERFLOW event is pending. An empty cursor means the
+ * beginning of the log.
+ */
 enum { MSY_CURSOR_BYTES = 8 + 4 + 8 + 4, MSY_CURSOR_MARKED_BYTES = MSY_CURSOR_BYTES + 8 };
 
 /* State of a change feed. */
@@ -171,18 +175,19 @@ struct msy_feed_reader {
     uint8_t store_id[16];
     struct msy_change *change; /* The parsed change; owned. */
     uint64_t parsed_lsn;
-    struct msy_actor chain; /* Chain id of this change, for version tokens. */
+    struct msy_actor chain; /* The change's actor id, or its fork line id after a fork. Used in
+                               version tokens. */
     struct msy_buf hashes;  /* Scratch. */
     struct msy_buf copy;    /* Copy of the change's bytes, so that events outlive the
                                transaction. */
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t device[32];
     bool local;
-    uint64_t marked_at; /* `at` of the last struct msy_invalidation that was examined. */
+    uint64_t marked_at; /* Position (`at`) of the last invalidation mark that the feed has seen. */
     uint64_t watermark; /* Compaction watermark when the feed started. */
     uint64_t moves;     /* msy_watermarks_progress() when the feed started. */
-    /* An OVERFLOW event is pending: a change that the feed has passed was excluded or reinstated,
-     * or later changes were compacted before delivery. */
+    /* An OVERFLOW event is pending. Either a change that the feed has passed was excluded or
+     * reinstated, or some changes were compacted before the feed could deliver them. */
     bool outdated;
     struct msy_alloc *alloc;
 };
@@ -211,8 +216,8 @@ int32_t msy_feed_type(uint32_t kind, bool control);
  * A diff lists the differences between two cuts of this node's log, ordered by collection and path.
  *
  * A path can differ only if a change between the cuts wrote it or cleared one of its ancestors. The
- * diff collects these candidate paths from the log and reads each at both cuts. If they do not all
- * fit in memory, it compares the smallest paths first and reads the changes again for the rest.
+ * diff collects these candidate paths from the log and reads each at both cuts. If the paths do not
+ * all fit in memory, the diff works in several passes, in path order.
  */
 /* A candidate path. The pointers point into the log. */
 struct msy_diff_path {
@@ -231,10 +236,10 @@ struct msy_diff {
     uint64_t first_lsn, last_lsn;  /* LSN range of the changes that are in only one cut. */
     meshsync_bytes collection;     /* Filter by name; empty for all. Borrowed. */
     meshsync_bytes prefix;         /* Filter on encoded paths. Borrowed. */
-    uint32_t paths_max;            /* Maximum paths in memory: MSY_DIFF_PATHS_MAX, or less in
-                                      tests. */
+    uint32_t paths_max;            /* Maximum number of paths in memory: MSY_DIFF_PATHS_MAX, or less
+                                      in tests. */
 
-    /* Valid between msy_diff_begin() and msy_diff_end(). */
+    /* The following members are valid between msy_diff_begin() and msy_diff_end(). */
     struct msy_store_txn *txn;    /* Borrowed. */
     struct msy_store_iter *iter;  /* Iterates over the descendants of a cleared path. */
     struct msy_view views[2];     /* Before and after. */
@@ -246,8 +251,8 @@ struct msy_diff {
     uint64_t *wanted; /* Owned. Hash filter of the paths that may be looked up. */
     uint32_t wanted_bits_log2;
 
-    /* The current path; iteration resumes after it. It is a copy, because it outlives
-     * transactions. */
+    /* The current path, after which iteration resumes. It is copied here so that it outlives the
+     * transaction. */
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t path_len; /* 0 before the first path. */
@@ -267,8 +272,9 @@ struct msy_diff_params {
 };
 void msy_diff_init(struct msy_diff *diff, struct msy_alloc *alloc,
                    const struct msy_diff_params *of);
-/* Attaches a transaction, which must contain both cuts and stay open until msy_diff_end(). The diff
- * can then resume in another transaction. After a failure, only msy_diff_end() may be called. */
+/* Attaches a transaction, which must contain both cuts and stay open until msy_diff_end(). After
+ * msy_diff_end(), the diff can resume in another transaction. If this function fails, the caller
+ * must call msy_diff_end() next. */
 meshsync_status msy_diff_begin(struct msy_diff *diff, struct msy_store_txn *txn);
 void msy_diff_end(struct msy_diff *diff);
 /* Gets the next difference, whose pointers are valid until the next call. Returns E_END after the

@@ -71,9 +71,9 @@ struct tag_one {
     struct msy_sibling_order order;
 };
 
-/* Returns true if a concurrent record replaces the best record so far. Between two aliases, the
- * last writer wins. Tags are immutable, so two tags with different cuts are a clash, as are a tag
- * and an alias. */
+/* Returns true if `one` wins over `best`, a concurrent record for the same name. Between two
+ * aliases, the last writer wins. Sets *clash if the records are two tags with different cuts, or a
+ * tag and an alias. These cannot be merged, because tags are immutable. */
 static bool tag_replaces(const struct tag_one *one, const struct tag_one *best, bool *clash)
 {
     const bool alias = one->tag.of[0] != '\0';
@@ -182,7 +182,7 @@ meshsync_status msy_tag_find(struct msy_store_txn *txn, uint32_t space, meshsync
     return status == MESHSYNC_OK && !tag_take_name(name, tag->name) ? MESHSYNC_E_NOT_FOUND : status;
 }
 
-/* Skips tags that were deleted, and names that only a later release can have written. */
+/* Skips deleted tags, and names that are invalid in this release. */
 static meshsync_status tag_read_row(const struct msy_control_row *row, void *out)
 {
     struct msy_tag *tag = (struct msy_tag *)out;
@@ -239,8 +239,9 @@ meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const
         MSY_TAG_ALIASES_MAX);
 }
 
-/* A node that received stubs does not know what the compacted changes did, but it usually still has
- * all the data of a tag. Confirms this by comparing the digest of the cut with the tag's digest. */
+/* Checks that this node still has all the data of a tag. If the node has received stubs, it cannot
+ * tell this from its log, because it does not know what the compacted changes did. It then computes
+ * the digest of the cut and compares it with the tag's digest. */
 static meshsync_status tag_prove(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_tag *tag, struct msy_cut *cut)
 {
@@ -278,9 +279,9 @@ meshsync_status msy_tag_cut(struct msy_store_txn *txn, uint32_t space, const str
     }
     return missing == 0 ? MESHSYNC_OK
                         : msy_fail(error, MESHSYNC_E_NOT_FOUND,
-                                   "the tag \"%s\" needs changes from %llu devices that have not "
-                                   "arrived yet; wait for them, or read it on another node",
-                                   tag->name, (unsigned long long)missing);
+                                   "the tag \"%s\" needs changes that have not arrived yet; wait "
+                                   "for them, or read it on another node",
+                                   tag->name);
 }
 
 meshsync_status msy_tag_find_cut(struct msy_store_txn *txn, uint32_t space, const char *name,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Hides values whose time to live (TTL) has expired. They stay in the state until a change deletes
- * them (replica/ttl.h), so digests never depend on a clock. Until then, reads and write conditions
- * ignore them. */
+/* Hides values whose time to live (TTL) has expired. An expired value stays in the state until a
+ * change deletes it (replica/ttl.h), so that digests never depend on a clock. Until then, reads and
+ * write conditions ignore the value. */
 #ifndef MSY_STATE_TTL_H
 #define MSY_STATE_TTL_H
 

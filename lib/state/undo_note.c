@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the lineage note that identifies a change as an undo. */
+/* Reads the note in a change's lineage (its metadata) that identifies the change as an undo. */
 #include "state/undo_note.h"
 
 #include "leaf/control.h"
@@ -16,7 +16,8 @@ bool msy_undo_note(meshsync_bytes meta, meshsync_bytes *text)
         if (msy_bytes_equal(name, msy_key_name(MSY_UNDO_NOTE))) {
             return msy_mp_str(&cursor, text);
         }
-        (void)msy_mp_raw(&cursor, &name); /* A failed cursor ends the loop. */
+        (void)msy_mp_raw(&cursor, &name); /* On failure, the next read fails too and ends the
+                                             loop. */
     }
     return false;
 }

@@ -6,8 +6,8 @@
 #include "log/log.h"
 #include "wire/change.h"
 
-/* Key of the lineage note that every change of an undo carries. The note describes what was
- * undone. */
+/* Key of the note that an undo adds to the lineage (metadata) of each change that it writes. The
+ * note describes what was undone. */
 #define MSY_UNDO_NOTE "undo"
 
 /* Finds the MSY_UNDO_NOTE note in a change's lineage. Returns false if there is none. */

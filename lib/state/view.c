@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Point reads: returns the value at one path, and the context with which a later write can
- * supersede it. Declared in state/state.h and state/view.h. */
+/* Point reads. A read returns the value at one path, and a causal context that a later write can
+ * use to supersede that value. Declared in state/state.h and state/view.h. */
 #include "state/view.h"
 
 #include "base/error.h"
@@ -57,9 +57,9 @@ static bool view_begins_with(meshsync_bytes key, meshsync_bytes start)
     return key.data != NULL && key.len >= start.len && memcmp(key.data, start.data, start.len) == 0;
 }
 
-/* Called when key was not found, to check whether the row exists under a damaged key. Such a row
- * would be adjacent to key's position, because rows stay in order. Its checksum would be wrong,
- * because the checksum covers the key. */
+/* Called when key was not found, to check whether its row exists but has a damaged key. Damage does
+ * not move a row, so it would be a neighbour of the missing key. The leaf checksum covers the key,
+ * and therefore reveals such a row. */
 static meshsync_status view_absent(struct msy_view *view, meshsync_bytes key,
                                    const struct msy_store_neighbours *beside)
 {
@@ -104,9 +104,9 @@ meshsync_status msy_view_leaf(const struct msy_view *view, meshsync_bytes key, m
     return msy_rewind(view->rewind, key, leaf);
 }
 
-/* A collection is assigned its number when its first data is committed. For uncommitted writes
- * before that, this assigns a provisional number that the store never uses, so that two new
- * collections do not share paths. */
+/* Gives a provisional number to a collection that has only uncommitted writes. A collection gets
+ * its real number only when its first data is committed. Without provisional numbers, two new
+ * collections would have the same state keys. The store never uses numbers from this range. */
 static meshsync_status view_provisional_number(struct msy_view *view, meshsync_bytes name)
 {
     uint8_t key[5 + MESHSYNC_NAME_BYTES_MAX];

@@ -16,8 +16,8 @@ meshsync_status msy_view_leaf(const struct msy_view *view, meshsync_bytes key, m
 /* Loads the schema of a collection into view->schema. */
 meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection,
                                 meshsync_error *error);
-/* Fills entry from view->leaf, according to the collection's view. The entry's key is the path in
- * view->key. Returns E_NOT_FOUND if the path itself has no data. */
+/* Fills entry from view->leaf, and resolves concurrent values as the collection specifies. The
+ * entry's key is the path in view->key. Returns E_NOT_FOUND if the path itself has no data. */
 meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, meshsync_error *error);
 /* Reads the entry at exactly this path, as a deep scan would return it. Returns E_NOT_FOUND if the
  * path has no data or the collection does not exist. */

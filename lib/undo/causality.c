@@ -54,8 +54,8 @@ static meshsync_status causality_add_dependency(const struct causality_read *at,
     return MESHSYNC_OK;
 }
 
-/* Assigns a change to a line. It extends its predecessor's line unless another change already
- * has. */
+/* Assigns a change to a line. The change joins the line of its predecessor if the predecessor is
+ * still that line's last change. Otherwise it starts a new line. */
 static meshsync_status causality_assign_line(struct msy_causality *seen, uint32_t number,
                                              int64_t before)
 {
@@ -83,7 +83,7 @@ static meshsync_status causality_change(const struct causality_read *at, uint32_
     meshsync_status status = msy_history_record_raw(at->txn, at->seen->from + number, &record);
     if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && record.space != at->space)) {
         return causality_assign_line(at->seen, number,
-                                     CAUSALITY_NONE); /* Another space; never queried. */
+                                     CAUSALITY_NONE); /* The LSN is not in this space. */
     }
     if (status == MESHSYNC_OK) {
         status = msy_store_suspect(at->txn, at->seen->from + number,
@@ -132,8 +132,8 @@ meshsync_status msy_causality_init(struct msy_causality *seen, struct msy_alloc 
     return status;
 }
 
-/* Computes the progress array of one line. Dependencies precede their dependents in the log, so one
- * pass is enough. */
+/* Computes, for every change, how much of one line its author had seen. Dependencies precede their
+ * dependents in the log, so one pass is enough. */
 static void causality_pass(const struct msy_causality *seen, uint32_t line, uint32_t *numbers)
 {
     for (uint32_t i = 0; i < seen->count; i++) {

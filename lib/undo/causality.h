@@ -2,9 +2,10 @@
 /*
  * Answers happened-before queries for the changes from one LSN on.
  *
- * Changes are grouped into lines, each a totally ordered sequence of one device's changes. One
- * number per change therefore describes how much of a line its author had seen. These numbers are
- * computed on demand, one line at a time.
+ * Changes are grouped into lines. A line is a sequence of one device's changes in which each change
+ * depends on the previous one. An author always sees a prefix of a line, so a single number
+ * describes how much of the line it had seen. These numbers are computed on demand, one line at a
+ * time.
  */
 #ifndef MSY_UNDO_CAUSALITY_H
 #define MSY_UNDO_CAUSALITY_H
@@ -14,8 +15,8 @@
 
 enum { MSY_CAUSALITY_LINES = 8 };
 
-/* Cached result for one line. For each change, `seen` holds 1 + the number of the line's last
- * change that its author had seen, or 0 if there is none. */
+/* Cached result for one line. seen[i] identifies the last change of the line that the author of
+ * change i had seen. It holds that change's number plus 1, or 0 if the author had seen none. */
 struct msy_causality_line {
     uint32_t line;
     uint32_t *seen; /* Owned; NULL if the cache slot is unused. */

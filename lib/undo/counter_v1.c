@@ -2,18 +2,22 @@
 /*
  * Undoes changes to a counter in a version 1 space.
  *
- * A reset states a sum for each actor, and only the greatest reset of an actor takes effect. The
- * undone increments are therefore cancelled by a reset that adds just these increments to the
- * previous reset. Two concurrent undos write the same reset, so the increments are cancelled only
- * once. The reset references the resets that it extends and the first and last increment of each
- * cancelled run, so a later undo can tell which increments are already cancelled.
+ * A reset lists, for each actor, a sum to subtract. Only the greatest reset for an actor takes
+ * effect. To cancel increments, an undo therefore writes a new reset whose sums are those of the
+ * previous reset plus the undone increments. Two concurrent undos write the same sums, so the
+ * increments are cancelled only once.
  *
- * The new reset keeps the seq of the previous reset, or uses 1 if there is none. A reset that this
- * node has not seen therefore wins, and the increments that it cancelled never reappear.
+ * The new reset references the resets that it extends. It also references the first and last op of
+ * each run of cancelled increments. A later undo can thus tell which increments are already
+ * cancelled.
  *
- * A reset cannot state less than an earlier one, so undoing a reset adds a compensating increment
- * instead. Two concurrent undos add it twice. The next undo detects this from the references and
- * cancels the duplicate.
+ * The new reset keeps the seq of the previous reset, or uses 1 if there is none. It therefore loses
+ * to any concurrent ordinary reset, and cannot bring back increments that such a reset has
+ * cancelled.
+ *
+ * A reset cannot be undone by a smaller reset, because the greater one would still win. The undo
+ * adds a compensating increment instead. Two concurrent undos add it twice. The next undo detects
+ * the duplicate from its references and cancels it.
  */
 #include "undo/path.h"
 
@@ -22,8 +26,8 @@
 #include "base/array.h"
 #include "wire/msgpack_check.h"
 
-/* The last op of an actor that a reset covers. Within the reset's own change, it covers the ops
- * that precede it. */
+/* Position of an actor's last op that a reset covers. If the reset is in the same change, it covers
+ * only the ops before itself. */
 struct counter_end {
     uint64_t seq;
     uint32_t index;
@@ -46,20 +50,20 @@ struct counter_actor {
     struct msy_undo_dot high, low; /* Last and first op of the open run. */
 };
 
-/* A range that an undo's reset references: a run of one actor's increments, or a reset that it
- * extends. */
+/* A range of ops referenced by an earlier undo. It is either a run of one actor's increments, or
+ * the single reset that the undo extended. */
 struct counter_span {
     struct msy_ref low, high;
     uint32_t low_index, high_index;
     bool now, then; /* In effect with (now) and without (then) the undone changes. */
 };
 
-/* A compensating increment that an earlier undo added for resets. */
+/* An increment that an earlier undo added to compensate for resets. */
 struct counter_compensation {
     struct msy_actor actor;
     struct msy_undo_dot dot;
     int64_t delta;
-    bool chosen; /* The current undo also reverts one of those resets. */
+    bool chosen; /* The current undo also reverts one of the compensated resets. */
 };
 
 /* A reset that a compensating increment references. */
@@ -81,10 +85,10 @@ struct counter {
     uint32_t names_count, names_cap;
     struct msy_undo_dots resets; /* The resets being undone. */
     struct msy_undo_dots runs;   /* First and last op of each run to cancel, in pairs. */
-    uint32_t unmet;              /* Actors with increments to cancel whose reset `now` is not found
-                                    yet. */
-    uint64_t plus, minus;        /* Sums that the undone resets cancelled and that must be
-                                    restored. */
+    uint32_t unmet;              /* Number of actors with increments to cancel whose current reset
+                                    the walk has yet to find. */
+    uint64_t plus, minus;        /* Sums to restore, because they were cancelled by the resets being
+                                    undone. */
     int64_t back;                /* Amount that earlier undos already restored. */
     bool touched, was_back;
     bool exists, differs; /* After the undo: whether the counter exists, and whether its sum has
@@ -155,8 +159,8 @@ static bool counter_ref_is(const struct msy_ref *ref, const struct msy_ref *othe
            msy_actor_equal(&ref->actor, &other->actor);
 }
 
-/* Determines whether an effective reset extends this reset, with (*now) and without (*then) the
- * undone changes. */
+/* Determines whether this reset is extended by a later reset that is in effect. *now is the answer
+ * for the current state, and *then the answer without the undone changes. */
 static void counter_chained(const struct counter *counter, const struct msy_ref *ref,
                             uint32_t index, bool *now, bool *then)
 {
@@ -183,7 +187,8 @@ static bool counter_reset_equal(const struct msy_leaf_reset *reset,
     return reset->seq == other->seq && reset->plus == other->plus && reset->minus == other->minus;
 }
 
-/* Records the ranges that an undo's reset references as pairs of dots. */
+/* Records the ranges of ops that an earlier undo's reset references. Each range is a pair of
+ * dots. */
 static meshsync_status counter_spans(struct counter *counter, struct msy_undo_op *op, bool now,
                                      bool then)
 {
@@ -254,14 +259,15 @@ static meshsync_status counter_reset(struct counter *counter, struct msy_undo_op
             counter->unmet -= of->takes ? 1 : 0;
         }
         of->said_by = self;
-        /* An undo's reset is in effect only if it is the greatest, or an effective reset extends
-         * it. */
+        /* A reset written by an undo is in effect in two cases: it is the actor's greatest reset,
+         * or it is extended by a reset that is in effect. */
         of->said_now = now || is_now || op->decoded.kills_count == 0;
         of->said_then =
             !op->omitted && (then || of->said_now || counter_reset_equal(&reset, &of->then));
         now_any = now_any || of->said_now;
         then_any = then_any || of->said_then;
-        if (op->decoded.kills_count == 0) { /* An ordinary reset covers all its author saw. */
+        if (op->decoded.kills_count == 0) { /* An ordinary reset covers every increment that its
+                                               author had seen. */
             const bool own = reset.seq == ref.seq && msy_actor_equal(&reset.actor, &ref.actor);
             const struct counter_end end = {reset.seq, own ? self.index : UINT32_MAX};
             of->now_end = of->said_now && !counter_up_to(&of->now_end, end.seq, end.index)
@@ -469,8 +475,8 @@ static meshsync_status counter_add(struct counter *counter, int64_t delta)
                                  : status;
 }
 
-/* Cancels earlier compensating increments like undone increments. Called when nothing should be
- * restored. */
+/* Cancels the compensating increments that earlier undos added. Called when the undone resets leave
+ * nothing to restore. */
 static meshsync_status counter_cancel_compensations(struct counter *counter)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -558,7 +564,8 @@ meshsync_status msy_undo_counter(struct msy_undo_path *at)
         at->rewind.undo_by_ref
             ? msy_undo_counter_v2(at, counter.differs || counter.exists != existed)
             : counter_run(&counter);
-    /* Some ops are only bookkeeping. The report counts only changes that reads can observe. */
+    /* Some of the written ops do not alter the counter's value. Report the path as changed only if
+     * a read can see a difference. */
     at->effect.changed =
         changed || (at->effect.changed && (counter.differs || counter.exists != existed));
     at->effect.exists = at->effect.exists || counter.exists;

@@ -3,9 +3,9 @@
  * Undoes changes to a counter in a version 2 space.
  *
  * The undo references the increments and resets that it reverts, which disables them
- * (state/rewind_counter.h). Two concurrent undos therefore never subtract an increment twice, and
- * no undo builds on sums that a revoked device may have stated. An undo can itself be reverted,
- * which re-enables the ops that it references.
+ * (state/rewind_counter.h). Two concurrent undos therefore never subtract an increment twice. An
+ * undo also never relies on the sums in an earlier reset, which could come from a revoked device.
+ * An undo can itself be reverted, which re-enables the ops that it references.
  */
 #include "base/array.h"
 #include "state/rewind_counter.h"
@@ -17,8 +17,9 @@ struct refs_run {
     struct msy_undo_dot low, high;
 };
 
-/* Ops that were undone before the space was upgraded, by the method of undo/counter_v1.c. There, a
- * reset references runs of increments, and a compensating increment references resets. */
+/* A range of ops that were undone before the space was upgraded to version 2 (undo/counter_v1.c).
+ * Such an undo wrote either a reset that references increments, or an increment that references
+ * resets. */
 struct refs_v1_undone {
     uint32_t kind; /* Op kind of the undone ops. */
     struct msy_ref low, high;
@@ -31,8 +32,8 @@ struct refs {
     uint32_t runs_count, runs_cap;
     struct refs_v1_undone *done; /* Owned. */
     uint32_t done_count, done_cap;
-    /* An op must be written. False if the earlier undos that the replay omits already revert
-     * exactly the right ops, as when an undo is repeated. */
+    /* True if this undo must write an op. It is false if earlier undos already revert exactly the
+     * same ops, for example when an undo is repeated. */
     bool needed;
     bool switches; /* This undo enables or disables one of the ops. */
     bool restores; /* The undo reverts a reset or re-enables an increment. */
@@ -154,7 +155,7 @@ static meshsync_status refs_op(struct refs *refs, const struct msy_pathlog_chang
     return refs_put(refs, change, op->index);
 }
 
-/* Sets names->needed if an undo that is being reverted references an op before undo->from. */
+/* Sets refs->needed if this undo reverts an earlier undo whose targets begin before undo->from. */
 static meshsync_status refs_check_older(struct refs *refs)
 {
     const struct msy_undo_path *at = refs->at;

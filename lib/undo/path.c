@@ -7,7 +7,7 @@
 #include "base/path.h"
 #include "leaf/control.h"
 
-/* Estimated bytes that a change needs for each change and for each dot that it references. */
+/* Estimated encoded sizes of a reference to a change and of a reference to a dot. */
 enum { UNDO_REF_BYTES = 40, UNDO_DOT_BYTES = 10, UNDO_SLACK_BYTES = 1 << 20 };
 /* Maximum size of an undo record without targets. */
 enum { UNDO_RECORD_BYTES = MESHSYNC_PATH_BYTES_MAX + 32 };
@@ -108,7 +108,8 @@ meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync
     msy_buf_reset(context);
     const size_t start = msy_buf_begin(context);
     (void)msy_buf_append_varint(context, kind);
-    /* Concurrent undo records do not conflict, so the record has no precondition. */
+    /* Data ops fail if their path was written after read_lsn. The undo record has no such
+     * precondition, because concurrent records do not conflict. */
     (void)msy_buf_append_varint(context, intent.collection.len > 0 ? at->read_lsn : INT64_MAX);
     for (uint32_t i = 0; i < at->dots.count; i++) {
         (void)msy_buf_append_varint(context, at->dots.items[i].lsn);

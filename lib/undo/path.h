@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* State and helpers that are internal to lib/undo. struct msy_undo_path holds the state of one
- * step, which runs in one transaction, and of the path being processed. */
+/* State and helpers that are internal to lib/undo. An undo runs in steps, with one transaction
+ * each. struct msy_undo_path holds the state of the current step and of the current path. */
 #ifndef MSY_UNDO_PATH_H
 #define MSY_UNDO_PATH_H
 
@@ -59,24 +59,25 @@ uint8_t msy_undo_flags(const struct msy_undo *undo, uint64_t lsn);
 meshsync_status msy_undo_mark(struct msy_undo *undo, uint64_t lsn, uint8_t flags);
 /* Returns true if the replay of the current path omits the change at an LSN. */
 bool msy_undo_omits(const struct msy_undo *undo, uint64_t lsn);
-/* Returns true if this undo enables or disables the write at an LSN. */
+/* Returns true if this undo switches the change at an LSN from enabled to disabled, or the
+ * reverse. */
 bool msy_undo_switches(const struct msy_undo *undo, uint64_t lsn);
 meshsync_status msy_undo_dots_add(struct msy_alloc *alloc, struct msy_undo_dots *dots, uint64_t lsn,
                                   uint32_t index);
 
-/* Loads the earlier undos from undo->from on, and lowers undo->from to their oldest target
- * (record.c). */
+/* Loads the earlier undos that were committed at or after undo->from. Lowers undo->from to the
+ * oldest change that they revert (record.c). */
 meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_pathlog *back, uint64_t watermark);
 /* Computes the MSY_UNDO_OFF and MSY_UNDO_WAS_OFF flags for the current path. */
 void msy_undo_resolve(struct msy_undo_path *at);
-/* Prepends this undo's record to the request. If complete is set, this is the last step and the
- * record lists the targets. Returns E_LIMIT if it does not fit. */
+/* Inserts this undo's record at the front of the request. Set `complete` in the last step; the
+ * record then lists the undone changes. Returns E_LIMIT if the record does not fit. */
 meshsync_status msy_undo_write_record(struct msy_undo_path *at, bool complete);
 
 meshsync_status msy_undo_dot_add(struct msy_undo_path *at, struct msy_undo_dots *dots, uint64_t lsn,
                                  uint32_t index);
-/* Appends an op at the current path that references at->dots, then empties at->dots. Returns
- * E_LIMIT if the request is full. */
+/* Appends an op for the current path to the request. The op references the dots in at->dots, and
+ * that list is then emptied. Returns E_LIMIT if the request is full. */
 meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync_bytes payload);
 /* Reads the header of a change into at->header. */
 meshsync_status msy_undo_header(struct msy_undo_path *at, uint64_t lsn);
@@ -95,7 +96,7 @@ struct msy_undo_op {
     bool omitted; /* The replay omits this op. */
 };
 /* Visitor for the ops of a path. Setting *stop ends the walk. A visitor must not load other changes
- * through the cache of the rewind. */
+ * through at->rewind.pathlog, because that could evict the current change. */
 typedef meshsync_status (*msy_undo_visit)(void *user, struct msy_undo_op *op, bool *stop);
 /* Visits the ops of a path, newest first, from lsn back to down_to. Excluded changes are
  * skipped. */

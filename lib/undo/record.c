@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads and writes undo records, and derives from them which changes are in effect. An undo lists
- * its targets in a control op that does not affect the state (docs/internals/format.md, section 5).
- * A change is disabled while an undo that is itself in effect targets it.
+ * Reads and writes undo records, and derives from them which changes are in effect. An undo record
+ * is a control op that lists the undo's targets, which are the changes that it reverts
+ * (docs/internals/format.md, section 5). A change is disabled as long as it is the target of an
+ * undo that is still in effect.
  *
  * History before undo->from is not replayed. The result is still exact, because `from` is lowered
- * until no later undo has an earlier target. An undo whose targets are unknown or compacted is
- * treated as an ordinary write.
+ * until it includes the targets of every undo after it. An undo whose targets are unknown or
+ * compacted is treated as an ordinary write.
  */
 #include "undo/path.h"
 
@@ -51,7 +52,8 @@ static meshsync_status record_from_op(struct record_read *at,
     struct msy_pathlog_decoded said;
     msy_pathlog_read(change, op, &said);
     const meshsync_bytes scope = {said.path.data + word_len, said.path.len - word_len};
-    if (scope.len > 0) { /* Collection and key prefix. Lengths exclude the end marks. */
+    if (scope.len > 0) { /* The scope is a collection and a key prefix. Their lengths exclude the
+                            2-byte terminators. */
         const size_t len = msy_path_first_bytes(scope);
         at->record.collection_len = (uint16_t)(len - 2);
         at->record.prefix_len = (uint16_t)(scope.len > len ? scope.len - len - 2 : 0);
@@ -72,8 +74,8 @@ static meshsync_status record_from_op(struct record_read *at,
     return status;
 }
 
-/* Release 0.2 wrote no undo record. If such an undo reverted whole commits, its lineage note
- * identifies them. */
+/* Finds the targets of an undo by release 0.2, which wrote no undo records. If that undo reverted
+ * whole commits, the note in its lineage lists them. */
 static meshsync_status record_from_note(struct record_read *at, meshsync_bytes note)
 {
     static const char word[] = "commit ";
@@ -197,7 +199,8 @@ void msy_undo_resolve(struct msy_undo_path *at)
         for (uint32_t k = 0; k < record->count; k++) {
             uint8_t *target = &flags[undo->last - undo->targets.items[record->first + k].lsn];
             *target |= on;
-            /* Disabling an undo must be recorded even if another undo has the same target. */
+            /* If this undo re-enables a target, it must write its record. That is so even if
+             * another undo still disables the target. */
             undo->switches =
                 undo->switches || (on == MSY_UNDO_WAS_OFF && (*target & MSY_UNDO_SELECTED) == 0);
         }

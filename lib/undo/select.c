@@ -10,12 +10,14 @@
 #include "state/compact_horizon.h"
 #include "undo/path.h"
 
-/* Maximum number of paths that an undo lists. With more, it scans whole collections. */
+/* Maximum number of paths that an undo lists individually. If more paths are affected, the undo
+ * scans whole collections. */
 #define MSY_UNDO_PATHS_MAX (1u << 18)
 
 enum { SELECT_DEVICES = 256, SELECT_HLC_COUNTER_BITS = 16, SELECT_LOG_BYTES_MAX = 1 << 30 };
 
-/* Per-actor cache entry: whether the actor belongs to the selected device, and its open run. */
+/* Cache entry for one actor: whether it belongs to the selected device, and its current run of
+ * selected changes. */
 struct select_device {
     struct msy_actor actor;
     bool known, is;
@@ -134,7 +136,7 @@ static meshsync_status select_change(struct selector *at, uint64_t lsn)
     struct msy_record record;
     bool is = true;
     meshsync_status status = msy_history_record_raw(at->txn, lsn, &record);
-    if (status != MESHSYNC_OK) { /* The record's space was dropped. */
+    if (status != MESHSYNC_OK) { /* The record belonged to a space that was dropped. */
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (lsn < at->watermark.past &&
@@ -153,7 +155,8 @@ static meshsync_status select_change(struct selector *at, uint64_t lsn)
     }
     const uint64_t ms = at->header->hlc >> SELECT_HLC_COUNTER_BITS;
     if (ms < choice->since_ms) {
-        /* All changes before a local change had arrived by its timestamp, so none can match. */
+        /* If this change is local, all changes before it in the log had arrived by its timestamp.
+         * They are then too old as well, so the search ends. */
         return (record.flags & MSY_RECORD_LOCAL) != 0 ? MESHSYNC_E_END : MESHSYNC_OK;
     }
     if (choice->device != NULL) {
@@ -199,9 +202,12 @@ static meshsync_status select_add_range(struct msy_undo *undo, meshsync_bytes ke
     return msy_buf_append(&undo->keys, key.data, key.len);
 }
 
-/* Lists the paths that one op affects. In a map, a write replaces the values at its ancestors, and
- * a value replaces the fields below it. The change has no op for entries that an earlier undo or
- * delete had already removed, but those entries may need to be restored. */
+/*
+ * Lists the paths that one op affects. In a map, a write also replaces any values at the ancestor
+ * paths, and a value replaces the fields below it. The change has no ops for such entries if an
+ * earlier undo or delete had already removed them. Their paths are listed anyway, because this undo
+ * may have to restore them.
+ */
 static meshsync_status select_path(struct selector *at, const struct msy_schema *schema,
                                    const struct msy_pathlog_decoded *decoded)
 {
@@ -241,7 +247,8 @@ static meshsync_status select_ops(struct selector *at, const struct msy_pathlog_
         if (op->collection != collection) {
             status = msy_schema_find(at->txn, at->undo->space, name, &schema);
             schema.collection = status == MESHSYNC_OK ? schema.collection : 0;
-            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Not readable. */
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Skip it: no
+                                                                               schema. */
             collection = op->collection;
         }
         msy_pathlog_read(change, op, &decoded);
@@ -261,7 +268,8 @@ static meshsync_status select_extend(struct selector *at, const struct msy_pathl
     struct select_device *device =
         &at->devices[change->actor.id[sizeof change->actor.id - 1] % SELECT_DEVICES];
     meshsync_status status = MESHSYNC_OK;
-    /* Where actors forked, a sequence number does not identify a change. */
+    /* Start a new run. If the store has forks, sequence numbers are ambiguous, so each change gets
+     * its own run. */
     if (device->run == 0 || device->seq + 1 != change->seq || msy_store_forked(at->txn) ||
         !msy_actor_equal(&device->actor, &change->actor)) {
         for (int i = 0; i < 2 && status == MESHSYNC_OK; i++) {
@@ -346,7 +354,8 @@ static meshsync_status select_whole_collections(struct selector *at)
     }
 }
 
-/* Holds the key itself, because qsort() passes no context to its comparator. */
+/* A path to sort. It holds a pointer to the key instead of an offset, because qsort() passes no
+ * context to its comparator. */
 struct select_sorted {
     meshsync_bytes key;
     bool below;

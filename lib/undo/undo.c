@@ -34,7 +34,8 @@ static meshsync_status undo_enter(struct msy_undo_path *at, meshsync_bytes key)
 /* ---- Counters in maps ---- */
 
 /* NOLINTBEGIN(readability-non-const-parameter): the signature is that of msy_undo_visit. */
-/* Collects in at->later the effective ops that replace their path and all its descendants. */
+/* Collects in at->later the ops that replace a whole subtree: the VALUE and CLEAR ops that stay in
+ * effect. */
 static meshsync_status undo_visit_replacing(void *user, struct msy_undo_op *op, bool *stop)
 {
     struct msy_undo_path *at = (struct msy_undo_path *)user;
@@ -44,8 +45,9 @@ static meshsync_status undo_visit_replacing(void *user, struct msy_undo_op *op, 
                : MESHSYNC_OK;
 }
 
-/* Collects in at->killers the undone ops that had emptied the counter before a replacing op. The
- * replacing op found nothing to reset, so these ops must stay in the replay. */
+/* Collects in at->killers the undone resets that must stay in the replay. These are the resets that
+ * happened before one of the ops in at->later. That op would have reset the counter itself, but
+ * wrote no reset because the counter was already empty. */
 static meshsync_status undo_visit_kept(void *user, struct msy_undo_op *op, bool *stop)
 {
     struct msy_undo_path *at = (struct msy_undo_path *)user;
@@ -104,8 +106,8 @@ static meshsync_status undo_counter(struct msy_undo_path *at, meshsync_bytes val
 struct undo_history {
     struct msy_undo *undo;
     uint64_t selected;  /* LSN of the newest selected op, or 0. */
-    uint64_t effective; /* LSN of the newest effective op that replaces the data, ignoring
-                           erasures. */
+    uint64_t effective; /* LSN of the newest op that replaces the data and stays in effect. Erasures
+                           are ignored. */
     bool value;         /* That op wrote a value. */
     uint64_t erasure;   /* LSN of the newest erasure. */
 };
@@ -131,14 +133,15 @@ static meshsync_status undo_visit_history(void *user, struct msy_undo_op *op, bo
     return MESHSYNC_OK;
 }
 
-/* Counts a path that the undo empties toward its collection's removals. */
+/* Adds one to the collection's count of removed paths, which the deletion guard checks. */
 static meshsync_status undo_count_removal(struct msy_undo_path *at)
 {
     struct msy_buf *removals = &at->undo->removals;
     struct msy_removal removal = {.count = 0};
     if (at->scalar_len > 0 && at->key.len > at->scalar_len &&
         memcmp(at->key.data, at->scalar, at->scalar_len) == 0) {
-        return MESHSYNC_OK; /* As with a put, fields that a scalar replaces are not counted. */
+        return MESHSYNC_OK; /* The field is replaced by a scalar. A put does not count this
+                               either. */
     }
     if (removals->len > 0) { /* Paths are processed in collection order. */
         memcpy(&removal, removals->data + removals->len - sizeof removal, sizeof removal);
@@ -167,8 +170,8 @@ static meshsync_status undo_report(struct msy_undo_path *at, struct msy_undo_rep
             (msy_undo_flags(at->undo, lsn) & MSY_UNDO_ERASURE) != 0 ? &history.erasure : &newest;
         *max = lsn > *max ? lsn : *max;
     }
-    /* True if a value would be restored but was erased, either by a selected erasure or by one that
-     * follows the selection. */
+    /* True if the undo would restore a value, but the value was erased. The erasure is either one
+     * of the selected changes or later than them. */
     const bool erased = history.value && newest == history.effective && history.erasure > newest &&
                         ((msy_undo_flags(at->undo, history.erasure) & MSY_UNDO_SELECTED) != 0 ||
                          history.erasure > history.selected);
@@ -192,8 +195,8 @@ static meshsync_status undo_report(struct msy_undo_path *at, struct msy_undo_rep
 
 /* ---- One path ---- */
 
-/* Returns true if a CLEAR at an ancestor path is omitted from the replay or selected. A selected
- * CLEAR that is not omitted is an erasure. */
+/* Returns true if the undo affects a CLEAR at an ancestor path. Usually the replay omits that
+ * CLEAR. If the CLEAR is an erasure, it is selected but stays in the replay. */
 static bool undo_removed_above(const struct msy_undo_path *at)
 {
     const struct msy_rewind_clears *removals = &at->rewind.removals;
@@ -212,7 +215,8 @@ static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, m
     at->request_begun = intents;
     meshsync_status status = undo_enter(at, key);
     if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* It has no schema. */
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* The collection has no
+                                                                         schema. */
     }
     status = msy_store_flag_leaf(at->txn, key, msy_leaf_read(&at->now, key, value));
     if (status == MESHSYNC_OK && at->now.last_lsn < at->undo->from &&
@@ -263,7 +267,7 @@ static meshsync_status undo_path_init(struct msy_undo_path *at, struct msy_undo 
         return MESHSYNC_E_NO_MEMORY;
     }
     if (undo->from < at->rewind.horizon) {
-        return MESHSYNC_E_FORGOTTEN; /* Compacted since the changes were selected. */
+        return MESHSYNC_E_FORGOTTEN; /* Compaction has advanced since the changes were selected. */
     }
     return msy_history_last_lsn(txn, &at->read_lsn);
 }
@@ -322,8 +326,9 @@ static meshsync_status undo_range(struct msy_undo *undo, struct msy_undo_path *a
     return undo_path(at, key, value, &undo->step);
 }
 
-/* Every step writes an undo record, but only the last one lists the selected changes. An
- * interrupted undo has therefore disabled nothing, and undoing the last step undoes all steps. */
+/* Writes the step's undo record. Every step has one, but only the last step's record lists the
+ * selected changes. An interrupted undo therefore leaves those changes enabled. For the same
+ * reason, undoing the last step reverts the whole undo. */
 static meshsync_status undo_finish_step(struct msy_undo *undo, struct msy_undo_path *at)
 {
     struct msy_request *request = at->request;
@@ -344,7 +349,7 @@ static meshsync_status undo_finish_step(struct msy_undo *undo, struct msy_undo_p
         request->intents_count = intents;
         undo->finished = false;
     }
-    at->refs_count = 0; /* Space for an empty record was reserved. */
+    at->refs_count = 0; /* undo_fits() has left space for a record without targets. */
     at->dots_count = 0;
     return intents > 0 ? msy_undo_write_record(at, false) : MESHSYNC_OK;
 }

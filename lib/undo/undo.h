@@ -4,9 +4,9 @@
  * in effect, and commits the difference from the current state as an ordinary transaction. Undoing
  * an undo re-enables the changes that it disabled.
  *
- * The work is divided into steps, each with its own transaction, so that no read transaction stays
- * open for long and no change becomes too large. An undo is idempotent: each step compares against
- * the current state, and the ops of an undo reference the dots that they remove.
+ * The work is divided into steps, each with its own transaction. This keeps read transactions short
+ * and changes small. Repeating an undo has no further effect, because each step writes only the
+ * difference from the current state, and its ops name the exact dots to remove.
  */
 #ifndef MSY_UNDO_UNDO_H
 #define MSY_UNDO_UNDO_H
@@ -31,26 +31,28 @@ struct msy_undo_filter {
 
 /* `changes` counts changes; the other fields count paths. */
 struct msy_undo_report {
-    uint64_t changes;  /* Selected changes with data in the collection and prefix. */
+    uint64_t changes;  /* Selected changes that wrote data matching the collection and prefix
+                          filters. */
     uint64_t changed;  /* Paths where data was removed or restored. */
     uint64_t restored; /* Changed paths where data was restored. */
     uint64_t left;     /* Paths left unchanged because of newer writes. */
     uint64_t lost;     /* Paths whose old value is erased, expired or of an unknown kind. */
-    uint64_t added;    /* Changed counters where an amount that a reset cancelled was restored. */
+    uint64_t added;    /* Changed counters that got back an amount which a reset had cancelled. */
 };
 
 /* Per-change flags of an undo. The last three are recomputed for each path. */
 enum msy_undo_flag {
     MSY_UNDO_SELECTED = 1,
-    MSY_UNDO_AFFECTED = 2, /* Selected, or a target of an affected undo. */
-    MSY_UNDO_RECORDED = 4, /* An undo with known targets. The replay omits its ops. */
+    MSY_UNDO_AFFECTED = 2, /* Selected, or reverted by an earlier undo that has this flag. */
+    MSY_UNDO_RECORDED = 4, /* An earlier undo whose targets are known. The replay omits its ops. */
     MSY_UNDO_ERASURE = 8,  /* An erasure, which is never disabled. */
     MSY_UNDO_WAS_OFF = 16, /* Disabled before this undo. */
     MSY_UNDO_OFF = 32,     /* Disabled after this undo. */
-    MSY_UNDO_KEPT = 64     /* Replayed even if disabled: a later write replaced the counter. */
+    MSY_UNDO_KEPT = 64     /* Replayed even if disabled, because a later write replaced the counter
+                              that it reset. */
 };
 
-/* An earlier undo. */
+/* An earlier undo. Its targets are the changes that it reverts. */
 struct msy_undo_record {
     uint64_t lsn;
     uint32_t first, count; /* Range of its targets in msy_undo.targets. */
@@ -82,13 +84,16 @@ struct msy_undo {
     uint64_t now_ms;      /* Set by the caller. Values that have expired by then are not
                              restored. */
     struct msy_buf flags; /* One byte of msy_undo_flag per LSN, descending from `last`. */
-    uint64_t from, last;  /* First LSN of the replay, and last LSN of the log at selection. */
+    uint64_t from, last;  /* First LSN of the replay, and the log's last LSN when the changes were
+                             selected. */
     struct msy_undo_record *records; /* Owned; newest first. */
     uint32_t records_count, records_cap;
     struct msy_undo_dots targets; /* Targets of all records; index is unused. */
     struct msy_buf scopes;
-    bool resolved;             /* The OFF flags are up to date with each record's `applies`. */
-    struct msy_undo_dots runs; /* The selected changes, as the first and last change of each run. */
+    bool resolved;             /* MSY_UNDO_OFF and MSY_UNDO_WAS_OFF match the current `applies` of
+                                  all records. */
+    struct msy_undo_dots runs; /* The selected changes, as runs of consecutive changes of one actor.
+                                  Each run is stored as its first and last change. */
     uint8_t path[MESHSYNC_PATH_BYTES_MAX]; /* Path of this undo's record. */
     size_t path_len;                       /* 0 if no record is written. */
     bool switches; /* The undo enables or disables a change, so its record must list the
@@ -102,7 +107,7 @@ struct msy_undo {
     uint8_t next[MSY_KEY_BYTES_MAX + 1];
     size_t next_len;       /* Length of `next`, the key at which to resume; 0 starts at the
                               beginning. */
-    uint32_t place_before; /* `place` before the last step; `before` is the matching `next`. */
+    uint32_t place_before; /* `place` before the last step. `before` likewise saves `next`. */
     uint8_t before[MSY_KEY_BYTES_MAX + 1];
     size_t before_len;
     uint32_t ops_max; /* Maximum number of ops in one step. */
@@ -125,7 +130,7 @@ void msy_undo_done(struct msy_undo *undo);
 /* Prepares a retry after a step failed with E_CONFLICT because of a concurrent write. The next step
  * starts at the same position and is smaller. */
 void msy_undo_retry(struct msy_undo *undo);
-/* Restarts at the first step, after a pass that only counted. */
+/* Restarts at the first step. Call this after a pass that counted the paths without committing. */
 void msy_undo_restart(struct msy_undo *undo);
 
 #endif

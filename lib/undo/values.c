@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Undoes changes to the values, set elements and markers at one path. Entries that the undone
- * changes wrote are removed. An entry that only the undone changes had superseded is restored by a
- * new op. That op references the old dot first, so the old dot stays dead even if the undone
- * changes are later excluded.
+ * Undoes changes to the values, set elements and markers at one path. The undo removes the entries
+ * that the undone changes wrote. If an entry was superseded only by undone changes, the undo
+ * restores it by writing a copy. The copy's op references the original dot, so that the original
+ * cannot reappear if the undone changes are later excluded.
  *
- * A restored value gets a new timestamp. The siblings that sorted after the original are therefore
- * rewritten after it, so that a last-writer-wins view picks the same winner as the replay. For this
- * ordering, a value that an undo wrote takes the timestamp of its original. Repeating the undo thus
- * also orders siblings that arrived after the first run.
+ * A copy has a new timestamp, and would wrongly win under last-writer-wins. The undo therefore also
+ * rewrites the siblings that were newer than the original. When the undo sorts siblings, it uses
+ * the timestamp of the original for every copy. Repeating the undo thus also corrects the order of
+ * siblings that arrived after the first run.
  */
 #include "undo/path.h"
 
@@ -22,7 +22,7 @@
 #include "wire/value_ttl.h"
 
 enum {
-    UNDO_STEPS_MAX = 64,  /* Maximum chain of restored copies followed to the original. */
+    UNDO_STEPS_MAX = 64,  /* Maximum number of steps from a restored copy back to its original. */
     UNDO_BELOW_MAX = 4096 /* Maximum number of descendant paths examined for one value. */
 };
 
@@ -32,7 +32,7 @@ struct values_item {
     uint64_t lsn;                   /* lsn and index form the value's dot. */
     uint32_t index;
     meshsync_bytes payload;
-    bool back; /* The value is in only one of the current leaf and the replayed leaf. */
+    bool back; /* The undo restores or removes this value. */
 };
 
 struct values {
@@ -69,8 +69,8 @@ static meshsync_status values_read_first(void *user, struct msy_undo_op *op, boo
     return MESHSYNC_OK;
 }
 
-/* Reads the op at first->dot into *first, and the first op that it references into *older.
- * older->payload stays empty if either op is not at the current path. */
+/* Reads the op at first->dot into *first. Then follows that op's first reference and reads the
+ * referenced op into *older. older->payload stays empty if either op is not at the current path. */
 static meshsync_status values_read_referenced(struct msy_undo_path *at, struct values_first *first,
                                               struct values_first *older)
 {
@@ -211,8 +211,9 @@ static meshsync_status values_saw_removal(struct msy_undo_path *at, uint64_t lsn
     return status;
 }
 
-/* Sets *stands if a newer write prevents the entry from being restored. A write whose author had
- * seen the entry's removal would have replaced the entry in the replay. */
+/* Sets *blocked if a newer write prevents the entry from being restored. This is the case if the
+ * write's author had seen the entry's removal. Without that removal, the author would have seen the
+ * entry and overwritten it. */
 static meshsync_status values_blocked(struct msy_undo_path *at, const struct msy_leaf_entry *entry,
                                       bool *blocked)
 {
@@ -388,7 +389,8 @@ static meshsync_status values_write(struct values *wanted, const struct values *
     const bool ordered =
         at->schema.view != MESHSYNC_VIEW_MAX && at->schema.view != MESHSYNC_VIEW_MIN;
     const uint32_t first = ordered ? values_first_written(wanted, live) : 0;
-    struct msy_undo_dots gone = at->dots; /* The first op written also supersedes these. */
+    struct msy_undo_dots gone = at->dots; /* Dots to remove. The first op written supersedes
+                                             them. */
     meshsync_status status = MESHSYNC_OK;
     at->dots = (struct msy_undo_dots){.items = NULL};
     for (uint32_t i = first; i < wanted->count && status == MESHSYNC_OK; i++) {
@@ -435,8 +437,8 @@ static meshsync_status values_gather_wanted(struct values *wanted)
     return status;
 }
 
-/* Collects the live values and sets `back` on those to be removed. A copy that an earlier undo
- * restored takes the place of its original in `wanted`. */
+/* Collects the live values, and sets `back` on the values to remove. If an earlier undo has already
+ * restored a wanted value, the live copy replaces the original in `wanted`. */
 static meshsync_status values_gather_live(struct values *live, struct values *wanted)
 {
     struct msy_undo_path *at = wanted->at;
@@ -531,7 +533,7 @@ static meshsync_status values_presence(struct msy_undo_path *at, uint32_t kind)
     if (status != MESHSYNC_OK || !back) {
         return status;
     }
-    if (goes) { /* Present both before and after the undo, so nothing is written. */
+    if (goes) { /* The element exists both before and after the undo, so nothing is written. */
         at->dots.count = dots_before;
         return MESHSYNC_OK;
     }

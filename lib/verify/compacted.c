@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The parts of verification that apply to compacted stores: tolerated leaf differences, and checks
- * of the dead marks. */
+/* Verification of compacted stores. Defines which differences between leaves are allowed, and
+ * checks the marks on ops that compacted changes have superseded (dead marks). */
 #include "verify/compacted.h"
 
 #include "state/state.h"
@@ -34,7 +34,8 @@ static bool compacted_is_empty(const struct compacted_parts *parts)
            parts->rest.data[0] == 0;
 }
 
-/* Sets *name if the record at lsn is a stub or a trimmed change of this space. */
+/* Sets *name if the record at lsn belongs to this space and compaction has dropped some or all of
+ * its ops. */
 static meshsync_status compacted_lacks_ops(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                            bool *name)
 {
@@ -97,8 +98,9 @@ struct compacted_marks {
     uint32_t index_max;
 };
 
-/* Increments *damaged unless the rows belong to a full change of the space, match their stored
- * count, and refer only to existing ops. */
+/* Checks the dead marks of one change, and increments *damaged if they are wrong. The change must
+ * be in this space and must not be a stub. The marks must match their stored count and refer only
+ * to existing ops. */
 static meshsync_status compacted_end(struct msy_store_txn *txn, uint32_t space,
                                      const struct compacted_marks *marks, struct msy_change *change,
                                      uint64_t *damaged)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Defines how a compacted store may differ from a replay of its log (log/compact_watermark.h). Live
- * values and all sums must match. However, the last write to a path may be a change that the replay
- * no longer sees, and a path without live data may have no leaf. */
+ * values and counter sums must match. Two differences are allowed. A leaf can name a compacted
+ * change as its last write, and a path without live data can have no leaf. */
 #ifndef MSY_VERIFY_COMPACTED_H
 #define MSY_VERIFY_COMPACTED_H
 

@@ -15,8 +15,8 @@
 #include "verify/compacted.h"
 #include "verify/model.h"
 
-/* Memory bounds: the ops in one pass, at about 400 bytes each, and the number of passes whose op
- * lists are built at once. */
+/* These limits bound memory use. A pass replays about REPLAY_PASS_OPS ops, at about 400 bytes each.
+ * One scan of the log builds the op lists for up to REPLAY_GROUP_PASSES passes. */
 enum { REPLAY_PASS_OPS = 200000, REPLAY_GROUP_PASSES = 64 };
 
 meshsync_status msy_verify_progress(struct msy_verify_watch *watch, uint32_t from, uint32_t to,
@@ -59,7 +59,7 @@ static meshsync_status replay_some(struct msy_model *at, const struct msy_record
 {
     const struct msy_op_place *places = at->pass_ops.places;
     meshsync_status status = msy_change_parse_some(at->change, record->change, places, count);
-    if (status != MESHSYNC_OK) { /* It parsed successfully before. */
+    if (status != MESHSYNC_OK) { /* The same change was parsed successfully before. */
         return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_E_STORE_CORRUPT;
     }
     msy_buf_reset(&at->hashes);
@@ -107,13 +107,15 @@ static meshsync_status replay_change(struct msy_model *at, const struct msy_reco
     return status;
 }
 
-/* Adds the ops of a change to the lists of the passes that start at `first`. */
+/* Adds each op of a change to the list of its pass. Only the group of passes that starts at `first`
+ * is considered. */
 static meshsync_status replay_assign_ops(struct msy_model *at, const struct msy_record *record,
                                          uint32_t first)
 {
     meshsync_status status = msy_change_parse(at->change, record->change, NULL);
     if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK; /* Already counted. */
+        return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK; /* The log check has counted
+                                                                         this damage. */
     }
     status = replay_numbers(at);
     for (uint32_t i = 0; i < at->change->ops_count && status == MESHSYNC_OK; i++) {
@@ -196,8 +198,8 @@ static meshsync_status replay_count_leaf(struct msy_model *at, meshsync_bytes ke
     return status == MESHSYNC_OK ? msy_model_count_totals(at, key) : status;
 }
 
-/* Compares one replayed leaf with the store. Increments *known if the store has this leaf, unless
- * it is an empty leaf left by compaction. */
+/* Compares one replayed leaf with the store. Increments *known if the store has a leaf for this
+ * path. An empty leaf left by compaction does not count. */
 static meshsync_status replay_compare_leaf(struct msy_model *at, meshsync_bytes key,
                                            meshsync_bytes value, uint64_t *known)
 {
@@ -346,7 +348,8 @@ static meshsync_status replay_compare_digests(struct msy_model *at)
         uint64_t entries = 0;
         struct msy_model_digest *digest = at->digests[i];
         status = msy_sums_read(at->txn, at->space, digest->collection, &entries, &digest->stored);
-        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Treated as empty. */
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* A missing sum is
+                                                                           empty. */
         bool same = status == MESHSYNC_OK && entries == digest->entries &&
                     memcmp(&digest->stored, &digest->sum, sizeof digest->sum) == 0;
         if (!same && at->mode == MSY_VERIFY_REPAIR) {

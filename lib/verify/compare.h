@@ -17,8 +17,8 @@ enum msy_verify_mode {
                              transaction. */
 };
 
-/* Share of the progress, in thousandths, that the log check accounts for. The state check accounts
- * for the rest. */
+/* Progress is reported in thousandths. Checking the log takes it up to this value, and checking the
+ * state takes it to 1000. */
 enum { MSY_VERIFY_LOG_PERMILLE = 300 };
 
 /* A progress callback and its state. */
@@ -28,8 +28,8 @@ struct msy_verify_watch {
     uint32_t permille; /* Last value reported. */
 };
 
-/* Reports the fraction done / all of a phase that spans `from` to `to` thousandths of the whole
- * job. Returns E_CANCELLED if the callback cancels the job. */
+/* Reports the progress of one phase. The fraction done / all is scaled to the range `from` to `to`,
+ * in thousandths of the whole job. Returns E_CANCELLED if the callback cancels the job. */
 meshsync_status msy_verify_progress(struct msy_verify_watch *watch, uint32_t from, uint32_t to,
                                     uint64_t done, uint64_t all);
 
@@ -46,13 +46,13 @@ struct msy_verify_job {
 };
 
 /* Replays the log and compares the result with the store. report->ops must be set, because it
- * determines the number of passes. Adds to report->leaves, report->damaged_leaves and, for digests
- * that differ, report->damaged_indexes. */
+ * determines the number of passes. Updates report->leaves and report->damaged_leaves. Digests that
+ * differ are counted in report->damaged_indexes. */
 meshsync_status msy_verify_state(const struct msy_verify_job *job);
 
 /* An incremental form of the same replay, for repairing the state while writes continue. Each pass
- * replays one hash partition of the paths into the STATE table of the model. The sums of the live
- * dots accumulate over all passes. */
+ * replays one hash partition of the paths into the model, which is an in-memory store. The LtHash
+ * sums of the live dots accumulate over all passes. */
 struct msy_replay; /* Opaque. */
 meshsync_status msy_replay_open(struct msy_alloc *alloc, uint32_t space, uint32_t passes,
                                 struct msy_replay **replay);

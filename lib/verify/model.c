@@ -265,8 +265,9 @@ static meshsync_status model_save_excluded(struct msy_model *at, meshsync_bytes 
                          msy_bytes(value, sizeof value), MSY_PUT_ANY);
 }
 
-/* Sets *knew if a reset covers the saved increment. After a fork another change may have the same
- * actor and seq, so the increment must also be a causal ancestor of the current change. */
+/* Sets *knew if a reset covers the saved increment. If the store has forks, another change can have
+ * the same actor and seq. The increment must then also be a causal ancestor of the current
+ * change. */
 static meshsync_status model_reset_covers(struct msy_model *at, meshsync_bytes key,
                                           meshsync_bytes value, bool *knew)
 {
@@ -359,8 +360,8 @@ static meshsync_bytes model_undone_key(uint8_t key[20], meshsync_bytes state)
     return msy_bytes(key, 8);
 }
 
-/* Sets *undone if this change or an earlier one contains an undo of the counter. In that case, also
- * sets *reset if the current change has a reset at the op's path. */
+/* Sets *undone if the replay has seen an undo of this counter, up to and including this op. In that
+ * case, also sets *reset if the current change has a reset at the op's path. */
 static meshsync_status model_check_undo(struct msy_model *at, meshsync_bytes state,
                                         const struct msy_op *op, bool *reset, bool *undone)
 {
@@ -550,8 +551,8 @@ static meshsync_status model_op(struct msy_model *at, meshsync_bytes key, const 
     return status == MESHSYNC_OK ? model_save(at, key) : status;
 }
 
-/* Replays an excluded op. It updates the path's last LSN, and an increment is saved for later
- * resets. */
+/* Replays an op of an excluded change. The op only updates the path's last LSN. If it is an
+ * increment, it is also saved in case a later reset covers it. */
 static meshsync_status model_excluded_op(struct msy_model *at, meshsync_bytes key,
                                          const struct msy_op *op, uint32_t index)
 {

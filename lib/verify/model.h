@@ -42,9 +42,9 @@ struct msy_model {
     struct msy_model_author *authors;             /* Owned. Cache with MSY_MODEL_AUTHORS slots. */
     uint32_t numbers[MSY_CHANGE_COLLECTIONS_MAX]; /* Local numbers of the change's collections. */
     struct msy_store *memory;
-    /* The model reuses three tables. STATE holds leaves. KILLS holds dots that were superseded
-     * before they arrived. PEERS holds excluded increments that no reset covers yet, and marks the
-     * counters that an undo affected. */
+    /* The model's in-memory store uses three tables for its own purposes. STATE holds leaves. KILLS
+     * holds dots that were superseded before they arrived. PEERS holds excluded increments that no
+     * reset covers yet, and a mark for each counter that has an undo. */
     struct msy_store_txn *model;
     struct msy_change *change;
     struct msy_change_header *header; /* Scratch for the headers of other changes. */
@@ -58,7 +58,8 @@ struct msy_model {
     bool counted; /* The digests are frozen; further ops do not update them. */
 };
 
-/* Return the pass to which a state key belongs, and whether that is the current pass. */
+/* These two functions return the pass to which a state key belongs, and whether that is the current
+ * pass. */
 uint32_t msy_model_pass_of(const struct msy_model *at, meshsync_bytes key);
 bool msy_model_has(const struct msy_model *at, meshsync_bytes key);
 /* Gets the digest of a collection, creating an empty one if necessary. */

@@ -4,7 +4,7 @@
 
 #include "base/array.h"
 
-/* Upper bound, larger than any pass needs. */
+/* Maximum size of one list. No real pass comes close to it. */
 enum { PASS_LIST_BYTES_MAX = 256 << 20 };
 
 meshsync_status msy_passes_open(struct msy_passes *passes, struct msy_alloc *alloc, uint32_t lists)

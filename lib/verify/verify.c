@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Verifies the log of a space (hashes, signatures, chains, dependencies and indexes), then runs the
- * comparison of the state. */
+/* Verifies the log of a space: its hashes, signatures, hash chains, dependencies and indexes. Then
+ * compares the stored state with a replay of the log. */
 #include "verify/verify.h"
 
 #include "base/error.h"
@@ -25,7 +25,8 @@ struct verify_log {
     struct msy_buf message;
     struct msy_vector tips;
     struct msy_vector heads;
-    struct msy_vector maybe; /* Changes that are heads unless a compacted change built on them. */
+    struct msy_vector maybe; /* Changes that may be heads. It is unknown whether a compacted change
+                                depended on them. */
 };
 
 /* Missing or corrupt data is a finding to report, so the check continues. Any other error aborts
@@ -52,8 +53,9 @@ static meshsync_status verify_signature(struct verify_log *at, meshsync_bytes he
     return status;
 }
 
-/* A change whose own signature fails is still authentic if the signature of a hash-chained
- * successor verifies. Compaction keeps the changes that prove another change in this way. */
+/* Checks a change whose own signature does not verify. The change is still authentic if a later
+ * change in its hash chain has a valid signature. Compaction keeps the later changes that are
+ * needed for this proof. */
 static meshsync_status verify_successors(struct verify_log *at, struct msy_tip tip,
                                          const uint8_t device[32], bool *good)
 {
@@ -120,8 +122,9 @@ static meshsync_status verify_causes(struct verify_log *at, uint64_t lsn, bool *
     return status;
 }
 
-/* Returns a set key for a change, made of the first bytes of its hash. Keying by hash keeps the
- * check independent of the fork line ids that the store assigned. */
+/* Returns the key under which a change is kept in the sets of expected tips and heads. The key is
+ * the first bytes of the change's hash. The check thus does not rely on the fork line ids in the
+ * store. */
 static struct msy_actor verify_set_key(const uint8_t hash[MSY_HEAD_HASH_BYTES])
 {
     struct msy_actor mark;
@@ -164,8 +167,9 @@ static meshsync_status verify_update_tips(struct verify_log *at, const struct ms
     return verify_add_tip(at, tip, before);
 }
 
-/* If the store has forks, checks that the change is on the correct chain: its predecessor's chain,
- * or a fork line that it starts. No other change on that chain may have the same seq. */
+/* If the store has forks, checks that the change has the correct chain id. The change must either
+ * continue its predecessor's chain or start a fork line. No other change on that chain is allowed
+ * to have the same seq. */
 static meshsync_status verify_chain(struct verify_log *at, const struct msy_tip *tip, uint64_t lsn,
                                     bool *good)
 {
@@ -291,8 +295,9 @@ static bool verify_has(const struct msy_vector *marked, const struct msy_tip *ti
            memcmp(other->hash, tip->hash, sizeof other->hash) == 0;
 }
 
-/* Counts as damage the stored tips that differ from the expected set `follows` or have the wrong
- * chain id. Tips in `maybe`, which can be NULL, are optional. */
+/* Compares the stored tips with the expected set `follows`, and counts the differences as damaged
+ * index entries. A tip with a wrong id also counts. `maybe` lists tips that are allowed but not
+ * required, or is NULL. */
 static meshsync_status verify_vector_differs(struct verify_log *at, const struct msy_vector *stored,
                                              const struct msy_vector *follows,
                                              const struct msy_vector *maybe)
@@ -351,8 +356,8 @@ static meshsync_status verify_before(struct verify_log *at, uint64_t lsn, const 
     return status == MESHSYNC_E_STORE_CORRUPT ? status : verify_finding(status);
 }
 
-/* Verifies a stub as far as possible: its position in its chain and its index entry. The heads that
- * the change built on are no longer known. */
+/* Verifies a stub's position in its chain and its index entry. Its other dependencies cannot be
+ * checked, because compaction has discarded them. */
 static meshsync_status verify_stub(struct verify_log *at, uint64_t lsn,
                                    const struct msy_record *record, bool *good)
 {
@@ -529,7 +534,7 @@ static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *t
                                        .report = at->report};
     if (status == MESHSYNC_OK && bad_marks == 0) { /* The replay needs intact dead marks. */
         status = msy_verify_state(&job);
-        /* Log damage that stops the replay was already counted. */
+        /* If a damaged change stopped the replay, the log check has already counted it. */
         status = at->report->damaged_changes > 0 ? verify_finding(status) : status;
     }
     if (status != MESHSYNC_OK) {
@@ -539,7 +544,8 @@ static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *t
         at->report->damaged_changes + at->report->damaged_leaves + at->report->damaged_indexes;
     return damaged == 0 ? MESHSYNC_OK
                         : msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                                   "damage: %llu changes, %llu leaves, %llu index entries",
+                                   "found damage: changes %llu, values %llu, index entries %llu; "
+                                   "repair the store or restore a backup",
                                    (unsigned long long)at->report->damaged_changes,
                                    (unsigned long long)at->report->damaged_leaves,
                                    (unsigned long long)at->report->damaged_indexes);
