@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tracks corruption found at run time: a list of corrupt log records, and one space whose state may
- * be wrong. Readers on any thread add records to the list. The mesh state machine requests them
- * from peers, and the replica state machine removes them once they are repaired. */
+/*
+ * Tracks corruption found at run time: a list of corrupt log records, and one space whose state may
+ * be wrong. Readers on any thread add records to the list. The mesh state machine requests the
+ * listed records from peers. The replica state machine removes each record from the list once it is
+ * repaired.
+ */
 #include <stdatomic.h>
 
 #include "base/buf.h"

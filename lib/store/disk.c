@@ -35,7 +35,8 @@ void msy_disk_disable_cow(int fd)
     if (msy_disk_is_cow(fd) && ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 &&
         (flags & FS_NOCOW_FL) == 0) {
         flags |= FS_NOCOW_FL;
-        (void)ioctl(fd, FS_IOC_SETFLAGS, &flags); /* Failure only costs disk space. */
+        (void)ioctl(fd, FS_IOC_SETFLAGS, &flags); /* If this fails, the file only uses more disk
+                                                     space. */
     }
 }
 
@@ -71,8 +72,8 @@ static int disk_write(int fd, uint64_t bytes)
     return fsync(fd) == 0 ? 0 : errno;
 }
 
-/* Creates the reader table under a temporary name and renames it when it is complete, because
- * another process maps the table as soon as it opens it. */
+/* Creates the reader table under a temporary name and renames the file once it is complete. Another
+ * process could otherwise map a table that is not yet allocated. */
 static int disk_make_lock(int folder_fd, uint64_t bytes, bool replaces)
 {
     (void)unlinkat(folder_fd, DISK_NEW_NAME, 0); /* A crash may have left this file. */
@@ -93,11 +94,12 @@ static int disk_make_lock(int folder_fd, uint64_t bytes, bool replaces)
     return result;
 }
 
-/* Repairs an existing reader table, which may be in use. Allocates any missing space. A table that
- * is copy-on-write or cannot be preallocated is replaced if no process has it open. */
+/* Allocates any missing space for an existing reader table, which may be in use. If the table is
+ * copy-on-write or cannot be preallocated, and no process has it open, a new table replaces it. */
 static int disk_repair_lock(int folder_fd, int fd, uint64_t bytes)
 {
-    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_len = 1}; /* Same as LMDB. */
+    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_len = 1}; /* The lock that LMDB
+                                                                                  takes. */
     struct stat file;
     int flags = 0;
     if (fstat(fd, &file) != 0) {

@@ -11,9 +11,11 @@
 enum { MSY_DISK_ZEROS_BYTES = 4096 };
 extern const uint8_t msy_disk_zeros[MSY_DISK_ZEROS_BYTES];
 
-/* True if the file is on btrfs, where copy-on-write needs new space for every write by default. */
+/* True if the file is on btrfs. By default that file system is copy-on-write, so even overwriting
+ * data needs free space. */
 bool msy_disk_is_cow(int fd);
-/* Turns off copy-on-write for an empty file on btrfs. Failure only costs disk space. */
+/* Turns off copy-on-write for an empty file on btrfs. If this fails, the file only uses more disk
+ * space. */
 void msy_disk_disable_cow(int fd);
 
 /* Preallocates a byte range without changing the file's length or content. Returns 0 or an errno

@@ -64,7 +64,7 @@ void msy_journal_fini(struct msy_journal *journal)
 /* ---- Writing ---- */
 
 /* Grows the file by writing zeros. Records then overwrite existing blocks, so a sync need not
- * update file metadata, as it would with merely preallocated space. */
+ * update file metadata. Preallocating the space would not avoid that update. */
 static bool journal_grow(struct msy_journal *journal, uint64_t bytes)
 {
     union {
@@ -110,7 +110,8 @@ meshsync_status msy_journal_start(struct msy_journal *journal, uint64_t base)
 {
     uint64_t salt = 0;
     if (base != 0 && base == journal->base && journal->count > 0) {
-        /* The base is unchanged, so keep the existing records and append after them. */
+        /* The B-tree has no new commit, so the existing records are still needed. Append after
+         * them. */
         return MESHSYNC_OK;
     }
     if (base == 0 || getrandom(&salt, sizeof salt, 0) != (ssize_t)sizeof salt ||
@@ -177,7 +178,7 @@ meshsync_status msy_journal_write(struct msy_journal *journal)
         journal->count++;
         return MESHSYNC_OK;
     }
-    /* Overwrite the record with zeros, so that it cannot take effect after a crash. */
+    /* The write failed. Zero the record, so that it is not replayed after a crash. */
     return journal_put(journal, msy_disk_zeros, sizeof msy_disk_zeros) ? MESHSYNC_E_RESOURCE
                                                                        : MESHSYNC_E_IO;
 }
@@ -253,7 +254,7 @@ static meshsync_status journal_load_from(int fd, struct msy_buf *bytes, meshsync
             return msy_fail_errno(error, MESHSYNC_E_IO, errno, "read the journal");
         }
         if (got == 0) {
-            break; /* A writer has just truncated the journal; the B-tree has the old records. */
+            break; /* A writer has just flushed the records to the B-tree and truncated the file. */
         }
         bytes->len += (size_t)got;
     }
@@ -282,8 +283,9 @@ static bool journal_is_newer(uint64_t base, uint64_t than)
     return ahead != 0 && ahead <= INT32_MAX;
 }
 
-/* Finds the end and the number of the records that follow the base. A crash can tear only the last
- * record, so an invalid record followed by a valid one means that the file is corrupt. */
+/* Counts the records that extend the B-tree commit `base`, and finds where they end. A crash can
+ * leave only the last record incomplete. An invalid record before a valid one therefore means that
+ * the file is corrupt. */
 static meshsync_status journal_measure(const struct msy_buf *file, uint64_t base, size_t *end,
                                        uint64_t *count, meshsync_error *error)
 {

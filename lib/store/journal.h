@@ -3,9 +3,10 @@
  * The journal is the store's write-ahead log. Each commit appends one record with one write and one
  * sync.
  *
- * The records extend one commit of the B-tree, called the base, and are obsolete once the B-tree
- * has a newer commit. The upper 32 bits of a base are the commit number. The lower 32 bits
- * distinguish it from the commits of other stores.
+ * The records hold the changes made since one commit of the B-tree, which is called the base. They
+ * become obsolete when the B-tree gets a newer commit. A base is identified by a 64-bit number. Its
+ * upper half is the commit number, and its lower half distinguishes the commit from those of other
+ * stores.
  */
 #ifndef MSY_STORE_JOURNAL_H
 #define MSY_STORE_JOURNAL_H
@@ -22,8 +23,8 @@
 /* Each record starts on a block boundary, so writing it never rewrites a sector of another
  * record. */
 enum { MSY_JOURNAL_BLOCK_BYTES = 4096 };
-/* Maximum record size. Larger commits go directly to the B-tree, because journaling them would cost
- * more than it saves. */
+/* Maximum record size. Larger commits are written directly to the B-tree, which is faster for
+ * them. */
 enum { MSY_JOURNAL_RECORD_BYTES_MAX = 8 << 20 };
 /* Maximum file size. When it is reached, the changes are written to the B-tree. */
 enum { MSY_JOURNAL_BYTES_MAX = 16 << 20 };
@@ -37,7 +38,7 @@ struct msy_journal {
     uint64_t file_bytes;   /* File length. Every block up to here has been written. */
     uint64_t at;           /* Offset of the last record. */
     uint64_t next;         /* Offset of the next record. */
-    uint64_t salt; /* Random tag of the records since the base; tells them from stale data. */
+    uint64_t salt;         /* Random tag that distinguishes the current records from stale data. */
     uint64_t base;
     uint64_t count; /* Number of records since the base. */
 };
@@ -57,8 +58,8 @@ void msy_journal_add(struct msy_journal *journal, const struct msy_memtable_row 
 meshsync_status msy_journal_write(struct msy_journal *journal);
 /* Frees the record buffer, which is needed only for writing. */
 void msy_journal_trim(struct msy_journal *journal);
-/* Truncates the file to free disk space, unless its records extend `base`, the B-tree's last
- * commit. */
+/* Truncates the file to free disk space. Does nothing if the records are still needed, because
+ * their base is `base`, the B-tree's last commit. */
 void msy_journal_shrink(struct msy_journal *journal, uint64_t base);
 /* Deletes the file. The B-tree on disk must already contain all its changes. */
 meshsync_status msy_journal_remove(struct msy_journal *journal);
@@ -70,7 +71,7 @@ typedef meshsync_status (*msy_journal_fn)(void *user, const struct msy_memtable_
  * number of records. A missing file, or a file with an older base, is treated as empty. The rows
  * are synced to disk before fn sees them.
  *
- * Returns E_STORE_CORRUPT, before any call of fn, if valid records follow a corrupt one or the
+ * Returns E_STORE_CORRUPT without calling fn if a corrupt record precedes a valid one, or if the
  * journal's base is newer than `base`.
  */
 meshsync_status msy_journal_read(struct msy_alloc *alloc, int folder_fd, uint64_t base,

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Internals of the journaled store. It writes each commit to a journal and a memtable, and later
- * flushes many commits to the B-tree (LMDB) at once. A commit thus needs one contiguous write and
- * one sync instead of one write per changed page. A page that many commits change is written only
- * once.
+ * Internals of the journaled store. This store writes each commit to a journal and a memtable, and
+ * later flushes many commits to the B-tree (LMDB) at once. A commit thus needs one contiguous write
+ * and one sync instead of one write per changed page. If many commits change the same page, the
+ * page is written only once.
  *
- * A snapshot combines a B-tree snapshot with a memtable snapshot that holds the later commits. Any
- * newer B-tree commit includes that whole memtable, so a B-tree snapshot alone is then sufficient.
+ * A snapshot combines a B-tree snapshot with a memtable snapshot that holds the later commits. A
+ * flush moves the whole memtable into the B-tree, so a B-tree snapshot taken after the flush is
+ * complete by itself.
  */
 #ifndef MSY_STORE_JOURNALED_H
 #define MSY_STORE_JOURNALED_H
@@ -23,7 +24,7 @@ struct journaled_store;
 struct journaled_side {
     meshsync_status status; /* E_END if the source is exhausted. */
     struct msy_memtable_row row;
-    bool taken; /* The cursor returned this entry last. */
+    bool taken; /* The cursor's last result was this entry. */
 };
 
 struct journaled_iter {
@@ -40,8 +41,8 @@ struct journaled_txn {
     struct msy_store_txn head;
     struct journaled_store *store; /* Borrowed; outlives the transaction. */
     struct msy_store_txn *tree;    /* Owned. A B-tree snapshot or write transaction. */
-    struct msy_store_txn *before;  /* Owned. A writer's snapshot from before it spilled to the
-                                      B-tree. */
+    struct msy_store_txn *before;  /* Owned. The snapshot that a writer read before it switched to
+                                      writing the B-tree directly. */
     struct msy_memtable *memtable; /* Counted reference, or NULL if the B-tree has every row. */
     uint64_t snapshot;             /* Memtable version that this transaction reads. */
     uint64_t bytes;                /* Bytes that a writer has changed. */

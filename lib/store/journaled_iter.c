@@ -20,7 +20,7 @@ meshsync_status msy_journaled_iter_open(struct msy_store_txn *base, enum msy_tab
 {
     struct journaled_txn *txn = (struct journaled_txn *)base;
     struct journaled_iter *iter = txn->idle;
-    (void)table; /* store.c records it in the cursor's head. */
+    (void)table; /* store.c records the table in struct msy_store_iter. */
     if (iter != NULL) {
         txn->idle = iter->next;
     } else {
@@ -55,8 +55,8 @@ void msy_journaled_free_iters(struct journaled_txn *txn)
     }
 }
 
-/* Opens the B-tree cursor on the first move, and again after the writer has spilled to the
- * B-tree. */
+/* Opens the B-tree cursor on the first move. Reopens it if the writer has since switched to writing
+ * the B-tree directly. */
 static meshsync_status iter_ready(struct journaled_iter *iter)
 {
     const struct journaled_txn *txn = iter_txn(iter);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Snapshot operations of the journaled store: freshness check, lookup with neighbouring rows,
- * checksum verification, and sharing between threads. */
+/* Snapshot operations of the journaled store. They check whether a snapshot is the newest, look up
+ * neighbouring rows, verify checksums, and share a snapshot between threads. */
 #include "store/journaled.h"
 #include "store/lmdb_store.h"
 

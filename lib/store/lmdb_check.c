@@ -20,7 +20,7 @@ struct check_table {
     struct msy_page_tree tree;
 };
 
-/* A page on the path from the root, and the index of its next node. */
+/* One level of the descent through a B-tree: a page and the index of its next entry. */
 struct check_level {
     uint64_t page;
     uint32_t next;
@@ -41,11 +41,12 @@ struct check {
     const char *name; /* Name of the current tree. */
     enum check_kind kind;
     struct msy_page_tree found;
-    uint8_t last[MSY_PAGE_KEY_MAX]; /* Last key or separator. The next key may equal a separator. */
+    uint8_t last[MSY_PAGE_KEY_MAX]; /* The last key seen, in a leaf or branch page. The next key may
+                                       equal a branch's key. */
     size_t last_len;
     bool has_last;
     bool last_is_separator;
-    bool free_words; /* The page being marked is a free page, not a page of the free list. */
+    bool free_words; /* The current page number comes from an entry of the free list. */
     struct check_table tables[CHECK_TABLES_MAX];
     uint32_t tables_count;
     const struct msy_lmdb_sink *sink; /* NULL if the pages are not being copied. */
@@ -98,8 +99,9 @@ static meshsync_status check_root_page(int fd, unsigned number, uint64_t at,
                : msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "root page %u: %s", number, wrong);
 }
 
-/* Reads both root pages, newest first. Commit n has its root on page n modulo 2, and commit n - 1
- * on the other page. Any other combination means that a root is stale or corrupt. */
+/* Reads both root pages, newest first. The root of commit n must be on page n modulo 2, and the
+ * root of commit n - 1 on the other page. Any other combination means that a root is stale or
+ * corrupt. */
 static meshsync_status check_roots(int fd, struct msy_lmdb_file *file,
                                    struct msy_page_root roots[2], meshsync_error *error)
 {
@@ -292,7 +294,7 @@ static meshsync_status check_overflow(struct check *at, uint64_t page,
     return check_take(at, node->overflow, count);
 }
 
-/* Copies an entry's overflow pages, if any, and points the entry at the copy of its value or
+/* Copies an entry's overflow pages, if any. Then updates the entry to refer to the copied value or
  * table. */
 static meshsync_status check_copy_entry(struct check *at, uint8_t *bytes, uint32_t index,
                                         const struct msy_page_node *node)
@@ -369,7 +371,7 @@ static meshsync_status check_enter(struct check *at, uint64_t page, uint32_t lev
     }
     const char *wrong = msy_page_check(bytes, (size_t)at->file.page_bytes, page, leaf, at->covered);
     if (wrong == NULL && !leaf && at->kind != CHECK_FREE && msy_page_count(bytes) < 2) {
-        wrong = "branch with only one child"; /* LMDB asserts that a branch has two. */
+        wrong = "branch with only one child"; /* LMDB asserts at least two children. */
     }
     at->levels[level].page = page;
     at->levels[level].next = 0;
@@ -452,8 +454,8 @@ static meshsync_status check_tree(struct check *at, const char *name, enum check
     return status;
 }
 
-/* Checks that the older root lists no pages freed by a later commit. If it does, it is really the
- * newest root with a corrupt commit number. */
+/* Checks that the free list of the older root page mentions no later commit. If it does, that root
+ * is really the newer one, and its commit number is corrupt. */
 static meshsync_status check_older(struct check *at, const struct msy_page_root *older)
 {
     uint64_t page = older->free_list.root;

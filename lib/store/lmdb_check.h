@@ -26,9 +26,9 @@ struct msy_lmdb_file {
 /* Reads and checks only the root pages. Returns E_STORE_CORRUPT, E_STORE_VERSION or E_IO, with
  * details in `error`. */
 meshsync_status msy_lmdb_check_roots(int fd, struct msy_lmdb_file *file, meshsync_error *error);
-/* Reads every used page once. Checks page numbers, offsets, sizes, key order and counts, and that
- * no page is used twice or is both used and free. LMDB can safely read and write a file that
- * passes. Does not modify the file. */
+/* Reads every used page once, and checks page numbers, offsets, sizes, key order and counts. Also
+ * checks that no page is used twice, and that no used page is listed as free. If the file passes,
+ * LMDB can safely read and write it. Does not modify the file. */
 meshsync_status msy_lmdb_check_pages(struct msy_alloc *alloc, int fd, meshsync_error *error);
 
 /* Receives the pages of a store as they are checked, in order to copy them. */
@@ -36,9 +36,9 @@ struct msy_lmdb_sink {
     void *user;
     /* Called before the first page, with the page count excluding the root pages. */
     meshsync_status (*begin)(void *user, uint64_t pages_count);
-    /* Receives a tree page after all its descendants. Its references already use the page numbers
-     * of the copy. The last page is the root of the main tree. Must set *number to the page's
-     * number in the copy. */
+    /* Receives a B-tree page after all its descendants. The page numbers stored in the page already
+     * refer to the copy. The last page is the root of the main tree. The callback must set *number
+     * to the page's number in the copy. */
     meshsync_status (*page)(void *user, uint8_t *page, uint64_t *number);
     /* Receives an entry whose value occupies `count` overflow pages. */
     meshsync_status (*value)(void *user, const struct msy_page_node *entry, uint64_t count,

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Caches which large parts of log records have passed checksum verification, because computing the
- * checksum takes much longer than finding the part.
+ * Remembers which large parts of log records (such as values) have a valid checksum. Computing a
+ * checksum takes much longer than reading the part.
  *
  * A part is identified by its record's LSN, its position in the file and its checksum. LMDB never
- * overwrites pages that a snapshot reads, and LSNs are never reused, so later data at the same
- * position is a different part. The disk can still corrupt a page that the kernel reads again, so a
- * fraction of the reads verify the checksum anyway.
+ * overwrites pages that a snapshot reads, and LSNs are never reused. New data at the same position
+ * therefore never matches an old entry. A page can still become corrupt on disk after it was
+ * verified, so some reads verify the checksum anyway.
  */
 #include "base/buf.h"
 #include "base/limits.h"
@@ -15,11 +15,11 @@
 /* Number of 16-byte slots in the cache of large payloads whose checksums were verified. */
 #define MSY_CHECKSUM_CACHE_SLOTS 16384
 
-/* Parts shorter than a page are not cached, because they can move within their leaf. */
+/* Parts shorter than a page are not cached, because they can move within their B-tree page. */
 enum { CACHE_BLOCK_BITS = 12, CACHE_BYTES_MIN = 1 << CACHE_BLOCK_BITS, CACHE_READS_PER_CHECK = 64 };
 
-/* All members are atomic. If two threads write a slot at once, the result mixes two parts that were
- * both verified. */
+/* All members are atomic. If two threads write a slot at once, the slot may mix their values. That
+ * is harmless, because both parts were verified. */
 struct cache_slot {
     uint64_t lsn;
     uint64_t place_crc; /* Index of the part's first 4 KiB block (never 0) << 32 | checksum. */

@@ -105,8 +105,8 @@ static meshsync_status copy_value(void *user, const struct msy_page_node *entry,
     return status;
 }
 
-/* Reads the snapshot's root page. The second commit after the snapshot may overwrite this page at
- * any time, so the page is accepted only if two reads agree. */
+/* Reads the snapshot's root page. A later commit may be overwriting this page, so the page is
+ * accepted only if two reads return the same bytes. */
 static meshsync_status copy_find_root(struct copy *copy, uint64_t txn_id, off_t at,
                                       struct msy_page_root *root)
 {
@@ -162,7 +162,7 @@ meshsync_status msy_lmdb_copy(struct msy_store *base, int fd, meshsync_error *er
     }
     meshsync_status status = copy_run(&copy, store);
     msy_free(store->alloc, copy.buffer, COPY_BUFFER_BYTES);
-    /* Pipes and sockets cannot be synced, and need not be. */
+    /* Ignore the errors of pipes and sockets, which do not support fsync(). */
     if (status == MESHSYNC_OK && fsync(fd) != 0 && errno != EINVAL && errno != EROFS) {
         return msy_fail_errno(error, msy_lmdb_status(errno), errno, "syncing the copy");
     }

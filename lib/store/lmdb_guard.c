@@ -4,9 +4,9 @@
  * process. Also maps LMDB results to status codes.
  *
  * A failed assertion returns to the wrapper through longjmp(). This is safe for readers, which hold
- * no lock while they read pages. A writer is left mid-transaction, with the writer mutex locked and
- * cursors that point into dead stack frames. The store is then marked broken, and that transaction
- * is never committed, aborted or freed.
+ * no lock while they read pages. A writer, however, still holds the writer mutex, and its cursors
+ * point into stack frames that no longer exist. The store is then marked broken, and that
+ * transaction is never committed, aborted or freed.
  */
 #include "store/lmdb_store.h"
 
@@ -24,7 +24,7 @@ static void guard_fired(MDB_env *env, const char *message)
         guard_armed = false;
         longjmp(guard_jump, 1);
     }
-    /* In an unguarded call LMDB still aborts. Those calls read only the root pages. */
+    /* Outside a wrapper LMDB still aborts, but such calls read only the root pages. */
 }
 
 void msy_lmdb_guard_install(MDB_env *env)
@@ -72,8 +72,8 @@ int msy_lmdb_cursor_open(MDB_txn *txn, MDB_dbi table, MDB_cursor **cursor)
         return MSY_LMDB_ASSERTED;
     }
     guard_armed = true;
-    /* Look up the table's root first. Otherwise a cursor would do it, and would leak if an
-     * assertion failed. */
+    /* Look up the table's root before opening a cursor. If the cursor did the lookup and an
+     * assertion failed, the cursor would leak. */
     int result = mdb_stat(txn, table, &stat);
     if (result == MDB_SUCCESS) {
         result = mdb_cursor_open(txn, table, cursor);

@@ -19,14 +19,13 @@
 #include "store/lmdb_check.h"
 
 #define OPEN_LOCK_NAME "writer.lock"
-
 /* A file with at most this many pages is fully checked at every open, which takes a few
  * milliseconds. */
 enum { OPEN_CHECKED_PAGES = 1024 };
 
-/* Length of the range of writer.lock that the writer locks. Writers of earlier releases lock the
- * whole file, and ignore readers' locks on the data file (lmdb_readers.c). The length thus tells a
- * reader which kind of writer is running. */
+/* Length of the byte range that the writer locks in writer.lock. Writers of earlier releases lock
+ * the whole file instead, so a reader can tell which kind of writer is running. Readers need to
+ * know, because earlier writers ignore their locks on the data file (lmdb_readers.c). */
 #define OPEN_LOCK_BYTES (INT64_C(1) << 62)
 
 /* State shared by the steps of opening a store. */
@@ -48,7 +47,7 @@ static meshsync_status open_fail_errno(const struct opening *opening, int errno_
                                                      : msy_lmdb_status(errno_value);
     if (status == MESHSYNC_E_DISK_FULL) {
         return msy_fail_errno(opening->error, status, errno_value,
-                              "the disk of %.120s is full, make room there: %s",
+                              "the disk of %.120s is full; free some space: %s",
                               opening->options->path, what);
     }
     /* Some remote file systems do not support shared maps and locks. */
@@ -132,9 +131,9 @@ static meshsync_status open_folder(struct opening *opening)
     return MESHSYNC_OK;
 }
 
-/* Syncs the directory entries of the store's files and folder. Their creator may have been killed
- * before syncing them, and losing an entry would lose later commits. The parent directory is
- * skipped if this process may not read it. */
+/* Syncs the directory entries of the store's files and folder. The process that created them may
+ * have been killed before syncing them, and losing an entry would lose later commits. The parent
+ * directory is skipped if this process lacks permission to read it. */
 static meshsync_status open_sync_names(const struct opening *opening)
 {
     meshsync_error error;
@@ -154,9 +153,9 @@ static meshsync_status open_sync_names(const struct opening *opening)
     return status;
 }
 
-/* Syncs the data file. The writer of the newest root may have been killed before syncing it. The
- * next commit reuses pages of the previous root, and a power failure could then leave only that
- * overwritten root. */
+/* Syncs the data file, because the previous writer may have been killed before syncing its last
+ * commit. The next commit overwrites pages of the commit before that one. Without this sync, a
+ * power failure could leave no intact commit on disk. */
 static meshsync_status open_sync_data(const struct opening *opening)
 {
     int fd = openat(opening->dir_fd, MSY_LMDB_DATA_NAME, O_RDONLY | O_CLOEXEC);
@@ -170,9 +169,9 @@ static meshsync_status open_sync_data(const struct opening *opening)
                        : open_fail_errno(opening, sync_errno, "sync " MSY_LMDB_DATA_NAME);
 }
 
-/* Takes the writer lock. It is an open file description lock, so unlike a process lock it survives
- * when another descriptor of the file is closed. The kernel releases it however the process
- * exits. */
+/* Takes the writer lock, which is an open file description (OFD) lock. Unlike a process lock, it is
+ * not lost when another descriptor of the file is closed. The kernel releases it when the process
+ * exits, even after a crash. */
 static meshsync_status open_lock(struct opening *opening)
 {
     struct msy_lmdb_store *store = opening->store;
@@ -295,7 +294,8 @@ static meshsync_status open_create(const struct opening *opening)
     }
     if (result != MDB_SUCCESS) {
         status = open_fail_lmdb(opening, result, "create");
-        (void)unlinkat(opening->dir_fd, MSY_LMDB_NEW_NAME, 0); /* The next open retries. */
+        (void)unlinkat(opening->dir_fd, MSY_LMDB_NEW_NAME, 0); /* If this fails, the next open tries
+                                                                  again. */
         goto out;
     }
     if (renameat(opening->dir_fd, MSY_LMDB_NEW_NAME, opening->dir_fd, MSY_LMDB_DATA_NAME) != 0) {
@@ -346,7 +346,7 @@ static bool open_is_locked(const struct opening *opening, int64_t from)
     return locked;
 }
 
-/* True if a writer is running. It checked the data when it opened the store, and may be changing it
+/* True if a writer is running. That writer has already checked the data, and may be changing it
  * now. */
 static bool open_has_writer(const struct opening *opening)
 {
@@ -374,8 +374,9 @@ static bool open_file_changed(const struct opening *opening, int fd,
             now.txn_id != file->txn_id);
 }
 
-/* Checks the file before LMDB maps it. Always checks the root pages. Checks every page if the store
- * was not closed cleanly, is shorter than its root states, or is small. */
+/* Checks the file before LMDB maps it. The root pages are always checked. All other pages are
+ * checked if the store was not closed cleanly, if the file is small, or if the file is shorter than
+ * its root page specifies. */
 static meshsync_status open_check_data(struct opening *opening)
 {
     struct msy_lmdb_file file;
@@ -413,9 +414,9 @@ static meshsync_status open_check_data(struct opening *opening)
     return MESHSYNC_OK;
 }
 
-/* Extends the file to the length that its root states. Free pages at the end may be missing, and
- * touching them through the map would kill the process. An earlier check has shown that all used
- * pages exist. */
+/* Extends the file to the length that its root page specifies. Free pages at the end may be
+ * missing, and touching them through the map would kill the process. An earlier check has shown
+ * that all used pages exist. */
 static int open_fill_file(struct msy_lmdb_store *store)
 {
     MDB_envinfo info;
@@ -435,7 +436,8 @@ static int open_fill_file(struct msy_lmdb_store *store)
     return MDB_SUCCESS;
 }
 
-/* Gives LMDB's new files the folder's owner, in case root created them in another user's folder. */
+/* Transfers LMDB's new files to the owner of the folder, in case root created them in another
+ * user's folder. */
 static void open_follow(const struct opening *opening)
 {
     static const char *const names[] = {MSY_LMDB_DATA_NAME, "lock.mdb", OPEN_LOCK_NAME};
@@ -456,8 +458,8 @@ static meshsync_status open_fail_env(const struct opening *opening, int result)
 }
 
 /* Opens the store read-only. Readers announce their snapshots with file locks and do not need
- * LMDB's reader table. Writers of earlier releases see only that table, so it is used while such a
- * writer runs. */
+ * LMDB's reader table. A writer of an earlier release ignores those locks, so the table is used if
+ * such a writer is running. */
 static meshsync_status open_reader(struct opening *opening)
 {
     struct msy_lmdb_store *store = opening->store;
@@ -489,9 +491,9 @@ static meshsync_status open_reader(struct opening *opening)
                : open_fail_errno(opening, errno, "lock " MSY_LMDB_DATA_NAME " for reading");
 }
 
-/* Closes and reopens the environment, which frees all reader slots that have this process id. Some
- * may belong to a killed node that had the same id, and no other process would free them while this
- * one runs. */
+/* Closes and reopens the environment, which frees all reader slots that have this process id. A
+ * killed node with the same process id may have left such slots. Other processes cannot free them,
+ * because the id appears to be alive. */
 static int open_free_slots(struct opening *opening)
 {
     struct msy_lmdb_store *store = opening->store;

@@ -295,7 +295,7 @@ const char *msy_page_check(const uint8_t *bytes, size_t page_bytes, uint64_t num
     if (taken < page_bytes - upper) {
         return "gap between entries";
     }
-    /* No entries overlap if each starts where another ends and together they fill the space. */
+    /* Check for overlaps: the entries must follow each other without gaps up to the page's end. */
     size_t at = upper;
     while (at < page_bytes && begins[at / 2] != 0) {
         at += page_node_bytes(bytes + at, leaf);

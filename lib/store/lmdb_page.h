@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The page layout of LMDB 0.9, as far as the store needs it. Numbers are in host byte order. A
- * "root page" is what LMDB calls a meta page.
+ * "root page" is what LMDB calls a meta page. "Leaf" and "branch" refer to B-tree pages.
  *
- * The functions operate only on the bytes passed to them. Except for msy_page_check(),
- * msy_page_root_read() and the group at the end, they require a page that passed msy_page_check().
+ * The functions operate only on the bytes passed to them. Most require a page that has passed
+ * msy_page_check(). The exceptions are msy_page_root_read() and the group at the end of this file.
  */
 #ifndef MSY_STORE_LMDB_PAGE_H
 #define MSY_STORE_LMDB_PAGE_H
@@ -69,8 +69,7 @@ void msy_page_scrub(uint8_t *bytes);
 void msy_page_root_make(uint8_t *bytes, const uint8_t like[MSY_PAGE_ROOT_BYTES], uint64_t number,
                         uint64_t last_page);
 /* The functions below never read outside the page, even if it is corrupt, although their results
- * may then be wrong. Those that get an entry return false unless it lies entirely within the
- * page. */
+ * may then be wrong. If an entry extends past the page, they return false. */
 /* True if the page has this page number and the requested type, leaf or branch. */
 bool msy_page_is(const uint8_t *bytes, uint64_t number, bool leaf);
 /* Returns the entry count in the page header, capped at the number that can fit. */

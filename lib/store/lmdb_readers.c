@@ -2,20 +2,20 @@
 /*
  * Coordinates the writer with readers in other processes, and shares snapshots between threads.
  *
- * LMDB lists readers by process id in lock.mdb, which every reader must write. That fails on a
- * read-only mount, and two containers may use the same process id. Readers of this library
- * therefore announce themselves with locks on the data file, far past its end. They hold one lock
- * while the store is open, and one for each commit that they read, at an offset given by the commit
- * number. The kernel releases the locks however the process exits. Before each commit the writer
- * looks for these locks, and pins the commits being read by opening snapshots of its own.
+ * LMDB lists readers by process id in lock.mdb, so every reader must write to that file. That fails
+ * on a read-only mount, and two containers may use the same process id. Readers of this library
+ * therefore announce themselves by locking bytes of the data file, far past its end. A reader holds
+ * one lock while the store is open. It holds another lock for each commit that it reads, at an
+ * offset derived from the commit number. The kernel releases the locks even if the reader crashes.
+ * Before each commit, the writer looks for these locks. It protects (pins) the pages of the locked
+ * commits by opening snapshots of its own.
  *
- * LMDB overwrites the pages of commit n no earlier than in commit n + 3, and a snapshot of n + 1
- * also pins those pages. A reader is therefore safe if n is still the last commit after it has set
- * its lock: the writer looks for locks before commit n + 2, and then opens a snapshot of n or n +
- * 1.
+ * A reader of commit n is safe if n is still the last commit after the reader has set its lock. The
+ * writer then sees the lock before commit n + 2 at the latest, and opens a snapshot of n or n + 1.
+ * Either snapshot pins the pages of commit n, which LMDB would not reuse before commit n + 3.
  *
- * Readers of earlier releases are listed in lock.mdb. LMDB's locks on that file are process locks,
- * which are lost when the host program closes any other descriptor of the file, for example after
+ * Readers of earlier releases are listed in lock.mdb. LMDB's locks on that file are process locks.
+ * They are lost when the application closes any other descriptor of the file, for example after
  * copying the folder. This code therefore replaces them with open file description locks.
  */
 #include <errno.h>
@@ -51,8 +51,8 @@ bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
     struct stat own;
     struct stat named;
     int map_fd = -1;
-    /* Use a separate descriptor. Locks on LMDB's would last as long as its map, even in a forked
-     * child. */
+    /* Use a separate descriptor. Locks on LMDB's descriptor would last as long as its memory map,
+     * even in a forked child. */
     store->data_fd = openat(folder_fd, MSY_LMDB_DATA_NAME, O_RDONLY | O_CLOEXEC);
     msy_inherit_register(store->data_fd);
     if (store->data_fd < 0 || mdb_env_get_fd(store->env, &map_fd) != MDB_SUCCESS ||

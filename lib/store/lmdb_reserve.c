@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Preallocates disk space after the last page of the data file. Other programs can fill the disk,
- * and even a delete needs space, because the B-tree writes each changed page to a new location.
- * Only transactions that remove data may use the last part of the preallocated space. */
+/*
+ * Decides when the disk counts as full, and preallocates space after the last page of the data
+ * file. Other programs can fill the disk, and even a delete needs space, because the B-tree writes
+ * each changed page to a new location. The last part of the preallocated space is therefore set
+ * aside for transactions that remove data.
+ */
 #include <errno.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -12,7 +15,8 @@
 /* Space set aside for removals: 1 MiB, but at most 1/16 of the disk or of the store's size
  * limit. */
 enum { RESERVE_KEPT_BYTES = 1 << 20, RESERVE_KEPT_SHARE = 16 };
-/* A commit that fails with less free space than this is attributed to a full disk. */
+/* If a commit fails with EIO while less than this much space is free, the disk is assumed to be
+ * full. */
 enum { RESERVE_COMMIT_BYTES = 64 << 20 };
 
 struct usage {
@@ -39,9 +43,11 @@ static bool reserve_measure(const struct msy_lmdb_store *store, struct usage *us
     return share > 0; /* Some file systems do not report their size. */
 }
 
-/* Preallocates space up to an offset. Returns false if the disk is too full. A partly successful
- * allocation would keep its blocks, so free space is checked first. The check is skipped on btrfs,
- * which allocates all or nothing and reclaims recently freed space only on demand. */
+/*
+ * Preallocates space up to an offset. Returns false if the disk is too full. Free space is checked
+ * first, because an allocation that fails halfway would keep its blocks. The check is skipped on
+ * btrfs, where allocations are atomic and the reported free space omits recently freed blocks.
+ */
 static bool reserve_up_to(struct msy_lmdb_store *store, const struct usage *usage, uint64_t to)
 {
     uint64_t from = store->reserved_end > usage->end ? store->reserved_end : usage->end;

@@ -56,7 +56,7 @@ static int root_open_again(struct msy_lmdb_store *store, MDB_env *env)
     if (result != MDB_SUCCESS) {
         return result;
     }
-    /* Nothing is written any more, so the map need not grow. */
+    /* The store accepts no more writes, so the map only has to cover the file. */
     result = mdb_env_set_mapsize(env, (info.me_last_pgno + 1) * (size_t)store->page_bytes);
     if (result != MDB_SUCCESS) {
         return result;

@@ -1,15 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Counts the pages and entries of an LMDB store, and estimates its remaining capacity. */
+/* Counts the pages and entries of an LMDB store. */
 #include "store/lmdb_rows.h"
 
 enum { STATS_ROOT_PAGES = 2 };
-/* Weight of free disk space, relative to capacity below the store's size limit, in the memtable's
- * budget. The limit gets the larger margin because a flush must never reach it. With a higher
- * weight, the pages changed by scattered rows no longer fit on the disk. */
-enum { STATS_DISK_SHARE = 4 };
-/* Ratio of the disk space that a removal needs to the bytes that it adds to the store. Removing a
- * row copies its page, and the old page becomes free only two commits later. */
-enum { STATS_COPY_SHARE = 64 };
 
 static uint64_t stats_pages(const struct msy_page_tree *tree)
 {
@@ -42,7 +35,7 @@ meshsync_status msy_lmdb_used_bytes(struct msy_lmdb_txn *txn, uint64_t *used)
 {
     const struct msy_lmdb_store *store = txn->store;
     uint64_t pages = STATS_ROOT_PAGES;
-    MDB_stat stat; /* Safe through LMDB: the transaction holds the free list's root. */
+    MDB_stat stat; /* LMDB reads no page for this: the transaction has the free list's root. */
     int result = msy_lmdb_stat(txn->txn, MSY_LMDB_FREE, &stat);
     if (result == MDB_SUCCESS) {
         pages += (uint64_t)stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;
@@ -93,36 +86,4 @@ meshsync_status msy_lmdb_snapshot_stats(struct msy_store_txn *base, struct msy_s
     stats->readers_count = info.me_numreaders;
     stats->last_txn_id = info.me_last_txnid;
     return status;
-}
-
-uint64_t msy_lmdb_capacity(struct msy_store_txn *base)
-{
-    struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
-    uint64_t cap = txn->store->bytes_max - txn->store->bytes_max / 20;
-    uint64_t used = 0;
-    if (msy_lmdb_used_bytes(txn, &used) != MESHSYNC_OK || used >= cap) {
-        return 0;
-    }
-    uint64_t left = msy_lmdb_disk_left(txn->store, used, false);
-    return left < (cap - used) / STATS_DISK_SHARE ? left * STATS_DISK_SHARE : cap - used;
-}
-
-uint64_t msy_lmdb_spare(struct msy_store_txn *base)
-{
-    struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
-    uint64_t cap = txn->store->bytes_max - txn->store->bytes_max / 40;
-    uint64_t used = 0;
-    if (msy_lmdb_used_bytes(txn, &used) != MESHSYNC_OK || used >= cap) {
-        return 0;
-    }
-    uint64_t left = msy_lmdb_disk_left(txn->store, used, true) / STATS_COPY_SHARE;
-    return left < cap - used ? left : cap - used;
-}
-
-bool msy_lmdb_has_disk(struct msy_store_txn *base, uint64_t bytes)
-{
-    struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
-    uint64_t used = 0;
-    return msy_lmdb_used_bytes(txn, &used) != MESHSYNC_OK ||
-           msy_lmdb_disk_reserve(txn->store, used, bytes, false) >= bytes;
 }

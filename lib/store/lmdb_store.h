@@ -14,18 +14,18 @@
 #define MSY_LMDB_DATA_NAME "data.mdb"
 /* Temporary name of a data file while a store is being created or shrunk. */
 #define MSY_LMDB_NEW_NAME "new.mdb"
-/* Maximum number of read transactions kept for reuse, each with its reader slot. Keeping more than
- * the number of concurrently reading threads has no benefit. */
+/* Maximum number of read transactions kept for reuse. Each occupies a reader slot. More than one
+ * per reading thread would not help. */
 #define MSY_LMDB_IDLE_MAX 32
 /* Size of the writer's cache of validated pages. */
 #define MSY_LMDB_VALIDATED 1024
-/* Result of a guarded call in which an assertion of LMDB failed. */
+/* The result of a wrapped LMDB call (lmdb_guard.c) in which an assertion failed. */
 #define MSY_LMDB_ASSERTED (-31999)
 /* LMDB's built-in tables: the free list and the main tree. The main tree holds the roots of the
  * other tables and the rows of the small tables (lmdb_rows.h). */
 enum { MSY_LMDB_FREE = 0, MSY_LMDB_MAIN = 1 };
 
-/* A reader's position in a tree, as the path from the root to a leaf. Used by lmdb_tree.c. */
+/* A reader's position in a B-tree: one page and index per level. Used by lmdb_tree.c. */
 struct msy_lmdb_position {
     struct msy_lmdb_txn *txn; /* Borrowed. NULL if the iterator uses an LMDB cursor. */
     uint64_t root;
@@ -48,7 +48,7 @@ struct msy_lmdb_iter {
     bool ahead; /* The scan has moved ahead of the cursor within this page. */
 };
 
-/* The committed leaf of a tree whose path the writer validated last. */
+/* The B-tree leaf page that the writer validated last, together with its ancestors. */
 struct msy_lmdb_checked {
     const uint8_t *leaf; /* Address in the map, or NULL. */
     bool last;           /* It is the last leaf of the tree. */
@@ -63,7 +63,8 @@ struct msy_lmdb_txn {
     uint32_t users;               /* Atomic. Number of readers using `txn`, including this one. */
     struct msy_lmdb_txn *next;    /* Next in one of the store's lists. */
     struct msy_lmdb_iter *idle[MSY_TABLE_COUNT]; /* Owned. Closed iterators, kept for reuse. */
-    struct msy_lmdb_iter *spare; /* Owned. Iterators whose cursor ended with a write transaction. */
+    struct msy_lmdb_iter *spare; /* Owned. Iterator objects without a cursor, left from write
+                                    transactions. */
     uint32_t iters_open;
     /* For a reader: the root page of its commit, and the roots of the trees that it has used. */
     struct msy_page_root root;
@@ -90,14 +91,14 @@ struct msy_lmdb_store {
     bool aligned;              /* Mapped pages are aligned to the page size. */
     int lock_fd;               /* Holds the writer lock; -1 in a read-only store. */
     const uint8_t *map;        /* Address of LMDB's map, or NULL if all reads go through LMDB. */
-    int data_fd;               /* LMDB's descriptor, or with `shows` an owned one that holds the
-                                  reader locks. */
+    int data_fd;               /* LMDB's descriptor. If `shows` is set, an owned descriptor that
+                                  holds the reader locks. */
     int readers_fd;            /* Holds this process's locks on lock.mdb; -1 if that file is not
                                   used. */
     bool shows;                /* Read-only store that announces its snapshots with locks
                                   (lmdb_readers.c). */
-    struct msy_lmdb_txn *kept; /* Owned by the writer. Snapshots that pin the commits other
-                                  processes are reading, newest first. */
+    struct msy_lmdb_txn *kept; /* Owned by the writer, newest first. These snapshots pin the commits
+                                  that other processes are reading. */
 
     pthread_mutex_t lock;       /* Guards the members from `shown` to `unmapped`. */
     struct msy_lmdb_txn *shown; /* Open snapshots that are announced with locks. */
@@ -129,9 +130,12 @@ enum { MSY_LMDB_MAP_BYTES_MIN = 1 << 18 };
 /* Returns the map size to use: `wanted`, or less if the process lacks address space. It is never
  * reduced below 9/8 of the file size. */
 uint64_t msy_lmdb_map_bytes(uint64_t wanted, uint64_t file_bytes);
-/* Returns the new map size for a reader whose file has outgrown its map: twice the larger of the
- * two sizes, if address space allows. The reader does not adopt the writer's size, which might not
- * fit in this process. After a failed resize LMDB has no map at all. */
+/*
+ * Returns a new map size for a reader after the file has outgrown the map. The result is twice the
+ * size of the file or the map, whichever is larger, if address space allows. The writer's map size
+ * is not used, because it might not fit in this process, and a failed resize leaves LMDB without a
+ * map.
+ */
 size_t msy_lmdb_map_more(MDB_env *env);
 
 /* True if the table's rows are in LMDB's main tree. */
@@ -150,10 +154,10 @@ static inline bool msy_lmdb_walks(const struct msy_lmdb_txn *txn)
 meshsync_status msy_lmdb_status(int result);
 
 /*
- * LMDB aborts the process when one of its assertions fails, which a corrupt store can cause. Calls
- * that touch pages therefore go through these wrappers, which return MSY_LMDB_ASSERTED instead.
- * After that result a read transaction may continue or end, but a write transaction must never be
- * used again.
+ * LMDB aborts the process when one of its assertions fails, and a corrupt store can cause that.
+ * Calls that touch pages therefore go through these wrappers, which return MSY_LMDB_ASSERTED
+ * instead. After that result a read transaction may continue or end, but a write transaction must
+ * never be used again.
  */
 void msy_lmdb_guard_install(MDB_env *env);
 int msy_lmdb_get(MDB_txn *txn, MDB_dbi table, MDB_val *key, MDB_val *value);
@@ -169,8 +173,8 @@ int msy_lmdb_table_open(MDB_txn *txn, const char *name, unsigned flags, MDB_dbi 
 int msy_lmdb_drop(MDB_txn *txn, MDB_dbi table);
 int msy_lmdb_commit(MDB_txn *txn);
 
-/* The previous content of the page to which a commit writes its root. len is 0 if the page could
- * not be read. */
+/* A copy of the root page that the next commit will overwrite. len is 0 if the page could not be
+ * read. */
 struct msy_lmdb_root {
     uint8_t bytes[MSY_PAGE_ROOT_BYTES];
     size_t len;
@@ -181,8 +185,8 @@ void msy_lmdb_root_keep(const struct msy_lmdb_txn *txn, struct msy_lmdb_root *ke
 /* Restores the entire old root page after a failed write. LMDB restores only the commit number and
  * leaves the new table roots, which makes the page look corrupt. */
 void msy_lmdb_root_put_back(const struct msy_lmdb_root *kept);
-/* Diagnoses a failed root write. LMDB reports a full disk as EIO, so this tries to append a page to
- * the file to tell the two apart. */
+/* Diagnoses a failed write of a root page. LMDB reports both a full disk and a faulty disk as EIO.
+ * To tell them apart, this function tries to append a page to the file. */
 int msy_lmdb_root_why(const struct msy_lmdb_root *kept, int result);
 
 /* True if writing the root page failed. LMDB then refuses all new transactions, even read-only
@@ -195,20 +199,20 @@ int msy_lmdb_open_fallback(struct msy_lmdb_store *store);
  * trees. */
 int msy_lmdb_open_tables(MDB_env *env, unsigned txn_flags, MDB_dbi *tables, bool *apart);
 
-/* Preallocates disk space for `need` more bytes beyond `used`. Returns the number of bytes that can
- * be put in the preallocated space. With `removes`, this includes the space set aside for
+/* Preallocates disk space for `need` more bytes beyond `used`. Returns the number of bytes that fit
+ * in the preallocated space. If `removes` is set, the result includes the space set aside for
  * removals. */
 uint64_t msy_lmdb_disk_reserve(struct msy_lmdb_store *store, uint64_t used, uint64_t need,
                                bool removes);
-/* Returns the number of bytes that fit on the disk, without preallocating them, so other programs
- * may still take the space. With `removes`, this includes half of the space set aside for
+/* Returns the number of bytes that fit on the disk. Nothing is preallocated, so other programs may
+ * still take the space. If `removes` is set, the result includes half of the space set aside for
  * removals. */
 uint64_t msy_lmdb_disk_left(const struct msy_lmdb_store *store, uint64_t used, bool removes);
 /* Diagnoses a commit that failed before its root was written. LMDB reports a full disk as EIO. */
 int msy_lmdb_disk_why(struct msy_lmdb_store *store, int result);
 
-/* Like the reserve operation, for a writer that fills a large table in key order. A row next to the
- * previous one needs no tree search. */
+/* Like msy_store_reserve(), for a writer that fills a large table in key order. No tree search is
+ * needed if the row directly follows the previous one. */
 meshsync_status msy_lmdb_put_next(struct msy_store_iter *iter, meshsync_bytes key, size_t value_len,
                                   enum msy_put_mode mode, uint8_t **value);
 
@@ -229,9 +233,12 @@ meshsync_status msy_lmdb_look(struct msy_store_txn *txn, enum msy_table table, m
 /* Positions `way` at the root of a table, or of the main tree if `table` is MSY_TABLE_COUNT. */
 int msy_tree_enter(struct msy_lmdb_txn *txn, unsigned table, struct msy_lmdb_position *way);
 const struct msy_page_tree *msy_tree_of(struct msy_lmdb_txn *txn, unsigned table);
-/* The writer reads through LMDB, so msy_tree_validate() first validates the committed pages that a
- * change at `key` will touch. With `beside` it also validates their neighbours, which a delete may
- * merge. Call msy_tree_begin_write() at the start of the transaction. */
+/*
+ * The writer reads through LMDB, which trusts its pages. Before a key is changed,
+ * msy_tree_validate() therefore validates the committed pages that lead to it. If `beside` is set,
+ * it also validates the neighbouring pages, which a delete may merge. Call msy_tree_begin_write()
+ * at the start of the transaction.
+ */
 int msy_tree_begin_write(struct msy_lmdb_txn *txn);
 int msy_tree_validate(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, bool beside);
 /* Finds the address of LMDB's map. Call it whenever the map has changed. */
@@ -245,9 +252,9 @@ int msy_lmdb_iter_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, 
 bool msy_lmdb_checksum_ok(struct msy_store_txn *txn, const struct msy_store_part *part);
 void msy_lmdb_checksum_cache_free(struct msy_lmdb_store *store);
 
-/* lmdb_readers.c: readers in other processes. While a reader opens the store, it locks all commits.
- * Once the store is open, it keeps only the lock that shows its presence. The first function
- * returns false if it cannot take the lock. */
+/* lmdb_readers.c: readers in other processes. msy_lmdb_announce_opening() locks all commits while a
+ * reader opens the store, and returns false if it cannot. Once the store is open, the reader keeps
+ * only the lock that shows its presence. */
 bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd);
 void msy_lmdb_announce_opened(const struct msy_lmdb_store *store);
 /* msy_lmdb_announce() announces which commit a snapshot reads, and msy_lmdb_withdraw() withdraws
@@ -278,12 +285,6 @@ bool msy_lmdb_is_newest(const struct msy_store_txn *txn);
 uint64_t msy_lmdb_commit_id(struct msy_store *store, uint64_t commit);
 /* Doubles the map. No transaction may be open. Returns false if the map cannot grow. */
 bool msy_lmdb_widen(struct msy_store *store);
-/* Estimates the bytes that can be put before the store accepts only removals. */
-uint64_t msy_lmdb_capacity(struct msy_store_txn *txn);
-/* Implements msy_store_spare(). */
-uint64_t msy_lmdb_spare(struct msy_store_txn *txn);
-/* True if the disk has space for `bytes` more bytes, besides the space set aside for removals. */
-bool msy_lmdb_has_disk(struct msy_store_txn *txn, uint64_t bytes);
 /* Gets the statistics of this snapshot. */
 meshsync_status msy_lmdb_snapshot_stats(struct msy_store_txn *txn, struct msy_store_stats *stats);
 

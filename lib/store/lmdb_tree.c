@@ -22,9 +22,9 @@ static const uint8_t *tree_page(const struct msy_lmdb_txn *txn, uint64_t number,
     return msy_page_is(page, number, leaf) ? page : NULL;
 }
 
-/* Finds the index for a key in a page. In a leaf, this is the first entry whose key is not less, or
- * the entry count. In a branch, it is the last entry whose key is not greater; the first entry of a
- * branch has no key. */
+/* Finds the index for a key in a page. In a leaf page, this is the first entry with a key >= `key`,
+ * or the entry count if there is none. In a branch page, it is the last entry with a key <= `key`.
+ * The first entry of a branch page has no key. */
 static bool tree_find(const uint8_t *page, size_t page_bytes, bool leaf, meshsync_bytes key,
                       uint32_t *index)
 {
@@ -72,7 +72,7 @@ static int tree_down(struct msy_lmdb_iter *iter, uint32_t level, uint64_t number
     }
 }
 
-/* Moves to the next leaf, or with `back` to the previous one. */
+/* Moves to the next leaf page, or to the previous one if `back` is set. */
 static int tree_next_leaf(struct msy_lmdb_iter *iter, bool back)
 {
     size_t page_bytes = (size_t)iter->way.txn->store->page_bytes;
@@ -252,8 +252,8 @@ static int tree_row(const struct msy_lmdb_position *way, struct msy_store_row *r
     return result;
 }
 
-/* Looks up a key with a single descent. The key's row, or its two neighbours, are in the leaf that
- * is reached or one step away from it. */
+/* Looks up a key with a single descent. If the key is missing, its two neighbouring rows are in the
+ * same leaf page or in an adjacent one. */
 static int tree_look(struct msy_lmdb_iter *iter, meshsync_bytes key, meshsync_bytes *value,
                      struct msy_store_neighbours *beside)
 {
@@ -307,8 +307,9 @@ int msy_tree_begin(struct msy_lmdb_txn *txn)
                                                                                 : MDB_CORRUPTED;
 }
 
-/* Derives the address of LMDB's map, which LMDB does not expose, from the address of a key. The
- * result is valid only if no commit can have overwritten the key's page in the meantime. */
+/* Finds the address of LMDB's map, which LMDB does not expose. The address is derived from a
+ * pointer to a key. The result is valid only if no commit overwrites the key's page during the
+ * call. */
 static const uint8_t *tree_find_map(const struct msy_lmdb_store *store, MDB_txn *txn)
 {
     MDB_cursor *cursor = NULL;
@@ -374,8 +375,8 @@ static bool validate_page(const struct msy_lmdb_txn *txn, uint64_t number, bool 
     return true;
 }
 
-/* Validates the child of a branch entry. With `beside`, also validates its neighbours, which a
- * delete may merge. */
+/* Validates the child of a branch entry. If `beside` is set, also validates the neighbouring
+ * children, which a delete may merge. */
 static bool validate_children(const struct msy_lmdb_txn *txn, const uint8_t *page, uint32_t index,
                               bool leaves, bool beside)
 {
@@ -397,8 +398,8 @@ static int validate_entry(struct msy_lmdb_txn *txn, const uint8_t *leaf, uint32_
     return index >= msy_page_count(leaf) ? MDB_SUCCESS : tree_entry(txn, leaf, index, &node);
 }
 
-/* True if the key falls in the leaf that was validated last. Most keys are near the previous one,
- * so their path need not be validated again. */
+/* True if the key falls in the leaf page that was validated last. Most keys are near the previous
+ * key, so this usually saves validating the same pages again. */
 static bool validate_near(const struct msy_lmdb_txn *txn, const struct msy_lmdb_checked *checked,
                           meshsync_bytes key, bool beside, uint32_t *index)
 {

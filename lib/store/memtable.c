@@ -340,8 +340,8 @@ const struct msy_memtable_entry *msy_memtable_written(const struct msy_memtable 
 /* ---- Readers ---- */
 
 /* Returns the last entry before the target, or the sentinel. *next receives the following entry, or
- * NULL. Callers must not read that link again, because it may by then lead to a newer entry that is
- * outside their snapshot. */
+ * NULL. Callers must use *next instead of following the link again, because the writer may since
+ * have inserted an entry there. */
 static const struct msy_memtable_entry *memtable_split(const struct msy_memtable *memtable,
                                                        const struct memtable_target *target,
                                                        const struct msy_memtable_entry **next)

@@ -32,8 +32,8 @@ struct msy_memtable *msy_memtable_new(struct msy_alloc *alloc);
 struct msy_memtable *msy_memtable_share(struct msy_memtable *memtable);
 /* Releases a reference, and frees the table with the last one. Accepts NULL. */
 void msy_memtable_release(struct msy_memtable *memtable);
-/* Empties a table and passes its memory to `successor` for reuse. Returns false, and changes
- * nothing, unless the caller holds the only reference. */
+/* Empties a memtable and passes its memory to `successor` for reuse. If another reference to the
+ * memtable exists, changes nothing and returns false. */
 bool msy_memtable_reset(struct msy_memtable *memtable, struct msy_memtable *successor);
 /* Frees the spare chunks, which are needed only for writing. */
 void msy_memtable_trim(struct msy_memtable *memtable);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Returns free pages to the file system, which LMDB never does, by replacing the data file with a
- * compact copy. After a crash the folder has either the old file or the new one, with the same
- * rows. */
+/* Returns free pages to the file system by replacing the data file with a compact copy. LMDB itself
+ * never shrinks the file. After a crash the folder has either the old file or the new one, and both
+ * have the same rows. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -53,8 +53,8 @@ static meshsync_status shrink_copy(struct shrink *at, int fd)
     meshsync_status status = msy_store_copy(&at->store->head, fd, at->error);
     if (status == MESHSYNC_E_DISK_FULL) {
         return msy_fail(at->error, status,
-                        "not enough disk space for a copy of the data: make room, or "
-                        "back up to another disk and restore");
+                        "not enough disk space for a copy of the data: free some space, or back up "
+                        "to another disk and restore");
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -70,7 +70,8 @@ static bool shrink_sync_names(const struct shrink *at)
 
 static meshsync_status shrink_switch(struct shrink *at)
 {
-    /* The copy restarts its commit numbers, so the old file's journal would look corrupt. */
+    /* Remove the journal. The copy's commit numbers start again, so the journal would look
+     * corrupt. */
     if (msy_journal_remove(&at->store->journal) != MESHSYNC_OK || !shrink_sync_names(at)) {
         return shrink_fail(at->error, "remove the journal");
     }
@@ -104,7 +105,8 @@ static meshsync_status shrink_run(struct shrink *at)
         status = shrink_switch(at);
     }
     if (status != MESHSYNC_OK) {
-        (void)unlinkat(at->folder_fd, MSY_LMDB_NEW_NAME, 0); /* The next open retries. */
+        (void)unlinkat(at->folder_fd, MSY_LMDB_NEW_NAME, 0); /* If this fails, the next open tries
+                                                                again. */
     }
     return status;
 }

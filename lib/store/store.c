@@ -321,8 +321,9 @@ bool msy_store_each(struct msy_store_each *row)
     return false;
 }
 
-/* Checks whether a META row exists and, unless `bits` is 0, has one of those bits set. Only the
- * writing process can cache the result. Other processes must check in each snapshot. */
+/* Checks whether a META row exists. If `bits` is not 0, the row must also have one of those bits
+ * set. Only the writing process can cache the result. Other processes must check in each
+ * snapshot. */
 static bool store_has(struct msy_store_txn *txn, const char *name, uint32_t bits, uint32_t *has,
                       _Atomic uint32_t *known)
 {

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Module header of the store: ordered key-value tables with one writer and many snapshot readers.
- * There are two implementations, LMDB and an in-memory store for the simulator. Both pass the same
- * suite (tests/conform).
+ * The store: ordered key-value tables with one writer and many snapshot readers. There are two
+ * implementations, LMDB and an in-memory store for the simulator. Both pass the same test suite
+ * (tests/conform).
  *
  * Only one write transaction can be open at a time, and it must begin and end on the same thread.
- * Any number of read transactions can be open, each used by one thread at a time. Bytes returned by
- * gets and cursors are valid until the transaction ends, or in a write transaction until its next
- * put or delete.
+ * Any number of read transactions can be open, but only one thread at a time may use each. The
+ * bytes that gets and cursors return are valid until the transaction ends. In a write transaction,
+ * the next put or delete also invalidates them.
  */
 #ifndef MSY_STORE_STORE_H
 #define MSY_STORE_STORE_H
@@ -40,9 +40,9 @@ enum msy_table {
     MSY_TABLE_BY_ACTOR = 4, /* (space, actor, seq, hash prefix) -> LSN */
     MSY_TABLE_STATE = 5,    /* (space, collection, path) -> leaf */
     MSY_TABLE_CLOCK = 6,    /* (space, actor) -> tip */
-    MSY_TABLE_HEADS = 7,    /* (space, actor) -> head that no other change builds on */
-    MSY_TABLE_KILLS = 8,    /* superseded dots whose change has not arrived yet */
-    MSY_TABLE_DIGEST = 9,   /* (space, collection) -> sum over the live dots */
+    MSY_TABLE_HEADS = 7,    /* (space, actor) -> head, a change without dependents */
+    MSY_TABLE_KILLS = 8,    /* dots (op ids) that were superseded before they arrived */
+    MSY_TABLE_DIGEST = 9,   /* (space, collection) -> digest of the current ops */
     MSY_TABLE_PEERS = 10,   /* (space, device) -> vectors last shared with the peer */
     MSY_TABLE_RECENT = 11,  /* format 3 only: the newest rows of BY_ACTOR */
     MSY_TABLE_COUNT = 12
@@ -54,8 +54,8 @@ enum msy_table {
 enum msy_txn_mode { MSY_TXN_READ = 0, MSY_TXN_WRITE = 1 };
 enum msy_put_mode {
     MSY_PUT_ANY = 0,
-    MSY_PUT_APPEND = 1 /* The key must be the table's greatest, else E_INVALID. Not for small
-                          tables. */
+    MSY_PUT_APPEND = 1 /* The key must sort last in the table, or the put fails with E_INVALID. Not
+                          for small tables. */
 };
 
 struct msy_store;      /* Opaque. */
@@ -76,7 +76,8 @@ struct msy_store_options {
     struct msy_alloc *alloc;
     const char *path;     /* Folder. Created with mode 0700 if missing, unless read_only. */
     uint64_t map_bytes;   /* Address space to reserve. */
-    uint64_t bytes_max;   /* Size limit. From 95% on, puts return E_STORE_FULL but deletes work. */
+    uint64_t bytes_max;   /* Size limit. Above 95% of it, puts return E_STORE_FULL but deletes
+                             work. */
     uint32_t readers_max; /* Reader slots. */
     /* Number of small commits before the store creates a journal. Creating it takes as long as
      * several commits, so a process that writes only once is faster without one. */
@@ -120,11 +121,10 @@ void msy_store_abort(struct msy_store_txn *txn);
 /* Lets the transaction's later puts use the reserve, which is the last 5% of the size limit. Meant
  * for transactions that remove more than they add, so that a full store can be emptied. */
 void msy_store_use_reserve(struct msy_store_txn *txn);
-/* Estimates how many bytes a transaction that uses the reserve can add while leaving half of the
- * reserve free. */
+/* Estimates how many bytes a transaction can add if it uses up to half of the reserve. */
 uint64_t msy_store_spare(struct msy_store_txn *txn);
-/* Hints that a write transaction will change many adjacent rows. They are then written directly to
- * the B-tree, which is cheaper per row and leaves no flush work for later commits. */
+/* Hints that a write transaction will change many adjacent rows. The store then writes the rows
+ * directly to the B-tree. This is cheaper per row, and later commits need not flush them. */
 void msy_store_expect_many(struct msy_store_txn *txn);
 
 /* Gets a value. Returns E_NOT_FOUND if the key does not exist. Corruption is never reported as
@@ -138,7 +138,7 @@ struct msy_store_row {
 };
 struct msy_store_neighbours {
     struct msy_store_row before, after; /* Neighbours on disk, where keys can be corrupt. */
-    /* The first row at or after the key that was written or deleted only in the memtable. */
+    /* The first row at or after the key that has an unflushed put or delete in the memtable. */
     struct msy_store_row newer;
 };
 /* Like msy_store_get(), but on E_NOT_FOUND also gets the rows next to the key, at almost no extra
@@ -167,9 +167,9 @@ meshsync_status msy_store_del(struct msy_store_txn *txn, enum msy_table table, m
 
 /*
  * Opens a cursor, which must be closed before its transaction ends. The keys and values that it
- * returns point into the store. The first step of a new cursor starts at the corresponding end of
- * the table. Past the last entry a seek or step returns E_END, as do all further steps until the
- * next seek. After a put or delete, seek again before stepping, or the step returns E_STATE.
+ * returns point into the store. A new cursor steps forward to the first entry, or backward to the
+ * last. A seek or step past either end returns E_END, and so do all further steps until the next
+ * seek. After a put or delete, seek again before stepping, or the step returns E_STATE.
  */
 meshsync_status msy_store_iter_open(struct msy_store_txn *txn, enum msy_table table,
                                     struct msy_store_iter **iter);
@@ -210,8 +210,8 @@ struct msy_store_each {
 bool msy_store_each(struct msy_store_each *row);
 
 meshsync_status msy_store_get_stats(struct msy_store *store, struct msy_store_stats *stats);
-/* Like msy_store_get_stats(), but without valid `entries`. Counting them visits every row of the
- * memtable. */
+/* Like msy_store_get_stats(), but does not set `entries`. This is faster, because counting the
+ * entries visits every row of the memtable. */
 meshsync_status msy_store_get_usage(struct msy_store *store, struct msy_store_stats *stats);
 /* Writes a consistent, compact copy of the store to an open file while writers continue. Returns
  * E_UNSUPPORTED for an in-memory store, E_READ_ONLY for a read-only store, and E_STORE_CORRUPT if a
@@ -220,8 +220,8 @@ meshsync_status msy_store_copy(struct msy_store *store, int fd, meshsync_error *
 /* Frees the reader slots of dead processes, and sets *freed to the number of slots freed. */
 meshsync_status msy_store_sweep_readers(struct msy_store *store, uint32_t *freed);
 
-/* Returns the part of a read transaction that reads only from disk, where data can be corrupt. It
- * is valid until txn ends. */
+/* Returns a view of a read transaction that omits the memtable. It reads only from disk, where data
+ * can be corrupt. The view is valid until txn ends. */
 struct msy_store_txn *msy_store_on_disk(struct msy_store_txn *txn);
 
 /*
@@ -255,23 +255,26 @@ bool msy_store_checksum_ok(struct msy_store_txn *txn, const struct msy_store_par
 /* Removes a record from the list of corrupt records, because it was repaired or proved intact. */
 void msy_store_repaired(struct msy_store *store, uint64_t lsn);
 
-/* True if the store has forked actors (log/history.h). This flag and the next three are cached
- * after the first read. */
+/* True if the store has an actor whose history has forked (log/history.h). This flag and the next
+ * three are cached after the first read. */
 bool msy_store_forked(struct msy_store_txn *txn);
-/* Sets the flag. Call this before a write transaction writes the first fork. */
+/* Sets the flag that msy_store_forked() reads. Call this before writing the first fork. */
 void msy_store_set_forked(struct msy_store_txn *txn);
 
-/* Get and set the flag for excluded changes (log/excluded.h). */
+/* These functions get and set the flag that says that the store has excluded changes
+ * (log/excluded.h). */
 bool msy_store_has_excluded(struct msy_store_txn *txn);
 void msy_store_set_excluded(struct msy_store_txn *txn);
 
-/* Get and set the flag for values with an expiry time (log/ttl_queue.h). */
+/* These functions get and set the flag that says that some values have an expiry time
+ * (log/ttl_queue.h). */
 bool msy_store_timed(struct msy_store_txn *txn);
 void msy_store_set_timed(struct msy_store_txn *txn);
 /* Returns the writing process's cached msy_store_timed() flag, without a transaction. */
 bool msy_store_known_timed(struct msy_store *store);
 
-/* Get and set the flag for compacted changes (log/compact_watermark.h). */
+/* These functions get and set the flag that says that the store has compacted changes
+ * (log/compact_watermark.h). */
 bool msy_store_has_compacted(struct msy_store_txn *txn);
 void msy_store_set_compacted(struct msy_store_txn *txn);
 
@@ -283,10 +286,11 @@ meshsync_status msy_store_load_flags(struct msy_store_txn *txn);
 uint64_t msy_store_compactions(const struct msy_store *store);
 
 /* Flags a space whose state may differ from its log, so that the writer verifies it. Safe on any
- * thread. Only one space is flagged at a time; another is flagged when its problem is next
- * detected. */
+ * thread. Only one space can be flagged at a time. A second space is ignored until its problem is
+ * detected again. */
 void msy_store_flag_space(struct msy_store *store, uint32_t space);
-/* If status is E_STORE_CORRUPT, flags the space that a leaf's key belongs to. Returns status. */
+/* If status is E_STORE_CORRUPT, flags the space of `key`, which is a key of the STATE table.
+ * Returns status. */
 meshsync_status msy_store_flag_leaf(struct msy_store_txn *txn, meshsync_bytes key,
                                     meshsync_status status);
 /* Returns the flagged space, or 0 if there is none. */
@@ -302,7 +306,7 @@ enum msy_store_fault {
     MSY_STORE_FAULT_COMMIT_IO = 2, /* Commits return E_IO and change nothing. */
 };
 void msy_store_memory_fault(struct msy_store *store, enum msy_store_fault fault);
-/* For tests: simulates a crash at the given number of write operations from now, counting commits.
+/* For tests: simulates a crash at the nth put, delete or commit from now, where n is `actions`.
  * That operation and all later ones return E_IO. 0 disables the crash. */
 void msy_store_memory_fail_at(struct msy_store *store, uint64_t actions);
 /* True if the simulated crash has happened. */

@@ -9,14 +9,14 @@
 
 #include "base/buf.h"
 #include "base/error.h"
+#include "store/lmdb_size_limit.h"
 #include "store/lmdb_store.h"
 #include "store/write_back.h"
 
 /* Maximum size of the memtable. */
 enum { JOURNALED_BYTES_MAX = 16 << 20 };
-/* Worst-case ratio of the space that a small row needs in the B-tree to its size in the memtable.
- * Each row may change or split a different page, and the pages that the last commit replaced are
- * not free yet. */
+/* A small row can need this many times more space in the B-tree than in the memtable. Each row may
+ * change or split a different page, and the pages replaced by the last commit are not free yet. */
 enum { JOURNALED_ROOM_SHARE = 256 };
 /* The memtable is flushed after cursors have skipped this many of its deleted rows. */
 enum { JOURNALED_SKIPS_MAX = 1 << 16 };
@@ -24,7 +24,7 @@ enum { JOURNALED_SKIPS_MAX = 1 << 16 };
 enum { JOURNALED_LARGE_BYTES = MSY_JOURNAL_RECORD_BYTES_MAX / 2 };
 /* A commit of this size creates the journal even among the first direct_count commits. */
 enum { JOURNALED_FILE_BYTES = 16 << 10 };
-/* With a smaller memtable budget, writes go straight to the B-tree, which detects a full store. */
+/* If the memtable's budget is below this, writes bypass it so that a full store is detected. */
 enum { JOURNALED_ROOM_BYTES_MIN = 128 << 10 };
 /* Step size and multiplier for reserving disk space for the memtable. Without the reservation, a
  * flush could fail after other programs fill the disk. */
@@ -66,9 +66,8 @@ static meshsync_status write_back_begin(struct journaled_store *store, struct ms
     return MESHSYNC_OK;
 }
 
-/* Replaces the memtable once the B-tree has committed its rows, plus `bytes` bytes written
- * directly. New readers then need only the B-tree. Returns E_IO if the disk failed after that
- * commit. */
+/* Replaces the memtable after a flush. `bytes` counts the data that the same commit wrote directly
+ * to the B-tree. Returns E_IO if the disk failed after that commit. */
 static meshsync_status write_back_end(struct journaled_store *store, uint64_t bytes)
 {
     bytes += msy_memtable_bytes(store->memtable);
@@ -99,8 +98,8 @@ static meshsync_status journaled_flush(struct journaled_store *store)
     if (status == MESHSYNC_OK) {
         status = write_back_end(store, 0);
     }
-    /* After E_IO the next open may find this commit in the B-tree, and would then ignore a journal
-     * that extends the previous commit. So stop writing to the journal. */
+    /* After E_IO the B-tree commit may still have reached the disk. The next open would then ignore
+     * the journal, so stop writing to the journal. */
     store->distrusted = store->distrusted || status == MESHSYNC_E_IO;
     return status;
 }
@@ -170,7 +169,7 @@ static meshsync_status journaled_begin_read(struct journaled_store *store,
 
 static void journaled_end_read(struct journaled_txn *txn)
 {
-    /* Free nothing while a cursor is open, because its owner would use freed memory. */
+    /* If a cursor is still open, leak the transaction, because the cursor refers to it. */
     MSY_ASSERT(txn->iters_open == 0);
     if (txn->iters_open == 0) {
         msy_store_abort(txn->tree);
@@ -181,8 +180,8 @@ static void journaled_end_read(struct journaled_txn *txn)
 
 /* ---- Writers ---- */
 
-/* Spills the memtable, including this transaction's rows, to a B-tree transaction. The transaction
- * then continues there. */
+/* Switches a transaction to writing the B-tree directly (spilling). The memtable's rows, including
+ * those of this transaction, are written first. */
 static meshsync_status writer_spill(struct journaled_txn *txn)
 {
     struct msy_store_txn *tree = NULL;
@@ -270,9 +269,9 @@ static meshsync_status journaled_begin_write(struct journaled_store *store,
     return MESHSYNC_OK;
 }
 
-/* Discards the rows of an aborted transaction. They use memory until the memtable is replaced. A
- * memtable without committed rows or readers is emptied right away, under the lock to exclude new
- * readers. */
+/* Discards the rows of an aborted transaction. Their memory is normally freed at the next flush. If
+ * the memtable has no committed rows and no readers, it is emptied now. The lock keeps new readers
+ * out meanwhile. */
 static void writer_discard(struct journaled_store *store)
 {
     msy_memtable_abort(store->memtable);
@@ -331,11 +330,10 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
 static void writer_publish(struct journaled_store *store)
 {
     msy_memtable_commit(store->memtable);
-    /* Other processes read the journal only once, after taking their lock, and then see only the
-     * B-tree. While such a lock exists, each commit must reach the B-tree before it is
-     * acknowledged. */
+    /* A reader in another process reads the journal only when it opens the store. While such a
+     * reader exists, each commit must therefore be flushed before it is acknowledged. */
     if (msy_lmdb_has_readers(store->tree)) {
-        (void)journaled_flush(store); /* The commit is durable; the next one retries. */
+        (void)journaled_flush(store); /* On failure the next commit flushes again. */
     }
 }
 
@@ -760,8 +758,8 @@ static meshsync_status open_journal(struct journaled_store *store, meshsync_erro
         return status;
     }
     status = journaled_flush(store);
-    /* These commits were acknowledged, but the map may now be smaller or have fewer free pages.
-     * Grow it until they fit. */
+    /* The replayed commits were acknowledged and must not be lost. If the map is too small for
+     * them, grow it until they fit. */
     for (int i = 0;
          i < OPEN_WIDENS_MAX && status == MESHSYNC_E_STORE_FULL && msy_lmdb_widen(store->tree);
          i++) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements the store operations on LMDB: transactions, gets, puts, cursors and the size limit. */
+/* Implements the store operations on LMDB: transactions, gets, puts and cursors. */
 #include "store/lmdb_store.h"
 
 #include <errno.h>
@@ -14,9 +14,10 @@
 #include "store/lmdb_check.h"
 #include "store/lmdb_page.h"
 #include "store/lmdb_rows.h"
+#include "store/lmdb_size_limit.h"
 
-/* For estimating the space a small entry needs: its node header and offset, and a factor for
- * half-empty pages. */
+/* The space for a small entry is estimated by adding the size of its header, and doubling the sum
+ * because pages may be half empty. */
 enum { LMDB_ENTRY_HEAD_BYTES = 16, LMDB_ENTRY_SPREAD = 2 };
 /* Maximum attempts to begin a read transaction. An attempt fails only if other commits
  * intervene. */
@@ -70,7 +71,7 @@ static bool lmdb_broken(struct msy_lmdb_store *store)
     return __atomic_load_n(&store->broken, __ATOMIC_ACQUIRE);
 }
 
-/* Converts the result of a guarded call, and records failures that make the transaction
+/* Converts the result of an LMDB call to a status, and records failures that make the transaction
  * unusable. */
 static meshsync_status lmdb_result(struct msy_lmdb_txn *txn, int result)
 {
@@ -87,8 +88,8 @@ static meshsync_status lmdb_result(struct msy_lmdb_txn *txn, int result)
     return status;
 }
 
-/* Charges a put against the estimated free space, and recounts the used pages when the estimate
- * runs out. A put's cost is never underestimated by more than a few pages. */
+/* Subtracts the estimated size of a put from the transaction's budget, and checks the real free
+ * space when the budget runs out. The estimate can be a few pages too low. */
 static meshsync_status lmdb_charge_space(struct msy_lmdb_txn *txn, size_t key_len, size_t value_len)
 {
     struct msy_lmdb_store *store = txn->store;
@@ -100,29 +101,7 @@ static meshsync_status lmdb_charge_space(struct msy_lmdb_txn *txn, size_t key_le
         txn->room_bytes -= need;
         return MESHSYNC_OK;
     }
-    uint64_t cap = store->bytes_max;
-    if (!txn->head.uses_reserve) {
-        cap -= cap / 20;
-    }
-    uint64_t used = 0;
-    meshsync_status status = msy_lmdb_used_bytes(txn, &used);
-    if (status != MESHSYNC_OK) {
-        txn->head.failed = status;
-        if (status == MESHSYNC_E_STORE_CORRUPT) {
-            __atomic_store_n(&store->broken, true, __ATOMIC_RELEASE);
-        }
-        return status;
-    }
-    txn->room_bytes = 0;
-    if (used >= cap || need > cap - used) {
-        return MESHSYNC_E_STORE_FULL;
-    }
-    uint64_t disk = msy_lmdb_disk_reserve(store, used, need, txn->head.uses_reserve);
-    if (need > disk) {
-        return MESHSYNC_E_DISK_FULL;
-    }
-    txn->room_bytes = (disk < cap - used ? disk : cap - used) - need;
-    return MESHSYNC_OK;
+    return msy_lmdb_check_room(txn, need);
 }
 
 static void lmdb_free_iters(struct msy_alloc *alloc, struct msy_lmdb_iter **list)
@@ -181,11 +160,11 @@ static int lmdb_renew(struct msy_lmdb_txn *txn)
 }
 
 /*
- * Checks that a new snapshot is consistent. An LMDB reader records the number n of the last commit,
- * and then copies the table roots from that commit's root page, which commit n + 2 overwrites. If
- * the reader is delayed between the two steps, the roots may be newer than n, and the thread's next
- * snapshot could be older than this one. The snapshot is therefore valid only if commit n + 2 does
- * not exist after the copy. Commit n + 1 may exist.
+ * Checks that a new snapshot is consistent. An LMDB reader first records the number n of the last
+ * commit, and then copies the table roots from that commit's root page. Commit n + 2 overwrites the
+ * same page. A reader that is delayed between the two steps may therefore copy newer roots, and its
+ * next snapshot could appear to go back in time. The snapshot is valid only if commit n + 2 does
+ * not exist after the copy.
  */
 static bool lmdb_is_consistent(struct msy_lmdb_txn *txn)
 {
@@ -373,7 +352,7 @@ static void lmdb_end_read(struct msy_lmdb_txn *txn)
         msy_lmdb_withdraw(txn);
     }
     mdb_txn_reset(txn->txn);
-    /* Free nothing while a cursor is open, because its owner would use freed memory. */
+    /* If a cursor is still open, leak the transaction, because the cursor refers to it. */
     MSY_ASSERT(txn->iters_open == 0);
     if (txn->iters_open == 0) {
         lmdb_release_reader(txn, true);
@@ -634,8 +613,8 @@ static int lmdb_cursor_move(struct msy_lmdb_iter *iter, enum msy_store_move move
     return EINVAL;
 }
 
-/* Validates, for a writer, the pages that LMDB's cursor will read for this move and one step in
- * either direction. */
+/* Before a writer's cursor moves, validates the pages that LMDB will read. This includes the pages
+ * for one further step in either direction. */
 static int lmdb_validate_move(const struct msy_store_iter *base, enum msy_store_move move,
                               meshsync_bytes key)
 {
@@ -757,7 +736,7 @@ void msy_lmdb_close(struct msy_store *base)
     msy_lmdb_checksum_cache_free(store);
     msy_inherit_close(store->readers_fd);
     msy_inherit_close(store->shows ? store->data_fd : -1);
-    msy_inherit_close(store->lock_fd); /* Close last, because this admits another writer. */
+    msy_inherit_close(store->lock_fd); /* Close this last, because it releases the writer lock. */
     (void)pthread_mutex_destroy(&store->lock);
     msy_free(store->alloc, store, sizeof *store);
 }

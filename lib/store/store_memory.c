@@ -101,7 +101,7 @@ static void memory_end(struct memory_txn *txn)
     } else {
         store->readers_count--;
     }
-    /* Free nothing while a cursor is open, because its owner would use freed memory. */
+    /* If a cursor is still open, leak the transaction, because the cursor refers to it. */
     MSY_ASSERT(txn->iters_open == 0);
     if (txn->iters_open == 0) {
         txn->next = store->idle;
@@ -241,7 +241,7 @@ static meshsync_status memory_iter_open(struct msy_store_txn *base, enum msy_tab
                                         struct msy_store_iter **out)
 {
     struct memory_txn *txn = memory_txn(base);
-    (void)table; /* store.c records it in the cursor's head. */
+    (void)table; /* store.c records the table in struct msy_store_iter. */
     struct memory_iter *iter = txn->idle;
     if (iter != NULL) {
         txn->idle = iter->next;

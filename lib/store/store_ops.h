@@ -15,8 +15,8 @@
 /* Maximum value length in bytes. It exceeds the size of the largest change. */
 #define MSY_STORE_VALUE_BYTES_MAX (16u << 20)
 
-/* True for small tables. They have few rows, some of which change with nearly every commit, and may
- * share pages. */
+/* True if this is one of the small tables, which share pages on disk. They have few rows, but
+ * nearly every commit changes some of them. */
 static inline bool msy_table_is_small(enum msy_table table)
 {
     return table == MSY_TABLE_META || table == MSY_TABLE_SPACES || table == MSY_TABLE_CLOCK ||
@@ -74,22 +74,22 @@ struct msy_store_ops {
     bool (*checksum_ok)(struct msy_store_txn *txn, const struct msy_store_part *part);
     /* Called through the ops of txn->store. NULL if the store cannot tell. */
     bool (*is_newest)(struct msy_store_txn *txn);
-    uint64_t (*spare)(struct msy_store_txn *txn); /* Called on the result of on_disk. NULL means no
-                                                     limit. */
+    uint64_t (*spare)(struct msy_store_txn *txn); /* Receives the transaction that on_disk returns.
+                                                     If NULL, space is unlimited. */
 };
 
-/* Each implementation's own structs start with the following three structs, which store.c
- * maintains. A new transaction's ops are NULL until store.c sets them to those of the store that
- * began it. */
+/* Each implementation embeds the following three structs at the start of its own structs. store.c
+ * maintains their members. A new transaction's `ops` is NULL until store.c copies it from the
+ * store. */
 struct msy_store {
     const struct msy_store_ops *ops; /* Static. */
     bool read_only;
     bool suspect;               /* The file may be corrupt. */
     bool checksummed;           /* Values outside LOG and STATE end with a checksum; see store.c. */
-    _Atomic uint32_t forked;    /* Has forked actors. These four are enum msy_store_has. */
-    _Atomic uint32_t excluded;  /* Has excluded changes. */
-    _Atomic uint32_t timed;     /* Has values with an expiry time. */
-    _Atomic uint32_t compacted; /* Has compacted changes. */
+    _Atomic uint32_t forked;    /* enum msy_store_has: whether an actor's history has forked. */
+    _Atomic uint32_t excluded;  /* enum msy_store_has: whether any change is excluded. */
+    _Atomic uint32_t timed;     /* enum msy_store_has: whether any value has an expiry time. */
+    _Atomic uint32_t compacted; /* enum msy_store_has: whether any change was compacted. */
     uint64_t compactions;       /* Writer only. See msy_store_compactions(). */
     _Atomic uint32_t flagged;   /* Space flagged for verification, or 0; see damage.c. */
     _Atomic uint32_t damaged_count;
@@ -101,11 +101,10 @@ struct msy_store_txn {
     struct msy_store *store;
     enum msy_txn_mode mode;
     bool checksummed;       /* Copied from the store. */
-    uint32_t forked;        /* Has forked actors. These four are enum msy_store_has, for this
-                               snapshot. */
-    uint32_t excluded;      /* Has excluded changes. */
-    uint32_t timed;         /* Has values with an expiry time. */
-    uint32_t compacted;     /* Has compacted changes. */
+    uint32_t forked;        /* enum msy_store_has: whether an actor's history has forked. */
+    uint32_t excluded;      /* enum msy_store_has: whether any change is excluded. */
+    uint32_t timed;         /* enum msy_store_has: whether any value has an expiry time. */
+    uint32_t compacted;     /* enum msy_store_has: whether any change was compacted. */
     bool uses_reserve;      /* Set by msy_store_use_reserve(). */
     bool large;             /* Set by msy_store_expect_many(). */
     uint64_t changes_count; /* Number of puts and deletes. Each invalidates cursor positions. */

@@ -5,8 +5,9 @@
 
 #include <string.h>
 
-/* Each node caches a prefix of its key, the hint, which decides most comparisons without reading
- * the entry. In nearly all tables the first four bytes are the same for a whole space. */
+/* Each node caches a prefix of its key, called the hint. Most comparisons need only the hint and do
+ * not read the entry. The first four bytes of a key usually identify the space, so they rarely
+ * differ. */
 enum { HINT_HEAD_BYTES = 4, HINT_BYTES = 12 };
 struct treap_hint {
     uint32_t head; /* Big-endian, zero-padded if the key is shorter. */
@@ -193,7 +194,8 @@ static struct treap_target treap_seek(meshsync_bytes key)
     return (struct treap_target){key, treap_hint(key)};
 }
 
-/* Hints that differ compare like their keys, because zero padding sorts before every other byte. */
+/* If two hints differ, they sort in the same order as their keys, because zero padding sorts before
+ * every other byte. */
 static int node_compare(const struct msy_treap_node *node, const struct treap_target *target)
 {
     if (node->hint.head != target->hint.head) {
@@ -271,8 +273,8 @@ bool msy_treap_find(const struct msy_treap *treap, enum msy_store_move move, mes
     return true;
 }
 
-/* Makes the writer the only owner of the node in a slot, by copying a shared node. The writer must
- * own all nodes above it. */
+/* Prepares the node in a slot for modification, by copying it if it is shared. The node's ancestors
+ * must already be unshared. */
 static struct msy_treap_node *node_own(struct msy_treap_node **slot, struct msy_treap_pool *pool)
 {
     struct msy_treap_node *node = *slot;
@@ -306,7 +308,7 @@ static size_t treap_path_count(const struct msy_treap *treap, meshsync_bytes key
     return count;
 }
 
-/* Finds the slot of an existing entry, and makes the writer the owner of all nodes above it. */
+/* Finds the slot of an existing entry, and copies those of its ancestors that are shared. */
 static struct msy_treap_node **treap_own_path(struct msy_treap *treap, struct msy_treap_pool *pool,
                                               meshsync_bytes key)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * An ordered map of byte strings with cheap snapshots, implemented as a treap of shared,
- * reference-counted nodes. A writer copies the shared nodes on the path to the key that it changes.
- * A key's priority is its hash, so the shape of a map depends only on its content.
+ * reference-counted nodes. To change a key, a writer copies the shared nodes between the root and
+ * that key. A key's priority is its hash, so the shape of a map depends only on its content.
  *
  * Any thread may share or drop a map. Only one thread may change it.
  */
@@ -20,7 +20,8 @@ struct msy_treap {
     uint64_t bytes; /* Total size of all keys and values. */
 };
 
-/* Spare nodes. A change fills the pool before it begins, so that it cannot fail halfway. */
+/* Spare nodes. A put or delete fills the pool first, so that it cannot run out of memory
+ * halfway. */
 struct msy_treap_pool {
     struct msy_alloc *alloc; /* Borrowed. */
     struct msy_treap_node *spare;

@@ -115,7 +115,7 @@ static meshsync_status upgrade_all(struct msy_lmdb_store *store, struct msy_allo
     store->bytes_max = UINT64_MAX;
     for (int i = 0; i < MSY_TABLE_COUNT && status == MESHSYNC_OK; i++) {
         enum msy_table table = (enum msy_table)i;
-        bool has_own = table == MSY_TABLE_LOG || table == MSY_TABLE_STATE; /* Own checksums. */
+        bool has_own = table == MSY_TABLE_LOG || table == MSY_TABLE_STATE; /* Need no checksum. */
         if (table != MSY_TABLE_RECENT && (msy_table_is_small(table) || (seal && !has_own))) {
             status = upgrade_table(&at, table);
         }

@@ -24,7 +24,8 @@ static meshsync_status write_back_put(struct msy_store_txn *tree, struct msy_sto
     uint8_t *value = NULL;
     enum msy_put_mode mode = row->append ? MSY_PUT_APPEND : MSY_PUT_ANY;
     meshsync_status status = write_back_reserve(tree, iter, row, mode, &value);
-    if (status == MESHSYNC_E_INVALID) { /* The tree has greater keys, which the memtable deletes. */
+    if (status == MESHSYNC_E_INVALID) { /* The B-tree still has greater keys, so appending
+                                           failed. */
         status = write_back_reserve(tree, iter, row, MSY_PUT_ANY, &value);
     }
     if (status == MESHSYNC_OK && row->value.len > 0) {
