@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Computes BLAKE2b for four short messages at once, one in each 64-bit lane of an AVX2 register.
- * Each op of a change needs four hashes of less than one block, at its author and at every replica,
- * and a single hash leaves most of the processor idle. The results equal those of msy_hash().
- */
+/* Computes BLAKE2b for four short messages at once, one in each 64-bit lane of an AVX2 register.
+ * Every node computes four short hashes for each op. Computing them one at a time would leave most
+ * of the processor idle. The results equal those of msy_hash(). */
 #include <string.h>
 
 #include "secure/crypto.h"

@@ -36,8 +36,7 @@ struct msy_entropy msy_crypto_entropy(void)
 }
 
 /* Callers must keep lengths within libsodium's bounds, so its functions always return 0 here. The
- * three code paths give the same result. The cheapest is chosen because each change is hashed
- * several times. */
+ * three branches below give the same result, and each is the fastest for its kind of input. */
 void msy_hash_keyed(uint8_t *out, size_t out_len, meshsync_bytes key, const meshsync_bytes *parts,
                     size_t parts_count)
 {

@@ -7,9 +7,9 @@
 
 #include "base/error.h"
 
-/* The identity lives in a guarded block from sodium_malloc(), not in memory from the node's
- * allocator. All members are bytes, because such a block ends at a page boundary and may be
- * unaligned. */
+/* The identity is stored between guard pages by sodium_malloc(), not in memory from the node's
+ * allocator. Such a block ends at a page boundary and may be unaligned, so all members are
+ * bytes. */
 struct msy_identity {
     uint8_t seed[MSY_SIGN_SEED_BYTES];
     uint8_t sign_secret[crypto_sign_SECRETKEYBYTES];

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A device's identity: an Ed25519 key, whose X25519 form is the Noise static key. The secret is
- * kept in guarded, locked memory. If the system refuses to lock the memory, it is still guarded and
- * wiped, and msy_identity_locked() returns false. */
+/*
+ * A device's identity is an Ed25519 key. Its X25519 form serves as the Noise static key. The secret
+ * is kept between guard pages, in memory that is locked against swapping. If the system refuses the
+ * lock, msy_identity_locked() returns false, but the memory is still guarded and wiped.
+ */
 #ifndef MSY_SECURE_IDENTITY_H
 #define MSY_SECURE_IDENTITY_H
 
@@ -15,9 +17,9 @@ struct msy_identity; /* Opaque and immutable, so any thread may use it. */
 meshsync_status msy_identity_new(const uint8_t seed[MSY_SIGN_SEED_BYTES],
                                  struct msy_identity **identity, meshsync_error *error);
 /*
- * Reads folder/identity.key. If the file is missing and `create` is set, creates it (mode 0600,
- * O_EXCL, O_NOFOLLOW, file and directory synced). Processes that create it concurrently all get the
- * first identity written. docs/internals/identity.md describes the format.
+ * Reads folder/identity.key. If the file is missing and `create` is set, creates it with mode 0600
+ * and syncs it and the folder. If several processes create it concurrently, all get the identity
+ * that was written first. docs/internals/identity.md describes the format.
  *
  * - E_PERMISSION: other users have access to the file, or this process has none.
  * - E_STORE_CORRUPT: the file is damaged or is not a regular file.

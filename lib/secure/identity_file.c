@@ -194,27 +194,33 @@ static meshsync_status key_read(int fd, const char *path, uint8_t bytes[KEY_FILE
     return MESHSYNC_OK;
 }
 
+static const char key_remedy[] = "restore it from a backup";
+
 static meshsync_status key_validate(const char *path, const uint8_t *bytes, size_t len,
                                     meshsync_error *error)
 {
     uint8_t check[16];
     if (len < KEY_SEED_AT || memcmp(bytes, key_head, KEY_VERSION_AT) != 0) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is not an identity file", path);
+        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is not an identity file; %s", path,
+                        key_remedy);
     }
     if (bytes[KEY_VERSION_AT] != KEY_VERSION) {
-        return msy_fail(error, MESHSYNC_E_STORE_VERSION, "%s has version %u, expected %d", path,
+        return msy_fail(error, MESHSYNC_E_STORE_VERSION,
+                        "%s has version %u, expected %d; use a later release", path,
                         (unsigned)bytes[KEY_VERSION_AT], (int)KEY_VERSION);
     }
     if (len != KEY_FILE_BYTES) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is %s: expected %d bytes", path,
-                        len < KEY_FILE_BYTES ? "truncated" : "too long", (int)KEY_FILE_BYTES);
+        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is %s: expected %d bytes; %s", path,
+                        len < KEY_FILE_BYTES ? "truncated" : "too long", (int)KEY_FILE_BYTES,
+                        key_remedy);
     }
     key_check(bytes, check);
     bool good = bytes[KEY_SEED_AT - 1] == 0 &&
                 msy_secret_equal(check, bytes + KEY_CHECK_AT, KEY_CHECK_BYTES);
     msy_wipe(check, sizeof check);
     return good ? MESHSYNC_OK
-                : msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is damaged: wrong checksum", path);
+                : msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is damaged: wrong checksum; %s",
+                           path, key_remedy);
 }
 
 static meshsync_status key_open(const char *path, struct msy_identity **identity,

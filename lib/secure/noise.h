@@ -44,8 +44,9 @@ struct msy_noise_keys {
  * holds the versions and anything negotiated earlier, so that the handshake authenticates them. */
 void msy_noise_init(struct msy_noise *noise, bool initiator, const struct msy_noise_keys *keys,
                     meshsync_bytes prologue, struct msy_entropy entropy);
-/* Sets the highest bit of this side's ephemeral key, which X25519 ignores. Call this before writing
- * the first message. The bit is sent in the clear, but the handshake hash h authenticates it. */
+/* Sets the highest bit of this side's ephemeral key as a flag for the peer. X25519 ignores that
+ * bit. Call this before writing the first message. The bit is sent in the clear, but the handshake
+ * hash h authenticates it. */
 void msy_noise_mark(struct msy_noise *noise);
 /* True if the peer called msy_noise_mark(). */
 bool msy_noise_marked(const struct msy_noise *noise);
@@ -66,8 +67,8 @@ meshsync_status msy_noise_write(struct msy_noise *noise, meshsync_bytes payload,
 meshsync_status msy_noise_read(struct msy_noise *noise, meshsync_bytes message,
                                struct msy_buf *out);
 /* Derives the ciphers of both directions and wipes the handshake's secrets. Call this once, after
- * the handshake is done. Any other call leaves both ciphers without a key, so that no nonce is ever
- * reused. The handshake hash is noise->h (64 bytes). */
+ * the handshake is done. An early or repeated call leaves both ciphers without a key, so that no
+ * nonce is ever reused. The handshake hash is noise->h (64 bytes). */
 void msy_noise_split(struct msy_noise *noise, struct msy_noise_cipher *sending,
                      struct msy_noise_cipher *receiving);
 /* Wipes all secrets. */
@@ -78,9 +79,9 @@ void msy_noise_fini(struct msy_noise *noise);
  * MSY_NOISE_PAYLOAD_BYTES_MAX bytes and must not point into out. E_LIMIT and E_NO_MEMORY change
  * nothing. E_STATE means that the cipher has no key.
  *
- * Both sides rekey (Noise REKEY) after the record with which sealed_bytes reaches 2^30 or the nonce
- * reaches a multiple of 2^20. A rekey resets sealed_bytes but not the nonce, so no nonce repeats.
- * Rekeys are not signalled on the wire, because both sides count the same records.
+ * After each record, both sides rekey (Noise REKEY) if sealed_bytes has reached 2^30 or the nonce
+ * is a multiple of 2^20. A rekey resets sealed_bytes but not the nonce, so no nonce repeats. Rekeys
+ * are not signalled on the wire, because both sides count the same records.
  */
 meshsync_status msy_noise_seal(struct msy_noise_cipher *cipher, meshsync_bytes plain,
                                struct msy_buf *out);

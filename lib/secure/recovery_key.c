@@ -114,7 +114,7 @@ meshsync_status msy_recovery_read(const char *text, uint8_t seed[MSY_SIGN_SEED_B
         recovery_checksum(bytes, check);
         problem = msy_secret_equal(check, bytes + MSY_SIGN_SEED_BYTES, sizeof check)
                       ? NULL
-                      : "a character is wrong";
+                      : "a character is wrong; check it for typos";
     }
     if (problem == NULL) {
         memcpy(seed, bytes, MSY_SIGN_SEED_BYTES);

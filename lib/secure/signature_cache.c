@@ -87,7 +87,8 @@ bool msy_dh_public_cached(struct msy_sig_cache *verified,
     uint8_t hash[MSY_HASH_BYTES];
     uint8_t form[MSY_DH_BYTES];
     uint8_t *slot = NULL;
-    if (verified != NULL) { /* Cannot match a signature entry, whose hash input is longer. */
+    if (verified != NULL) { /* This hash input is shorter than a signature's, so the two never
+                               collide. */
         msy_hash(hash, sizeof hash, parts, 2);
         slot = verified->slots[msy_get_be32(hash) & (verified->slots_count - 1)];
         if (memcmp(slot, hash, sizeof hash) == 0) {

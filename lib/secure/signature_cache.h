@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A cache of valid signatures and converted keys. Some messages trigger a membership check each
- * time, and the membership proof never changes, so one verification is enough.
+ * A cache of valid signatures and converted keys. A peer's proof of membership is checked
+ * repeatedly but never changes, so its signature needs to be verified only once.
  *
  * An entry is a hash of all inputs of the verification, so no other input can match it. Only
  * successes are cached. The table has a fixed size, and a new entry evicts the entry in its slot.
@@ -22,11 +22,11 @@ void msy_sig_cache_free(struct msy_sig_cache *verified);
 /* Like msy_verify(), but uses the cache. verified may be NULL. */
 bool msy_verify_cached(struct msy_sig_cache *verified, const uint8_t signature[MSY_SIGN_BYTES],
                        meshsync_bytes message, const uint8_t public_key[MSY_SIGN_PUBLIC_BYTES]);
-/* Caches a signature that this node has just made with the secret key for public_key, and that
- * therefore needs no verification. */
+/* Adds a signature to the cache without verifying it. Use this only for a signature that this node
+ * has just made with the secret key for public_key. */
 void msy_sig_cache_note(struct msy_sig_cache *verified, const uint8_t signature[MSY_SIGN_BYTES],
                         meshsync_bytes message, const uint8_t public_key[MSY_SIGN_PUBLIC_BYTES]);
-/* True if dh_public is the X25519 form of the Ed25519 key device. Without the cache this costs as
+/* True if dh_public is the X25519 form of the Ed25519 key `device`. Without the cache this costs as
  * much as verifying a signature. */
 bool msy_dh_public_cached(struct msy_sig_cache *verified,
                           const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
