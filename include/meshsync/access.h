@@ -9,8 +9,9 @@
  * In a version 2 space, administrators grant and revoke rights. Each grant or revocation is an
  * access decision. Every administrator has a level, and a smaller level outranks a larger one. The
  * recovery key has level 0, the founder has level 1, and other administrators have levels 2 to
- * MESHSYNC_LEVEL_MAX. An administrator can make decisions about ordinary members and about
- * administrators that it outranks, but never about an administrator of its own level.
+ * MESHSYNC_LEVEL_MAX. An administrator can change the rights of ordinary members, and of
+ * administrators with a larger level number. Administrators of the same level cannot change each
+ * other's rights.
  *
  * Threads: the functions in this header may be called from any thread.
  */
@@ -68,27 +69,28 @@ typedef struct meshsync_access {
     uint64_t invited_ms;                     /**< When the ticket was created, in Unix milliseconds
                                                   by the issuer's clock, or 0 if unknown. */
     int32_t reason;                          /**< enum meshsync_access_reason. */
-    int32_t allowed;                         /**< 1 if the action in question is allowed. From
-                                                  meshsync_access_next(), 1 if the device has any
-                                                  right. */
+    int32_t allowed;                         /**< 1 if the queried action is allowed.
+                                                  meshsync_access_next() sets it to 1 if the device
+                                                  has any right. */
     char words[MESHSYNC_ACCESS_WORDS_BYTES]; /**< An explanation in one English sentence,
                                                   zero-terminated. It mentions no times. */
     uint8_t author[MESHSYNC_NODE_ID_BYTES];  /**< The author of the access decision that applies, or
                                                   zeros if there is none. */
     uint64_t decided_ms;                     /**< When that decision was made, in Unix milliseconds
                                                   by its author's clock, or 0 if there is none. */
-    uint64_t level;                          /**< The administrator level. 0 for other devices and
-                                                  for the recovery key. */
+    uint64_t level;                          /**< The administrator level, or 0 if the device is not
+                                                  an administrator. The recovery key also has 0. */
     char name[MESHSYNC_NAME_BYTES_MAX + 1];  /**< The name that the device gave itself,
                                                   zero-terminated, or "". */
     uint8_t reserved[7];                     /**< Always 0. */
     uint8_t ticket[MESHSYNC_NODE_ID_BYTES];  /**< Id of the invitation with which the device joined.
                                                   Zeros if there is none, and in version 1 spaces.
                                                   Since 0.3. */
-    uint64_t withdrawn;                      /**< 1 if the device is a member only through an
-                                                  unlimited ticket that was withdrawn before its
-                                                  issuer had seen the device join. An administrator
-                                                  should revoke the device or grant it a role. Since
+    uint64_t withdrawn;                      /**< 1 if the device's membership rests only on a
+                                                  withdrawn ticket. This happens if a ticket without
+                                                  a use limit is withdrawn before its issuer has
+                                                  seen the device join. An administrator should
+                                                  revoke the device or grant it a role. Since
                                                   0.3. */
 } meshsync_access;
 
@@ -122,11 +124,11 @@ typedef struct meshsync_access_question {
  *
  * @param[in]  question  Used only during the call.
  * @param[out] access    Receives the answer in `allowed` and the explanation in `words`. The other
- *                       members describe how the device became a member.
+ *     fields describe how the device became a member.
  *
  * @retval MESHSYNC_OK         The question was answered, whether or not the action is allowed.
  * @retval MESHSYNC_E_INVALID  The device is NULL, the action is not exactly one flag, or the
- *                             collection name or path is invalid.
+ *     collection name or path is invalid.
  * @threads Any. Reads the store.
  * @since 0.2
  */
@@ -168,27 +170,27 @@ typedef struct meshsync_space_plan {
                                nodes of release 0.1 can join. 2 creates a strict version 2 space, in
                                which only administrators may change policies and erase values. */
     uint64_t compactable; /**< Applies only to a strict space. 0 retains all history forever. 1
-                               allows compaction, as in all other spaces. Nodes then trust any
-                               member with the delete right to report which changes were compacted
-                               (see docs/guides/compaction.md). */
+                               allows compaction, as in all other spaces. Compaction requires some
+                               trust: nodes accept the list of compacted changes from any member
+                               that has the delete right (see docs/guides/compaction.md). */
 } meshsync_space_plan;
 
 /**
  * Create a space like meshsync_space_create(), with a choice of space version and a recovery key.
  *
  * The recovery key of a version 2 space outranks the founder. If the founder's device is lost or
- * stolen, meshsync_access_recover() uses the key to replace it. The library does not store the key,
- * so write it down and keep it off the devices. Anyone who has the key has full control of the
- * space.
+ * stolen, meshsync_access_recover() uses the key to replace that device. The library does not store
+ * the key, so write it down and keep it off the devices. Anyone who has the key has full control of
+ * the space.
  *
  * @param[in]  plan   Used only during the call. NULL selects the defaults.
  * @param[out] key    A buffer of MESHSYNC_RECOVERY_KEY_BYTES bytes that receives the
- *                    zero-terminated recovery key, or "" for a version 1 space. The caller should
- *                    wipe the buffer after use. Pass NULL to create a space without a recovery key.
+ *     zero-terminated recovery key, or "" for a version 1 space. The caller should wipe the buffer
+ *     after use. Pass NULL to create a space without a recovery key.
  * @param[out] space  Receives the handle, which the node owns.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  The name is invalid, or a member of @p plan is out of range.
+ * @retval MESHSYNC_E_INVALID  The name is invalid, or a field of @p plan is out of range.
  * @retval MESHSYNC_E_EXISTS   This node already has a space with that name.
  * @retval MESHSYNC_E_CLOCK    See meshsync_txn_commit().
  * @threads Any. Blocks on the disk.
@@ -255,9 +257,9 @@ typedef struct meshsync_grant {
  * administrator makes a new decision.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  A member of @p grant is out of range.
- * @retval MESHSYNC_E_REFUSED  This device may not make that decision, or the space has version 1.
- *                             @p error gives the reason.
+ * @retval MESHSYNC_E_INVALID  A field of @p grant is out of range.
+ * @retval MESHSYNC_E_REFUSED  This device is not authorized to make that decision, or the space has
+ *     version 1. @p error gives the reason.
  * @threads Any. Blocks on the disk.
  * @since 0.2
  */
@@ -269,21 +271,21 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_grant(meshsync_s
 typedef enum meshsync_revoke {
     MESHSYNC_REVOKE_DEVICE = 0, /**< Only the given device. The members that it invited or admitted
                                      keep their rights. */
-    MESHSYNC_REVOKE_INVITED = 1 /**< The device and, recursively, all members that joined with its
-                                     tickets or whose membership depends only on its admissions and
-                                     grants. */
+    MESHSYNC_REVOKE_INVITED = 1 /**< The device and, recursively, the members that depend on it.
+                                     These are the members that joined with its tickets, or that
+                                     only it has admitted or granted rights. */
 } meshsync_revoke;
 
 /**
  * Revoke a device, which removes it from the space. The device's writes that this node has already
- * received are kept. All its other writes are excluded on every node. Nodes that know of the
- * revocation send the device no new data, but the device keeps the data that it already has.
+ * received are kept. All its other writes are ignored (excluded) on every node. Nodes that know of
+ * the revocation send the device no new data, but the device keeps the data that it already has.
  *
- * The tickets that the device issued are closed, but its owner can join again from a new device
- * with any other open ticket. After a revocation, list the open tickets with meshsync_invite_next()
- * and close them with meshsync_invite_withdraw(). The revoked device certainly knows the ticket
- * given in meshsync_access.ticket. The same advice applies after meshsync_access_replace() and
- * meshsync_access_recover().
+ * The tickets that the device issued stop working. However, the person who has the device could
+ * join again from a new device, with any other ticket that is still open. After a revocation, list
+ * the open tickets with meshsync_invite_next() and close them with meshsync_invite_withdraw(). In
+ * particular, withdraw the ticket with which the device joined (meshsync_access.ticket). The same
+ * advice applies after meshsync_access_replace() and meshsync_access_recover().
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  The device is not a member.
@@ -359,8 +361,8 @@ typedef struct meshsync_decision {
 
 /**
  * Iterate over all access decisions of a space, in order of device id and newest first for each
- * device. The list includes superseded decisions, and decisions that their author had no right to
- * make. For the first call, set all members of @p decision except `size` to zero. Returns
+ * device. The list includes superseded decisions, and decisions whose author was not authorized to
+ * make them. For the first call, set all fields of @p decision except `size` to zero. Returns
  * MESHSYNC_E_END after the last decision.
  *
  * @threads Any. Reads the store.
@@ -379,18 +381,20 @@ typedef struct meshsync_invite {
     uint8_t inviter[MESHSYNC_NODE_ID_BYTES]; /**< The device that issued the ticket. */
     uint64_t made_ms;                        /**< When the ticket was created, in Unix milliseconds
                                                   by the issuer's clock. */
-    uint64_t expires_ms;                     /**< The expiry time in Unix milliseconds, or 0 for
-                                                  never. */
+    uint64_t expires_ms;                     /**< The expiry time in Unix milliseconds (not
+                                                  seconds), or 0 for never. A time in seconds is
+                                                  taken as a date in 1970, so the ticket has already
+                                                  expired. */
     uint64_t uses;                           /**< Maximum number of devices that the ticket admits,
                                                   or 0 for no limit. */
     uint64_t used;                           /**< Number of devices that the ticket has admitted. */
     uint64_t rights;                         /**< The rights that admitted devices get. */
-    uint64_t own;                            /**< 1 if the ticket is for another device of the
-                                                  issuer's own user. */
+    uint64_t own;                            /**< 1 if the ticket lets the issuer's user add another
+                                                  of their own devices. */
     uint64_t open;                           /**< 1 if the ticket still admits devices. 0 if it has
-                                                  expired, was withdrawn or is used up, or if its
-                                                  issuer lacks the invite right or lacked it when
-                                                  creating the ticket. */
+                                                  expired, was withdrawn or is used up. Also 0 if
+                                                  its issuer lacks the invite right, or lacked that
+                                                  right when creating the ticket. */
 } meshsync_invite;
 
 /**
@@ -400,18 +404,18 @@ typedef struct meshsync_invite {
  * nobody.
  *
  * Setting `own` to 1 creates a ticket for another device of the same user. By default such a ticket
- * admits one device and expires after ten minutes. Only that user's devices can admit a device that
- * joins with it.
+ * admits one device and expires after ten minutes. The new device can be admitted only by one of
+ * that user's existing devices.
  *
  * @param[in]  wish  The settings of the ticket. Only expires_ms, uses, rights and own are read. If
- *                   rights is 0, the ticket grants MESHSYNC_ROLE_MEMBER.
+ *     rights is 0, the ticket grants MESHSYNC_ROLE_MEMBER.
  * @param[out] text  A buffer of MESHSYNC_TICKET_TEXT_BYTES_MAX bytes that receives the
- *                   zero-terminated ticket. Keep the text secret.
+ *     zero-terminated ticket. Keep the text secret.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  A member of @p wish is out of range.
+ * @retval MESHSYNC_E_INVALID  A field of @p wish is out of range.
  * @retval MESHSYNC_E_REFUSED  This device lacks the invite right, or the space has version 1, which
- *                             supports no setting other than expires_ms.
+ *     supports no setting other than expires_ms.
  * @threads Any. Blocks on the disk.
  * @since 0.2
  */
@@ -435,9 +439,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_next(meshsync_sp
  * Withdraw an invitation, so that its ticket admits no more devices. Only the issuer can withdraw
  * an invitation. Devices that this node has already seen join remain members.
  *
- * If a device later turns out to have joined with a withdrawn unlimited ticket, the node raises an
- * alarm and marks the device in meshsync_access.withdrawn. If this device is an administrator, the
- * node also revokes the late device.
+ * A ticket without a use limit may already have been used by a device that this node has not seen
+ * yet. When this node learns of such a device, it raises an alarm and sets
+ * meshsync_access.withdrawn. If this node is an administrator, it also revokes that device.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  The invitation does not exist.

@@ -37,26 +37,26 @@ typedef struct meshsync_bundle_info {
 } meshsync_bundle_info;
 
 /**
- * Write the changes of a space that another node lacks to a new file with mode 0600. The node keeps
- * working meanwhile.
+ * Write a bundle with the changes that another node lacks. The file is created with mode 0600. The
+ * node keeps working meanwhile.
  *
  * @param[in]  file  The path of the new file.
- * @param[in]  base  The path of an earlier bundle, or NULL to write all changes. The changes that
- *                   the creator of @p base had at that time are omitted. For a one-way link, pass
- *                   the last bundle that this node created.
+ * @param[in]  base  The path of an earlier bundle, or NULL to write all changes. The new bundle
+ *     omits the changes that the creator of @p base already had. For a one-way link, pass the last
+ *     bundle that this node created.
  * @param[out] info  Receives a summary of the bundle. May be NULL.
  *
  * @retval MESHSYNC_OK               The bundle was written. If the other node lacks nothing,
- *                                   info->changes is 0.
+ *     info->changes is 0.
  * @retval MESHSYNC_E_EXISTS         @p file already exists.
  * @retval MESHSYNC_E_NOT_FOUND      @p base does not exist.
  * @retval MESHSYNC_E_INVALID        @p base belongs to another space.
  * @retval MESHSYNC_E_REFUSED        @p base was created by another device that this node knows to
- *                                   be revoked.
+ *     be revoked.
  * @retval MESHSYNC_E_STORE_CORRUPT  @p base is damaged or is not a bundle.
  * @retval MESHSYNC_E_STORE_VERSION  @p base has the format of a later release.
  * @retval MESHSYNC_E_FORGOTTEN      The other node lacks changes that this node has compacted. Sync
- *                                   the two nodes over a network once.
+ *     the two nodes over a network once.
  * @retval MESHSYNC_E_IO             Reading or writing failed. No file is left behind.
  * @retval MESHSYNC_E_DISK_FULL      The bundle does not fit. No file is left behind.
  *
@@ -111,10 +111,10 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_apply(meshsync_n
                                                                       meshsync_error *error);
 
 /**
- * Like meshsync_bundle_apply(), but also accepts changes from which an erasure has redacted values
- * (see erase.h). Use this only for a file that you trust. No signature covers which values are
- * redacted, so anyone who can modify the file can remove any value from it. This node's digest
- * would then differ from those of other nodes.
+ * Like meshsync_bundle_apply(), but also accepts changes whose values were removed (redacted) by an
+ * erasure (see erase.h). Use this only for a file that you trust. Redacting a value does not
+ * invalidate the signature, so anyone who can modify the file can remove any value from it. This
+ * node's digest would then differ from those of other nodes.
  *
  * @threads Any, but not in a callback. Blocks on the disk.
  * @since 0.2

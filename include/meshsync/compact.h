@@ -48,26 +48,26 @@ typedef struct meshsync_compact_report {
     uint64_t changes;     /**< Number of changes discarded. */
     uint64_t bytes;       /**< Bytes freed inside the store file. New data reuses this space, and
                                the file keeps its size until meshsync_shrink() is called. */
-    uint64_t looked_at;   /**< Number of changes examined, including all that were discarded or
-                               trimmed. In a dry run, the number of changes that no earlier run has
-                               examined. */
+    uint64_t looked_at;   /**< Number of changes examined, including all that were discarded in
+                               whole or in part. In a dry run, the number of changes that no earlier
+                               run has examined. */
     uint64_t readable_ms; /**< Earliest time at which versions can be read, in Unix milliseconds, or
                                0 if all are readable. */
-    uint64_t held_ms;     /**< The time at which compaction is blocked, in Unix milliseconds, or 0
-                               if it is not blocked. This is the time of the tag, the time of the
-                               first change that the device lacks, or the start of the retention
-                               period. */
+    uint64_t held_ms;     /**< The point in the history at which compaction stopped, in Unix
+                               milliseconds, or 0 if nothing blocks it. Depending on held_by, this
+                               is the time of the tag, the time of the first change that the device
+                               lacks, or the start of the retention period. */
     int32_t held_by;      /**< What blocks further compaction: enum meshsync_held_by. */
     uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The blocking peer or administrator, or zeros. */
     char name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< The name of the blocking tag, collection or device,
                                                  or "". */
     uint8_t reserved[3];                    /**< Always 0. */
-    uint64_t trimmed; /**< Number of changes that were trimmed to their live ops. */
+    uint64_t trimmed; /**< Number of changes that were kept but had their obsolete ops removed. */
 } meshsync_compact_report;
 
 /**
- * Discard the obsolete changes of a space, as far as its tags, its peers, the collection policies
- * and options->keep_ms allow. Reads and writes continue during compaction.
+ * Discard the obsolete changes of a space, except those still needed for a tag, a peer, a
+ * collection's policy or options->keep_ms. Reads and writes continue during compaction.
  *
  * Only this node discards changes. Deleted data does not reappear on any node, and peers that lack
  * changes still receive all live values. Reading a version older than report->readable_ms
@@ -75,8 +75,9 @@ typedef struct meshsync_compact_report {
  *
  * In a version 2 space, only changes that every administrator has acknowledged can be discarded.
  * The call requests acknowledgements by writing a small change, called a checkpoint. If a peer is
- * connected, it waits up to 3 seconds for them. docs/guides/compaction.md describes the known
- * limits, such as losing or restoring a node while another node is catching up from it.
+ * connected, the call waits up to 3 seconds for the acknowledgements. docs/guides/compaction.md
+ * describes the known limits, such as losing or restoring a node while another node is catching up
+ * from it.
  *
  * @param options  The options, or NULL to retain no history.
  * @param report   Written only on success. May be NULL.
@@ -86,7 +87,7 @@ typedef struct meshsync_compact_report {
  * @retval MESHSYNC_E_UNSUPPORTED    The space is strict and not compactable.
  * @retval MESHSYNC_E_READ_ONLY      The node is read-only, which allows only a dry run.
  * @retval MESHSYNC_E_STORE_CORRUPT  A change in the log is damaged. The changes discarded so far
- *                                   stay discarded. A running node repairs the change from a peer.
+ *     stay discarded. A running node repairs the change from a peer.
  * @threads Any. Blocks for a few seconds per million changes, and longer while other threads
  *     commit.
  * @since 0.2

@@ -5,8 +5,9 @@
  *     tags.
  *
  * A delete leaves the old values in the history. An erasure deletes a key, and every node then
- * redacts all past values of that key from its log. The key itself remains in the history, as do
- * the authors and times of its writes. An erasure cannot be undone. See docs/guides/erasure.md.
+ * removes (redacts) all past values of that key from its log. The key itself remains in the
+ * history, as do the authors and times of its writes. An erasure cannot be undone. See
+ * docs/guides/erasure.md.
  *
  * The C++ member functions named erase() are ordinary deletes, and do not call meshsync_erase().
  *
@@ -45,7 +46,8 @@ typedef struct meshsync_erase_report {
     int32_t held_by; /**< MESHSYNC_HELD_BY_NOTHING if all erasures of the space are complete on this
                           node. MESHSYNC_HELD_BY_ADMINISTRATOR if an erasure awaits an
                           administrator's acknowledgement. */
-    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The awaited administrator, or zeros. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The administrator whose acknowledgement is missing,
+                                                 or zeros. */
     char name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< That administrator's name in the space, or "". */
     uint8_t reserved[3];                    /**< Always 0. */
 } meshsync_erase_report;
@@ -53,7 +55,7 @@ typedef struct meshsync_erase_report {
 /**
  * Delete keys and destroy all their values that this node has seen. The values are destroyed on
  * this node and on every node that receives the change. Concurrent writes to the keys survive.
- * Delete guards do not apply.
+ * The limits on mass deletion (meshsync_policy) do not apply.
  *
  * In a version 2 space the device needs all rights, and in a strict space it must be an
  * administrator. The keys are deleted immediately. Their values are destroyed once every
@@ -86,8 +88,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_erase(meshsync_space *s
 
 /**
  * Get the version of the last erasure that this node had completed when the snapshot was opened. An
- * erasure removes values from earlier versions and tags, so a cached copy of those stays valid only
- * while this version is unchanged.
+ * erasure removes values from earlier versions and tags, so data cached from them is valid only
+ * until this function returns a different version.
  *
  * @param[out] version  Receives the version of the erasure, or an empty token if there was none.
  *

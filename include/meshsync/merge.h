@@ -3,8 +3,8 @@
  * @file merge.h
  * @brief Application-defined merge functions, which resolve concurrent values when they are read.
  *
- * Nodes replicate the siblings, never the result of a merge function. A faulty function makes reads
- * return wrong values, but it cannot make replicas diverge.
+ * Nodes replicate the concurrent values (siblings), never the result of a merge function. A faulty
+ * function makes reads return wrong values, but it cannot make replicas diverge.
  *
  * Threads: any thread may register a function, and must do so before the node's first read. Merge
  * functions run on the reading threads, possibly concurrently. They must be pure and reentrant, and
@@ -50,9 +50,10 @@ meshsync_merge_register(meshsync_node *node, const char *name, uint32_t version,
                         meshsync_merge_fn function, void *user, meshsync_error *error);
 
 /**
- * Test a merge function with randomly generated siblings. The function passes if its result stays
- * the same when the call is repeated, when a sibling that it did not select is omitted, and when
- * the siblings' `lsn` values change. It must also not write to the siblings or outside `scratch`.
+ * Test a merge function with randomly generated siblings. The function must return the same result
+ * when the call is repeated. Omitting a sibling that it did not select, or changing the siblings'
+ * `lsn` values, must not affect the result either. The function must not write to the siblings or
+ * outside `scratch`.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID  The function failed a check. @p error names the check and the seed.

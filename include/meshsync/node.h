@@ -72,7 +72,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_start(meshsync_nod
  * Close a node. The node notifies its peers, finishes the writes in progress and releases all its
  * resources. Passing NULL is a harmless no-op.
  *
- * No other thread may be inside a call on the node, except for threads that are blocked waiting.
+ * Other threads must not be inside a call on the node, unless that call is blocked in a wait.
  * Commits that have no result yet return MESHSYNC_E_CANCELLED. The node's spaces, transactions,
  * snapshots, scans, feeds, watches and queues are closed with it. Later calls on any of these
  * handles, or on the node, return MESHSYNC_E_CANCELLED.
@@ -150,10 +150,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_backup(meshsync_no
 /**
  * Restore a node from a backup into a folder that is empty or does not exist.
  *
- * The restored node starts a new epoch at its first commit. Changes that the original node
- * replicated after the backup are therefore neither lost nor applied twice. Change feed cursors of
- * the original node are not valid in the restored node. The restored node dials the peers that the
- * original knew, unless the backup was made by release 0.1 or 0.2; see meshsync_known_peers().
+ * The restored node numbers its changes in a new sequence (an epoch). They therefore cannot collide
+ * with changes that the original node replicated after the backup, and no change is lost or applied
+ * twice. Change feed cursors of the original node are not valid in the restored node. The restored
+ * node dials the peers that the original knew, unless the backup was made by release 0.1 or 0.2;
+ * see meshsync_known_peers().
  *
  * @param[in] file  A file, or a stream such as a FIFO or "/dev/stdin".
  *
@@ -193,8 +194,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_known_peers(const char 
  *
  * The identity key stays in place, so the next node opened in the folder is the same device with an
  * empty store. That node must join its spaces again with a ticket. It then receives all data from
- * its peers, including its own earlier writes. Its first commit starts a new epoch. Data that was
- * never replicated remains only in the renamed file.
+ * its peers, including its own earlier writes. It numbers its new changes in a new sequence (an
+ * epoch). Data that was never replicated remains only in the renamed file.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND     The folder contains no store.

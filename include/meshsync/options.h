@@ -96,18 +96,20 @@ typedef struct meshsync_options {
                                          resume after running out of memory, in milliseconds: 100 to
                                          3600000. Default 15000. */
     uint64_t clock_ahead_ms_max;    /**< Tolerated clock skew, in milliseconds: 1 ms to 1 day.
-                                         Default 60000. A received change with a timestamp further
-                                         in the future is held back. The node refuses commits while
-                                         its clock is further ahead of its peers' clocks. */
+                                         Default 60000. If a received change is dated further in the
+                                         future than this, the node delays applying it. If the
+                                         node's own clock is ahead of its peers' clocks by more than
+                                         this, the node refuses commits. */
     uint32_t readers_max;           /**< Number of reader slots, shared by all processes that open
                                          the folder: 8 to 4096. Default 1024. */
     int32_t mode;                   /**< enum meshsync_mode. Default MESHSYNC_MODE_WRITE. */
     int32_t log_level;              /**< The most verbose enum meshsync_log_level that is logged.
                                          Default MESHSYNC_LOG_INFO. */
-    int32_t create;                 /**< Whether a missing node is created. 0 never creates one. 1,
-                                         the default, creates one, unless the folder has lost an
-                                         earlier node's files, its disk is not mounted, or it is on
-                                         a remote file system. 2 creates one in those cases too. */
+    int32_t create;                 /**< Whether a missing node is created. 0 never creates one, and
+                                         2 always does. 1, the default, creates one except in three
+                                         cases: the folder has lost the files of an earlier node,
+                                         its disk is not mounted, or it is on a remote file
+                                         system. */
     uint64_t compression;           /**< enum meshsync_compression, or a zstd level from 1 to 3.
                                          Default MESHSYNC_COMPRESS_AUTO. */
     uint64_t send_bytes_per_s;      /**< Rate limit for changes sent to all peers together, in bytes
@@ -126,10 +128,10 @@ typedef struct meshsync_options {
     uint64_t metered;               /**< enum meshsync_metered. Default MESHSYNC_METERED_NOT. */
     uint64_t exchange;              /**< enum meshsync_exchange. Default MESHSYNC_EXCHANGE_ALL. */
     uint64_t remember;              /**< Whether peer addresses are saved in the folder and dialled
-                                         after a restart. 1, the default, saves the addresses at
-                                         which peers were reached, the addresses that peers
-                                         advertised, and the addresses in tickets. 0 saves none and
-                                         deletes those saved earlier. */
+                                         after a restart. With 1, the default, the node saves the
+                                         addresses that it has reached, that peers advertised, or
+                                         that tickets contained. With 0, it saves none and deletes
+                                         those saved earlier. */
     uint64_t history_ms;            /**< Retention period, in milliseconds: 1 second to 100 years. A
                                          started node periodically discards obsolete changes that
                                          are older than this, as meshsync_space_compact() does. With

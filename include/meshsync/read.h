@@ -13,8 +13,8 @@
  * function, and the uncommitted writes in a transaction's snapshot.
  *
  * Threads: only one thread at a time may use a snapshot and its scans. A concurrent call returns
- * MESHSYNC_E_STATE. A concurrent close only logs a warning. The scan then stays open until its
- * snapshot is closed, or the snapshot until its node is closed.
+ * MESHSYNC_E_STATE. A concurrent close only logs a warning. A scan then stays open until its
+ * snapshot is closed. A snapshot stays open until its node is closed.
  */
 #ifndef MESHSYNC_READ_H
 #define MESHSYNC_READ_H
@@ -150,7 +150,8 @@ MESHSYNC_API void meshsync_snapshot_let_go(meshsync_snapshot *snapshot);
 typedef struct meshsync_snapshot_info {
     size_t size;                           /**< Set this to the sizeof of the struct. */
     uint64_t changes;                      /**< Number of accepted changes. */
-    uint64_t entries;                      /**< Number of live dots, as in meshsync_digest. */
+    uint64_t entries;                      /**< Number of ops still in effect, as in
+                                                meshsync_space_info. */
     uint64_t heads;                        /**< Number of changes on which no other change
                                                 depends. */
     uint8_t digest[MESHSYNC_DIGEST_BYTES]; /**< The meshsync_digest.digest of this state. */
@@ -164,11 +165,10 @@ typedef struct meshsync_snapshot_info {
  * transaction's uncommitted writes.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_LIMIT        The snapshot has more than ten concurrent heads, which is too
- *                                 many for a token. info->version is empty, and all other members
- *                                 are set.
+ * @retval MESHSYNC_E_LIMIT        The version ends in more than ten concurrent changes (heads),
+ *     which is too many for a token. info->version is empty, and all other members are set.
  * @retval MESHSYNC_E_UNSUPPORTED  The snapshot shows an earlier version, for which no digest is
- *                                 stored.
+ *     stored.
  * @retval MESHSYNC_E_EXPIRED
  * @threads One at a time per snapshot. Reads the store, in a time that does not grow with the
  *     amount of data.
@@ -232,7 +232,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_count(meshsync
  * Read a register, a counter or a map field, or check whether a set or map exists.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND      The path is empty, or the collection does not exist.
+ * @retval MESHSYNC_E_NOT_FOUND      The path holds no data, or the collection does not exist.
  *                                   entry->context is still set, and records that no value was
  *                                   seen.
  * @retval MESHSYNC_E_EXPIRED
@@ -313,9 +313,9 @@ typedef struct meshsync_scan_options {
                                 order. */
     uint64_t limit;        /**< Maximum number of entries, or 0 for no limit. */
     int32_t direction;     /**< enum meshsync_direction. */
-    int32_t deep;          /**< 1 returns every descendant leaf with its full path. 0 returns each
-                                child part once, so that a map with a million fields is one entry
-                                and takes one step. */
+    int32_t deep;          /**< With 1, the scan returns every nested value with its full path. With
+                                0, it returns each child part once, so that a map with a million
+                                fields is one entry and takes one step. */
 } meshsync_scan_options;
 
 /**

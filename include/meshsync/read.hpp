@@ -139,8 +139,8 @@ class entry
 
 /**
  * An entry of a range, valid until the next step. It supports `auto [key, value] = item`. key()
- * returns the key, or in a scan below a path, the part that follows that path. where() returns the
- * full path.
+ * returns the key. In a scan below a path, it returns the next part after that path instead.
+ * where() returns the full path.
  */
 class item : public entry
 {
@@ -177,7 +177,7 @@ struct scan_options {
     std::string_view until;  /**< The key at which the scan stops (exclusive). */
     std::uint64_t limit = 0; /**< Maximum number of entries, or 0 for no limit. */
     bool descending = false; /**< Scan in descending order. `from` is then the upper bound. */
-    bool deep = false;       /**< Return every descendant leaf with its full path. */
+    bool deep = false;       /**< Return every nested value with its full path. */
 };
 
 /** Selects the keys that begin with @p text. */
@@ -235,7 +235,7 @@ class entries : public detail::range_end
         where_ = path();
         std::uint8_t *at = parts_.data();
         std::size_t len = 0;
-        /* A scan that is not deep returns only one part beyond the path `below`. */
+        /* Unless the scan is deep, each path is `below` plus one more part. */
         while ((deep_ || where_.size() <= depth_) &&
                meshsync_entry_part(entry.key, static_cast<std::uint32_t>(where_.size()), at,
                                    &len) == MESHSYNC_OK) {
@@ -260,7 +260,8 @@ class entries : public detail::range_end
     bool deep_;
     item item_;
     path where_;
-    /* The decoded parts. meshsync_entry_part() needs a full-size buffer after the earlier parts. */
+    /* The decoded parts. The extra space is for meshsync_entry_part(), which needs a full-size
+     * buffer for every part. */
     std::array<std::uint8_t, 2 * MESHSYNC_PATH_BYTES_MAX> parts_;
 };
 

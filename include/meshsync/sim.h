@@ -128,14 +128,14 @@ typedef struct meshsync_sim_pair {
  *
  * Virtual time does not advance during a call. A commit returns when it is durable, and anything
  * that takes longer, such as replication, needs meshsync_sim_run_for(). Calls that wait, or that
- * need real peers, disks or threads, fail with MESHSYNC_E_UNSUPPORTED, and the error message names
- * the function to use instead. When the simulated process exits (see meshsync_sim_crash()), all
- * handles of the node are closed. Get a new handle after the restart.
+ * need real peers, disks or threads, fail with MESHSYNC_E_UNSUPPORTED. The error message names the
+ * function to use instead. When the simulated process exits (see meshsync_sim_crash()), all handles
+ * of the node are closed. Get a new handle after the restart.
  *
  * @param[in]  node  The number of the node. Its first space is named "sim".
  * @param[out] out   Receives the handle, which is the same on every call. The simulation owns the
- *                   handle. Closing it with meshsync_node_close() is allowed and does not affect
- *                   the simulated node.
+ *     handle. Closing it with meshsync_node_close() is allowed and does not affect the simulated
+ *     node.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID  The node does not exist.
@@ -204,10 +204,10 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_node_add(meshsync_s
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_retire(meshsync_sim *sim,
                                                                     uint32_t node);
 /**
- * Select the space on which the other functions operate: 0 (the default) to MESHSYNC_SIM_SPACES_MAX
- * - 1. Only meshsync_sim_converged() and meshsync_sim_settle() always check all spaces. To set up a
- * new space, select it, call meshsync_sim_space_create() on one node, and make the other nodes
- * join.
+ * Select the space on which the other functions operate. @p space must be less than
+ * MESHSYNC_SIM_SPACES_MAX, and the default is 0. Only meshsync_sim_converged() and
+ * meshsync_sim_settle() always check all spaces. To set up a new space, select it, call
+ * meshsync_sim_space_create() on one node, and make the other nodes join.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID  @p space is out of range.

@@ -22,10 +22,11 @@ typedef struct meshsync_space_info {
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];     /**< The space id, which is the same on every node. */
     uint8_t founder[MESHSYNC_NODE_ID_BYTES]; /**< The device that created the space. */
     uint64_t changes;                        /**< Number of changes that this node has. */
-    uint64_t entries;                        /**< Number of live dots. These are values, set
-                                                  elements, counters (their increments in a version
-                                                  1 space), and control records such as collections
-                                                  and tags. */
+    uint64_t entries;                        /**< Number of ops still in effect (live dots). Each
+                                                  value, set element and counter counts as one, as
+                                                  does each control record, such as a collection or
+                                                  tag. In a version 1 space, each increment of a
+                                                  counter counts. */
     uint64_t tips;                           /**< Number of entries in the version vector. */
     uint64_t heads;                          /**< Number of changes on which no other change
                                                   depends. */
@@ -116,10 +117,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_get_info(meshsync
  * The ticket contains the addresses on which this node is listening, or last listened. To limit the
  * number of uses or the rights, use meshsync_invite_create().
  *
- * @param[in]  expires_ms  The expiry time in Unix milliseconds, or 0 for a ticket that never
- *                         expires.
+ * @param[in]  expires_ms  The expiry time in Unix milliseconds (not seconds), or 0 for a ticket
+ *     that never expires. A time in seconds is not rejected. It is taken as a date in 1970, so the
+ *     ticket admits nobody.
  * @param[out] text        A buffer of MESHSYNC_TICKET_TEXT_BYTES_MAX bytes that receives the
- *                         zero-terminated ticket.
+ *     zero-terminated ticket.
  *
  * @threads Any. Blocks on the disk.
  * @since 0.1
@@ -195,9 +197,10 @@ typedef enum meshsync_clash {
 /** Information about a collection. */
 typedef struct meshsync_collection_info {
     size_t size;                                  /**< Set this to the sizeof of the struct. */
-    uint64_t entries;                             /**< Number of live dots. */
-    uint8_t digest[MESHSYNC_DIGEST_BYTES];        /**< Content digest. It is equal on nodes that
-                                                       have the same live dots. */
+    uint64_t entries;                             /**< Number of ops still in effect, as in
+                                                       meshsync_space_info. */
+    uint8_t digest[MESHSYNC_DIGEST_BYTES];        /**< Content digest. It is equal on nodes where
+                                                       the same ops are in effect. */
     uint32_t merge_version;                       /**< Version of the custom merge function. */
     int32_t type;                                 /**< enum meshsync_collection_type. */
     int32_t view;                                 /**< enum meshsync_view. */
@@ -213,13 +216,14 @@ typedef struct meshsync_collection_info {
 
 /**
  * Create a collection, or change the view of an existing one. The definition replicates to all
- * nodes of the space like any other write. Nodes raise MESHSYNC_EVENT_ALARM if types conflict, or
- * if a view is changed back to an earlier one, as can happen when an older program starts.
+ * nodes of the space like any other write. Nodes raise MESHSYNC_EVENT_ALARM if two definitions have
+ * different types. They also raise it if a view is changed back to an earlier one, which can happen
+ * when an older program starts.
  *
  * @param[in] type           enum meshsync_collection_type.
  * @param[in] view           enum meshsync_view. Counters and sets require MESHSYNC_VIEW_LWW.
  * @param[in] merge_name     The name of the merge function for MESHSYNC_VIEW_CUSTOM, otherwise
- *                           NULL.
+ *     NULL.
  * @param[in] merge_version  The version of the merge function.
  *
  * @retval MESHSYNC_OK
@@ -254,9 +258,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_ensure(
  * collection's schema and replicates with it.
  *
  * A change takes the highest priority of the collections that it writes to. Its causal dependencies
- * inherit that priority, because a change becomes visible only after them. An urgent change can
- * therefore overtake only changes that its author had not seen, and changes in other spaces. Put
- * data that must never wait for bulk data in a separate space.
+ * inherit that priority, because a change becomes visible only after them. An urgent change
+ * therefore cannot overtake a change that its author had already seen in the same space. If urgent
+ * data must never wait for large transfers, keep it in a separate space.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID    The name is invalid or the priority is out of range.
@@ -281,7 +285,7 @@ meshsync_collection_set_priority(meshsync_space *space, const char *collection,
  * delete both more than guard_keys keys and more than guard_percent percent of the collection's
  * keys. The count includes the keys that the same node deleted in the last ten minutes. Each set
  * element and each map field counts as one key. Set meshsync_commit_options.mass to override the
- * guard. Other nodes apply such a deletion and raise MESHSYNC_EVENT_GUARD.
+ * guard. Other nodes then apply the deletion, but raise MESHSYNC_EVENT_GUARD.
  */
 typedef struct meshsync_policy {
     size_t size;            /**< Set this to the sizeof of the struct. */
@@ -403,7 +407,8 @@ meshsync_collection_find(meshsync_space *space, const char *collection,
 typedef struct meshsync_digest {
     size_t size;                           /**< Set this to the sizeof of the struct. */
     uint64_t changes;                      /**< Number of accepted changes. */
-    uint64_t entries;                      /**< Number of live dots. */
+    uint64_t entries;                      /**< Number of ops still in effect, as in
+                                                meshsync_space_info. */
     uint8_t clock[MESHSYNC_DIGEST_BYTES];  /**< Hash of the version vector. */
     uint8_t digest[MESHSYNC_DIGEST_BYTES]; /**< Hash of the version vector and the state. */
 } meshsync_digest;
@@ -426,11 +431,11 @@ typedef struct meshsync_verify_report {
                                      checked. */
     uint64_t signatures;        /**< Number of signatures checked. */
     uint64_t ops;               /**< Number of ops replayed. */
-    uint64_t leaves;            /**< Number of leaves (the stored state of one path) compared with
-                                     the replay. */
-    uint64_t damaged_changes;   /**< Number of changes that failed a check. */
-    uint64_t damaged_leaves;    /**< Number of leaves that failed their checksum or differ from the
+    uint64_t leaves;            /**< Number of paths whose stored state (leaf) was compared with the
                                      replay. */
+    uint64_t damaged_changes;   /**< Number of changes that failed a check. */
+    uint64_t damaged_leaves;    /**< Number of paths whose stored state fails its checksum or
+                                     differs from the replay. */
     uint64_t damaged_indexes;   /**< Number of incorrect index, version vector, head or digest
                                      entries. */
     uint64_t first_damaged_lsn; /**< LSN of the first damaged change, or 0. */

@@ -81,21 +81,21 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_lan(meshsync_node 
  * expire, and removes them when it is closed normally.
  *
  * This feature needs libnatpmp or miniupnpc. If meshsync was built with their headers, this call
- * loads them and uses them on a separate thread. If a router does not respond,
- * meshsync_node_close() waits no longer than it does for peers, and that thread exits a few seconds
+ * loads them and uses them on a separate thread. An unresponsive router does not delay
+ * meshsync_node_close() any more than a peer does. The port mapping thread then exits a few seconds
  * later.
  *
  * @param[in] gateway  The router to use: "a.b.c.d" for NAT-PMP, or "http://host:port/path" for the
- *                     URL of a UPnP device description. NULL tries NAT-PMP on the default gateway,
- *                     and then any router on the local network that answers UPnP.
+ *     URL of a UPnP device description. NULL tries NAT-PMP on the default gateway, and then any
+ *     router on the local network that answers UPnP.
  *
  * @retval MESHSYNC_OK             The request has started. Events report whether the router grants
- *                                 it.
+ *     it.
  * @retval MESHSYNC_E_UNSUPPORTED  Neither library was available at build time, or neither is
- *                                 installed.
+ *     installed.
  * @retval MESHSYNC_E_INVALID      @p gateway is malformed.
  * @retval MESHSYNC_E_STATE        The node is not started or is closing, or port mapping is already
- *                                 enabled.
+ *     enabled.
  * @retval MESHSYNC_E_RESOURCE     A system call failed. @p error gives the reason.
  * @threads Any. Does not block.
  * @since 0.1
@@ -195,7 +195,8 @@ typedef enum meshsync_refusal_reason {
                                               member. */
     MESHSYNC_REFUSAL_UNSPECIFIED = 2,    /**< The peer gave no reason. Releases before 0.3 never
                                               give one. */
-    MESHSYNC_REFUSAL_STILL_JOINING = 3,  /**< The refusing node does not know the members yet. */
+    MESHSYNC_REFUSAL_STILL_JOINING = 3,  /**< The refusing node is itself still joining and does not
+                                              know the members yet. */
     MESHSYNC_REFUSAL_UNKNOWN_DEVICE = 4, /**< The refusing node has no record of the device's
                                               admission. */
     MESHSYNC_REFUSAL_OUTDATED = 5,       /**< The device's release does not support the space
@@ -255,7 +256,7 @@ meshsync_peer_refusal_at(meshsync_node *node, const uint8_t peer[MESHSYNC_NODE_I
  *
  * Commits fail with MESHSYNC_E_REFUSED once the device has verified its own revocation, or has lost
  * the membership that its ticket gave it. In all other cases commits succeed, although the first
- * one logs a warning. They reach other devices once this device is admitted.
+ * one logs a warning. Those commits reach other devices once this device is admitted.
  *
  * @threads Any. Reads the store.
  * @since 0.3
@@ -353,19 +354,19 @@ typedef struct meshsync_sync_report {
  * changes are kept, so the next round does not fetch them again.
  *
  * @param[in]  bytes_max   The limit on bytes of changes in each direction, or 0 for no limit. The
- *                         change that crosses the limit is still transferred completely.
- * @param[in]  timeout_ms  The maximum duration of the round, up to one day. Reaching it is not an
- *                         error if there was a peer to sync with.
+ *     change that crosses the limit is still transferred completely.
+ * @param[in]  timeout_ms  The maximum duration of the round, up to one day. A timeout is an error
+ *     only if no peer was reached.
  * @param[out] report      Receives the result. May be NULL.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_STATE        The node is not started, or it is not metered and therefore syncs
- *                                 continuously.
+ *     continuously.
  * @retval MESHSYNC_E_BUSY         Another sync round is in progress.
  * @retval MESHSYNC_E_TIMEOUT      No peer that supports sync rounds (protocol feature bit 8) was
- *                                 reached.
+ *     reached.
  * @retval MESHSYNC_E_UNREACHABLE  Networking restarted during the round, or a peer's changes could
- *                                 not be stored because the store or disk is full.
+ *     not be stored because the store or disk is full.
  * @threads Any except the network thread. Blocks for up to timeout_ms.
  * @since 0.1
  */
@@ -377,8 +378,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_sync(meshsync_node
 
 /**
  * Get a token for the current version of a space, which covers all changes that this node has. The
- * token is valid on every node of the space. Returns MESHSYNC_E_LIMIT if the space has more than
- * ten concurrent heads, which is too many for a token.
+ * token is valid on every node of the space. Returns MESHSYNC_E_LIMIT if the version ends in more
+ * than ten concurrent changes (heads), which is too many for a token.
  *
  * @threads Any. Reads the store.
  * @since 0.1
@@ -436,20 +437,21 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_peer(
 
 /**
  * Wait until this node has a version and @p k peers have confirmed its content. A peer confirms the
- * content by reporting the same digest for the same changes after this node has the version. In
- * addition, no connected peer may report a different digest. Peers compare digests once nothing has
- * been written for 2 seconds.
+ * content by reporting that it has the same changes and the same digest as this node. Only reports
+ * that arrive after this node has the version count. The call keeps waiting while any connected
+ * peer reports a different digest. Peers compare digests once nothing has been written for 2
+ * seconds.
  *
- * A node that joins a compacted space has to trust one member about the compacted changes. Waiting
- * with k = 2 makes a second member confirm the result.
+ * A node that joins a compacted space has to trust one member's account of which changes were
+ * compacted. Waiting with k = 2 makes a second member confirm the result.
  *
  * @param[in] token       The version to wait for. NULL or an empty token selects the current
- *                        version.
+ *     version.
  * @param[in] timeout_ms  The timeout in milliseconds, or 0 to check without waiting.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_TIMEOUT      The timeout expired. If a peer's content differs, @p error names
- *                                 that peer.
+ *     that peer.
  * @retval MESHSYNC_E_UNREACHABLE  @p k is 1 or more, but the node is not started.
  * @retval MESHSYNC_E_INVALID      The token is malformed.
  * @threads Any except the network thread. With a timeout of 0, any thread, even in a callback.

@@ -49,10 +49,10 @@ typedef struct meshsync_undo_report {
     uint64_t restored; /**< Number of changed paths where an earlier value was restored. */
     uint64_t left;     /**< Number of paths left unchanged because they have newer writes. */
     uint64_t lost;     /**< Number of paths whose earlier value was erased or has expired. */
-    uint64_t added;    /**< Number of changed paths that are deleted counters restored by adding
-                            their value again. If another node concurrently undoes the same changes,
-                            the value is added twice. Repeating the undo after the nodes have synced
-                            corrects this. */
+    uint64_t added;    /**< Number of deleted counters that were restored by adding their value
+                            again. They are included in `changed`. If another node concurrently
+                            undoes the same changes, the value is added twice. Repeating the undo
+                            after the nodes have synced corrects this. */
     uint64_t commits;  /**< Number of commits written. Each has at most MESHSYNC_TXN_OPS_MAX ops. */
     meshsync_token version; /**< The version that the last commit created, or an empty token if
                                  nothing was written. */
@@ -72,19 +72,19 @@ typedef struct meshsync_undo_report {
  * commits already made are kept, and repeating the call completes the undo.
  *
  * @param[out] report  Written on success, and also if the call fails after the first commit. May be
- *                     NULL.
+ *     NULL.
  *
  * @retval MESHSYNC_OK           The changes were undone, or there was nothing to do.
  * @retval MESHSYNC_E_INVALID    The selection is empty or contradictory, or a version or time is
- *                               malformed or predates the space.
+ *     malformed or predates the space.
  * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist, or this node lacks a selected
- *                               change.
- * @retval MESHSYNC_E_FORGOTTEN  Compaction may have discarded the values that a selected change had
- *                               superseded. Nothing was written. @p error gives the earliest time
- *                               from which changes can be undone.
+ *     change.
+ * @retval MESHSYNC_E_FORGOTTEN  A selected change is too old, because compaction may have discarded
+ *     the values that it replaced. Nothing was written. @p error gives the earliest time from which
+ *     changes can be undone.
  * @retval MESHSYNC_E_REFUSED    This device lacks a required right, or a delete guard refused the
- *                               undo and nothing was written. Guards also apply in a dry run. Set
- *                               selection->mass to override them.
+ *     undo and nothing was written. Guards also apply in a dry run. Set selection->mass to override
+ *     them.
  * @retval MESHSYNC_E_LIMIT      The writes for a single path do not fit in one commit.
  * @retval MESHSYNC_E_CONFLICT   Concurrent writes to one path made the undo fail repeatedly.
  * @threads Any. Blocks on the disk, for a time that grows with the number of affected paths. Needs

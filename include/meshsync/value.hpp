@@ -20,9 +20,9 @@
 
 #include <meshsync/meshsync.h>
 
-/* The inline namespace depends on whether exceptions are enabled. If a program mixes both kinds of
- * translation units, the linker therefore cannot replace a throwing loop with a non-throwing
- * one. */
+/* The name of the inline namespace depends on whether exceptions are enabled. A program can
+ * therefore mix both kinds of translation units, and the linker will not confuse their inline
+ * functions. */
 #ifdef __cpp_exceptions
 #define MESHSYNC_CPP throwing
 #else
@@ -66,8 +66,8 @@ inline std::string_view view(const meshsync_bytes &bytes) noexcept
                           : std::string_view(reinterpret_cast<const char *>(bytes.data), bytes.len);
 }
 
-/* A zero-terminated copy of a name. A name that is too long or contains a zero byte stays invalid
- * in the copy, so that the library rejects it instead of seeing a truncated name. */
+/* A zero-terminated copy of a name. If the name is too long or contains a zero byte, the copy is
+ * made invalid too. The library then rejects it instead of seeing a truncated name. */
 class name
 {
   public:

@@ -47,17 +47,17 @@ meshsync_snapshot_open_at(meshsync_space *space, const char *version, meshsync_s
                           meshsync_error *error);
 
 /**
- * Create a tag, which gives a version of a space a name. Reading at a tag returns the same data on
- * every node. A tag is stored as one small change and is immutable. For a name that can be moved,
- * use meshsync_tag_alias().
+ * Create a tag, which gives a version of a space a name. Reading the tagged version returns the
+ * same data on every node. A tag is stored as one small change and is immutable. For a name that
+ * can be moved, use meshsync_tag_alias().
  *
  * @param[in]  name     1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8. The name must not look like a
- *                      version token or a time.
+ *     version token or a time.
  * @param[in]  version  The version to tag, in a form that meshsync_snapshot_open_at() accepts, or
- *                      NULL for this node's current state.
+ *     NULL for this node's current state.
  * @param[in]  note     A description of at most MESHSYNC_TAG_NOTE_BYTES_MAX bytes, or NULL.
- * @param[out] token    Receives the version that created the tag. A node that has this version can
- *                      read at the tag. May be NULL.
+ * @param[out] token    Receives the version of the change that created the tag. Any node that has
+ *     this version can open the tag. May be NULL.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXISTS     A tag or alias with this name already exists.

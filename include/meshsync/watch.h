@@ -8,8 +8,8 @@
  * callback, or take them from a queue (queue.h).
  *
  * A cursor resumes a feed exactly where the cursor was taken, even after a restart. A cursor is
- * valid only for the store that issued it. Other stores reject it, including one restored from a
- * backup of that store.
+ * valid only for the store that issued it. Other stores reject it, even a restored backup of the
+ * same store.
  *
  * Threads: only one thread at a time may use a feed. A concurrent call returns MESHSYNC_E_STATE. A
  * concurrent meshsync_feed_close() does nothing, and the feed then stays open until its node is
@@ -58,15 +58,15 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cursor_parse(const char
  */
 typedef enum meshsync_event_type {
     MESHSYNC_EVENT_PUT = 1,        /**< A value was written. */
-    MESHSYNC_EVENT_DELETE = 2,     /**< The values that the writer had seen at a path were
-                                        deleted. */
+    MESHSYNC_EVENT_DELETE = 2,     /**< A path was deleted. Values written concurrently are not
+                                        affected. */
     MESHSYNC_EVENT_ADD = 3,        /**< A counter was incremented or decremented. */
     MESHSYNC_EVENT_RESET = 4,      /**< A counter was deleted, or some of its increments were
                                         undone. Read the counter to get its value. */
     MESHSYNC_EVENT_SET_ADD = 5,    /**< An element was added to a set. */
     MESHSYNC_EVENT_TOUCH = 6,      /**< A map or set was created. */
-    MESHSYNC_EVENT_CLEAR = 7,      /**< The data that the writer had seen at a path and its
-                                        descendants was deleted. */
+    MESHSYNC_EVENT_CLEAR = 7,      /**< A path and its descendants were deleted. Data written
+                                        concurrently is not affected. */
     MESHSYNC_EVENT_OTHER = 8,      /**< An op of a kind that this release does not know. */
     MESHSYNC_EVENT_CONTROL = 9,    /**< A control record was written, such as a schema, member or
                                         invitation. */
@@ -77,18 +77,18 @@ typedef enum meshsync_event_type {
     MESHSYNC_EVENT_ALARM = 23,     /**< Node event: digests differ, a clock is wrong, or data is
                                         damaged. */
     MESHSYNC_EVENT_OVERFLOW = 24,  /**< Events were missed or invalidated, so read the state again.
-                                        Either a queue dropped events, reported changes have since
-                                        been excluded, or compaction discarded changes before they
-                                        were reported. */
+                                        There are three causes. A queue dropped events, changes that
+                                        were already reported turned out to be unauthorized, or
+                                        compaction discarded changes before they were reported. */
     MESHSYNC_EVENT_END = 25,       /**< The last event of a watch. */
     MESHSYNC_EVENT_MAPPED = 26,    /**< Node event: a router has mapped a port to this node. The
                                         value is the external address. */
     MESHSYNC_EVENT_UNMAPPED = 27,  /**< Node event: a port mapping has ended. */
     MESHSYNC_EVENT_MEMBER = 28,    /**< Node event: a mesh member's state changed to alive, suspect,
                                         dead or left. */
-    MESHSYNC_EVENT_HELD = 31,      /**< Node event: changes are held back because their device's
-                                        clock was ahead. The value names the device and the time of
-                                        release. */
+    MESHSYNC_EVENT_HELD = 31,      /**< Node event: changes are delayed because their author's clock
+                                        was ahead. The value names that device and the time at which
+                                        they will be applied. */
     MESHSYNC_EVENT_LOG = 32,       /**< A log message, in a queue with meshsync_feed_options.log
                                         set. */
     MESHSYNC_EVENT_COMMITTED = 33, /**< The result of meshsync_txn_commit_queued(). */
@@ -96,7 +96,7 @@ typedef enum meshsync_event_type {
     MESHSYNC_EVENT_REACHED = 35,   /**< The result of meshsync_wait_queued() or
                                         meshsync_wait_peer_queued(). */
     MESHSYNC_EVENT_GUARD = 36,     /**< Node event: a peer deleted more keys than a collection's
-                                        delete guard allows; see meshsync_policy. */
+                                        policy allows; see meshsync_policy. */
     MESHSYNC_EVENT_ERASED = 37     /**< Only in histories: a value was written and has since been
                                         erased. */
 } meshsync_event_type;

@@ -164,7 +164,8 @@ class watcher
         return *this;
     }
     /**
-     * Stops the watch. It waits for a callback on another thread, and no further callback follows.
+     * Stops the watch. If the callback is running on another thread, waits for it to return. The
+     * callback is never called afterwards.
      */
     ~watcher()
     {

@@ -31,7 +31,7 @@ typedef struct meshsync_path {
 typedef enum meshsync_condition_kind {
     MESHSYNC_IF_ANY = 0,      /**< Always write, and supersede all siblings that are present at
                                    commit. */
-    MESHSYNC_IF_ABSENT = 1,   /**< Write only if the path is empty. */
+    MESHSYNC_IF_ABSENT = 1,   /**< Write only if the path holds no data. */
     MESHSYNC_IF_CONTEXT = 2,  /**< Compare and swap: write only if the path still holds exactly the
                                    siblings in the context. */
     MESHSYNC_WITH_CONTEXT = 3 /**< Always write, but supersede only the siblings in the context. */
@@ -120,7 +120,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_put(
 /**
  * Delete the data at a path: a register, a counter, a whole set, a whole map, or a map field with
  * all its descendants. Concurrent writes survive the delete. A deleted counter keeps only
- * concurrent increments. Deleting an empty path is not an error.
+ * concurrent increments. Deleting a path that holds no data is not an error.
  *
  * The old values remain in the history. To destroy them, use meshsync_erase().
  *
@@ -188,11 +188,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_touch(meshsync_txn 
  * longer return it on any node, and a running node deletes it for all replicas. See
  * docs/guides/ttl.md.
  *
- * Counters and set elements cannot expire. The commit fails with MESHSYNC_E_TYPE if they are the
- * only writes to which the TTL would apply.
+ * Counters and set elements cannot expire. If a TTL is set for such a write and the transaction
+ * puts no value with a TTL, the commit fails with MESHSYNC_E_TYPE.
  *
  * @param[in] ttl_ms  The TTL in milliseconds, or MESHSYNC_TTL_NONE. The initial setting, 0, uses
- *                    the policy of each collection.
+ *     the policy of each collection.
  *
  * @threads One at a time per transaction. Does not block.
  * @since 0.2
@@ -205,8 +205,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_set_ttl(meshsync_tx
  * Like meshsync_txn_set_ttl(), but with an absolute expiry time. A call of either function replaces
  * the setting of the other.
  *
- * @param[in] due_ms  The expiry time in Unix milliseconds, or 0 to use the policy of each
- *                    collection.
+ * @param[in] due_ms  The expiry time in Unix milliseconds (not seconds), or 0 to use the policy of
+ *     each collection. A time in seconds is not rejected. It is taken as a date in 1970, so the
+ *     values expire immediately.
  *
  * @threads One at a time per transaction. Does not block.
  * @since 0.2
@@ -250,28 +251,26 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_snapshot(meshsync_t
  *
  * @param[in]  options  The options, or NULL to return when the commit is durable on this node.
  * @param[out] token    Receives the version that the commit created, or an empty token if there was
- *                      nothing to write. May be NULL.
+ *     nothing to write. May be NULL.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_CONFLICT     A write condition failed. Nothing was written.
  * @retval MESHSYNC_E_TYPE         The time to live applied only to counters or sets. Nothing was
- *                                 written.
+ *     written.
  * @retval MESHSYNC_E_TIMEOUT      The commit is durable on this node, but too few peers
- *                                 acknowledged it in time. @p token is set and valid.
+ *     acknowledged it in time. @p token is set and valid.
  * @retval MESHSYNC_E_UNREACHABLE  options->ack asks for peers, but the node is not started.
  * @retval MESHSYNC_E_REFUSED      This device lacks a required right, or a delete guard refused the
- *                                 commit (see meshsync_policy). Nothing was written. Set
- *                                 options->mass to override a guard.
+ *     commit (see meshsync_policy). Nothing was written. Set options->mass to override a guard.
  * @retval MESHSYNC_E_STORE_FULL   The store has reached its size limit. Nothing was written.
- *                                 Deletes are still possible.
+ *     Deletes are still possible.
  * @retval MESHSYNC_E_DISK_FULL    The disk is full. Nothing was written. Deletes are still
- *                                 possible.
- * @retval MESHSYNC_E_CLOCK        This machine's clock is ahead of the median clock of at least two
- *                                 peers by more than meshsync_options.clock_ahead_ms_max, so peers
- *                                 would hold the change back. Nothing was written. Correct the
- *                                 clock and try again.
+ *     possible.
+ * @retval MESHSYNC_E_CLOCK        This machine's clock is too far ahead, so peers would delay the
+ *     change. The clock is compared with the median of at least two peers, and the tolerance is
+ *     meshsync_options.clock_ahead_ms_max. Nothing was written. Correct the clock and try again.
  * @retval MESHSYNC_E_IN_CALLBACK  The call was made from a callback. Use
- *                                 meshsync_txn_commit_async() instead.
+ *     meshsync_txn_commit_async() instead.
  * @threads Any except the network thread. Blocks on the disk, and on peers if options->ack asks for
  *     them.
  * @since 0.1
@@ -339,8 +338,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_put_field(
 
 /**
  * Delete a key and commit durably. The key may hold a register, a counter, a set or a map.
- * Concurrent writes survive the delete. Deleting an empty key is not an error and creates no
- * version.
+ * Concurrent writes survive the delete. Deleting a key that does not exist is not an error and
+ * creates no version.
  *
  * @threads Any except the network thread. Blocks on the disk.
  * @since 0.2

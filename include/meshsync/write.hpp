@@ -31,7 +31,7 @@ inline std::uint64_t count(milliseconds time) noexcept
 }
 } // namespace detail
 
-/** Makes a write succeed only if the path is empty. */
+/** Makes a write succeed only if the path holds no data. */
 inline meshsync_condition if_absent() noexcept
 {
     return {{}, MESHSYNC_IF_ABSENT, 0};
@@ -41,7 +41,10 @@ inline meshsync_condition if_context(std::string_view context) noexcept
 {
     return {detail::bytes(context), MESHSYNC_IF_CONTEXT, 0};
 }
-/** Makes a write supersede only the siblings seen by the read that returned @p context. */
+/**
+ * Makes a write supersede only the values that an earlier read saw. @p context comes from that
+ * read.
+ */
 inline meshsync_condition with_context(std::string_view context) noexcept
 {
     return {detail::bytes(context), MESHSYNC_WITH_CONTEXT, 0};

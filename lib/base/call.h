@@ -2,8 +2,8 @@
 /*
  * Wrappers through which the library calls the application's callbacks. A C++ exception must not
  * unwind through C code, because it would leave locks held and corrupt the event loop. These
- * wrappers are therefore compiled without unwind tables. An exception that reaches one calls
- * std::terminate(), as in a noexcept function.
+ * wrappers are therefore compiled without unwind tables. If an exception reaches a wrapper, the C++
+ * runtime calls std::terminate(), as for a noexcept function.
  */
 #ifndef MSY_BASE_CALL_H
 #define MSY_BASE_CALL_H

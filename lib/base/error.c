@@ -18,7 +18,8 @@ static void error_write(meshsync_error *error, meshsync_status status, int errno
 static void error_write(meshsync_error *error, meshsync_status status, int errno_value,
                         const char *format, va_list args)
 {
-    /* Longer than the message, so that a character that vsnprintf() truncates is never copied. */
+    /* This buffer is longer than the message. If vsnprintf() cuts a UTF-8 character in half, the
+     * broken character is therefore not copied. */
     char text[sizeof error->message + 4];
     error->status = status;
     error->system_errno = errno_value;

@@ -18,10 +18,10 @@ void msy_error_clear(meshsync_error *error);
 /*
  * Asserts an internal invariant. Never use this for errors that peers, disks or callers can cause.
  *
- * With MSY_ASSERT_ABORTS, a failed assertion aborts the process. Otherwise it increments the
- * process-wide count that msy_assert_failures() returns and execution continues, so the code after
- * it must stay memory-safe. The state machines check that count before they release the effects of
- * a step. After any failed assertion, all open nodes of the process stop writing.
+ * With MSY_ASSERT_ABORTS, a failed assertion aborts the process. Otherwise execution continues, so
+ * the code after the assertion must stay memory-safe. The failure is added to a process-wide count,
+ * msy_assert_failures(). The state machines check that count before they release the effects of a
+ * step. After any failed assertion, all open nodes of the process stop writing.
  */
 #ifdef MSY_ASSERT_ABORTS
 #define MSY_ASSERT(condition)                                                                      \

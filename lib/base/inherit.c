@@ -27,8 +27,8 @@ static void inherit_close_word(int word, uint64_t bits)
     }
 }
 
-/* Resets the bitmap and claims it for this process, unless this process already owns it. If closes
- * is true, also closes the descriptors that the parent had registered. */
+/* Resets the bitmap and claims it for this process, unless this process already owns it. If
+ * `closes` is true, also closes the descriptors that the parent had registered. */
 static void inherit_begin(bool closes)
 {
     int32_t pid = (int32_t)getpid();

@@ -20,7 +20,7 @@ void msy_owner_match_folder(int folder_fd, const char *name)
     /* Skip hard links, because another user may have linked one of root's files into this
      * folder. */
     if (fstat(fd, &file) == 0 && S_ISREG(file.st_mode) && file.st_uid == 0 && file.st_nlink == 1) {
-        /* A failure shows up later, when the owner opens the file. */
+        /* If this fails, the folder's owner gets an error when opening the file. */
         (void)fchownat(fd, "", folder.st_uid, folder.st_gid, AT_EMPTY_PATH);
     }
     (void)close(fd);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The order-preserving encoding of paths. In each part, the byte 0x00 is escaped as 0x00 0xFF, and
- * the part is terminated by 0x00 0x01. Encoded paths therefore sort under memcmp() in the same
- * order as their lists of parts. An encoded path is also a prefix of exactly its descendants.
+ * The order-preserving encoding of paths. A path is a list of parts: a key followed by any map
+ * fields. In each part, the byte 0x00 is escaped as 0x00 0xFF, and the part is terminated by 0x00
+ * 0x01. Encoded paths therefore sort under memcmp() in the same order as their lists of parts. One
+ * encoded path is a prefix of another only if the other is its descendant.
  */
 #ifndef MSY_BASE_PATH_H
 #define MSY_BASE_PATH_H

@@ -12,14 +12,15 @@ struct msy_actor {
     uint8_t id[MESHSYNC_ACTOR_ID_BYTES];
 };
 
-/* A dot uniquely identifies an op by its change (actor and sequence number) and its index. */
+/* A dot is the unique id of an op. It consists of the actor and sequence number of the op's change,
+ * and the op's index in that change. */
 struct msy_dot {
     struct msy_actor actor;
     uint64_t seq;
     uint32_t index;
 };
 
-/* Identifies a change. Version vector entries, causal dependencies and heads all use this type. */
+/* A tip identifies a change. Version vector entries and causal dependencies are tips. */
 struct msy_tip {
     struct msy_actor actor;
     uint64_t seq;

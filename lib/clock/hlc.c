@@ -17,7 +17,7 @@ uint64_t msy_hlc_ms(uint64_t stamp)
 uint64_t msy_hlc_next(struct msy_hlc *hlc, uint64_t wall_ms)
 {
     uint64_t wall = msy_hlc_make(wall_ms, 0);
-    /* Adding 1 makes a counter overflow carry into the milliseconds. */
+    /* If the 16-bit counter overflows, the addition carries into the milliseconds. */
     hlc->last = wall > hlc->last ? wall : hlc->last + 1;
     return hlc->last;
 }

@@ -18,8 +18,8 @@ uint64_t msy_hlc_ms(uint64_t stamp);
 uint64_t msy_hlc_next(struct msy_hlc *hlc, uint64_t wall_ms);
 /* Observes the timestamp of an applied change, so that later timestamps are greater. */
 void msy_hlc_observe(struct msy_hlc *hlc, uint64_t stamp);
-/* Returns true if stamp is more than ahead_ms ahead of both wall_ms and the clock's last
- * timestamp. */
+/* Returns true if stamp exceeds both wall_ms and the clock's last timestamp by more than
+ * ahead_ms. */
 bool msy_hlc_too_far(const struct msy_hlc *hlc, uint64_t stamp, uint64_t wall_ms,
                      uint64_t ahead_ms);
 

@@ -27,9 +27,9 @@ static uint32_t sketch_check(uint64_t item)
 
 /*
  * Returns the next symbol after `at` to which an item maps. An item maps to symbol i with
- * probability 2 / (i + 2). That requires a gap of (at + 1.5) * (1 / sqrt(u) - 1) for a uniform u.
- * The maximum of two uniform numbers has the same distribution as sqrt(u), which avoids floating
- * point.
+ * probability 2 / (i + 2). To achieve this, the distance to the next symbol is (at + 1.5) * (1 /
+ * sqrt(u) - 1), where u is uniformly random. To avoid floating point, sqrt(u) is replaced by the
+ * maximum of two uniform numbers, which has the same distribution.
  */
 static uint32_t sketch_next(uint64_t *state, uint32_t at)
 {
@@ -86,7 +86,7 @@ bool msy_sketch_decode(struct msy_sketch_symbol *symbols, uint32_t count,
     uint32_t found = 0;
     uint32_t before = 0;
     *items_count = 0;
-    do { /* Terminates, because each pass finds an item, and at most count items are accepted. */
+    do { /* The loop ends, because each pass must find an item and there are at most `count`. */
         before = found;
         for (uint32_t i = count; i-- > 0;) {
             struct msy_sketch_symbol single = symbols[i];

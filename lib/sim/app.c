@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Passes a simulated node's results and events to the application's node handle. That handle is
- * closed when the simulated process exits. If an application call is still running then, it is
- * freed after the call returns. */
+ * closed when the simulated process exits. If an application call is still running then, the handle
+ * is freed after the call returns. */
 #include "couple/couple.h"
 #include "sim/cluster.h"
 

@@ -138,8 +138,8 @@ static void arrive_deliver(struct meshsync_sim *sim, struct msy_sim_connection *
         struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES,
                                        .link = end->link,
                                        .bytes = msy_bytes(flow->bytes.data, piece->len)};
-        /* The step may send on this connection, which must not move the bytes that it is
-         * reading. */
+        /* The node may send on this connection while it reads these bytes. Detach the buffer, so
+         * that a send cannot reallocate it. */
         struct msy_buf borrowed = flow->bytes;
         msy_buf_init(&flow->bytes, &sim->alloc, MSY_SIM_FLOW_BYTES_MAX);
         msy_sim_node_mesh(sim->nodes[end->node], &event);

@@ -15,16 +15,17 @@
 #include "sim/queue.h"
 #include "state/state.h"
 
-/* Default clock skew beyond which a future-dated change is held back, in milliseconds. */
+/* Default tolerance for clock skew, in milliseconds. A change whose timestamp is further in the
+ * future is held back. */
 #define MSY_HLC_AHEAD_MS_MAX 60000
 
 enum {
-    MSY_SIM_DIALS_MAX = 64,             /* Maximum addresses that one node dials. */
-    MSY_SIM_BATCH_MAX = 32,             /* Maximum events in one commit. */
+    MSY_SIM_DIALS_MAX = 64,             /* Maximum number of addresses that one node dials. */
+    MSY_SIM_BATCH_MAX = 32,             /* Maximum number of events in one commit. */
     MSY_SIM_PACKET_BYTES_MAX = 16384,   /* Maximum size of one packet. */
-    MSY_SIM_WORK_MAX = 100000,          /* Maximum work items waiting for one writer. */
+    MSY_SIM_WORK_MAX = 100000,          /* Maximum number of work items per writer. */
     MSY_SIM_CONNECTIONS_MIN = 8192,     /* Minimum number of connection slots. */
-    MSY_SIM_CONNECTIONS_NODE = 32,      /* Connection slots per node, if that gives more. */
+    MSY_SIM_CONNECTIONS_NODE = 32,      /* Connection slots per node in a large mesh. */
     MSY_SIM_PORT = 4000,                /* All nodes listen on this port. */
     MSY_SIM_BEACON_BYTES_MAX = 1024,    /* Maximum size of a beacon datagram. */
     MSY_SIM_CONNECT_MS_MAX = 3000,      /* Timeout of an unanswered connection attempt. */
@@ -86,7 +87,7 @@ struct msy_sim_node {
     size_t beacon_len;
     bool oom_pending;       /* A state machine ran out of memory, so a restart is pending. */
     uint64_t oom_at_us;     /* When the node last ran out of memory, or 0 for never. */
-    uint64_t oom_wait_us;   /* The backoff before the node restarts after that. */
+    uint64_t oom_wait_us;   /* The delay before the node restarts after running out of memory. */
     uint64_t commit_us_max; /* Maximum commit time, or 0 to use the options. */
     uint64_t metered;       /* enum meshsync_metered. */
     uint64_t rounds;
@@ -159,7 +160,7 @@ struct msy_sim_path {
     uint32_t corrupt; /* Number of packets still to be corrupted. */
 };
 
-/* The read transaction and view into which read results point until the next call. */
+/* The open read transaction. The results of a read point into it until the next call. */
 struct msy_sim_reader {
     struct msy_store_txn *txn;
     struct msy_view view;
@@ -186,8 +187,8 @@ struct meshsync_sim {
     struct msy_ticket tickets[MESHSYNC_SIM_SPACES_MAX];
     bool has_space[MESHSYNC_SIM_SPACES_MAX];
     uint32_t selected; /* Index of the selected space. */
-    /* Version and terms of the next space to be created, as in struct msy_replica_event. Tests set
-     * them. */
+    /* The version and the immutable settings (terms) of the next space to be created, as in struct
+     * msy_replica_event. Tests set them. */
     int32_t space_version;
     struct msy_terms space_terms;
     struct msy_sim_reader reader;
@@ -313,8 +314,8 @@ meshsync_status msy_sim_writer_now(struct msy_sim_node *node, struct msy_replica
                                    uint32_t *space, meshsync_error *error);
 
 /* space.c */
-/* Compacts the selected space on a node, as far as it is allowed to. Only changes before lsn are
- * considered, or all changes if lsn is UINT64_MAX. */
+/* Compacts the selected space on a node, within the usual limits on compaction. Only changes before
+ * lsn are considered, or all changes if lsn is UINT64_MAX. */
 meshsync_status msy_sim_compact(struct meshsync_sim *sim, uint32_t node, uint64_t lsn,
                                 meshsync_error *error);
 

@@ -125,16 +125,16 @@ meshsync_status msy_sim_node_find_spaces(struct msy_sim_node *node)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Simulated meshes are too small to trigger sketches, so half of the nodes get a lower
- * threshold. */
+/* Simulated meshes are too small to reach the threshold for comparing version vectors through
+ * sketches. Half of the nodes get a lower threshold, so that sketches are tested too. */
 static uint32_t node_sketches(const struct msy_sim_node *node)
 {
     enum { NODE_SKETCH_TIPS = 2 };
     return node->index % 2 == 0 ? NODE_SKETCH_TIPS : 0;
 }
 
-/* Simulated data is too small to trigger parallel fetches. With odd seeds, two thirds of the nodes
- * therefore use a small part size. */
+/* Simulations have too little data to trigger parallel fetches. If the seed is odd, two thirds of
+ * the nodes use a small part size, so that parallel fetches are tested too. */
 static bool node_fetches_parallel(const struct msy_sim_node *node)
 {
     return node->sim->options.seed % 2 == 1 && node->index % 3 != 0;

@@ -188,8 +188,8 @@ static void writer_forward_early(struct msy_sim_node *node, struct msy_sim_work 
     }
 }
 
-/* Steps the replica state machine, after giving it the mesh state machine's estimate of the peers'
- * time, as a real writer thread does. If early is not NULL, it receives the work items whose
+/* Steps the replica state machine. Like a real writer thread, this first passes on the mesh state
+ * machine's estimate of the peers' clocks. If `early` is not NULL, it receives the work items whose
  * changes may be forwarded before the commit is durable. */
 static meshsync_status writer_step(struct msy_sim_node *node,
                                    const struct msy_replica_event *events, uint32_t count,

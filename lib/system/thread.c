@@ -12,7 +12,7 @@
 
 enum { FORK_PAGE_BYTES = 4096, FORK_MARK = 0x6d657368 };
 
-/* Fills set with all signals except those that a fault in the thread itself raises. */
+/* Fills `set` with all signals except synchronous faults such as SIGSEGV. */
 static void thread_signals(sigset_t *set)
 {
     static const int faults[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGABRT};

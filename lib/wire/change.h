@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The binary format of changes (docs/internals/format.md). This module parses untrusted bytes into
- * a view that points into them, builds new changes, and computes salts, hashes and Merkle roots.
- * Hash functions are supplied through struct msy_hasher, so this directory contains no
+ * The binary format of changes (docs/internals/format.md). This module parses changes from
+ * untrusted bytes without copying them, builds new changes, and computes salts, hashes and Merkle
+ * roots. Hash functions are supplied through struct msy_hasher, so this directory contains no
  * cryptography.
+ *
+ * An op lists the earlier ops that it supersedes, as "kill references". A change is "trimmed" if
+ * some of its ops were dropped by compaction or had their values redacted by an erasure.
  */
 #ifndef MSY_WIRE_CHANGE_H
 #define MSY_WIRE_CHANGE_H
@@ -27,8 +30,8 @@ enum {
                                                               msy_change_prefix()). */
     MSY_HEAD_HASH_BYTES = 16,
     MSY_SALT_BYTES = 16,
-    MSY_BODY_ELEMENTS = 6, /* A trimmed body has one more. */
-    MSY_OP_ELEMENTS = 5,   /* An op with explicit salts has one more. */
+    MSY_BODY_ELEMENTS = 6, /* Array length of a body. A trimmed body has one more element. */
+    MSY_OP_ELEMENTS = 5,   /* Array length of an op. Explicit salts add one element. */
     MSY_STREAM_PART_BYTES = 64
 };
 
@@ -44,8 +47,8 @@ enum msy_op_kind {
 
 enum msy_change_flag { MSY_CHANGE_EXPLICIT = 1 };
 
-/* How much of an op remains after trimming. An op that is not intact is parsed as MSY_OP_ERASE, so
- * it adds no dot. */
+/* How much of an op remains after trimming. A redacted or dropped op is parsed as MSY_OP_ERASE, so
+ * it adds no value to the state. */
 enum msy_op_form {
     MSY_OP_INTACT = 0,
     MSY_OP_REDACTED =
@@ -71,8 +74,8 @@ struct msy_hasher {
                                         hashes. */
 };
 
-/* Defines the order of heads in a header. Two heads of a forked actor may have the same sequence
- * number, so the hash breaks ties. */
+/* Defines the order of the heads (causal dependencies) in a header. If an actor's history has
+ * forked, two heads may have the same actor and sequence number, so the hash breaks ties. */
 static inline int msy_head_compare(const struct msy_tip *a, const struct msy_tip *b)
 {
     int order = msy_actor_compare(&a->actor, &b->actor);
@@ -96,7 +99,8 @@ struct msy_change_header {
     uint8_t root[MSY_CHANGE_HASH_BYTES];
     uint32_t flags;
     meshsync_bytes meta; /* Raw msgpack map, or empty. */
-    /* The following members describe the epoch and are set only when seq is 1. */
+    /* The following members describe the actor's epoch. They are set only in its first change (seq
+     * 1). */
     uint8_t device[MSY_CHANGE_DEVICE_BYTES];
     uint64_t ordinal;
     uint8_t tag[MSY_CHANGE_TAG_BYTES];
@@ -112,7 +116,8 @@ struct msy_op {
     uint32_t kills_first;   /* Index into kills. */
     uint32_t kills_count;
     uint32_t at;       /* Byte offset in the change. */
-    uint32_t salts_at; /* Offset of its explicit salts (salt and hash if redacted), or 0 if none. */
+    uint32_t salts_at; /* Offset of the op's explicit salts, or 0 if it has none. A redacted op has
+                          a salt and a hash there. */
     enum msy_op_form form;
 };
 
@@ -160,11 +165,11 @@ struct msy_change {
 void msy_change_init(struct msy_change *change, struct msy_alloc *alloc);
 void msy_change_fini(struct msy_change *change);
 /*
- * Parses a change and checks every rule of docs/internals/format.md that needs neither a key nor
- * another change. These cover canonical form, limits, ordering, indexes, paths and the payloads of
- * the known op kinds. The root is not checked. Allocations are bounded by the size of the input.
- * Fails with E_PROTOCOL, E_UNSUPPORTED (a newer format version) or E_NO_MEMORY, and sets the error
- * message.
+ * Parses and validates a change. Checks every rule of docs/internals/format.md that can be checked
+ * without a key or another change. The rules cover canonical form, limits, ordering, indexes, paths
+ * and the payloads of the known op kinds. The Merkle root is not checked. Allocations are bounded
+ * by the size of the input. Fails with E_PROTOCOL, E_UNSUPPORTED (a newer format version) or
+ * E_NO_MEMORY, and sets the error message.
  */
 meshsync_status msy_change_parse(struct msy_change *change, meshsync_bytes bytes,
                                  meshsync_error *error);
@@ -222,7 +227,8 @@ meshsync_status msy_change_signed_bytes(meshsync_bytes header_bytes, struct msy_
 /* Computes the actor id from the epoch fields of a header. */
 void msy_change_actor_id(const struct msy_hasher *hasher, const struct msy_change_header *header,
                          struct msy_actor *actor);
-/* Computes the id of a fork line from the actor, seq and full hash of its first change. */
+/* Computes the id of a fork line, which is one branch of an actor's forked history. The id is a
+ * hash of the actor, seq and full hash of the branch's first change. */
 void msy_change_fork_line_id(const struct msy_hasher *hasher, const struct msy_tip *first,
                              struct msy_actor *id);
 /* Computes the op hashes of a parsed change (ops_count * 32 bytes) and their root. The slots of
@@ -270,8 +276,9 @@ void msy_builder_init(struct msy_change_builder *builder, struct msy_alloc *allo
 void msy_builder_fini(struct msy_change_builder *builder);
 /* Begins a new change and keeps the memory. */
 void msy_builder_reset(struct msy_change_builder *builder);
-/* These functions add a kill reference to the next op. The first supersedes a dot of another
- * change, and the second an earlier op of this change. */
+/* These functions add a kill reference to the next op. With msy_builder_kill(), that op supersedes
+ * an op of another change. With msy_builder_kill_own(), it supersedes an earlier op of this
+ * change. */
 void msy_builder_kill(struct msy_change_builder *builder, const struct msy_ref *ref,
                       uint32_t index);
 void msy_builder_kill_own(struct msy_change_builder *builder, uint32_t index);
@@ -280,7 +287,7 @@ void msy_builder_kill_own(struct msy_change_builder *builder, uint32_t index);
 meshsync_status msy_builder_op(struct msy_change_builder *builder, meshsync_bytes collection,
                                uint32_t kind, meshsync_bytes path, meshsync_bytes payload,
                                uint32_t *index);
-/* Records a commit boundary in a change that combines several plain commits. */
+/* Marks the end of one commit, in a change that groups several commits. */
 void msy_builder_bound(struct msy_change_builder *builder);
 
 /* Signs header bytes prepared with msy_change_signed_bytes. */
@@ -299,9 +306,12 @@ struct msy_built {
     struct msy_buf *hashes;    /* ops_count times 32 bytes. */
     uint8_t *hash;             /* MSY_CHANGE_HASH_BYTES: the change hash. */
 };
-/* Completes the header (the root, and header->actor if seq is 1) and signs the change. The encoded
+/*
+ * Completes the header (the root, and header->actor if seq is 1) and signs the change. The encoded
  * change stays in builder->out until the next reset. built->change receives the parsed form and
- * built->hashes receives ops_count * 32 bytes. A lone commit boundary is omitted. */
+ * built->hashes receives ops_count * 32 bytes. If only one commit boundary was recorded, it is
+ * omitted.
+ */
 meshsync_status msy_builder_finish(struct msy_change_builder *builder,
                                    struct msy_change_header *header,
                                    const struct msy_change_seal *seal,

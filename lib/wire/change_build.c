@@ -344,8 +344,9 @@ static void put_body(const struct msy_change_builder *builder, const uint8_t *se
     (void)msy_buf_append(out, builder->ops.data, builder->ops.len);
 }
 
-/* Writes the header, a zero signature and the body. Only the root depends on the ops, and it has a
- * fixed length. A provisional header with a zero root therefore already gives a parsable change. */
+/* Writes the header, a zero signature and the body. The header's Merkle root is still zero. The
+ * root and the signature have fixed lengths, so the result can already be parsed, and both are
+ * filled in later. */
 static meshsync_status builder_assemble(struct msy_change_builder *builder,
                                         const struct msy_change_header *header,
                                         const uint8_t *secret, size_t *header_len)

@@ -7,9 +7,9 @@
 #include "wire/change_merkle.h"
 
 enum { SALT_BYTES = MSY_SALT_BYTES, SKELETON_FIXED = 13, KILL_BYTES = 36 };
-/* Ops are hashed in chunks, which can be shared with a helper thread. The chunk size is a power of
- * two, so that each full chunk is a subtree. Ops with more than CHUNK_KILLS_MAX kill references are
- * hashed later, because their skeleton needs a larger buffer. */
+/* Ops are hashed in chunks, so that a helper thread can take some of the work. The chunk size is a
+ * power of two, which makes each full chunk a Merkle subtree. An op that supersedes more than
+ * CHUNK_KILLS_MAX ops needs a larger buffer, and is hashed after the chunks. */
 enum { CHUNK_OPS = 64, CHUNK_KILLS_MAX = 4, CHUNK_ROW_BYTES = MSY_CHANGE_HASH_BYTES + 1 };
 
 static meshsync_bytes hash_text(const char *text)
@@ -92,7 +92,7 @@ static void batch_flush(struct hash_batch *batch)
     batch->count = 0;
 }
 
-/* Queues the hash of parts. The result is in out after the next flush at the latest. */
+/* Queues `parts` for hashing. `out` is valid after the next flush. */
 static void batch_add(struct hash_batch *batch, const meshsync_bytes *parts, size_t parts_count,
                       uint8_t *out)
 {
@@ -126,7 +126,7 @@ static void merkle_chunk(const struct msy_hasher *hasher, const uint8_t *hashes,
     struct hash_batch batch = {.hasher = hasher};
     const uint8_t *from = hashes;
     for (size_t count = CHUNK_OPS / 2; count > 0; count /= 2) {
-        /* In place: each node overwrites a hash that has already been read. */
+        /* This works in place, because each node overwrites a hash that has already been read. */
         for (size_t i = 0; i < count; i++) {
             const meshsync_bytes parts[] = {
                 hash_text("node"),
@@ -157,8 +157,9 @@ static void hash_put_kill(uint8_t *out, const struct msy_change *change,
     msy_put_be32(out + 32, kill->index);
 }
 
-/* Writes the skeleton of ops[i] (its index, kind, collection and kill references) and returns its
- * length. out must be large enough. `index` is the op's index in the whole change. */
+/* Writes the skeleton of ops[i] and returns its length. The skeleton is the op's index, kind and
+ * collection, and the ops that it supersedes. out must be large enough. `index` is the op's index
+ * in the whole change. */
 static size_t hash_skeleton(const struct msy_change *change, uint32_t i, uint32_t index,
                             uint8_t *out)
 {
@@ -187,8 +188,8 @@ struct hash_job {
     const struct msy_change *change;
     const struct msy_op_place *places; /* Positions of the parsed ops, or NULL if all were
                                           parsed. */
-    const uint8_t *salts;              /* Two for each op. */
-    uint8_t *hashes;                   /* One for each op. */
+    const uint8_t *salts;              /* Two salts per op. */
+    uint8_t *hashes;                   /* One hash per op. */
     uint8_t *rows; /* Per chunk: a byte that is 1 if all its ops are hashed, then its root. */
 };
 
@@ -226,8 +227,8 @@ static void hash_op(const struct hash_job *job, struct hash_batch *batch, uint32
     batch_add(batch, whole, 4, job->hashes + (size_t)i * MSY_CHANGE_HASH_BYTES);
 }
 
-/* Hashes the ops in [first, end), which must fit in one batch. Returns false if it skipped an op
- * that was dropped or has too many kill references. */
+/* Hashes the ops in [first, end), which must fit in one batch. Skips ops that were dropped or
+ * supersede too many ops, and then returns false. */
 static bool hash_some(const struct hash_job *job, uint32_t first, uint32_t end)
 {
     uint8_t skeleton[SKELETON_FIXED + MESHSYNC_NAME_BYTES_MAX + CHUNK_KILLS_MAX * KILL_BYTES];
@@ -318,8 +319,8 @@ static void hash_collection(const struct hash_job *job, uint32_t collection,
     }
 }
 
-/* Computes the change's root over "root", the name, op count and Merkle root of each collection,
- * and the commit boundaries. */
+/* Computes the change's Merkle root. The hash input is the string "root", then each collection's
+ * name, op count and root, then the commit boundaries. */
 static meshsync_status hash_root(const struct hash_job *job, struct msy_buf *input, uint8_t *root)
 {
     const struct msy_change *change = job->change;

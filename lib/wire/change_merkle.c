@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Builds Merkle trees incrementally, and iterates over the leaves and subtrees of a trimmed
- * change. */
+/* Builds Merkle trees incrementally. Also iterates over the Merkle leaves and subtrees of a change
+ * from which compaction has dropped ops. */
 #include "wire/change_merkle.h"
 
 #include <string.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The Merkle tree over the ops of one collection in a change (docs/internals/format.md, section 3).
- * In a trimmed change, hashes of complete subtrees replace the dropped ops. */
+ * Each op is a leaf of the tree. If compaction has dropped ops, the change stores the hashes of
+ * their subtrees instead. */
 #ifndef MSY_WIRE_CHANGE_MERKLE_H
 #define MSY_WIRE_CHANGE_MERKLE_H
 
@@ -12,7 +13,7 @@ struct msy_tree {
     uint8_t nodes[34][MSY_CHANGE_HASH_BYTES];
     uint32_t sizes[34];
     uint32_t depth;
-    uint32_t end; /* Index of the next leaf. The caller sets it to start after leaf 0. */
+    uint32_t end; /* Index of the next leaf. Set it to build a part of a larger tree. */
 };
 
 /* Adds the root of the next `size` leaves. size must be a power of two that divides tree->end. */

@@ -323,8 +323,8 @@ static bool parse_collection(const struct msy_change *change, struct msy_cursor 
     return true;
 }
 
-/* Control records are never trimmed, because all nodes must evaluate permissions from the same
- * records. */
+/* Control records must never be dropped or redacted, because all nodes must evaluate permissions
+ * from the same records. */
 static bool parse_may_trim(const struct msy_change *change, const struct msy_op *op)
 {
     return change->collections[op->collection].len > 0;

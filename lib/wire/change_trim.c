@@ -50,7 +50,7 @@ static meshsync_status trim_subtrees(const struct trim *trim, struct msy_buf *su
     return msy_buf_end(subtrees, start);
 }
 
-/* Writes the refs that are still needed, in their original order. */
+/* Writes the table of referenced changes, omitting the entries that no remaining op uses. */
 static void trim_refs(const struct trim *trim)
 {
     const struct msy_change *change = trim->change;

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Trims a change by dropping or redacting ops (docs/internals/format.md, "Trimmed changes"). The
- * header, signature and change hash stay valid. */
+/* Trims a change, which means dropping some of its ops or redacting their values
+ * (docs/internals/format.md, "Trimmed changes"). The header, signature and change hash stay
+ * valid. */
 #ifndef MSY_WIRE_CHANGE_TRIM_H
 #define MSY_WIRE_CHANGE_TRIM_H
 
 #include "wire/change.h"
 
 /*
- * Appends the trimmed change to out. `forms` holds one enum msy_op_form per op, which must not be
- * less than the op's current form. Only value ops can be redacted, and control records must stay
- * intact. A change with a redacted op loses its secret, which would allow guessing the value from
- * its hash.
+ * Appends the trimmed change to out. `forms` holds the new enum msy_op_form of each op. A redacted
+ * or dropped op cannot be restored. Only ops that write a value can be redacted, and control
+ * records must stay intact. If any op is redacted, the change's salt secret is removed. With that
+ * secret, an attacker could test guesses of the value against its hash.
  *
  * Fails with E_STORE_CORRUPT if the ops do not match the root in the header, or with E_NO_MEMORY.
  */

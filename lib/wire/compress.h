@@ -19,14 +19,15 @@ enum {
     /* Allowed levels. Higher levels use match finders that have a known bug in zstd 1.5.4. */
     MSY_COMPRESS_LEVEL_MIN = 1,
     MSY_COMPRESS_LEVEL_MAX = 3,
-    /* Base-2 logarithm of the window size in bytes. A peer may not require a larger window. */
+    /* Base-2 logarithm of the window size in bytes. A stream that needs a larger window is
+     * rejected. */
     MSY_COMPRESS_WINDOW_LOG = 16,
-    /* Size range of compressed messages. Smaller messages gain nothing. Without the maximum, a few
-     * bytes from a peer could force a large allocation. */
+    /* Only messages within this size range are compressed. Smaller messages would not shrink.
+     * Without the maximum, a few bytes from a peer could force a large allocation. */
     MSY_COMPRESS_PLAIN_BYTES_MIN = 32,
     MSY_COMPRESS_PLAIN_BYTES_MAX = 1 << 20,
-    /* Size of a sample. If a sample shrinks by less than a sixteenth, the next
-     * MSY_COMPRESS_BYPASS_BYTES are sent uncompressed. */
+    /* The compression ratio is measured over samples of this size. If a sample shrinks by less than
+     * a sixteenth, the next MSY_COMPRESS_BYPASS_BYTES are sent uncompressed. */
     MSY_COMPRESS_SAMPLE_BYTES = 64 << 10,
     MSY_COMPRESS_BYPASS_BYTES = 1 << 20,
 };
@@ -34,8 +35,8 @@ enum {
 struct msy_compressor;   /* The sending side. */
 struct msy_decompressor; /* The receiving side. */
 
-/* These functions return the memory that one side allocates. The first returns 0 for an invalid
- * level. */
+/* These functions return the memory that a compressor or decompressor allocates.
+ * msy_compress_bytes() returns 0 for an invalid level. */
 size_t msy_compress_bytes(int level);
 size_t msy_decompress_bytes(void);
 

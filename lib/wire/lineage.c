@@ -65,7 +65,8 @@ static meshsync_status lineage_check_all(const meshsync_lineage *lineage, meshsy
     const char *const texts[] = {lineage->why, lineage->job, lineage->run};
     static const char *const names[] = {"why", "job", "run"};
     meshsync_status status = MESHSYNC_OK;
-    /* Each entry takes at least one byte, so more cannot fit. This also bounds the loops below. */
+    /* Reject impossible counts early: each entry takes at least one byte. This also bounds the
+     * loops below. */
     if (lineage->inputs_count > MESHSYNC_LINEAGE_BYTES_MAX ||
         lineage->notes_count > MESHSYNC_LINEAGE_BYTES_MAX) {
         return msy_fail(error, MESHSYNC_E_LIMIT,
@@ -194,8 +195,8 @@ void msy_lineage_fini(struct msy_lineage_storage *storage)
     storage->notes_cap = 0;
 }
 
-/* Stores a NUL-terminated copy of text. The reserved space suffices, because each string had a
- * header of at least one byte in the map. */
+/* Stores a NUL-terminated copy of text. The reserved space has room for the NUL, because each
+ * string's msgpack header took at least one byte. */
 static const char *lineage_copy(struct msy_lineage_storage *storage, meshsync_bytes text)
 {
     uint8_t *at = storage->text.data + storage->text.len;

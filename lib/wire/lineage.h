@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encodes and decodes the lineage of a change, which is the `meta` map of its header
- * (docs/internals/format.md, section 3). */
+/* Encodes and decodes the lineage of a change, which records why the change was made and from which
+ * inputs. The lineage is the `meta` map of the header (docs/internals/format.md, section 3). */
 #ifndef MSY_WIRE_LINEAGE_H
 #define MSY_WIRE_LINEAGE_H
 

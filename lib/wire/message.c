@@ -323,8 +323,8 @@ bool msy_message_get_open(meshsync_bytes content, struct msy_open *open)
                !message_fixed(&cursor, 64, &open->proof)) {
         return false;
     }
-    /* A sixth element that is not a reason is skipped, like any element added by a later
-     * release. */
+    /* The optional sixth element is the refusal reason. Any other value there is skipped, because a
+     * later release may have added it. */
     struct msy_cursor extra = cursor;
     uint64_t reason = 0;
     if (have > 5 && !open->grant && msy_mp_uint(&extra, &reason) && reason <= UINT8_MAX) {
@@ -521,7 +521,8 @@ bool msy_message_get_mended(meshsync_bytes content, uint32_t *channel, meshsync_
 static bool greeting_get_sender(struct msy_cursor *cursor, struct msy_greeting *greeting)
 {
     uint64_t sign = 0;
-    /* A short greeting has the sign bit here, and a full greeting has a bin. */
+    /* A short greeting has the sign bit of the device key here. A full greeting has the whole
+     * key. */
     greeting->brief = msy_cursor_left(cursor) > 0 && cursor->at[0] <= 1;
     if (!greeting->brief) {
         return msy_mp_bin_copy(cursor, greeting->device, sizeof greeting->device) &&

@@ -49,7 +49,8 @@ enum msy_message_type {
     MSY_MESSAGE_LIVING = 45
 };
 
-/* Feature bits of a greeting. A session may use the features that both sides have. */
+/* Feature bits of a greeting. A session may use the features that both sides have. Names in
+ * capitals are the message types that a feature adds. */
 enum msy_feature {
     MSY_FEATURE_CLOCK = 1,    /* CLOCK and ASK. */
     MSY_FEATURE_PACKED = 2,   /* PACKED. */
@@ -61,13 +62,13 @@ enum msy_feature {
     MSY_FEATURE_TERMS = 256,  /* TERMS. */
     MSY_FEATURE_EARLY = 512,  /* CHANGES that are not yet durable at the sender. */
     MSY_FEATURE_BRIEF = 1024, /* The session omits HELLO. */
-    MSY_FEATURE_ALONE = 2048, /* The sender has no other session. Valid for this greeting only. */
+    MSY_FEATURE_ALONE = 2048, /* The sender has no other session at the time of this greeting. */
     MSY_FEATURE_SHARE = 4096, /* SHARE, PART and FETCH. */
     MSY_FEATURE_SHORT = 8192, /* Short greetings, and pushes that omit the space id. */
     MSY_FEATURE_SPACE_V2 = 16384, /* Spaces of version 2. */
     MSY_FEATURE_TOTALS = 65536,   /* Spaces whose digests use counter totals. */
     MSY_FEATURE_NAMES = 131072,   /* NAMES, ROLL and LIVING, for compacted changes. */
-    MSY_FEATURE_TRIMMED = 262144, /* Trimmed changes. */
+    MSY_FEATURE_TRIMMED = 262144, /* Changes with dropped or redacted ops. */
     MSY_FEATURE_REASONS = 4194304 /* OPEN carries an up-to-date reason for a refusal. */
 };
 
@@ -79,25 +80,27 @@ enum { MSY_MESSAGE_TYPE_OPTIONAL = 128 };
 
 enum {
     MSY_MESSAGE_HEAD_BYTES = 5, /* u8 type, be32 content length. */
-    MSY_BLIND_BYTES = 16,       /* A space's blinded id. */
+    MSY_BLIND_BYTES = 16,       /* A space id, hashed so that only members recognize it. */
     MSY_TIP_PREFIX_BYTES = 8,   /* Length of a change hash prefix in messages. */
     MSY_CLOCK_BYTES = 16,       /* Length of a version vector digest. */
     MSY_DEVICE_BYTES = 32,
     MSY_INSTANCE_BYTES = 16,
     MSY_INSTANCE_SHORT_BYTES = 8,  /* Instance id in a short greeting; the rest is zero. */
     MSY_CHANGES_HEAD_BYTES = 5,    /* u8 flags, be32 channel. */
-    MSY_MESSAGE_TIPS_MAX = 8192,   /* Tips per message. */
-    MSY_MESSAGE_ENTRIES_MAX = 256, /* Entries per ADDRESSES message. */
-    MSY_MESSAGE_TEXT_MAX = 128     /* Bytes of text in a BYE. */
+    MSY_MESSAGE_TIPS_MAX = 8192,   /* Maximum number of tips per message. */
+    MSY_MESSAGE_ENTRIES_MAX = 256, /* Maximum number of entries per ADDRESSES message. */
+    MSY_MESSAGE_TEXT_MAX = 128     /* Maximum length of the text in a BYE, in bytes. */
 };
 
 enum msy_changes_flag {
-    MSY_CHANGES_STREAM = 1,       /* Answers a WANT, and counts against its credit. */
+    MSY_CHANGES_STREAM = 1,       /* The message answers a WANT and uses up flow-control credit. */
     MSY_CHANGES_DURABLE = 2,      /* The changes are durable at the sender. */
-    MSY_CHANGES_INTRODUCTION = 4, /* The single change with which the sender joined. */
-    MSY_CHANGES_SHORT = 8, /* Each change omits its first MSY_CHANGE_PREFIX_BYTES, which the channel
-                              implies. */
-    MSY_CHANGES_TRIMMED = 16 /* The changes may be trimmed. Valid only in a stream. */
+    MSY_CHANGES_INTRODUCTION = 4, /* The message holds only the change that records the sender's
+                                     joining. */
+    MSY_CHANGES_SHORT = 8,   /* Each change omits its first MSY_CHANGE_PREFIX_BYTES. The receiver
+                              derives them from the channel's space. */
+    MSY_CHANGES_TRIMMED = 16 /* The changes may have dropped or redacted ops. Requires
+                                MSY_CHANGES_STREAM. */
 };
 
 /* The content of the encrypted handshake payloads. */
@@ -113,20 +116,22 @@ struct msy_greeting {
 struct msy_open {
     uint64_t channel;
     bool grant;            /* The sender accepts the receiver as a member. */
-    bool disputes;         /* With grant: the sender knows of its revocation, but disputes it. */
-    uint8_t reason;        /* Without grant: an enum meshsync_refusal_reason, or 0 for none. */
+    bool disputes;         /* Only if `grant` is set: the sender disputes its own revocation. */
+    uint8_t reason;        /* Only if `grant` is false: enum meshsync_refusal_reason, or 0. */
     const uint8_t *id;     /* MSY_BLIND_BYTES */
     const uint8_t *invite; /* Public invite key (32 bytes), or NULL. */
     const uint8_t *proof;  /* Join proof (64 bytes); set if invite is. */
 };
 
 /*
- * A message that carries a list of tips. The meaning of `number` depends on the type:
+ * A message that carries a list of tips. A tip identifies one change of an actor. The meaning of
+ * `number` depends on the type:
  *
  * - VECTOR: 1 if another part follows, otherwise 0.
  * - WANT: the request's serial number.
  * - NOTE, MEND: 0.
- * - PART: a size in bytes. FETCH: a serial number.
+ * - PART: a size in bytes.
+ * - FETCH: a serial number.
  *
  * In PART and FETCH each tip describes a range of one actor's changes. The range ends at seq, and
  * its start is stored as be64 in place of the hash prefix.
@@ -143,8 +148,8 @@ struct msy_addresses {
     struct msy_cursor at; /* The entries, already validated. */
 };
 
-/* A NEAR message, which maintains the neighbour views. It carries the addresses of the devices that
- * it mentions. */
+/* A NEAR message, with which nodes choose their neighbours (HyParView). It includes the address of
+ * each device that it mentions. */
 struct msy_near_message {
     uint64_t kind; /* enum msy_neighbours_message_type. */
     uint64_t word; /* enum msy_neighbours_word. */
@@ -186,7 +191,7 @@ meshsync_status msy_message_begin_near(struct msy_buf *out, const struct msy_nea
 /* Sets the length of the message that begins at start and ends at the end of out. */
 void msy_message_end(struct msy_buf *out, size_t start);
 meshsync_status msy_message_put_bye(struct msy_buf *out, meshsync_status reason, const char *text);
-/* Begins a PACKED message. Without content it ends the compressed stream. */
+/* Begins a PACKED message. An empty PACKED message ends the compressed stream. */
 meshsync_status msy_message_begin_packed(struct msy_buf *out, uint32_t channel);
 /* Begins an empty CHANGES message. msy_message_put_change() adds a change and updates the
  * length. */
@@ -203,7 +208,8 @@ bool msy_message_get_numbers(meshsync_bytes content, uint64_t *numbers, uint32_t
 bool msy_message_get_spaces(meshsync_bytes content, const uint8_t **ids, uint32_t *count);
 bool msy_message_get_open(meshsync_bytes content, struct msy_open *open);
 bool msy_message_get_tips(meshsync_bytes content, struct msy_tips *tips);
-/* Reads the next tip, or returns false at the end. The hash is zero after its prefix. */
+/* Reads the next tip, or returns false at the end. Only a prefix of the hash is sent, and the rest
+ * is zeroed. */
 bool msy_tips_next(struct msy_tips *tips, struct msy_tip *tip);
 bool msy_message_get_hashes(meshsync_bytes content, uint64_t *channel, uint8_t (*hashes)[32],
                             uint32_t count);

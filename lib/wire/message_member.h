@@ -11,8 +11,8 @@
 #include "wire/message.h"
 
 enum {
-    MSY_MESSAGE_UPDATES_MAX = 64, /* Updates per MEMBERS message. */
-    MSY_SWIM_ACCUSERS_MAX = 3,    /* Further accusers do not shorten the suspicion timeout. */
+    MSY_MESSAGE_UPDATES_MAX = 64, /* Maximum number of updates per MEMBERS message. */
+    MSY_SWIM_ACCUSERS_MAX = 3,    /* Maximum number of suspecting nodes that an update lists. */
     MSY_SWIM_ACCUSER_BYTES = 8,
     MSY_SIGHT_DEVICE_BYTES = 8,
     MSY_TALLY_BINS = 32,
@@ -38,7 +38,7 @@ struct msy_swim_update {
 };
 
 struct msy_swim_updates {
-    uint32_t grace_s; /* The sender's grace period: extra silence to tolerate. */
+    uint32_t grace_s; /* Extra silence that peers should tolerate from the sender, in seconds. */
     uint32_t count;
     struct msy_cursor at; /* The updates, already validated. */
 };

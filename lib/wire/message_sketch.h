@@ -29,7 +29,7 @@ struct msy_swap {
     uint64_t channel;
     bool reply;
     const uint8_t *digest; /* MSY_CLOCK_BYTES */
-    meshsync_bytes pairs;  /* Entries of actors that both sides know, keyed by short id. */
+    meshsync_bytes pairs;  /* Entries for actors known to both sides, keyed by short id. */
     meshsync_bytes asks;   /* Short ids of actors whose entries the sender lacks. */
     meshsync_bytes tips;   /* Complete entries, with the full actor id. */
     uint32_t pairs_count;
@@ -61,9 +61,9 @@ bool msy_message_get_swap(meshsync_bytes content, struct msy_swap *swap);
 /* Reads only the members `channel`, `digest` and `all`. */
 meshsync_status msy_message_put_since(struct msy_buf *out, const struct msy_since *since);
 bool msy_message_get_since(meshsync_bytes content, struct msy_since *since);
-/* Appends a changed entry to the content of a SINCE. `step` is the distance from the previous
- * changed entry, where 1 initially denotes the vector's first entry. `grown` is the increase in
- * seq, or 0 if the entry was removed. */
+/* Appends a changed entry to the content of a SINCE. `step` is the distance in the base vector from
+ * the previous changed entry. For the first changed entry, it is the 1-based position. `grown` is
+ * the increase in seq, or 0 if the entry was removed. */
 meshsync_status msy_since_put_grown(struct msy_buf *out, uint64_t step, uint64_t grown);
 meshsync_status msy_since_put_tip(struct msy_buf *out, const struct msy_tip *tip);
 /* These functions read the next entry of a SINCE, and return false at the end. Its tips carry no
@@ -75,8 +75,8 @@ bool msy_since_tip(struct msy_cursor *at, struct msy_tip *tip);
 meshsync_status msy_swap_put_pair(struct msy_buf *out, bool with_id, uint32_t id,
                                   const struct msy_tip *tip);
 meshsync_status msy_swap_put_tip(struct msy_buf *out, const struct msy_tip *tip);
-/* These functions read the next entry of a SWAP, and return false at the end. A pair sets only the
- * tip's seq and hash prefix. */
+/* These functions read the next entry of a SWAP, and return false at the end. msy_swap_pair() sets
+ * only the tip's seq and hash prefix. */
 bool msy_swap_pair(struct msy_cursor *at, bool with_id, uint32_t *id, struct msy_tip *tip);
 bool msy_swap_ask(struct msy_cursor *at, uint32_t *id);
 bool msy_swap_tip(struct msy_cursor *at, struct msy_tip *tip);

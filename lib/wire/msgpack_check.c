@@ -325,7 +325,7 @@ bool msy_mp_raw(struct msy_cursor *cursor, meshsync_bytes *raw)
             levels[depth - 1].left -= 1;
         }
         if (head.type == MSY_MP_ARRAY || head.type == MSY_MP_MAP) {
-            /* Empty containers count too, because msgpack-c has the same depth limit. */
+            /* Empty containers count as a level too, as they do in msgpack-c's depth limit. */
             if (depth == MSY_MSGPACK_DEPTH_MAX) {
                 return mp_fail(cursor);
             }

@@ -131,7 +131,7 @@ void msy_value_decode(meshsync_bytes payload, meshsync_value *value)
         break;
     case MSY_MP_UINT:
         if (head.number > INT64_MAX) {
-            return; /* Stays OPAQUE: reserved for a later format version. */
+            return; /* A later format version defines this type, so the value stays OPAQUE. */
         }
         value->type = MESHSYNC_VALUE_INT;
         value->integer = (int64_t)head.number;

@@ -12,8 +12,8 @@ meshsync_status msy_value_encode(const meshsync_value *value, struct msy_buf *ou
                                  meshsync_error *error);
 /* Decodes a payload. Never fails on canonical bytes. *value points into payload. */
 void msy_value_decode(meshsync_bytes payload, meshsync_value *value);
-/* Like msy_value_decode(), for the payload of a data op, which may be a timed value. Returns the
- * expiry time in Unix ms, or 0 if the value never expires. */
+/* Like msy_value_decode(), for the payload of a data op, which may include an expiry time. Returns
+ * the expiry time in Unix ms, or 0 if the value never expires. */
 uint64_t msy_value_decode_timed(meshsync_bytes payload, meshsync_value *value);
 
 /* msy_value_front() gets the stored form of an ARRAY, ROW or OPAQUE value in two parts. It writes

@@ -15,8 +15,8 @@ enum { MSY_TIMED_BYTES = 14 };
 uint64_t msy_timed_read(meshsync_bytes *payload);
 
 /* If *payload is a timed value, replaces it with the inner value and returns the expiry time in
- * Unix ms. Otherwise returns 0 and leaves *payload unchanged. Every read calls this, so most values
- * are ruled out by their first byte. */
+ * Unix ms. Otherwise returns 0 and leaves *payload unchanged. Every read calls this, so an inline
+ * test of the first byte handles ordinary values. */
 static inline uint64_t msy_timed_open(meshsync_bytes *payload)
 {
     const uint8_t first = payload->len > 0 ? payload->data[0] : 0;
