@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Determines membership from the genesis, invitation and member records of a space. For version 2
- * spaces it combines the result with a permission snapshot (access/permissions.h). */
+/* Determines whether a device is a member of a space, from the space's genesis, invitation and
+ * member records. For a version 2 space, the result is combined with a permission snapshot
+ * (access/permissions.h). */
 #include "access/access.h"
 
 #include "access/decision.h"
@@ -13,7 +14,8 @@
 #include "secure/ticket.h"
 #include "wire/msgpack_check.h"
 
-/* Maximum number of changes to one member record or invitation that are read, newest first. */
+/* Maximum number of overwritten versions of one member record or invitation to read. The newest
+ * versions are read first. */
 #define MSY_ACCESS_PAST_MAX 1024
 
 /* ---- Records ---- */
@@ -23,14 +25,15 @@ struct access_at {
     struct msy_store_txn *txn;
     uint32_t space;
     const char *word; /* First path component, which gives the record type. */
-    bool all;         /* Read all overwritten records, not only MSY_ACCESS_PAST_MAX. */
+    bool all;         /* True to read all overwritten records, without the limit
+                         MSY_ACCESS_PAST_MAX. */
 };
 
 /* One of the values at a control path. */
 struct access_value {
     meshsync_bytes array; /* Content of the MSGPACK value. */
     uint64_t lsn;
-    bool past; /* Read from the log, so it may have been overwritten or deleted. */
+    bool past; /* The value came from the log, so it may have been overwritten or deleted. */
 };
 
 /* Callback for each value at a control path. Setting *stop ends the iteration. */
@@ -141,8 +144,8 @@ static meshsync_status access_ever(struct msy_store_txn *txn, uint32_t space, co
     return access_read(&at, key, true, visit, user);
 }
 
-/* Visits every value ever written, without a limit, because acceptance in a version 2 space must be
- * monotonic. */
+/* Visits every value ever written at a path. There is no limit, because a version 2 space must
+ * never stop accepting the changes of a device that it once accepted. */
 static meshsync_status access_all(struct msy_store_txn *txn, uint32_t space, const char *word,
                                   const uint8_t key[32], access_fn visit, void *user)
 {
@@ -203,7 +206,8 @@ struct access_eval {
     struct msy_access *access; /* The most favourable result so far. */
 };
 
-/* Evaluates a claim, and keeps the result if it is more favourable than the current one. */
+/* Evaluates a device's claim to have joined with a ticket. Keeps the result if it is more
+ * favourable than the best result so far. */
 static meshsync_status access_claim(struct access_eval *eval, const struct msy_join_claim *claim,
                                     uint64_t member_lsn)
 {
@@ -287,8 +291,8 @@ static meshsync_status access_records(struct access_eval *eval)
         eval->txn, eval->space, "member", eval->device, access_see_member, eval);
 }
 
-/* The permission snapshot decides membership. If it knows nothing about the device, the member
- * records supply the reason for the refusal. */
+/* Decides membership from the permission snapshot. If the snapshot does not know the device, the
+ * device's member records supply the reason for the refusal. */
 static meshsync_status access_by_perms(struct access_eval *records, struct msy_perms *perms)
 {
     msy_perms_why(perms, records->device, records->access);
@@ -333,7 +337,7 @@ meshsync_status msy_access_may(struct msy_store_txn *txn, uint32_t space, const 
     return msy_access_may_by(txn, space, device, verified, NULL, access);
 }
 
-/* Checks whether an "access" record was ever written about a device, by an administrator or not. */
+/* Checks whether any device, administrator or not, ever wrote an "access" record about `device`. */
 static meshsync_status access_has_decision(struct msy_store_txn *txn, uint32_t space,
                                            const uint8_t device[32], bool *exists)
 {
@@ -438,8 +442,9 @@ static meshsync_status access_next_record(struct msy_store_txn *txn, uint32_t sp
     return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
 }
 
-/* In a version 2 space, the recovery key and devices admitted by a decision may have no member
- * record. Sets `device` to the next such device if that comes first. */
+/* Finds the next device after `after` that is the recovery key or the subject of an access
+ * decision. Such devices may have no member record. The result replaces `device` if it sorts
+ * first. */
 static meshsync_status access_next_decided(struct msy_store_txn *txn, uint32_t space,
                                            const uint8_t founder[32], const uint8_t after[32],
                                            uint8_t device[32], bool *found)
@@ -512,8 +517,8 @@ struct access_founding {
     struct msy_access_terms *found;
 };
 
-/* Reads [1, founder, nonce, terms]. Anyone can write this record, so terms that do not hash to the
- * space's nonce are ignored. */
+/* Reads a genesis record, [1, founder, nonce, terms]. Any device can write this record, so it is
+ * ignored unless the hash of its terms equals the space's nonce. */
 static meshsync_status access_see_terms(void *user, const struct access_value *value, bool *stop)
 {
     struct access_founding *founding = (struct access_founding *)user;
@@ -583,7 +588,7 @@ meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
 
 struct access_totals {
     struct access_founding founding;
-    struct access_upgrade upgrade; /* Its `upgraded` member receives the overall result. */
+    struct access_upgrade upgrade; /* upgrade.upgraded receives the overall result. */
     msy_access_has_fn has;
     const void *user;
 };
@@ -639,7 +644,8 @@ meshsync_status msy_access_totals(struct msy_store_txn *txn, uint32_t space, msy
     return status;
 }
 
-/* A separate function, because a header takes most of the stack that one frame may use. */
+/* Gets the actor and timestamp of a change. This is a separate function because a change header
+ * uses most of the stack that one frame is allowed. */
 static meshsync_status access_origin(struct msy_store_txn *txn, uint64_t lsn,
                                      struct msy_actor *actor, uint64_t *hlc)
 {

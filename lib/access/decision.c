@@ -125,7 +125,8 @@ static bool decision_list_labels(struct msy_cursor *cursor, struct msy_decision_
     return good;
 }
 
-/* Opens a cursor on the remaining items. decision_step() then removes the item that was read. */
+/* Opens a cursor on the remaining items of a list. After reading an item, call decision_step() to
+ * remove it from the list. */
 static bool decision_items(const struct msy_decision_list *list, struct msy_cursor *cursor)
 {
     msy_cursor_init(cursor, list->items);

@@ -42,8 +42,8 @@ bool msy_device_name_read(meshsync_bytes array, meshsync_bytes *name)
            version == 1 && msy_mp_str(&cursor, name) && msy_device_name_valid(*name);
 }
 
-/* Picks the device's name among the siblings. Only records that the device wrote itself are valid.
- * If two copies of the device wrote concurrently, the last writer wins. */
+/* Chooses the device's name among concurrently written name records. Only records that the device
+ * wrote itself are valid. If two copies of the device wrote concurrently, the last writer wins. */
 static meshsync_status name_choose(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_leaf *leaf, const uint8_t device[32],
                                    char *name)
@@ -86,7 +86,7 @@ meshsync_status msy_device_name(struct msy_store_txn *txn, uint32_t space, const
     struct msy_leaf leaf;
     struct msy_alloc alloc;
     name[0] = '\0';
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name("name")); /* Both have room. */
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("name")); /* Both parts fit. */
     (void)msy_path_append(path, &len, sizeof path, msy_bytes(device, 32));
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_leaf_init(&leaf, &alloc);

@@ -1,23 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Computes the sets of members that depend on a device or a ticket, by evaluating the permission
- * rules again without selected records. */
+/* Finds the members whose membership depends on a given device or ticket. To find them, the
+ * permission rules are evaluated again with selected records left out. A guest of a ticket is a
+ * device that joined with that ticket. */
 #include "access/guests.h"
 
 #include "access/permissions_data.h"
 
-/* How many log records before a withdrawal are searched for its causal dependencies. This bounds
- * the time spent on one withdrawal. A member record that arrived even earlier is assumed to be a
- * dependency. The withdrawing node needs no search, so its result is always exact. */
+/* Maximum number of log records to search for the causal dependencies of a ticket's withdrawal.
+ * This bounds the time spent on one withdrawal. Any older member record is assumed to be a
+ * dependency. The node that withdrew the ticket needs no search, so its result is always exact. */
 enum { GUESTS_TRACE_MAX = 16384 };
 
-/* State for computing one set. */
+/* State for computing one set of devices. */
 struct guests {
     struct msy_perms *perms;
     struct msy_store_txn *txn;
     uint32_t space;
     uint8_t bit;   /* The set's bit in perms_device.sets. */
-    uint32_t root; /* The device that the set is relative to. */
-    bool keeps;    /* A granted role keeps a device out of the set. */
+    uint32_t root; /* Index of the device for which the set is computed. */
+    bool keeps;    /* Leave out of the set any device that was granted a role. */
     bool *ignored; /* One flag per record; owned. */
 };
 
@@ -32,7 +33,8 @@ static bool guests_granted(struct msy_perms *perms, uint32_t device)
            msy_rules_why(perms->rules, device).decided != MSY_RULES_NONE;
 }
 
-/* Evaluates the rules without the ignored records, and adds the members that drop out. */
+/* Evaluates the rules without the ignored records, and adds to the set each device that then loses
+ * its membership. */
 static meshsync_status guests_add_dropped(struct guests *at, bool *added)
 {
     struct msy_perms *perms = at->perms;
@@ -53,8 +55,8 @@ static meshsync_status guests_add_dropped(struct guests *at, bool *added)
 
 /* ---- Dependent members ---- */
 
-/* Adds the members whose ticket was issued by a device in the set, even if another device admitted
- * them. */
+/* Adds each member whose ticket was issued by a device in the set. It does not matter which device
+ * admitted the member. */
 static void guests_add_invited(struct guests *at)
 {
     struct msy_perms *perms = at->perms;
@@ -76,9 +78,9 @@ static void guests_add_invited(struct guests *at)
     }
 }
 
-/* Repeats guests_add_invited() and guests_add_dropped() until the set is stable, then removes the
- * non-members. Invitations written by devices in the set are ignored like their decisions, because
- * a stolen device can sign a new invitation for the key of a used ticket. */
+/* Repeats guests_add_invited() and guests_add_dropped() until the set stops growing, then removes
+ * the non-members. All records written by devices in the set are ignored. That includes
+ * invitations, because a stolen device can sign a new invitation for the key of a used ticket. */
 static meshsync_status guests_close(struct guests *at)
 {
     struct msy_perms *perms = at->perms;
@@ -107,7 +109,7 @@ static meshsync_status guests_find_dependent(struct guests *at)
     return status;
 }
 
-/* ---- Late members ---- */
+/* ---- Members that joined after their ticket was withdrawn ---- */
 
 /* The causal dependencies of the change at LSN `top`. */
 struct guests_trace {
@@ -141,8 +143,8 @@ static meshsync_status guests_trace_change(const struct guests *at, struct guest
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* A local change depends on every earlier record. A stub does not list its dependencies, so
-     * assume the same for it. */
+    /* A local change depends on every earlier record. A stub does not list its dependencies, so it
+     * is also assumed to depend on every earlier record. */
     if ((record.flags & MSY_RECORD_LOCAL) != 0 || msy_record_is_stub(&record)) {
         trace->oldest = lsn;
         return MESHSYNC_OK;
@@ -164,8 +166,8 @@ static meshsync_status guests_trace_change(const struct guests *at, struct guest
     return status;
 }
 
-/* Determines, for each member record under a ticket, whether it causally precedes the ticket's
- * withdrawal. Later permission snapshots inherit the results with the records. */
+/* Determines whether each member record that uses a ticket causally precedes the ticket's
+ * withdrawal. The result is stored in the record, so later permission snapshots inherit it. */
 static meshsync_status guests_compare(const struct guests *at, uint32_t key)
 {
     struct msy_perms *perms = at->perms;
@@ -177,7 +179,7 @@ static meshsync_status guests_compare(const struct guests *at, uint32_t key)
     trace->top = perms->source.records[perms->tickets[key].withdrawn - 1].lsn;
     trace->oldest = trace->top > GUESTS_TRACE_MAX ? trace->top - GUESTS_TRACE_MAX : 0;
     trace->cause[0] = true;
-    uint64_t next = trace->top; /* The marks at this LSN and above are final. */
+    uint64_t next = trace->top; /* trace->cause is final for this LSN and all higher LSNs. */
     for (uint32_t i = 0; i < perms->source.records_count && status == MESHSYNC_OK; i++) {
         struct msy_records_entry *record = &perms->source.records[i];
         if (record->type != MSY_RULES_MEMBER || perms->records[i].subject != key ||
@@ -213,12 +215,14 @@ static meshsync_status guests_find_late(struct guests *at, bool own)
         if (withdrawn == 0 || perms->records[withdrawn - 1].limited ||
             (own && msy_perms_author(perms, withdrawn - 1) != at->root) ||
             guests_granted(perms, device)) {
-            continue; /* An explicit grant approves the device, and thereby its guests. */
+            continue; /* Also skip a device with a granted role: the grant approves it and its
+                         guests. */
         }
         status = record->compared ? MESHSYNC_OK : guests_compare(at, key);
         at->ignored[i] = record->late;
         any = any || record->late;
-        /* The device was revoked on arrival, but other members may have admitted its guests. */
+        /* This late device was revoked as soon as it arrived. Start from it anyway, because other
+         * members may have admitted the devices that it invited. */
         if (record->late && !perms->answers[device].now.member && perms->answers[device].steady) {
             perms->answers[device].sets |= at->bit;
         }
@@ -227,7 +231,7 @@ static meshsync_status guests_find_late(struct guests *at, bool own)
     return status == MESHSYNC_OK && any ? guests_close(at) : status;
 }
 
-/* ---- Guests of a joining device ---- */
+/* ---- Devices invited by a device that is still joining ---- */
 
 /* Evaluates the rules as if the device were the founder. */
 static meshsync_status guests_find_expected(struct guests *at)

@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the members that depend on a device or a ticket, by evaluating the permission rules
- * (access/rules.h) again without some records. The results do not change which changes are
- * authorized. Only a revocation does that, because nodes of every release understand it. */
+/* Finds the members whose membership depends on a given device or ticket. The results do not affect
+ * which changes are authorized. To remove such a member, an administrator must write a revocation,
+ * which nodes of every release understand. */
 #ifndef MSY_ACCESS_GUESTS_H
 #define MSY_ACCESS_GUESTS_H
 
 #include "access/permissions.h"
 
-/* Sets of devices. All but MSY_GUESTS_LATE are relative to one device. */
+/* The sets of devices that can be computed. Every set except MSY_GUESTS_LATE is computed for one
+ * given device. */
 enum msy_guests_set {
-    /* Members that joined with the device's tickets, or that are members only through records it
-     * signed, and so on transitively. */
+    /* Members that joined with the given device's tickets, or that would not be members without its
+     * records. The set also includes the members that depend on these members. */
     MSY_GUESTS_DEPENDENT,
-    /* Members that depend on a member record which does not causally precede the withdrawal of its
-     * unlimited ticket. The record is their own or that of a device that invited them. */
+    /* Members that joined with an unlimited ticket after its withdrawal or concurrently with it.
+     * The set also includes the members that these devices invited. */
     MSY_GUESTS_LATE,
-    MSY_GUESTS_LATE_OWN, /* Like MSY_GUESTS_LATE, but only for tickets the device withdrew. */
-    /* Devices that get all rights through the device's tickets once it has all rights itself. */
+    MSY_GUESTS_LATE_OWN, /* Like MSY_GUESTS_LATE, but only for tickets withdrawn by the given
+                            device. */
+    /* Devices that the given device has invited with all rights. They get these rights once the
+     * given device has all rights itself. */
     MSY_GUESTS_EXPECTED,
     MSY_GUESTS_SETS
 };
@@ -27,8 +30,8 @@ meshsync_status msy_guests_find(struct msy_perms *perms, struct msy_store_txn *t
 /* True if a device is in the set as last computed by msy_guests_find(). */
 bool msy_guests_has(const struct msy_perms *perms, enum msy_guests_set set,
                     const uint8_t device[32]);
-/* Returns the device in the set with the next id after `after`, or NULL if there is none. Pass NULL
- * to get the first. */
+/* Returns the first device in the set whose id is greater than `after`, or NULL if there is none.
+ * If `after` is NULL, returns the first device in the set. */
 const uint8_t *msy_guests_next(const struct msy_perms *perms, enum msy_guests_set set,
                                const uint8_t *after);
 
@@ -41,11 +44,11 @@ struct msy_guests_ticket {
 bool msy_guests_ticket(const struct msy_perms *perms, const uint8_t device[32],
                        struct msy_guests_ticket *ticket);
 /* True if the issuer of an invitation had the invite permission when it issued the invitation, and
- * still has it. Otherwise the invitation admits nobody. A later grant does not apply to changes
- * that its author had already seen. */
+ * still has it. Otherwise the invitation admits nobody. Granting the permission afterwards does not
+ * validate an invitation that the granting administrator had already seen. */
 bool msy_guests_authorized(const struct msy_perms *perms, const uint8_t invite[32]);
 /* Counts the devices whose latest member record uses an invitation. *last_ms receives the latest
- * timestamp of any member record that uses it. */
+ * timestamp of any member record that uses the invitation. */
 uint64_t msy_guests_count(const struct msy_perms *perms, const uint8_t invite[32],
                           uint64_t *last_ms);
 

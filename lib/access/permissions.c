@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Builds a permission snapshot and answers queries on it. Building converts the access records in
- * the log into the index-based input of the permission rules (access/rules.h). */
+/* Builds a permission snapshot and answers queries on it. To build a snapshot, the access records
+ * in the log are converted into arrays for the permission rules (access/rules.h). */
 #include "access/permissions.h"
 
 #include <stdlib.h>
@@ -104,7 +104,7 @@ static bool perms_chain(const struct msy_perms *perms, const struct msy_actor *i
     return next != 0;
 }
 
-/* One step of the walk from a tip back to a chain that is already indexed. */
+/* One step of the backward walk from a tip to a chain that is already in the snapshot. */
 struct perms_step {
     struct msy_actor id;
     uint32_t device;
@@ -121,13 +121,13 @@ static meshsync_status perms_step_back(struct msy_perms *perms, struct msy_store
     meshsync_status status = msy_history_epoch(txn, space, id, &epoch);
     *step = (struct perms_step){.id = *id, .goes_on = epoch.has_predecessor};
     step->before = epoch.predecessor;
-    if (status == MESHSYNC_OK && step->goes_on) { /* The predecessor may be forged. */
+    if (status == MESHSYNC_OK && step->goes_on) { /* The claimed predecessor may be forged. */
         status = msy_history_epoch(txn, space, &epoch.predecessor.actor, &older);
         step->goes_on =
             status == MESHSYNC_OK && memcmp(older.device, epoch.device, sizeof epoch.device) == 0;
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    /* The chains of a device that no record mentions are irrelevant. */
+    /* Ignore the chain if no access record mentions its device. */
     if (status == MESHSYNC_OK &&
         !perms_find_key((const uint8_t(*)[32])perms->devices, perms->devices_count, epoch.device,
                         &step->device)) {
@@ -158,8 +158,8 @@ static meshsync_status perms_add_chain(struct msy_perms *perms, const struct per
     return MESHSYNC_OK;
 }
 
-/* Adds a chain and its predecessors, oldest first. Returns E_NOT_FOUND if the chain is
- * irrelevant. */
+/* Adds a chain and its predecessors, oldest first. Returns E_NOT_FOUND if no access record mentions
+ * the chain's device. */
 static meshsync_status perms_follow(struct msy_perms *perms, struct msy_store_txn *txn,
                                     uint32_t space, struct msy_actor id)
 {
@@ -187,8 +187,8 @@ static meshsync_status perms_follow(struct msy_perms *perms, struct msy_store_tx
     return status;
 }
 
-/* Converts a tip to a chain index and seq. Returns E_NOT_FOUND if this node lacks the change or its
- * chain is irrelevant. */
+/* Converts a tip to a chain index and sequence number. Returns E_NOT_FOUND if this node lacks the
+ * change, or if no access record mentions its device. */
 static meshsync_status perms_position(struct msy_perms *perms, struct msy_store_txn *txn,
                                       uint32_t space, struct msy_tip tip,
                                       struct msy_rules_position *place)
@@ -227,7 +227,7 @@ static meshsync_status perms_allocate(struct msy_perms *perms)
                : MESHSYNC_E_NO_MEMORY;
 }
 
-/* Resolves a decision's cutoff (`from`) and the decisions that it supersedes. */
+/* Converts a decision's cutoff (`from`) and its list of superseded decisions to indexes. */
 static meshsync_status perms_decision(struct msy_perms *perms, struct msy_store_txn *txn,
                                       uint32_t space, uint32_t number)
 {
@@ -284,9 +284,9 @@ static meshsync_status perms_records(struct msy_perms *perms, struct msy_store_t
     return MESHSYNC_OK;
 }
 
-/* Assigns each record to a chain. If no cutoff depends on a record's chain, only its device
- * matters. All such records of a device share one extra chain, which is stored after the named
- * chains. */
+/* Assigns each record to a chain. If no cutoff refers to a record's chain, only the record's device
+ * matters. Each device has one extra chain for all such records. The extra chains follow the chains
+ * in `named`. */
 static meshsync_status perms_positions(struct msy_perms *perms, struct msy_store_txn *txn,
                                        uint32_t space)
 {
@@ -567,7 +567,8 @@ uint64_t msy_perms_cutoff(const struct msy_perms *perms, const uint8_t device[32
             cut = tip->chain == number && tip->seq < seq && tip->seq > cut ? tip->seq : cut;
         }
     }
-    /* A cutoff in a later chain also covers this chain up to that chain's predecessor. */
+    /* If a later chain branches off this chain, a cutoff in the later chain covers this chain up to
+     * the branch point. */
     for (uint32_t i = 0; i < perms->named_count; i++) {
         const struct msy_rules_chain *later = &perms->chains[i];
         const bool behind = later->before == (int32_t)number && later->before_seq < seq;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A cache of permission snapshots for a node's version 2 spaces. Each snapshot is kept until the
- * space's access records change. Intended for a thread that makes frequent queries in its own
- * transactions. */
+ * space's access records change. The cache is meant for a thread that makes frequent queries in its
+ * own transactions. */
 #ifndef MSY_ACCESS_PERMISSIONS_CACHE_H
 #define MSY_ACCESS_PERMISSIONS_CACHE_H
 
@@ -9,7 +9,7 @@
 
 struct msy_perms_cache_space;
 
-/* Used by one thread. */
+/* A cache is used by only one thread. */
 struct msy_perms_cache {
     struct msy_alloc *alloc;              /* Borrowed. */
     struct msy_sig_cache *verified;       /* Borrowed; may be NULL. */
@@ -32,7 +32,7 @@ meshsync_status msy_perms_cache_copy(struct msy_perms_cache *cache, struct msy_s
 meshsync_status msy_perms_cache_may(struct msy_perms_cache *cache, struct msy_store_txn *txn,
                                     uint32_t space, const uint8_t device[32],
                                     struct msy_access *access);
-/* Checks whether a join claim would admit the device. */
+/* Checks whether the ticket in a join claim would admit the claiming device. */
 meshsync_status msy_perms_cache_may_join(struct msy_perms_cache *cache, struct msy_store_txn *txn,
                                          uint32_t space, const struct msy_join_claim *claim,
                                          bool *may);

@@ -7,7 +7,8 @@
 #include "access/guests.h"
 #include "access/records.h"
 
-/* A named chain: one that a decision's cutoff references, or a predecessor of such a chain. */
+/* A chain whose id matters, because a decision's cutoff refers to it or to a later chain that
+ * continues it. */
 struct perms_chain {
     struct msy_actor id;
     uint32_t next; /* Index + 1 of the next chain in the hash slot, or 0 at the end. */
@@ -21,15 +22,15 @@ struct perms_device {
     uint32_t about_count;
     bool steady;     /* No decision about this device has a cutoff. */
     uint8_t sets;    /* Bit s is set if the device is in set s (enum msy_guests_set). */
-    uint32_t joined; /* Index + 1 of its latest member record, or 0 if it has none. */
+    uint32_t joined; /* Index + 1 of the device's latest member record, or 0 if it has none. */
 };
 
 struct perms_ticket {
     uint64_t uses;      /* Highest use limit in any record of the invitation. */
-    uint32_t used;      /* Number of devices with a decision that references the invitation. */
+    uint32_t used;      /* Number of devices that used the invitation, according to decisions. */
     uint32_t counted;   /* Index + 1 of the last device counted in `used`. */
     uint32_t made;      /* Index + 1 of the invitation's first record, or 0. */
-    uint32_t withdrawn; /* Index + 1 of the issuer's record that withdraws it, or 0. */
+    uint32_t withdrawn; /* Index + 1 of the record that withdraws the invitation, or 0. */
 };
 
 struct msy_perms {
@@ -45,10 +46,10 @@ struct msy_perms {
     uint32_t about_count;
     struct msy_rules_chain *chains;
     uint32_t chains_count, chains_cap;
-    struct perms_chain *named; /* Ids of the first named_count chains. One chain per device follows
-                                  those in `chains`. */
+    struct perms_chain *named; /* Ids of the first named_count entries of `chains`. The remaining
+                                  entries are the extra chains, one per device. */
     uint32_t named_count, named_cap;
-    uint32_t slots[PERMS_SLOTS]; /* Hash table over `named`, by id. Holds index + 1. */
+    uint32_t slots[PERMS_SLOTS]; /* Hash table of `named` by id; each slot holds index + 1. */
     struct msy_rules_record *records;
     struct msy_rules_position *from;
     uint32_t *kills;

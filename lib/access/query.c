@@ -14,7 +14,10 @@
 #include "wire/msgpack_check.h"
 #include "wire/value.h"
 
-enum { QUERY_RECORD_BYTES_MAX = 1 << 22 }; /* Fits a decision with the largest cutoff. */
+enum {
+    QUERY_RECORD_BYTES_MAX = 1 << 22
+}; /* Large enough for a decision with the longest cutoff
+                                              list. */
 
 void msy_query_init(struct msy_query *query, struct msy_alloc *alloc)
 {
@@ -113,8 +116,8 @@ static meshsync_status query_last_as_member(struct msy_store_txn *txn, uint32_t 
     return MESHSYNC_OK;
 }
 
-/* Changes with timestamps ahead of this node's clock will not be dependencies of the next local
- * change, so the cutoff ends before them. */
+/* The cutoff ends before any change whose timestamp is ahead of this node's clock, because the next
+ * local change will not depend on such a change. */
 meshsync_status msy_query_cutoff(struct msy_query *query, struct msy_store_txn *txn, uint32_t space,
                                  struct msy_perms *perms, const uint8_t device[32])
 {
@@ -146,7 +149,8 @@ meshsync_status msy_query_cutoff(struct msy_query *query, struct msy_store_txn *
         if (status == MESHSYNC_OK && tip.seq > 0) {
             status = query_before(txn, space, hlc_max, &tip);
         }
-        if (status == MESHSYNC_OK && tip.seq > 0) { /* Records refer to actors, not chains. */
+        if (status == MESHSYNC_OK && tip.seq > 0) { /* A stored cutoff must use the actor id, not
+                                                       the local chain id. */
             status = msy_history_actor(txn, space, &tip.actor, &tip.actor);
         }
         if (status == MESHSYNC_OK && tip.seq > 0) {
@@ -241,7 +245,7 @@ meshsync_status msy_query_supersede(struct msy_store_txn *txn, uint32_t space,
 
 struct query_past_search {
     uint64_t lsn;
-    struct msy_query_past *found; /* Its lsn is 0 until a decision is found. */
+    struct msy_query_past *found; /* found->lsn is 0 until a decision is found. */
 };
 
 static meshsync_status query_visit_past(void *user, const struct msy_pathlog_change *change,
@@ -304,7 +308,8 @@ static bool query_read_invite(meshsync_bytes payload, struct msy_decision_invite
            version == 1 && msy_mp_uint(&cursor, &role) && msy_mp_uint(&cursor, &invite->expires_ms);
 }
 
-/* The oldest record is visited last and determines the issuer. */
+/* Visits one record of an invitation. The oldest record is visited last and determines the
+ * issuer. */
 static meshsync_status query_visit_invite(void *user, const struct msy_pathlog_change *change,
                                           const struct msy_pathlog_op *op, meshsync_bytes payload)
 {
@@ -351,9 +356,11 @@ meshsync_status msy_query_invite(struct msy_store_txn *txn, uint32_t space, cons
 
 /* ---- How a device joined ---- */
 
-/* Any member can overwrite or delete these records, so every record ever written is considered. */
+/* Any member can overwrite or delete the "access" and "member" records, so the functions below
+ * consider every record ever written. */
 
-/* The oldest decision is visited last and determines the invitation. */
+/* Visits one decision about a device. The oldest decision is visited last and determines which
+ * invitation the device used. */
 static meshsync_status query_visit_decision(void *user, const struct msy_pathlog_change *change,
                                             const struct msy_pathlog_op *op, meshsync_bytes payload)
 {
@@ -384,7 +391,8 @@ static meshsync_status query_decisions(struct msy_query *query, struct msy_store
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Search state for the latest member record that a device wrote itself, with a valid proof. */
+/* State of the search for a device's latest valid member record. A record is valid if the device
+ * wrote it and its proof is correct. */
 struct query_member {
     struct msy_store_txn *txn;
     uint32_t space;
@@ -436,7 +444,8 @@ static meshsync_status query_member(struct query_member *member)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* The invitation stated in a decision is trusted only if the device has proved that it held it. */
+/* A decision states which invitation the device used. That statement is trusted only if the
+ * device's member record proves it. */
 meshsync_status msy_query_read(struct msy_query *query, struct msy_store_txn *txn, uint32_t space,
                                const uint8_t device[32])
 {

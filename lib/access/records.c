@@ -27,7 +27,7 @@ struct records_at {
     struct msy_actor last; /* The most recently looked-up actor. */
     uint8_t device[32];    /* Device of the actor `last`. */
     bool known;
-    uint64_t since;     /* Changes up to this LSN are skipped; an earlier collection has them. */
+    uint64_t since;     /* Changes up to this LSN are skipped, as from->earlier contains them. */
     uint32_t paths_old; /* Number of paths that the skipped changes wrote. */
 };
 
@@ -207,8 +207,8 @@ static meshsync_status records_value(struct records_at *at, const struct msy_pat
     if (said->kind != MSY_OP_VALUE || !msy_control_array(said->payload, &array)) {
         return MESHSYNC_OK;
     }
-    /* Reuse an earlier member record: it depends only on its op, and verifying its proof costs a
-     * signature check. */
+    /* Reuse the member record from the earlier result, which saves a signature check. The record's
+     * validity depends only on its own op. */
     const struct msy_records *earlier = at->type == MSY_RULES_MEMBER ? at->from->earlier : NULL;
     uint32_t index = 0;
     if (earlier != NULL && msy_records_find(earlier, &record.dot, &index)) {
@@ -261,7 +261,7 @@ static void records_expiry(const struct records_at *at, uint32_t first)
     }
 }
 
-/* Reads the history of the current path. Each change links to the previous one that wrote the
+/* Reads the history of the current path. Each change links to the previous change that wrote the
  * path. */
 static meshsync_status records_path(struct records_at *at, uint64_t lsn)
 {
@@ -366,9 +366,11 @@ static meshsync_status records_copy(struct msy_records *to, const struct msy_rec
     return MESHSYNC_OK;
 }
 
-/* Extends an earlier collection, which stays valid because records are only ever added. Sets *fits
- * to false if the store disagrees with it. That happens if this transaction is older than the
- * earlier collection, or if a lost leaf was repaired since. */
+/*
+ * Adds the new records to a copy of an earlier result. The earlier result stays valid because
+ * records are never removed. Sets *fits to false if the store contradicts the earlier result. That
+ * happens if this transaction is older than that result, or if a lost leaf has since been repaired.
+ */
 static meshsync_status records_extend(struct msy_records *list,
                                       const struct msy_records_source *from, uint32_t number,
                                       bool *fits)

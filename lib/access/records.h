@@ -20,21 +20,21 @@ struct msy_records_entry {
     enum msy_rules_type type;
     bool revokes;
     bool own;
-    bool compared; /* access/guests.c has compared this member record with its ticket's
-                      withdrawal. */
-    bool late;     /* The member record does not causally precede the withdrawal. */
+    bool compared; /* `late` has been computed for this member record (access/guests.c). */
+    bool late;     /* The member record does not causally precede its ticket's withdrawal. */
     uint32_t actions;
     uint32_t level;
     uint8_t author[32];
     uint8_t subject[32]; /* The device that a decision is about, or the invitation's key. */
-    uint8_t invite[32];  /* Invitation that the subject of a decision joined with, or zeros. */
+    uint8_t invite[32];  /* For a decision: key of the invitation that the device used, or zeros. */
     uint64_t uses;       /* Use limit of an invitation, or 0 for no limit. */
     uint64_t lsn;
     uint64_t time_ms;    /* As in struct msy_rules_record. */
-    uint64_t open_ms;    /* Earliest expiry time that the invitation's author has written, or 0. */
-    uint32_t from_first; /* Start of the record's cutoff in `tips`. */
+    uint64_t open_ms;    /* Earliest expiry time that the issuer has set for the invitation, or
+                            0. */
+    uint32_t from_first; /* Index in `tips` of the first tip of the record's cutoff. */
     uint32_t from_count;
-    uint32_t kills_first; /* Start of the ops that the record supersedes in `kills`. */
+    uint32_t kills_first; /* Index in `kills` of the first op that the record supersedes. */
     uint32_t kills_count;
 };
 
@@ -46,8 +46,8 @@ struct msy_records {
     uint32_t tips_count, tips_cap;
     struct msy_records_dot *kills;
     uint32_t kills_count, kills_cap;
-    uint64_t lsn;         /* LSN of the last change that wrote an access path. */
-    uint32_t paths_count; /* Number of access paths. */
+    uint64_t lsn;         /* LSN of the last change that wrote one of these records. */
+    uint32_t paths_count; /* Number of control paths that hold these records. */
 };
 
 struct msy_records_source {

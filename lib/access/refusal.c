@@ -23,17 +23,17 @@ const char *msy_refusal_text(int32_t reason)
     case MESHSYNC_REFUSAL_OUTDATED: return "its release is too old for the space; update meshsync";
     case MESHSYNC_REFUSAL_TICKET_UNKNOWN:
         return "its ticket is unknown; the device that made the ticket must sync first";
-    case MESHSYNC_REFUSAL_PENDING: return "it is waiting for a member that may invite to admit it";
+    case MESHSYNC_REFUSAL_PENDING:
+        return "it is waiting to be admitted by a member that may invite";
     case MESHSYNC_REFUSAL_TICKET_USED_UP:
-        return "its ticket is used up; leave the space and join with a new ticket";
+        return "its ticket is used up; it must join again with a new ticket";
     case MESHSYNC_REFUSAL_TICKET_EXPIRED:
-        return "its ticket has expired; leave the space and join with a new ticket";
+        return "its ticket has expired; it must join again with a new ticket";
     case MESHSYNC_REFUSAL_TICKET_WITHDRAWN:
-        return "its ticket was withdrawn; leave the space and join with a new ticket";
+        return "its ticket was withdrawn; it must join again with a new ticket";
     case MESHSYNC_REFUSAL_INVITER:
-        return "the issuer of its ticket may not invite, or could not then; leave the space and "
-               "join "
-               "with a new ticket, or ask an administrator";
+        return "its ticket is from a device that may not invite, or had no such right at the time; "
+               "it needs a new ticket, or a role from an administrator";
     case MESHSYNC_REFUSAL_REMOVED: return "it was removed; an administrator can reinstate it";
     default: return "no reason was given; see the log of the refusing node";
     }
@@ -41,7 +41,7 @@ const char *msy_refusal_text(int32_t reason)
 
 /* ---- Reasons derived from the local records ---- */
 
-/* Gets the reason for refusing a device, as far as its ticket determines one. */
+/* Determines whether a device's ticket gives a reason to refuse the device. */
 static meshsync_status refusal_ticket(struct msy_perms_cache *cache, struct msy_store_txn *txn,
                                       uint32_t space, const struct msy_join_claim *claim,
                                       struct msy_query_invite *invite, int32_t *reason)
@@ -70,7 +70,8 @@ static meshsync_status refusal_ticket(struct msy_perms_cache *cache, struct msy_
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     const bool issuer_may = perms == NULL || msy_guests_authorized(perms, claim->invite);
-    if (claim->proof == NULL) { /* A decision that this node lacks may have admitted it. */
+    if (claim->proof == NULL) { /* Without a proof, assume little: a decision that this node lacks
+                                   may have admitted the device. */
         *reason = issuer_may ? *reason : MESHSYNC_REFUSAL_INVITER;
     } else if (invite->expires_ms != 0 && claim->at_ms > invite->expires_ms) {
         *reason = valid ? MESHSYNC_REFUSAL_TICKET_WITHDRAWN : MESHSYNC_REFUSAL_TICKET_EXPIRED;
@@ -199,8 +200,8 @@ struct refusal_self {
     struct msy_refusal_note note;
 };
 
-/* Reads the note and clears the copy in memory if it is obsolete. A note about a signed revocation
- * is obsolete once the revocation is in the log, where the permission rules evaluate it, or once
+/* Reads the stored refusal note, and clears the copy in memory if the note is obsolete. A note
+ * about a signed revocation becomes obsolete in two cases: the revocation has reached the log, or
  * its signer no longer outranks this device. */
 static meshsync_status refusal_note(struct refusal_self *at)
 {
@@ -224,7 +225,7 @@ static meshsync_status refusal_note(struct refusal_self *at)
     return status;
 }
 
-/* Gets the reason that the local records give for the ticket this device is joining with. */
+/* Determines from the local records why this device's own ticket has not admitted it yet. */
 static meshsync_status refusal_joining(struct refusal_self *at, int32_t *reason)
 {
     uint8_t invite[MSY_SIGN_PUBLIC_BYTES];

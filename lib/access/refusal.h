@@ -8,27 +8,27 @@
 #include "access/permissions_cache.h"
 #include "access/query.h"
 
-/* Gets the reason (enum meshsync_refusal_reason) that the local records give for refusing a
- * non-member. The reason is NONE if the device presents a valid unlimited ticket. claim->invite is
- * NULL if it presents no ticket. Fills in *invite if the ticket is on record. */
+/* Determines from the local records why a non-member is refused (enum meshsync_refusal_reason). The
+ * reason is NONE if the device presents a valid unlimited ticket. claim->invite is NULL if the
+ * device presents no ticket. Fills in *invite if this node has the ticket's invitation. */
 meshsync_status msy_refusal_of(struct msy_perms_cache *cache, struct msy_store_txn *txn,
                                uint32_t space, const struct msy_join_claim *claim,
                                struct msy_query_invite *invite, int32_t *reason);
-/* If this device is joining with the same ticket, raises *reason to the reason that a peer reported
- * for that ticket. */
+/* Uses what peers have reported about the ticket `invite`, if this device is itself joining with
+ * that ticket. The reported reason replaces *reason if its value is higher. */
 meshsync_status msy_refusal_shared(struct msy_store_txn *txn, uint32_t space,
                                    const uint8_t invite[32], int32_t *reason);
 /* Returns a static string that states the cause and the remedy. */
 const char *msy_refusal_text(int32_t reason);
 
-/* What this device last learned from a peer about its own admission. It is local, not replicated,
- * and has no effect on which changes are authorized. */
+/* The refusal note: what this device last learned from a peer about its own admission. The note is
+ * not replicated, and has no effect on which changes are authorized. */
 struct msy_refusal_note {
     uint8_t reason;     /* MESHSYNC_REFUSAL_NONE if there is no note. */
-    uint8_t device[32]; /* The peer that gave the reason, or the signer of the removal. */
-    uint64_t basis;     /* From msy_refusal_basis(). The note is obsolete once that changes. */
-    /* Identifies a signed revocation whose dependencies are missing. seq is 0 if the note is only a
-     * peer's report. */
+    uint8_t device[32]; /* The peer that gave the reason, or the signer of the revocation. */
+    uint64_t basis;     /* The note is obsolete once msy_refusal_basis() differs from this value. */
+    /* These fields identify a signed revocation that cannot be applied because its dependencies are
+     * missing. seq is 0 if the note is only a peer's report. */
     struct msy_actor actor;
     uint64_t seq;
     uint64_t at_ms;
@@ -47,8 +47,9 @@ uint64_t msy_refusal_basis(const struct msy_space_row_descriptor *row,
 /* True if the signer outranks the device and so may revoke it. */
 bool msy_refusal_outranks(const struct msy_access *signer, const struct msy_access *device);
 
-/* Explains why this device is not admitted, from its records and its note. self->device is this
- * device and self->at_ms the current time. Fills in everything but refusal->size. */
+/* Explains why this device is not admitted, from the local records and the refusal note.
+ * self->device must be this device, and self->at_ms must be the current time. Fills in every field
+ * except refusal->size. */
 meshsync_status msy_refusal_own(struct msy_perms_cache *cache, struct msy_store_txn *txn,
                                 uint32_t space, const struct msy_join_claim *self,
                                 meshsync_refusal *refusal);

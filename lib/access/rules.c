@@ -12,11 +12,11 @@ enum { RULES_NOT_EFFECTIVE = MSY_RULES_LEVELS };
 struct rules_record {
     uint32_t
         effective_level; /* Level from which the decision is effective, or RULES_NOT_EFFECTIVE. */
-    uint32_t superseded; /* Number of the last evaluation that found it superseded. */
+    uint32_t superseded; /* Value of `looks` when the decision was last found to be superseded. */
     int32_t next_about;  /* Next effective decision about the same device. */
     int32_t next_by;     /* Next record by the same author. */
     int32_t next_under;  /* Next invitation or member record with the same invitation key. */
-    bool applies;        /* Its cutoff does not cover the change being evaluated. */
+    bool applies;        /* The decision's cutoff does not cover the change being evaluated. */
     bool barred;         /* The device was revoked at the time it wrote this member record. */
     bool seen;           /* This member record precedes all decisions about its device. */
     bool admits;         /* The author of this invitation may invite. */
@@ -24,14 +24,14 @@ struct rules_record {
 
 struct rules_device {
     int32_t about;   /* First effective decision about the device. */
-    uint32_t forces; /* Bit l is set if a decision about it is effective from level l. */
+    uint32_t forces; /* Bit n is set if a decision about the device is effective from level n. */
     int32_t by;      /* First record that the device wrote. */
     int32_t next;    /* Next device in the work queue. */
     bool queued;
     bool admitted;
     uint32_t actions;    /* Union of the permissions from all records that admit the device. */
     int32_t admitted_by; /* The first record that admitted the device. */
-    int32_t under;       /* The invitation, if that record is a member record. */
+    int32_t under;       /* The invitation used, if admitted_by is a member record. */
 };
 
 struct msy_rules {
@@ -50,7 +50,7 @@ struct rules_view {
     bool revoked;
     uint32_t actions;
     uint32_t level;
-    uint32_t levels; /* Bit l is set if decisions effective from level l were applied. */
+    uint32_t levels; /* Bit n is set if the decisions effective from level n were applied. */
 };
 
 static uint32_t rules_author(const struct msy_rules *rules, const struct msy_rules_record *record)
@@ -91,14 +91,15 @@ static bool rules_covers(const struct msy_rules *rules, const struct msy_rules_r
     return false;
 }
 
-/* True if the decision applies to the change being evaluated and its level is in the mask
- * `levels`. */
+/* True if a decision applies to the change being evaluated, and is effective from one of the levels
+ * in the mask `levels`. */
 static bool rules_applies(const struct rules_record *state, uint32_t levels)
 {
     return state->applies && (levels >> state->effective_level & 1) != 0;
 }
 
-/* Combines the decisions about a device that are effective from the levels in the mask `levels`. */
+/* Combines the decisions about a device. Only decisions that are effective from a level in the mask
+ * `levels` are used. */
 static struct rules_view rules_combine(struct msy_rules *rules, uint32_t device, uint32_t levels)
 {
     struct rules_view view = {.actions = MSY_ACTIONS_ALL, .levels = levels};
@@ -130,8 +131,8 @@ static struct rules_view rules_combine(struct msy_rules *rules, uint32_t device,
     return view;
 }
 
-/* Computes level(d, q, below) and the combined result of decided(d, q, below), as defined in
- * docs/internals/format.md. */
+/* Computes a device's level and the combined decisions about it at the change `at`.
+ * docs/internals/format.md calls these level(d, q, below) and decided(d, q, below). */
 static struct rules_view rules_evaluate(struct msy_rules *rules, uint32_t device,
                                         const struct msy_rules_position *at, uint32_t below)
 {
@@ -145,8 +146,8 @@ static struct rules_view rules_evaluate(struct msy_rules *rules, uint32_t device
     }
     struct rules_view view = rules_combine(rules, device, levels);
     for (uint32_t level = 0; level < below; level++) {
-        /* A decision applies only if its author outranks the device. At this point view.level is
-         * level(d, q, level). */
+        /* A decision applies only if its author outranks the device. Here, view.level is the
+         * device's level according to the higher-ranking decisions. */
         if ((rules->devices[device].forces >> level & 1) != 0 && view.level > level) {
             levels |= 1u << level;
             view = rules_combine(rules, device, levels);
@@ -155,8 +156,8 @@ static struct rules_view rules_evaluate(struct msy_rules *rules, uint32_t device
     return view;
 }
 
-/* Finds the effective decisions, starting at level 0. The decisions effective from one level
- * determine which devices hold the following levels. */
+/* Finds the effective decisions, starting with the authors at level 0. The decisions made at each
+ * level determine which devices hold the lower ranks. */
 static void rules_find_effective(struct msy_rules *rules)
 {
     for (uint32_t level = 0; level < MSY_RULES_LEVELS; level++) {
@@ -211,8 +212,9 @@ static void rules_enqueue(struct msy_rules *rules, uint32_t device)
     }
 }
 
-/* Admits a device through the record `by`, under an invitation or MSY_RULES_NONE. A device gains
- * membership or a permission at most six times, so the work queue eventually empties. */
+/* Admits a device through the record `by`. `under` is the invitation used, or MSY_RULES_NONE. The
+ * device is queued again only if it gains membership or one of the five permissions, so the work
+ * queue eventually empties. */
 static void rules_admit(struct msy_rules *rules, uint32_t device, uint32_t actions, uint32_t by,
                         int32_t under)
 {
@@ -228,9 +230,12 @@ static void rules_admit(struct msy_rules *rules, uint32_t device, uint32_t actio
     }
 }
 
-/* Returns the effective expiry time of an invitation. An earlier expiry revokes the guests with
- * later timestamps, and the issuer can state any time. Only an administrator's earlier expiry is
- * therefore used here. Withdrawals by other issuers stop new joins but revoke nobody. */
+/*
+ * Returns the effective expiry time of an invitation. The issuer withdraws an invitation by writing
+ * an earlier expiry time, and can choose any time. That would remove every device that joined after
+ * the chosen time, so the earlier time is used only if the issuer is an administrator. A withdrawal
+ * by any other issuer prevents new joins but removes nobody.
+ */
 static uint64_t rules_expiry(struct msy_rules *rules, const struct msy_rules_record *invitation)
 {
     const uint32_t author = rules_author(rules, invitation);
@@ -247,8 +252,9 @@ static uint64_t rules_expiry(struct msy_rules *rules, const struct msy_rules_rec
     return end_ms;
 }
 
-/* Admits the guests of an invitation. The invitation lapses when its issuer loses the invite
- * permission, except for member records that the cutoff of a decision about the guest covers. */
+/* Admits the devices that joined with an invitation. `opens` is false if the issuer has lost the
+ * invite permission. In that case, a device is admitted only if an administrator had seen its
+ * member record when making a decision about the device. */
 static void rules_invitation(struct msy_rules *rules, uint32_t number, uint32_t actions, bool opens)
 {
     const struct msy_rules_record *invitation = &rules->input.records[number];
@@ -265,7 +271,7 @@ static void rules_invitation(struct msy_rules *rules, uint32_t number, uint32_t 
     }
 }
 
-/* Admits the devices that this device's decisions and invitations admit. */
+/* Applies the admissions and invitations that `device` has written. */
 static void rules_records_by(struct msy_rules *rules, uint32_t device)
 {
     const struct msy_rules_answer now = msy_rules_may(rules, device, NULL);

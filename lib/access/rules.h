@@ -4,13 +4,16 @@
  * function of a set of control records, whatever order the records arrived in. access/permissions.h
  * builds the input from the log.
  *
- * The rules are specified in docs/internals/format.md, section 7, under "Spaces of version 2".
- * Level 0 outranks all other levels, and a decision is effective only against a device that its
- * author outranks. One pass in order of rank therefore finds all effective decisions. Each decision
- * has a cutoff (`from`): the last changes of the device that it does not affect. The cutoff lists
- * changes instead of a time, so a device cannot evade a decision by backdating a change.
+ * The rules are specified in docs/internals/format.md, section 7, under "Spaces of version 2". An
+ * access decision (a grant or revocation) is effective only against a device that its author
+ * outranks. Level 0 outranks all other levels. One pass in order of rank therefore finds all
+ * effective decisions.
  *
- * This release ignores the parts, labels and expiry times of decisions.
+ * Each decision has a cutoff (`from`), and does not affect the device's changes up to that cutoff.
+ * The cutoff lists changes instead of a time, so a device cannot evade a decision by backdating a
+ * change.
+ *
+ * This release ignores the fields `parts`, `labels` and `until_ms` of decisions.
  */
 #ifndef MSY_ACCESS_RULES_H
 #define MSY_ACCESS_RULES_H
@@ -25,8 +28,8 @@ enum {
     MSY_RULES_LEVEL_OTHERS = 255 /* Level of a device that is not an administrator. */
 };
 
-/* A linear part of a device's history. Its first change follows change before_seq of an earlier
- * chain, if there is one. */
+/* A linear part of a device's history. If the chain has a preceding chain, it continues that chain
+ * after change before_seq. */
 struct msy_rules_chain {
     uint32_t device;     /* Device index. All references in this file are indexes. */
     int32_t before;      /* Preceding chain of the same device (a smaller index), or
@@ -54,9 +57,10 @@ struct msy_rules_record {
     uint32_t actions; /* Bitmask of enum msy_action; 0 in a member record. */
     uint32_t level;   /* The level that a decision grants. */
     bool revokes;     /* The decision revokes the device. */
-    bool own;         /* The record is about, or invites, the author's own devices. */
+    bool own;         /* The record admits or invites another device of the author's user. */
     bool limited;     /* A limited-use invitation: each device also needs a decision. */
-    /* Cutoff: the last changes of the device that the decision does not affect. Borrowed. */
+    /* The cutoff: the decision does not affect the device's changes up to these positions.
+     * Borrowed. */
     const struct msy_rules_position *from;
     uint32_t from_count;
     const uint32_t *kills; /* Earlier decisions that this one supersedes. Borrowed. */
@@ -92,25 +96,27 @@ struct msy_rules_answer {
     uint32_t level;
 };
 
-/* Returns a device's permissions at one of its changes. If `at` is NULL, returns its current
- * permissions, to which every decision applies regardless of its cutoff. */
+/* Returns a device's permissions at one of its changes. If `at` is NULL, returns the device's
+ * current permissions, which reflect every decision regardless of its cutoff. */
 struct msy_rules_answer msy_rules_may(struct msy_rules *rules, uint32_t device,
                                       const struct msy_rules_position *at);
 
-/* The records that determine a device's current permissions; each is MSY_RULES_NONE if absent. If
- * several decisions apply, the first revocation is reported, or else the first grant. */
+/* The records that determine a device's current permissions. Each field is MSY_RULES_NONE if there
+ * is no such record. If several decisions apply, the first revocation is reported, or else the
+ * first grant. */
 struct msy_rules_why {
-    int32_t decided;     /* An effective decision. */
-    int32_t admitted_by; /* If there is none: the admitting decision or member record. */
-    int32_t invitation;  /* The invitation that this member record uses. */
+    int32_t decided;     /* An effective decision about the device. */
+    int32_t admitted_by; /* Without such a decision: the record that admitted the device. */
+    int32_t invitation;  /* The invitation used, if admitted_by is a member record. */
 };
 struct msy_rules_why msy_rules_why(struct msy_rules *rules, uint32_t device);
 /* True if the invitation can admit devices, provided that it has not expired. */
 bool msy_rules_admits(const struct msy_rules *rules, uint32_t invitation);
-/* Returns the level from which a decision is effective, or MSY_RULES_LEVELS if it is not
- * effective. */
+/* Returns the administrator level at which a decision takes effect, which is its author's level.
+ * Returns MSY_RULES_LEVELS if the decision has no effect. */
 uint32_t msy_rules_effective_level(const struct msy_rules *rules, uint32_t record);
-/* Returns the permissions that a device got by admission, ignoring administrators' decisions. */
+/* Returns the permissions that a device received when it was admitted, ignoring administrators'
+ * decisions. */
 struct msy_rules_answer msy_rules_joined(const struct msy_rules *rules, uint32_t device);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encodes, parses and hashes the terms of a space. */
+/* Encodes, parses and hashes the terms of a space (the settings that are fixed at its creation). */
 #include "access/terms.h"
 
 #include "secure/crypto.h"

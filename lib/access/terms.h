@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The terms of a version 2 space: settings that are fixed when it is created
- * (docs/internals/format.md, section 7). The space's nonce is a hash of the terms, and its id is a
- * hash of the nonce. The terms therefore cannot be changed, and a record with matching terms is
- * valid regardless of its author.
+ * The terms of a version 2 space are the settings that are fixed when the space is created
+ * (docs/internals/format.md, section 7). The space's nonce is a hash of the terms, and the space id
+ * is a hash of the nonce. The terms therefore cannot be changed. A record that contains the right
+ * terms is valid regardless of its author.
  */
 #ifndef MSY_ACCESS_TERMS_H
 #define MSY_ACCESS_TERMS_H
@@ -20,7 +20,7 @@ struct msy_terms {
     bool lenient;         /* Any device with all permissions may change policies. */
 };
 
-/* Appends terms to out. */
+/* Appends the encoded terms to `out`. */
 meshsync_status msy_terms_write(const struct msy_terms *terms,
                                 const uint8_t random[MSY_TERMS_RANDOM_BYTES], struct msy_buf *out);
 void msy_terms_nonce(meshsync_bytes bytes, uint8_t nonce[MSY_TERMS_NONCE_BYTES]);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Admits the guests of limited-use tickets, and revokes the guests that joined with a withdrawn
- * ticket. */
+/* Admits the devices that joined with a limited-use ticket, and revokes the devices that joined
+ * with a withdrawn ticket. In this file, a device that joined with a ticket is called a guest. */
 #include "replica/access_admit.h"
 
 #include "base/error.h"
@@ -11,19 +11,21 @@
 #include "state/state.h"
 
 enum {
-    ADMIT_HEAD_START_MS = 2000,    /* Head start of the ticket's issuer over the other members. */
-    ADMIT_SLOT_MS = 500,           /* Length of each other member's time slot. */
-    ADMIT_SLOTS = 16,              /* Number of slots; the two device ids select the slot. */
-    ADMIT_RECORD_BYTES_MAX = 1024, /* Enough for an access decision that references no changes. */
-    ADMIT_REVOKED_MAX = 1024,      /* Late guests revoked per change; the next batch does the
+    ADMIT_HEAD_START_MS = 2000,    /* Time during which only the ticket's issuer admits a guest. */
+    ADMIT_SLOT_MS = 500,           /* Length of the time slot in which one other member admits
+                                      it. */
+    ADMIT_SLOTS = 16,              /* Number of slots. The ids of the member and the guest select a
+                                      slot. */
+    ADMIT_RECORD_BYTES_MAX = 1024, /* Large enough for an access decision with an empty cutoff. */
+    ADMIT_REVOKED_MAX = 1024,      /* Maximum revocations per change; the next batch does the
                                       rest. */
-    ADMIT_LINKS_MAX = 16           /* Longest chain of linked devices that is followed. */
+    ADMIT_LINKS_MAX = 16           /* Maximum number of same-user invitations to follow. */
 };
 
-/* ---- Device ownership ---- */
+/* ---- Devices of the same user ---- */
 
-/* Replaces `device` with the first device in its chain of linked devices. That first device
- * identifies the owner. */
+/* Replaces `device` with its user's first device. A user adds each further device with a same-user
+ * invitation, so this follows those invitations backward. */
 static meshsync_status admit_owner(struct msy_replica *replica, uint32_t space, uint8_t device[32])
 {
     struct msy_query query;
@@ -98,8 +100,8 @@ static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_sp
     return status;
 }
 
-/* Checks whether `device` awaits an admission that this device may grant. If so, sets guest->may
- * and fills in the details of the grant. */
+/* Checks whether `device` is waiting for admission, and whether this device may admit it. If so,
+ * sets guest->may and fills in the rest of *guest. */
 static meshsync_status admit_check(struct msy_replica *replica, struct msy_space_state *space,
                                    const uint8_t device[32], struct admit_guest *guest)
 {
@@ -161,7 +163,8 @@ static struct msy_guest *admit_find(struct msy_replica *replica, uint32_t space,
     return NULL;
 }
 
-/* Returns the time at which this device admits the guest, unless another member does so first. */
+/* Returns the time at which this device will admit the guest, unless another member does so
+ * first. */
 static uint64_t admit_due_ms(const struct msy_replica *replica, const struct admit_guest *guest)
 {
     const uint8_t *self = msy_identity_public(replica->identity);
@@ -171,8 +174,8 @@ static uint64_t admit_due_ms(const struct msy_replica *replica, const struct adm
                : replica->now_ms + ADMIT_HEAD_START_MS + turn * ADMIT_SLOT_MS;
 }
 
-/* Collects the waiting guests after the control records have changed. Guests that do not fit in the
- * list are found once the listed guests have been admitted. */
+/* Collects the waiting guests after the control records have changed. If the list fills up, the
+ * remaining guests are collected after the listed guests have been admitted. */
 static meshsync_status admit_collect(struct msy_replica *replica, struct msy_space_state *space)
 {
     uint8_t device[32] = {0};
@@ -195,9 +198,9 @@ static meshsync_status admit_collect(struct msy_replica *replica, struct msy_spa
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* ---- Guests on withdrawn tickets ---- */
+/* ---- Guests that used a withdrawn ticket ---- */
 
-/* Adds the revocation of a late guest to a request, and raises an alarm. */
+/* Adds to a request the revocation of a guest that used a withdrawn ticket, and raises an alarm. */
 static meshsync_status admit_revoke(struct msy_replica *replica, struct msy_space_state *space,
                                     const uint8_t device[32], struct msy_request *request)
 {
@@ -205,9 +208,9 @@ static meshsync_status admit_revoke(struct msy_replica *replica, struct msy_spac
     struct msy_query query;
     msy_query_init(&query, replica->alloc);
     meshsync_status status = msy_query_read(&query, replica->txn, space->number, device);
-    /* All changes of a guest that arrived in this batch are excluded. A guest that this node
-     * already treated as a member keeps its changes, because this node may have acknowledged them
-     * in a checkpoint. */
+    /* If the guest first appeared in this batch, the revocation excludes all of its changes. If
+     * this node already treated the guest as a member, its changes stay in effect, because this
+     * node may have acknowledged them in a checkpoint. */
     if (status == MESHSYNC_OK && (space->perms == NULL || space->perms_unsure ||
                                   msy_perms_now(space->perms, device).member)) {
         status = msy_query_cutoff(&query, replica->txn, space->number,
@@ -259,7 +262,7 @@ static bool admit_enabled(const struct msy_space_state *space)
            !space->row.joining;
 }
 
-/* Removes the guests whose waiting time is over from the list, and admits those that are still
+/* Removes from the list each guest whose waiting time is over, and admits the guest if it is still
  * eligible. */
 static meshsync_status admit_due(struct msy_replica *replica)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks each intent of a local commit against this device's permissions, and builds the error
- * message if the intent is refused. */
+/* Checks each intent (requested write) of a local commit against this device's permissions, and
+ * builds the error message if the intent is refused. */
 #include "replica/access_check.h"
 
 #include "base/error.h"
@@ -9,9 +9,9 @@
 #include "replica/refusal.h"
 #include "state/state.h"
 
-/* Applies the stored refusal note to the commit. A revocation with a verified signature takes
- * effect even while its dependencies are missing. A mere report from a peer never blocks a
- * write. */
+/* Applies the stored refusal note (access/refusal.h) to the commit. A revocation with a verified
+ * signature blocks writes even while its dependencies are missing. An unsigned report from a peer
+ * never blocks a write. */
 static meshsync_status check_refusal_note(struct msy_commit *at)
 {
     struct msy_refusal_note note;
@@ -42,8 +42,8 @@ meshsync_status msy_permit_begin(struct msy_commit *at)
     if (at->space->row.version == 2 && (!joining || at->space->changes > 0)) {
         status = msy_authz_now(at->replica, at->space, device, &at->rights);
     }
-    /* A device may write while it is joining or while its control records are damaged. Its changes
-     * are evaluated later. */
+    /* A device may write while it is joining or while the control records are damaged. Whether
+     * these changes are authorized is decided later. */
     if (status == MESHSYNC_E_STORE_CORRUPT ||
         (status == MESHSYNC_OK && joining && at->rights.why != MSY_ACCESS_REMOVED)) {
         at->rights = unrestricted;
@@ -78,7 +78,8 @@ static meshsync_status check_not_member(const struct msy_commit *at, meshsync_er
                           now.message[0] != 0 ? now.message : "this device is not a member");
 }
 
-/* Warns once for each reason, so that a busy writer does not flood the log. */
+/* Logs that this device is not admitted. Each reason is logged once, so that frequent writes do not
+ * flood the log. */
 static meshsync_status check_warn(const struct msy_commit *at)
 {
     meshsync_refusal now = {.size = sizeof now};
@@ -100,17 +101,19 @@ static meshsync_status check_refuse(const struct msy_commit *at, const struct ms
     }
     check_format_author(at, at->rights.decision_lsn, by);
     if (intent->collection.len == 0) {
-        return msy_fail(error, MESHSYNC_E_REFUSED, "you may not %s in \"%s\"%s%s", verb,
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "you may not %s in \"%s\"%s%s; ask an administrator", verb,
                         at->space->row.name, by[0] != 0 ? ": decided" : "", by);
     }
-    return msy_fail(error, MESHSYNC_E_REFUSED, "you may not %s \"%.*s\" in \"%s\"%s%s", verb,
+    return msy_fail(error, MESHSYNC_E_REFUSED,
+                    "you may not %s \"%.*s\" in \"%s\"%s%s; ask an administrator", verb,
                     (int)intent->collection.len, (const char *)intent->collection.data,
                     at->space->row.name, by[0] != 0 ? ": decided" : "", by);
 }
 
 /* ---- Permissions required by an intent ---- */
 
-/* Returns true if the intent invites the user's own devices, which any member may do. */
+/* Returns true if the intent invites another device of the same user, which any member may do. */
 static bool check_own_invite(const struct msy_intent *intent)
 {
     struct msy_decision_invite invite;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Excludes or reinstates changes: updates their exclusion marks, rebuilds the leaves that they
- * touched from the log, and adjusts the digests. */
+/* Removes the effects of unauthorized changes from the state, or restores them. This updates the
+ * changes' exclusion marks, rebuilds the affected leaves from the log, and adjusts the digests. */
 #include "replica/access_exclude.h"
 
 #include <stdlib.h>
@@ -15,7 +15,8 @@
 #include "state/state.h"
 
 enum {
-    /* Total size of the changes marked in one part. This bounds the list of their paths. */
+    /* Changes are processed in parts of about this total size, which bounds the list of affected
+     * paths. */
     EXCLUDE_PART_BYTES = 4 << 20,
     /* Number of rebuilt leaves after which the write set is flushed and its memory reused. */
     EXCLUDE_LEAVES = 512
@@ -30,9 +31,9 @@ struct exclude_path {
 struct exclude {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    bool rebuild_only;           /* Only rebuild the leaves; no exclusion mark changes. */
+    bool rebuild_only;           /* Rebuild the leaves without changing any exclusion mark. */
     bool changed;                /* At least one leaf has changed. */
-    struct msy_exclusion *marks; /* The changes of the current part whose mark has flipped. */
+    struct msy_exclusion *marks; /* The changes in the current part whose mark was just changed. */
     uint32_t marks_count, marks_cap;
     struct exclude_path *paths;
     uint32_t paths_count, paths_cap;
@@ -92,7 +93,8 @@ static meshsync_status exclude_mark(struct exclude *at, const struct msy_exclusi
                : msy_excluded_mark(txn, at->space->number, mark->lsn, mark->authorized);
 }
 
-/* A leaf that is rebuilt from scratch starts without the effects of any change. */
+/* Always returns false, because a leaf that is rebuilt from scratch does not yet include any
+ * change. */
 static bool exclude_counted_none(const void *user, uint64_t lsn, bool holds)
 {
     (void)user;
@@ -151,7 +153,8 @@ static meshsync_status exclude_op(struct exclude *at, const struct msy_exclusion
     uint8_t key[MSY_KEY_BYTES_MAX];
     struct msy_pathlog_decoded said;
     msy_pathlog_read(found, op, &said);
-    /* The meaning of a CLEAR does not depend on forks of its own author. */
+    /* Rebuilding after a fork skips CLEAR ops, because a fork of their own author does not change
+     * their meaning. */
     if (at->rebuild_only ? said.kind == MSY_OP_CLEAR
                          : msy_control_is_exempt(found->collections[op->collection], said.path)) {
         return MESHSYNC_OK;
@@ -193,8 +196,7 @@ static meshsync_status exclude_change(struct exclude *at, const struct msy_exclu
 
 /* ---- Rebuilding leaves ---- */
 
-/* Completes the entry of a restored dot as apply.c would store it, and adds the dot to the
- * digest. */
+/* Fills in the leaf entry of a restored dot, as apply.c would, and adds the dot to the digest. */
 static meshsync_status exclude_dot_added(struct exclude *at, meshsync_bytes key,
                                          struct msy_leaf_entry *entry)
 {
@@ -260,8 +262,8 @@ static int exclude_compare(const struct msy_leaf_entry *a, const struct msy_leaf
     return a->index < b->index ? -1 : a->index > b->index;
 }
 
-/* Handles the dots that the rebuild added to or removed from a leaf. The old and new entries are
- * sorted in the same order. */
+/* Updates the digest for each dot that the rebuild added to a leaf or removed from it. The old and
+ * new entries are sorted in the same order. */
 static meshsync_status exclude_diff(struct exclude *at, meshsync_bytes key, struct msy_leaf *leaf,
                                     uint32_t before_count)
 {
@@ -405,8 +407,8 @@ static meshsync_status exclude_leaves(struct exclude *at)
 
 /* ---- Parts ---- */
 
-/* Marks the next part of the changes and updates the state. Sets *taken to the number of marks
- * consumed. */
+/* Marks the next group of changes, up to EXCLUDE_PART_BYTES, and updates the state. Sets *taken to
+ * the number of marks consumed. */
 static meshsync_status exclude_part(struct exclude *at, const struct msy_exclusion *marks,
                                     uint32_t count, uint32_t *taken)
 {
@@ -430,8 +432,8 @@ static meshsync_status exclude_part(struct exclude *at, const struct msy_exclusi
     return status == MESHSYNC_OK ? exclude_leaves(at) : status;
 }
 
-/* Stores an invalidation mark for the change feeds that may already have reported the marked
- * changes. */
+/* Stores an invalidation mark. It tells change feeds that changes which they may already have
+ * reported were excluded or reinstated. */
 static meshsync_status exclude_invalidate(struct exclude *at, const struct msy_exclusion *marks)
 {
     const struct msy_replica *replica = at->replica;
@@ -463,7 +465,8 @@ static meshsync_status exclude_all(struct exclude *at, const struct msy_exclusio
     msy_change_init(at->change, replica->alloc);
     at->rewind.counted = at->rebuild_only ? exclude_counted_none : exclude_counted;
     at->rewind.user = at;
-    /* While the space had version 1, a kill reference that arrived before its dot was dropped. */
+    /* Before the upgrade to version 2, a kill reference that arrived before its dot was not kept.
+     * The rebuild must allow for that. */
     const struct msy_perms *perms = msy_track_latest_perms(at->space);
     at->rewind.early_dropped = perms != NULL && msy_perms_upgraded(perms);
     meshsync_status status = at->rebuild_only ? MESHSYNC_OK : exclude_invalidate(at, marks);

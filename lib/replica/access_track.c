@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Records the events of a batch that require permissions to be re-evaluated, and defines which
- * permissions each op requires. */
+/* Records the events of a batch that require permissions to be evaluated again. */
 #include "replica/access_track.h"
 
 #include "base/array.h"
@@ -48,7 +47,7 @@ static bool track_has_control(const struct msy_change *change)
     return false;
 }
 
-/* Returns true if these permissions authorize every change that has no control records. */
+/* Returns true if these permissions allow every write and delete of ordinary data. */
 static bool track_allows_all_data(struct msy_rules_answer answer)
 {
     const uint32_t edits = MSY_ACTION_WRITE | MSY_ACTION_DELETE;
@@ -82,8 +81,8 @@ void msy_track_fork(struct msy_space_state *space)
     space->perms_stale = space->perms_stale || space->perms_forked;
 }
 
-/* Returns true if all data changes of `device` are authorized. The result is cached in the slot
- * that the preceding call of msy_replica_is_member() filled. */
+/* Returns true if all data changes of `device` are authorized. The result is cached in the device's
+ * access slot, which msy_replica_is_member() has already filled. */
 static bool track_is_unrestricted(struct msy_replica *replica, const struct msy_space_state *space,
                                   const uint8_t device[32])
 {
@@ -107,7 +106,7 @@ meshsync_status msy_track_change(struct msy_replica *replica, struct msy_space_s
 {
     if (space->row.version != 2 ||
         (!track_has_control(&replica->change) && track_is_unrestricted(replica, space, device))) {
-        return MESHSYNC_OK; /* The device is rechecked if its permissions change. */
+        return MESHSYNC_OK; /* This change is evaluated later if the device's permissions change. */
     }
     if (!msy_array_grow(replica->alloc, &space->unevaluated, &space->unevaluated_cap,
                         space->unevaluated_count + 1, sizeof *space->unevaluated)) {

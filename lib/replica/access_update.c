@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rebuilds a space's permission snapshot at the end of a batch, finds the changes whose
- * authorization has changed, and raises the related alarms. */
+/* Rebuilds a space's permission snapshot at the end of a batch, finds the changes that have gained
+ * or lost authorization, and raises the related alarms. */
 #include "replica/access_update.h"
 
 #include <stdlib.h>
@@ -17,20 +17,20 @@ enum { UPDATE_EDITS = MSY_ACTION_WRITE | MSY_ACTION_DELETE };
 struct update_scan {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    struct msy_perms *before; /* The snapshot behind the exclusion marks, or NULL if unknown. */
+    struct msy_perms *before; /* The snapshot that the stored exclusion marks reflect, or NULL. */
     struct msy_perms *after;
-    uint8_t (*devices)[32]; /* Devices on which the snapshots differ; sorted. Owned. */
+    uint8_t (*devices)[32]; /* Sorted devices whose permissions have changed. Owned. */
     uint32_t devices_count, devices_cap;
     struct msy_exclusion *marks; /* Owned. */
     uint32_t marks_count, marks_cap;
     bool joining;    /* This device has not been admitted yet. */
     bool unreadable; /* A change could not be read. */
-    bool lost;       /* A compacted change should now be excluded. */
+    bool lost;       /* A change that has lost its authorization is already compacted. */
 };
 
 /* ---- Evaluating one change ---- */
 
-/* Returns the powers that the author of `change` needs, or 0 if the change is always authorized. */
+/* Returns the rights that the author of `change` needs, or 0 if the change is always authorized. */
 static uint32_t update_needs(const struct msy_change *change)
 {
     uint32_t needs = 0;
@@ -45,8 +45,9 @@ static uint32_t update_needs(const struct msy_change *change)
     return needs;
 }
 
-/* Returns true if the changes of `device` are provisionally authorized. A joining device sees its
- * own writes and the writes of the devices that it invited. */
+/* Returns true if the changes of `device` are provisionally treated as authorized. While this
+ * device is joining, that applies to its own changes and to the changes of the devices that it
+ * invited. */
 static bool update_is_provisional(const struct update_scan *scan, const uint8_t device[32])
 {
     return scan->joining && !msy_perms_now(scan->after, device).member &&
@@ -54,7 +55,8 @@ static bool update_is_provisional(const struct update_scan *scan, const uint8_t 
             msy_guests_has(scan->after, MSY_GUESTS_EXPECTED, device));
 }
 
-/* Evaluates the change at `lsn`, and queues a new mark if the stored mark differs. */
+/* Evaluates whether the change at `lsn` is authorized, and queues a new exclusion mark if the
+ * stored mark is wrong. */
 static meshsync_status update_evaluate(struct update_scan *scan, uint64_t lsn,
                                        struct msy_rules_answer answer)
 {
@@ -132,9 +134,11 @@ static meshsync_status update_range(struct update_scan *scan, const uint8_t devi
     const uint32_t powers = msy_powers_granted(scan->after, now);
     meshsync_status status = MESHSYNC_OK;
     if (powers == MSY_POWERS_ALL && !msy_store_has_excluded(scan->replica->txn)) {
-        return MESHSYNC_OK; /* All are and were authorized, so an upgrade reads no changes. */
+        return MESHSYNC_OK; /* The whole range was authorized and still is, so there is no need to
+                               read it. */
     }
-    if (scan->before != NULL && !scan->space->perms_forked) { /* A fork changes the chain ids. */
+    if (scan->before != NULL && !scan->space->perms_forked) { /* After a fork, the snapshots' chains
+                                                                 are not comparable. */
         const struct msy_rules_answer then = msy_perms_at(scan->before, device, chain, last);
         if (then.member == now.member && msy_powers_granted(scan->before, then) == powers) {
             return MESHSYNC_OK;
@@ -246,7 +250,8 @@ static meshsync_status update_scan_new(struct update_scan *scan)
 
 /* ---- Alarms ---- */
 
-/* Raises an alarm and returns its error for the caller to fill in, or NULL if out of memory. */
+/* Raises an alarm. Returns the alarm's error structure for the caller to fill in, or NULL if out of
+ * memory. */
 static meshsync_error *update_alarm(const struct update_scan *scan)
 {
     struct msy_replica_effect *effect = msy_replica_effect(scan->replica, MSY_REPLICA_ALARM);
@@ -277,9 +282,9 @@ static meshsync_status update_alarm_revoked(struct update_scan *scan)
     return MESHSYNC_OK;
 }
 
-/* Raises an alarm if members that were partitioned from each other have admitted more devices than
- * a ticket allows. There is no way to tell which devices were intended, so all of them remain
- * members. */
+/* Raises an alarm if a ticket has admitted more devices than it allows. This can happen when
+ * members admit devices during a partition. There is no way to tell which devices were intended, so
+ * all of them remain members. */
 static meshsync_status update_alarm_overuse(struct update_scan *scan)
 {
     for (uint32_t i = 0; i < scan->devices_count && scan->before != NULL; i++) {
@@ -295,8 +300,8 @@ static meshsync_status update_alarm_overuse(struct update_scan *scan)
             return MESHSYNC_E_NO_MEMORY;
         }
         (void)msy_fail(error, MESHSYNC_E_REFUSED,
-                       "a ticket for %llu has admitted %llu devices to \"%s\", including %016llx "
-                       "by %016llx: revoke the unwanted ones",
+                       "a ticket for %llu has admitted %llu devices to \"%s\" (%016llx was "
+                       "admitted by %016llx): revoke any that are unwanted",
                        (unsigned long long)over.uses, (unsigned long long)over.used,
                        scan->space->row.name, (unsigned long long)msy_get_be64(device),
                        (unsigned long long)msy_get_be64(over.admitter));
@@ -317,8 +322,9 @@ meshsync_status msy_authz_alarm_guest(struct msy_replica *replica, struct msy_sp
     return MESHSYNC_OK;
 }
 
-/* Raises an alarm for each guest that joined with a withdrawn or expired ticket. A guest timestamps
- * its own member record, so such a ticket can still admit it if the ticket is unlimited. */
+/* Raises an alarm for each device that joined with a withdrawn or expired ticket. An unlimited
+ * ticket can still admit such a device, because the device chooses the timestamp of its own member
+ * record. */
 static meshsync_status update_alarm_late(struct update_scan *scan)
 {
     struct msy_replica *replica = scan->replica;
@@ -350,14 +356,15 @@ static meshsync_status update_alarm_late(struct update_scan *scan)
                                            "it: revoke it if it is unexpected");
         }
     }
-    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Reported elsewhere. */
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Damage is reported
+                                                                         elsewhere. */
 }
 
 /*
- * Raises an alarm if an access decision excludes a change that seemed stable, or that was compacted
- * before an upgrade was known. The values that the change superseded may be lost. A node that still
- * awaits reconciliation does not raise the alarm, because a decision that has yet to arrive may
- * cancel this decision.
+ * Raises an alarm if an access decision excludes a change that compaction has already passed. The
+ * values that the change superseded may be lost. This can happen if the change seemed stable, or
+ * was compacted before this node knew of an upgrade. A node that still awaits live-set
+ * reconciliation does not raise the alarm, because a later decision may cancel the exclusion.
  */
 static meshsync_status update_alarm_lost(struct update_scan *scan)
 {
@@ -383,7 +390,8 @@ static meshsync_status update_alarm_lost(struct update_scan *scan)
         status = settled ? MESHSYNC_OK : status;
     }
     if (status != MESHSYNC_OK || !(lost || (scan->lost && settled))) {
-        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Reported elsewhere. */
+        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Damage is reported
+                                                                             elsewhere. */
     }
     meshsync_error *error = update_alarm(scan);
     if (error == NULL) {
@@ -391,7 +399,7 @@ static meshsync_status update_alarm_lost(struct update_scan *scan)
     }
     (void)msy_fail(error, MESHSYNC_E_FORGOTTEN,
                    "an access decision in \"%s\" excludes changes whose history is compacted here: "
-                   "if digests differ, erase the space and join again",
+                   "if digests differ, leave the space, erasing the local copy, and join again",
                    scan->space->row.name);
     return MESHSYNC_OK;
 }
@@ -436,8 +444,8 @@ static meshsync_status update_put_row(struct msy_replica *replica, uint32_t spac
                          msy_bytes(value, sizeof value), MSY_PUT_ANY);
 }
 
-/* Builds space->perms_next, the permission snapshot that includes this batch, if it is needed.
- * Returns E_STORE_CORRUPT if a damaged record must be repaired first. */
+/* Builds space->perms_next, a permission snapshot that includes this batch, unless the latest
+ * snapshot is up to date. Returns E_STORE_CORRUPT if a damaged record must be repaired first. */
 static meshsync_status update_snapshot(struct msy_replica *replica, struct msy_space_state *space)
 {
     struct msy_perms *made = NULL;
@@ -457,7 +465,7 @@ static meshsync_status update_snapshot(struct msy_replica *replica, struct msy_s
     return status;
 }
 
-/* Finds the changes whose authorization differs from their stored exclusion mark. */
+/* Finds the changes whose stored exclusion mark is now wrong. */
 static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
 {
     struct msy_replica *replica = scan->replica;
@@ -472,9 +480,9 @@ static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
                                  MSY_GUESTS_EXPECTED, self);
     }
     if (status == MESHSYNC_OK && renewed) {
-        /* The provisional results of update_is_provisional() come from no snapshot, so recheck all
-         * changes on admission. The recheck also finds stubs of changes that were excluded long
-         * ago; these do not indicate lost data. */
+        /* When this device is admitted, recheck all changes, because some were authorized only
+         * provisionally. The recheck also finds stubs of changes that were excluded long ago. These
+         * stubs do not indicate lost data. */
         const bool all =
             member && !was_member && (scan->space->row.joining || scan->space->admitted);
         scan->before = all ? NULL : before;
@@ -486,8 +494,8 @@ static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
     if (status == MESHSYNC_OK) {
         status = update_scan_new(scan);
     }
-    /* Skip this alarm on a new member: it sees every guest as new, and most of their tickets have
-     * expired. */
+    /* A new member skips the alarm about withdrawn and expired tickets. All other members are new
+     * to it, and most of their tickets have expired by now. */
     return status == MESHSYNC_OK && renewed && was_member ? update_alarm_late(scan) : status;
 }
 
@@ -501,7 +509,9 @@ static meshsync_status update_space(struct msy_replica *replica, struct msy_spac
         space->perms_stale = false;
         space->unevaluated_count = 0;
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "space %u: an access record is damaged", space->number);
+                      "an access record of space %u is damaged: permissions are not updated until "
+                      "it is repaired",
+                      space->number);
         return update_put_row(replica, space->number, 0);
     }
     const bool renewed = space->perms_next != NULL;
@@ -534,7 +544,8 @@ static meshsync_status update_space(struct msy_replica *replica, struct msy_spac
         space->perms = space->perms_next;
         space->perms_next = NULL;
         space->perms_generation += 1;
-        space->stable_lsn = 0; /* A decision that is not yet stable may reinstate a device. */
+        space->stable_lsn = 0; /* Recompute this, as the new snapshot may have reinstated a
+                                  device. */
     }
     if (!renewed && !scan.unreadable) {
         return MESHSYNC_OK;
@@ -603,7 +614,8 @@ meshsync_status msy_authz_now(struct msy_replica *replica, struct msy_space_stat
         *access =
             (struct msy_access){.member = now.member, .actions = now.actions, .level = now.level};
         if (now.member && now.actions == MSY_ACTIONS_ALL) {
-            return MESHSYNC_OK; /* The caller needs no reason for a full grant. */
+            return MESHSYNC_OK; /* A device with all rights needs no explanation, so skip the
+                                   lookup. */
         }
     }
     return status == MESHSYNC_OK ? msy_access_may_by(replica->txn, space->number, device,

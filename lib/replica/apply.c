@@ -141,7 +141,8 @@ static void apply_drop_head(struct msy_space_state *space, const struct msy_acto
     }
 }
 
-/* Removes the predecessor of a new epoch from the version vector, because it is no longer a tip. */
+/* Removes the previous epoch's last change from the version vector when a new epoch continues from
+ * it. That change is no longer a tip. */
 static meshsync_status apply_drop_tip(struct msy_replica *replica, uint32_t space,
                                       const struct msy_place *place, uint64_t seq)
 {
@@ -157,7 +158,7 @@ static meshsync_status apply_drop_tip(struct msy_replica *replica, uint32_t spac
                : MESHSYNC_OK;
 }
 
-/* Updates the version vector, which holds only the tips of each device's tree of epochs. */
+/* Updates the version vector. The vector lists only the epochs that no later epoch continues. */
 static meshsync_status apply_clock(struct msy_replica *replica, const struct msy_space_state *space,
                                    const struct msy_change_header *header,
                                    const struct msy_place *place, const struct msy_tip *tip)
@@ -240,7 +241,8 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     struct msy_place place;
     struct msy_tip tip = {.actor = change->header.actor, .seq = change->header.seq};
     memcpy(tip.hash, hash, sizeof tip.hash);
-    if (change->header.version > space->row.version) { /* Only an upgrade gets here. */
+    if (change->header.version > space->row.version) { /* Only an upgrade record can have a higher
+                                                          version. */
         meshsync_status raised = msy_track_upgrade(replica, space);
         if (raised != MESHSYNC_OK) {
             return raised;
@@ -249,7 +251,8 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     if (space->copies_lsn == 0 && (space->control_dirty || change->header.meta.len > 0)) {
         space->copies_lsn = lsn; /* The change may be an erasure or an undo. */
     }
-    if (space->control_dirty) { /* Membership and schemas are read from the state table. */
+    if (space->control_dirty) { /* Flush, because membership and schemas are read from the state
+                                   table. */
         space->control_changed = true;
         space->controls += 1;
         if (space->row.version == 2 && replica->decided_lsn == 0) {
@@ -284,8 +287,8 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     return MESHSYNC_OK;
 }
 
-/* Drops the deferred kills that wait for dots of the change `tip`. The change arrived as a stub, so
- * its dots never will. */
+/* Drops the deferred kills that are waiting for ops of the change `tip`. The change arrived as a
+ * stub, so its ops will never arrive. */
 static meshsync_status apply_drop_kills(struct msy_replica *replica, uint32_t space,
                                         const struct msy_tip *tip)
 {
@@ -371,8 +374,8 @@ static meshsync_bytes apply_kill_key(uint8_t key[MSY_KILL_KEY_BYTES], const stru
     return msy_bytes(key, MSY_KILL_KEY_BYTES);
 }
 
-/* Stores a deferred kill, which waits until its dot arrives. A faulty author may supersede a dot
- * without listing the dot's change as a dependency. */
+/* Stores a kill reference whose target dot has not arrived yet. This can happen because a faulty
+ * author may supersede a dot without listing the dot's change as a dependency. */
 static meshsync_status apply_defer_kill(const struct apply_op *at, const struct msy_ref *ref,
                                         uint32_t index)
 {
@@ -411,9 +414,8 @@ static meshsync_status apply_is_killed(const struct apply_op *at, uint64_t lsn_b
     return status;
 }
 
-/* Sets *killed if a deferred kill supersedes the dot of this op. In a version 1 space, this
- * consumes the deferred kill. `lsn_before` is the change that last wrote the path before this
- * change. */
+/* Sets *killed if a deferred kill supersedes the dot of this op. In a version 1 space, the deferred
+ * kill is then deleted. `lsn_before` is the LSN of the previous change that wrote the path. */
 static meshsync_status apply_was_killed(const struct apply_op *at, uint64_t lsn_before,
                                         bool *killed)
 {
@@ -464,7 +466,7 @@ static meshsync_status apply_kill(const struct apply_op *at, struct msy_ws_leaf 
     }
     int64_t found = msy_leaf_find(&leaf->leaf, lsn, kill->index);
     if (found < 0) {
-        return MESHSYNC_OK; /* Already superseded, or never at this path. */
+        return MESHSYNC_OK; /* The dot is already superseded, or was never at this path. */
     }
     uint8_t op_hash[MSY_LEAF_HASH_BYTES];
     memcpy(op_hash, leaf->leaf.entries[found].op_hash, sizeof op_hash);
@@ -547,7 +549,7 @@ static meshsync_status apply_clear_leaf(void *user, meshsync_bytes key, struct m
         struct msy_ref ref;
         bool covers = false;
         if (entry.lsn == at->lsn) {
-            i++; /* Ops of the same change are superseded only by explicit reference. */
+            i++; /* A CLEAR does not cover ops of its own change; they need kill references. */
             continue;
         }
         meshsync_status status = msy_replica_ref(at->replica, entry.lsn, &ref);
@@ -603,7 +605,7 @@ static meshsync_status apply_effect(const struct apply_op *at, struct msy_ws_lea
     case MSY_OP_CLEAR: return apply_clear_op(at);
     case MSY_OP_ADD: msy_leaf_add_delta(&leaf->leaf, msy_apply_delta(at->op->payload)); break;
     case MSY_OP_RESET: status = msy_apply_reset(&leaf->leaf, at->op->payload); break;
-    default: /* Includes unknown kinds, whose dots also stay live until superseded. */
+    default: /* This includes unknown op kinds, whose dots stay live until they are superseded. */
         status = apply_was_killed(at, leaf->lsn_before, &killed);
         if (status == MESHSYNC_OK && !killed) {
             status = apply_add_entry(at, leaf);
@@ -620,7 +622,8 @@ static meshsync_status apply_effect(const struct apply_op *at, struct msy_ws_lea
     return status;
 }
 
-/* Applies a dropped op, which is not part of any path's history. */
+/* Applies an op that compaction dropped from the change. Such an op is not part of any path's
+ * history. */
 static meshsync_status apply_dropped(const struct apply_op *at)
 {
     meshsync_status status = msy_apply_reserve(at->replica, at->index + 1);

@@ -10,8 +10,8 @@
 meshsync_status msy_apply_digest(struct msy_replica *replica, uint32_t space, uint32_t collection,
                                  const struct msy_dot *dot,
                                  const uint8_t op_hash[MSY_LEAF_HASH_BYTES], bool add);
-/* Updates the log, actor index, version vector and heads for a change whose ops have been applied
- * with LSN lsn_last + 1. */
+/* Updates the log, actor index, version vector and heads for a change. The change's ops must
+ * already have been applied with the LSN lsn_last + 1. */
 meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_state *space,
                                  const struct msy_change *change,
                                  const uint8_t hash[MSY_CHANGE_HASH_BYTES], uint32_t flags);

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tracks the chains whose changes are held because they are future-dated. The changes themselves
- * stay in memory as far as they fit (replica/pending.h). Until its release time, neither a held
- * change nor any change that depends on it should be requested again. */
+/*
+ * Tracks the chains whose changes are held (not applied yet) because their timestamps are too far
+ * in the future. The changes themselves stay in the pending queue if they fit (replica/pending.h).
+ * A held change and the changes that depend on it should not be requested again before their
+ * release time.
+ */
 #include "replica/clock_held.h"
 
 #include <stdio.h>
@@ -28,7 +31,7 @@ uint64_t msy_held_until(struct msy_replica *replica, uint32_t space, const struc
     return held != NULL && held->seq <= tip->seq ? held->until_ms : 0;
 }
 
-/* Writes the message that gives the device and the release time. Called once per chain. */
+/* Writes a message that names the device and the release time. Called once per chain. */
 static void held_describe(struct msy_replica *replica, const struct msy_held *held,
                           struct msy_replica_effect *effect)
 {
@@ -42,7 +45,7 @@ static void held_describe(struct msy_replica *replica, const struct msy_held *he
     }
 }
 
-/* Emits a LATER effect. Consecutive changes of one chain share a single effect. */
+/* Emits a HELD effect. Consecutive changes of one chain share a single effect. */
 static meshsync_status held_report(struct msy_replica *replica, const struct msy_held *held,
                                    const struct msy_tip *tip, bool is_new)
 {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tracks received changes that are held because their timestamps are too far in the future. */
+/* Tracks received changes that are held (not applied yet) because their timestamps are too far in
+ * the future. */
 #ifndef MSY_REPLICA_CLOCK_HELD_H
 #define MSY_REPLICA_CLOCK_HELD_H
 
@@ -9,7 +10,7 @@
 void msy_held_clear(struct msy_replica *replica, uint32_t space);
 /* Returns the time at which the missing change `tip` may be accepted, or 0 if it is not held. */
 uint64_t msy_held_until(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip);
-/* Records that a received change is held until `until_ms`, and emits a LATER effect. `kept` is true
+/* Records that a received change is held until `until_ms`, and emits a HELD effect. `kept` is true
  * if the change fits in the pending queue. */
 meshsync_status msy_held_add(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip,
                              uint64_t until_ms, bool kept);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Recovers after this device's clock has run ahead and been corrected
- * (docs/internals/design.md).
+ * Recovers after this device's clock has run ahead and been corrected (docs/internals/design.md).
  *
- * Peers hold the future-dated changes, and would also hold every change that depends on them. The
- * device therefore starts a new epoch that follows its last change before the clock jump. The first
- * change of that epoch vouches for the held changes. A peer that understands this record accepts
- * the held changes immediately, followed by the new epoch.
+ * Peers do not apply future-dated changes, or any change that depends on them, until their time
+ * arrives. The device therefore starts a new epoch that follows its last change before the clock
+ * jump. The first change of that epoch vouches for the future-dated changes, which tells peers to
+ * accept them despite their timestamps. A peer that understands this applies those changes
+ * immediately, followed by the new epoch.
  */
 #include "replica/clock_recover.h"
 
@@ -16,7 +16,8 @@
 #include "replica/common.h"
 
 enum {
-    RECOVER_WAIT_MS = 3000, /* A change that peers still lack after this time is being held. */
+    RECOVER_WAIT_MS = 3000, /* If peers still lack a change after this time, they are holding it
+                               back. */
     RECOVER_RETRY_MS = 10 * 60 * 1000
 };
 
@@ -25,9 +26,9 @@ void msy_replica_recover_clock(struct msy_replica *replica)
     replica->recovers_clock = true;
 }
 
-/* Looks for a local change that is future-dated although the peers' clocks agree with the local
- * clock. Once the change has had time to reach the peers, emits AHEAD so that the caller can check
- * whether they accepted it. */
+/* Looks for a local change that is future-dated, while the peers' clocks agree with the local
+ * clock. Waits until the change has had time to reach the peers. Then emits AHEAD, so that the
+ * caller can check whether the peers accepted the change. */
 static meshsync_status recover_suspect(struct msy_replica *replica)
 {
     struct msy_suspect *suspect = &replica->suspect;
@@ -58,8 +59,8 @@ static meshsync_status recover_suspect(struct msy_replica *replica)
     return status;
 }
 
-/* Raises *hlc to the greatest timestamp that is not future-dated among the heads and the local
- * change `own`. */
+/* Raises *hlc to the greatest timestamp among the heads and the local change `own`. Future-dated
+ * heads are ignored. */
 static meshsync_status recover_clock(struct msy_replica *replica,
                                      const struct msy_space_state *space, const struct msy_tip *own,
                                      uint64_t *hlc)
@@ -103,8 +104,8 @@ static meshsync_status recover_alarm(struct msy_replica *replica, uint64_t last_
     const uint64_t recover_ms = msy_hlc_ms(last_hlc) - replica->now_ms;
     replica->stats.alarms += 1;
     (void)msy_fail(&effect->error, MESHSYNC_E_CLOCK,
-                   "this machine's clock was ahead and is right again; peers of earlier releases "
-                   "accept the changes from that period in %llu s",
+                   "this machine's clock was ahead and is right again; peers with an earlier "
+                   "release will accept the changes from that period in %llu s",
                    (unsigned long long)(recover_ms / 1000));
     return MESHSYNC_OK;
 }

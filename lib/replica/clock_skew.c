@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds future-dated changes, and reads and writes the records that vouch for them. Peers hold a
- * future-dated change and its dependents until the change's time arrives or a device vouches for it
- * (docs/internals/design.md). */
+/* Finds future-dated changes, and reads and writes the records that vouch for them. Peers do not
+ * apply a future-dated change or its dependents until the change's time arrives. A vouching record
+ * tells the peers to accept the change earlier (docs/internals/design.md). */
 #include "replica/clock_skew.h"
 
 #include "base/path.h"
@@ -12,9 +12,10 @@
 #include "wire/value.h"
 
 enum {
-    SKEW_TIPS_MAX = 64, /* If more chains are future-dated, the local clock is behind. */
+    SKEW_TIPS_MAX = 64, /* With more future-dated chains, the local clock is assumed to be
+                           behind. */
     SKEW_RECORD_BYTES_MAX = 256,
-    SKEW_TIMEOUT_MS = 5 * 60 * 1000 /* Maximum wait for a vouched-for change. */
+    SKEW_TIMEOUT_MS = 5 * 60 * 1000 /* Maximum wait for a change that a device has vouched for. */
 };
 
 static const char skew_record_name[] = "ahead";
@@ -55,14 +56,13 @@ meshsync_status msy_skew_timestamp(struct msy_replica *replica, uint32_t space,
         return msy_control_timestamp(replica->txn, lsn, hlc);
     }
     if (status == MESHSYNC_E_NOT_FOUND && seq > tip->seq) {
-        return MESHSYNC_OK; /* The compacted end of an epoch, which other changes followed long
-                               ago. */
+        return MESHSYNC_OK; /* The rest of the epoch is compacted, so the change is old. */
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
 /* Sets *good to the sequence number of the actor's last change that is not future-dated, or to 0 if
- * all are. A binary search works because an actor's timestamps increase. */
+ * there is none. A binary search works because an actor's timestamps increase. */
 static meshsync_status skew_last_good(struct msy_replica *replica, uint32_t space,
                                       const struct msy_tip *tip, uint64_t limit, uint64_t *good)
 {
@@ -101,9 +101,9 @@ static meshsync_status skew_tip(struct msy_replica *replica, uint32_t space,
     return MESHSYNC_OK;
 }
 
-/* Walks backward from `tip` through the future-dated epochs, and adds the last change of each to
- * `tips` unless that is NULL. Sets *last to the last change that is not future-dated; last->seq is
- * 0 if there is none. */
+/* Walks backward from `tip` through the future-dated epochs. If `tips` is not NULL, adds the last
+ * change of each such epoch to it. Sets *last to the last change that is not future-dated;
+ * last->seq is 0 if there is none. */
 static meshsync_status skew_chain(struct msy_replica *replica, uint32_t space, struct msy_tip tip,
                                   uint64_t limit, struct msy_vector *tips, struct msy_tip *last)
 {
@@ -261,7 +261,8 @@ bool msy_skew_vouched(struct msy_replica *replica, uint32_t space, const struct 
     return vouched != NULL && tip->seq <= vouched->seq;
 }
 
-/* Remembers that `tip` is vouched for, and schedules the held changes for another attempt. */
+/* Remembers that a device has vouched for `tip`, and schedules the waiting future-dated changes for
+ * another attempt. */
 static struct msy_vouched *skew_note(struct msy_replica *replica, uint32_t space,
                                      const struct msy_tip *tip)
 {
@@ -334,7 +335,7 @@ void msy_skew_expire(struct msy_replica *replica)
     for (uint32_t i = 0; i < replica->vouched_count; i++) {
         struct msy_vouched *vouched = &replica->vouched[i];
         if (!vouched->missed && replica->now_ms - vouched->since_ms > SKEW_TIMEOUT_MS) {
-            vouched->missed = true; /* Waiting changes are retried and stop waiting. */
+            vouched->missed = true; /* Retry the changes that were waiting for it. */
             msy_pending_accepted(&replica->pending, vouched->space, &vouched->actor, vouched->seq);
         }
     }

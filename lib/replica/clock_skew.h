@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Handles future-dated changes, whose timestamps are too far ahead of the local clock, and the
- * records by which a device vouches for them. */
+/* Handles future-dated changes, whose timestamps are too far ahead of the local clock. A device can
+ * vouch for such a change with a control record, which tells peers to accept the change anyway. */
 #ifndef MSY_REPLICA_CLOCK_SKEW_H
 #define MSY_REPLICA_CLOCK_SKEW_H
 
@@ -26,11 +26,13 @@ meshsync_status msy_skew_vouch(struct msy_replica *replica, struct msy_request *
                                const struct msy_tip *tip);
 /* Returns true if a device has vouched for the timestamp of the change `tip`. */
 bool msy_skew_vouched(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip);
-/* Processes the vouching records in replica->change. Sets *missing to a vouched-for change that
- * must be applied first; missing->seq is 0 if there is none. */
+/* Processes the vouching records in replica->change. If a record vouches for a change that is not
+ * stored yet, sets *missing to that change, which must be applied first. Otherwise missing->seq is
+ * 0. */
 meshsync_status msy_skew_read_vouches(struct msy_replica *replica, uint32_t space,
                                       struct msy_tip *missing);
-/* Stops waiting for vouched-for changes that have not arrived in time. Call on each tick. */
+/* Stops waiting for a change that a device has vouched for, if the change has not arrived in time.
+ * Call on each tick. */
 void msy_skew_expire(struct msy_replica *replica);
 
 #endif

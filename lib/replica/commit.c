@@ -55,8 +55,9 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
     if (intent->condition != MESHSYNC_IF_ABSENT &&
         (intent->context.len < MSY_CONTEXT_HEAD_BYTES || intent->context.data[0] != 1 ||
          memcmp(intent->context.data + 1, at->replica->store_id, MSY_CONTEXT_STORE_BYTES) != 0)) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "the context is malformed or from another store");
+        return msy_fail(
+            error, MESHSYNC_E_INVALID,
+            "the context is malformed or from another store: read the value again on this node");
     }
     if (intent->condition == MESHSYNC_WITH_CONTEXT) {
         return MESHSYNC_OK;
@@ -65,7 +66,7 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    const struct msy_leaf *leaf = &kept->leaf; /* Reduced below to the unexpired values. */
+    const struct msy_leaf *leaf = &kept->leaf; /* Expired values are filtered out below. */
     status = msy_leaf_unexpired(at->replica->txn, &leaf, at->replica->now_ms,
                                 &at->replica->scratch_leaf);
     if (status != MESHSYNC_OK) {
@@ -82,11 +83,12 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
     }
     return same ? MESHSYNC_OK
                 : msy_fail(error, MESHSYNC_E_CONFLICT,
-                           "the value has changed since the context was read");
+                           "the value has changed since it was read: read it again and retry");
 }
 
 /* Runs all checks of a request before its first effect, so that the request is atomic. Conditions
- * see the state before the request. E_NO_MEMORY and store damage fail the whole batch. */
+ * are evaluated against the state before the request. E_NO_MEMORY and store damage fail the whole
+ * batch. */
 static meshsync_status commit_check(struct msy_commit *at, const struct msy_request *request,
                                     meshsync_error *error)
 {
@@ -183,9 +185,11 @@ static void commit_sign(void *user, meshsync_bytes message,
                        msy_identity_public(replica->identity));
 }
 
-/* Lists the heads other than this device's own chain as dependencies, by actor id. The caller has
- * already merged the heads to fit the format's limit. A head with a later timestamp than this
- * change is omitted, because peers are holding that head. */
+/*
+ * Lists the heads as the change's dependencies, except for the head of this device's own chain. The
+ * caller has already merged the heads to fit the format's limit. A head whose timestamp is later
+ * than this change's is omitted, because peers have not applied that future-dated head yet.
+ */
 static meshsync_status commit_heads(struct msy_replica *replica, struct msy_space_state *space,
                                     struct msy_change_header *header)
 {
@@ -217,9 +221,9 @@ static meshsync_status commit_heads(struct msy_replica *replica, struct msy_spac
     return status;
 }
 
-/* Chooses the random tag of a new epoch. A clone of this machine may have chosen the same tag, and
- * its epoch may already be stored here. Starting that epoch again would create a fork that every
- * node except this one detects. */
+/* Chooses the random tag of a new epoch, avoiding the epochs that are already stored. A clone of
+ * this machine may have chosen the same tag. Starting the clone's epoch again would create a fork
+ * that every node except this one would detect. */
 static meshsync_status commit_choose_tag(struct msy_replica *replica, uint32_t space)
 {
     struct msy_change_header *header = &replica->header;
@@ -236,8 +240,8 @@ static meshsync_status commit_choose_tag(struct msy_replica *replica, uint32_t s
     }
 }
 
-/* Fills in the header's author: the next change of the current epoch, or the first change of a new
- * epoch. */
+/* Fills in the actor and sequence number of the header. The change either continues the current
+ * epoch or starts a new epoch. */
 static meshsync_status commit_identify(struct msy_replica *replica,
                                        const struct msy_space_state *space)
 {
@@ -384,7 +388,8 @@ static meshsync_status commit_one(struct msy_commit *at, const struct msy_replic
     *taken = false;
     meshsync_status status =
         event->lsn != 0 && event->lsn < at->space->acked_lsn
-            ? msy_fail(&error, MESHSYNC_E_CONFLICT, "a checkpoint intervened: try again")
+            ? msy_fail(&error, MESHSYNC_E_CONFLICT,
+                       "a checkpoint was acknowledged in the meantime: try again")
             : commit_check(at, event->request, &error);
     if (status == MESHSYNC_OK) {
         status = msy_guard_check(at->replica, at->space, event->request, &error);

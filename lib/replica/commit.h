@@ -6,11 +6,11 @@
 
 #include "replica/machine.h"
 
-/* Commits the requests of events[0..count) as one change and answers each of them. All events must
- * be COMMIT events for `space` that can be merged. */
+/* Commits the requests of events[0..count) as one change, and answers each request. All events must
+ * be COMMIT events for `space`, and must be eligible for group commit. */
 meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_state *space,
                                  const struct msy_replica_event *events, uint32_t count);
-/* Commits an internal request of the state machine as one change, and stores that change in *tip.
+/* Commits an internal request of the state machine as one change, and sets *tip to that change.
  * Emits no answer. */
 meshsync_status msy_commit_own(struct msy_replica *replica, struct msy_space_state *space,
                                struct msy_request *request, struct msy_tip *tip);

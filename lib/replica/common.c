@@ -243,7 +243,7 @@ meshsync_status msy_replica_ref(struct msy_replica *replica, uint64_t lsn, struc
     }
     struct msy_tip name;
     meshsync_status status = msy_history_record_raw(replica->txn, lsn, &record);
-    if (status == MESHSYNC_OK) { /* The result goes into a signed change, so it must be checked. */
+    if (status == MESHSYNC_OK) { /* The reference goes into a signed change, so check the record. */
         status =
             msy_store_suspect(replica->txn, lsn, replica_record_id(replica, &record, lsn, &name));
     }

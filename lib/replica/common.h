@@ -15,7 +15,7 @@ void msy_replica_space_changed(struct msy_replica *replica, const struct msy_spa
 meshsync_status msy_replica_put_row(struct msy_replica *replica,
                                     const struct msy_space_state *space);
 /* Returns the current time for checking the timestamps of received changes. The peers' time is used
- * if it is later, so that a slow local clock does not hold their changes. */
+ * if it is later, so that a slow local clock does not delay their changes. */
 uint64_t msy_replica_accept_ms(const struct msy_replica *replica);
 /* Appends a zeroed effect of the given type. Returns NULL if out of memory. */
 struct msy_replica_effect *msy_replica_effect(struct msy_replica *replica,
@@ -42,8 +42,8 @@ void msy_replica_know_device(struct msy_replica *replica, uint32_t space,
 meshsync_status msy_replica_is_member(struct msy_replica *replica,
                                       const struct msy_space_state *space, const uint8_t device[32],
                                       bool *member);
-/* Returns true if the local clock is so far ahead of the peers' clocks that they would hold this
- * node's changes. */
+/* Returns true if the local clock is so far ahead that peers would treat this node's new changes as
+ * future-dated. */
 bool msy_replica_is_ahead(const struct msy_replica *replica);
 
 #endif

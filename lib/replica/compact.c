@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Compacts the log of a space by advancing its compaction watermark one change at a time, in log
- * order.
+ * Compacts the log of a space. The compaction watermark, the log position up to which the space is
+ * compacted, advances one change at a time.
  *
- * When the watermark passes a change, the ops that the change superseded are marked as superseded.
- * A change with no live ops is replaced by a stub. A change with few live ops is trimmed after the
- * watermark has reached its target.
+ * When the watermark passes a change, the earlier ops that this change overwrote or deleted are
+ * marked as superseded. A change with no live ops is replaced by a stub. A change with few live ops
+ * is trimmed (rewritten without its superseded ops) after the watermark has reached its target.
  *
- * If collections have their own watermarks, each watermark processes only the ops of its
- * collections. A change stays intact until all of its ops have been processed.
+ * A collection can have its own watermark, which processes only the ops of that collection. A
+ * change stays intact until all of its ops have been processed.
  */
 #include "replica/compact.h"
 
@@ -22,7 +22,7 @@
 
 /* Upper limits on the work of one step, regardless of the event's work limiter. */
 enum { COMPACT_OPS_MAX = 65536, COMPACT_RECORDS_MAX = 65536 };
-/* Free space budgeted per op. In a nearly full store, this keeps steps small enough to fit. */
+/* Free space to allow per op. In a nearly full store, this keeps each step small enough to fit. */
 enum { COMPACT_OP_BYTES = 512 };
 
 struct msy_compaction {
@@ -99,7 +99,7 @@ static meshsync_status compact_new(struct msy_replica *replica)
 /* ---- Per-collection watermarks ---- */
 
 /* Gives each collection with a retention policy its own watermark. The policies are read in every
- * step, so that no watermark passes history that a new policy retains. */
+ * step, so that history is not compacted after a new policy says to keep it. */
 static meshsync_status compact_split(struct compact_step *at)
 {
     struct msy_store_txn *txn = at->replica->txn;
@@ -129,8 +129,7 @@ static meshsync_status compact_owns(const struct compact_step *at, uint32_t coll
     return status;
 }
 
-/* Sets *passed if all other watermarks that are responsible for ops of the change have passed
- * it. */
+/* Sets *passed if the watermarks of the change's other collections have all passed the change. */
 static meshsync_status compact_passed(const struct compact_step *at,
                                       const struct msy_liveness_entry *target, bool *passed)
 {
@@ -165,8 +164,8 @@ static meshsync_status compact_is_tip(const struct compact_step *at, const struc
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Sets *forked if the actor has forked. An actor's first fork is always recorded on the index path
- * that has the actor's id. */
+/* Sets *forked if the actor has forked. One lookup suffices, because an actor's first fork is
+ * always recorded under the actor's own id. */
 static meshsync_status compact_forked(const struct compact_step *at, const struct msy_actor *actor,
                                       bool *forked)
 {
@@ -185,9 +184,12 @@ static meshsync_status compact_forked(const struct compact_step *at, const struc
     return row.status;
 }
 
-/* Sets *proven if the change before `next` can be authenticated without `next`. One signature
- * authenticates a whole run of changes, so the earlier change's own signature may never have been
- * verified. Once `next` is a stub, a new node has only that signature to rely on. */
+/*
+ * Sets *proven if the change before `next` has a valid signature of its own. That signature may
+ * never have been verified, because the signature of a later change authenticates all earlier
+ * changes of the actor. Once `next` is a stub, a new node must rely on the earlier change's own
+ * signature.
+ */
 static meshsync_status compact_proven(const struct compact_step *at, const struct msy_tip *next,
                                       bool *proven)
 {
@@ -266,8 +268,8 @@ static meshsync_status compact_to_stub(struct compact_step *at, struct msy_liven
     return status;
 }
 
-/* Replaces a change with a stub or queues it for trimming, if enough of its ops are superseded. The
- * watermark has passed the change or is passing it. */
+/* Replaces a change with a stub if it has no live ops, or queues it for trimming if it has few. The
+ * watermark must have reached the change. */
 static meshsync_status compact_reclaim(struct compact_step *at, struct msy_liveness_entry *target)
 {
     bool passed = msy_liveness_obsolete(target) || (!target->listed && msy_liveness_sparse(target));
@@ -283,8 +285,8 @@ static meshsync_status compact_reclaim(struct compact_step *at, struct msy_liven
     return msy_watermark_queue_trim(at->replica->txn, at->space->number, target->lsn);
 }
 
-/* Revisits the predecessor of the current change, if the predecessor was obsolete but was kept
- * because it was the tip of its chain. */
+/* Tries again to compact the predecessor of the current change. The predecessor may have had no
+ * live ops, but was kept because it was its actor's last change. */
 static meshsync_status compact_predecessor(struct compact_step *at)
 {
     const struct msy_change_header *header = &at->own->change.header;
@@ -305,8 +307,8 @@ static meshsync_status compact_predecessor(struct compact_step *at)
 /* ---- Processing one change ---- */
 
 /* Sets *written if an ancestor of `path` was written at or after the watermark. In that case the
- * leaf at `path` must be kept even if it is empty, because its history shows which values the write
- * to the ancestor superseded. */
+ * leaf at `path` must be kept even if it is empty. The leaf's history shows which values were
+ * superseded by the write to the ancestor. */
 static meshsync_status compact_written_above(const struct compact_step *at, uint32_t collection,
                                              meshsync_bytes path, bool *written)
 {
@@ -332,9 +334,9 @@ static meshsync_status compact_written_above(const struct compact_step *at, uint
     return status;
 }
 
-/* Examines the leaf of an op. Sets *kept if the path has a counter, whose history must stay
- * complete. A leaf that is no longer needed is only queued for deletion, because processing the
- * rest of the change may still fail. */
+/* Examines the leaf that an op wrote. Sets *kept if the path has a counter, whose history must stay
+ * complete. A leaf that is no longer needed is queued for deletion. It is not deleted yet, because
+ * the rest of the change may still fail. */
 static meshsync_status compact_leaf(struct compact_step *at, uint32_t collection,
                                     const struct msy_op *op, bool *kept)
 {
@@ -365,8 +367,8 @@ static meshsync_status compact_leaf(struct compact_step *at, uint32_t collection
     return status;
 }
 
-/* Deletes the queued leaves. This comes last, because damage can end a step in the middle of a
- * change. */
+/* Deletes the queued leaves. This is done last, because a damaged record can interrupt the
+ * processing of a change. */
 static meshsync_status compact_leaves(struct compact_step *at)
 {
     struct msy_cursor cursor;
@@ -409,8 +411,8 @@ static meshsync_status compact_kill(struct compact_step *at, const struct msy_ki
                                                                 : status;
 }
 
-/* Marks the ops that the current change superseded. Sets *keeps if the change's own ops will still
- * be needed. */
+/* Marks the earlier ops that the current change superseded. Sets *keeps if the current change must
+ * be kept. */
 static meshsync_status compact_ops(struct compact_step *at, bool *keeps)
 {
     const struct msy_change *change = &at->own->change;
@@ -454,7 +456,8 @@ static meshsync_status compact_pass(struct compact_step *at, bool was_excluded)
     at->ops += own->change.ops_count;
     meshsync_status status =
         msy_history_authorized(at->replica->txn, at->space->number, at->watermark.lsn, &counts);
-    /* An excluded change supersedes nothing. It is kept because its device may be reinstated. */
+    /* An excluded change supersedes nothing. The change is kept, because its device may be
+     * reinstated. */
     counts = counts && !was_excluded;
     bool keeps = !counts;
     if (status == MESHSYNC_OK && counts) {
@@ -495,8 +498,8 @@ static meshsync_status compact_change(struct compact_step *at, const struct msy_
     if (status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }
-    /* The watermark stays before this change, but some changes that it superseded may already be
-     * stubs. Record it as a stub dependency. */
+    /* A damaged record stopped the watermark before this change. Some changes that this change
+     * superseded may already be stubs, so record that those stubs depend on it. */
     status = msy_watermark_add_stub_dep(at->replica->txn, at->space->number, &header->actor,
                                         header->seq);
     return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
@@ -508,8 +511,8 @@ static uint64_t compact_ops_max(const struct compact_step *at)
     return fit < COMPACT_OPS_MAX ? fit : COMPACT_OPS_MAX;
 }
 
-/* Records the newest erasure as a stub dependency. Call before compacting or trimming any change
- * (log/compact_watermark.h). */
+/* Records that any node which receives stubs from this node also needs the newest erasure
+ * (log/compact_watermark.h). Call before compacting or trimming any change. */
 static meshsync_status compact_note_erasure(const struct compact_step *at)
 {
     struct msy_replica *replica = at->replica;
@@ -523,8 +526,8 @@ static meshsync_status compact_note_erasure(const struct compact_step *at)
 
 /* ---- Trimming ---- */
 
-/* Drops superseded ops and deletes. The watermark has passed them, so the ops that they superseded
- * are already marked. */
+/* Chooses to drop an op if it is superseded or is a delete. The watermark has passed the op, so any
+ * ops that it superseded are already marked. */
 static meshsync_status compact_choose(const struct msy_trim_op *op, enum msy_op_form *form)
 {
     *form = op->dead || op->op->kind == MSY_OP_ERASE ? MSY_OP_DROPPED : MSY_OP_INTACT;
@@ -569,7 +572,7 @@ static meshsync_status compact_trim_some(struct compact_step *at, struct msy_rep
     }
     at->trims = status == MESHSYNC_OK;
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        (void)msy_fail(error, status, "a change cannot be read and was not trimmed: compact again");
+        (void)msy_fail(error, status, "a damaged change was skipped: compact again");
     }
     return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
@@ -665,8 +668,8 @@ static meshsync_status compact_step(struct compact_step *at, const struct msy_re
     return status;
 }
 
-/* Computes the target of the watermark. Fills in `error` if the space cannot be compacted, now or
- * at all. Returns E_BUSY if the target is not known until the next step. */
+/* Computes the target of the watermark. Fills in `error` if the space cannot be compacted. Returns
+ * E_BUSY if the target is not known until the next step. */
 static meshsync_status compact_plan(struct compact_step *at, const struct msy_replica_event *event,
                                     meshsync_error *error)
 {
@@ -679,7 +682,8 @@ static meshsync_status compact_plan(struct compact_step *at, const struct msy_re
             ? msy_checkpoint_allowed(replica->txn, at->space->number, &known, &allowed)
             : MESHSYNC_OK;
     if (status == MESHSYNC_OK && !allowed) {
-        (void)msy_fail(error, MESHSYNC_E_UNSUPPORTED, "the terms of the space keep all history");
+        (void)msy_fail(error, MESHSYNC_E_UNSUPPORTED,
+                       "the space was created to keep all history, so it cannot be compacted");
     } else if (status == MESHSYNC_OK &&
                msy_store_flagged_space(replica->store) == at->space->number) {
         (void)msy_fail(error, MESHSYNC_E_BUSY, "the space is being repaired: try again later");

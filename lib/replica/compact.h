@@ -8,7 +8,7 @@
 /* Frees the information about changes that is cached between steps. Call this whenever a log record
  * is rewritten. */
 void msy_compaction_drop(struct msy_replica *replica);
-/* Handles a FORGET event: advances the space's compaction watermark in log order. */
+/* Handles a COMPACT event: advances the space's compaction watermark in log order. */
 meshsync_status msy_compaction(struct msy_replica *replica, struct msy_space_state *space,
                                const struct msy_replica_event *event);
 

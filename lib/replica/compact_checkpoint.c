@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Requests and acknowledges checkpoints, and computes the LSN up to which changes are stable and
- * may be compacted. */
+/* Requests and acknowledges checkpoints, and computes the LSN up to which changes are stable. A
+ * change is stable, and may be compacted, once every administrator has acknowledged it. */
 #include "replica/compact_checkpoint.h"
 
 #include "replica/access_update.h"
@@ -8,9 +8,9 @@
 #include "replica/common.h"
 #include "state/state.h"
 
-/* Size of a record that lists the maximum number of tips. */
+/* Maximum size of a checkpoint record, which is reached with the maximum number of tips. */
 enum { CHECKPOINT_RECORD_BYTES_MAX = 1 << 22 };
-/* After this time a checkpoint is requested, however few changes are waiting for it. */
+/* A checkpoint is requested once a change has waited this long, even if few changes are waiting. */
 enum { CHECKPOINT_WAIT_MS_MAX = 24 * 60 * 60 * 1000 };
 
 static struct msy_checkpoints checkpoint_context(const struct msy_replica *replica,
@@ -28,7 +28,7 @@ static meshsync_status checkpoint_sign(struct msy_replica *replica, struct msy_s
         .word = word, .device = msy_identity_public(replica->identity), .if_absent = false};
     struct msy_buf array;
     if (msy_replica_is_ahead(replica)) {
-        return MESHSYNC_OK; /* Peers would hold the change. */
+        return MESHSYNC_OK; /* Peers would treat the change as future-dated. */
     }
     msy_buf_init(&array, replica->alloc, CHECKPOINT_RECORD_BYTES_MAX);
     meshsync_status status = msy_checkpoint_write(&in, replica->lsn_last, &array);
@@ -38,7 +38,8 @@ static meshsync_status checkpoint_sign(struct msy_replica *replica, struct msy_s
         space->acked_lsn = replica->lsn_last;
     }
     msy_buf_fini(&array);
-    return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status; /* No change becomes stable. */
+    return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status; /* With too many tips, write
+                                                                 nothing. */
 }
 
 /* Gets this device's permissions, and brings the permission snapshot and the stored leaves up to
@@ -83,7 +84,8 @@ static meshsync_status checkpoint_request(struct msy_replica *replica,
                                                : status;
 }
 
-/* Returns true if no other node would read a checkpoint. The recovery key is not a node. */
+/* Returns true if the space has no other device that could read a checkpoint. The recovery key is
+ * ignored, because it does not run a node. */
 static bool checkpoint_alone(const struct msy_perms *perms, const uint8_t self[32])
 {
     const uint8_t *device = NULL;
@@ -134,9 +136,9 @@ meshsync_status msy_checkpoint_limit(struct msy_replica *replica, struct msy_spa
     if (status == MESHSYNC_OK && evaluated) {
         status = checkpoint_stable_lsn(replica, space, alone ? self : NULL, &space->stable_lsn);
     }
-    /* An administrator's own decisions never exclude a change that it already has, so it can
-     * compact without its own acknowledgement. An erasure does wait for that acknowledgement,
-     * because the other nodes need it. */
+    /* An administrator can compact without waiting for its own acknowledgement, because its own
+     * decisions never exclude a change that it already has. An erasure must still wait for that
+     * acknowledgement, because the other nodes need it. */
     uint64_t limit = space->stable_lsn;
     if (status == MESHSYNC_OK && evaluated && bytes > 0 && own.level < MSY_RULES_LEVELS) {
         status = checkpoint_stable_lsn(replica, space, self, &limit);
@@ -163,8 +165,8 @@ static meshsync_status checkpoint_acknowledge(struct msy_replica *replica,
     if (status == MESHSYNC_OK && last != 0) {
         status = msy_checkpoint_acked(&in, self, &until);
     }
-    /* A record covers every change before it, so this device need not acknowledge its own
-     * checkpoint. */
+    /* A checkpoint also acknowledges every earlier change, so its author need not acknowledge it
+     * separately. */
     return status == MESHSYNC_OK && until < last ? checkpoint_sign(replica, space, "seen") : status;
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Caches, for the changes that compaction visits, the offsets of their ops and bitmaps of the ops
- * that are superseded. */
+/* Caches information about the changes that compaction visits: the offsets of their ops, and
+ * bitmaps of their superseded ops. */
 #include "replica/compact_liveness.h"
 
 #include "base/error.h"
@@ -8,8 +8,8 @@
 #include "wire/msgpack_check.h"
 
 enum {
-    /* Cache sizes; each must be a power of two. Large changes have separate slots so that the many
-     * small changes do not evict them: rereading a large change takes milliseconds. */
+    /* Cache sizes; each must be a power of two. Rereading a large change takes milliseconds, so
+     * large changes have separate slots where small changes cannot evict them. */
     LIVENESS_SMALL = 256,
     LIVENESS_LARGE = 256,
     LIVENESS_PARTS = 1024,
@@ -131,7 +131,7 @@ meshsync_status msy_liveness_flush(struct msy_liveness *cache)
 
 void msy_liveness_evict(struct msy_liveness *cache, struct msy_liveness_entry *entry)
 {
-    /* A change with a single op gets a stored mark only if it must be kept for another reason. */
+    /* Discard the unwritten marks. A change that became a stub does not need them. */
     (void)liveness_flush_entry(cache, entry, true); /* Writes nothing, so it cannot fail. */
     liveness_drop(cache, entry);
 }
@@ -147,7 +147,8 @@ static meshsync_status liveness_numbers(struct msy_liveness *cache,
         const meshsync_bytes name = cache->change.collections[i];
         meshsync_status status =
             msy_replica_collection(cache->replica, cache->space, name, false, &collection);
-        if (status != MESHSYNC_OK) { /* Applying the change assigned the number. */
+        if (status != MESHSYNC_OK) { /* The collection got its number when the change was
+                                        applied. */
             return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         }
         entry->places[entry->places_count + i] = collection->number;
@@ -183,7 +184,8 @@ static meshsync_status liveness_read(struct msy_liveness *cache, struct msy_live
     }
     meshsync_bytes note;
     meshsync_status status = liveness_numbers(cache, entry);
-    /* The control record of an undo must not keep all the restored values from being trimmed. */
+    /* A change with a control record is normally kept whole. An undo is an exception, because its
+     * restored values could otherwise never be trimmed. */
     entry->stays =
         entry->stays || (entry->has_control && !msy_undo_note(change->header.meta, &note));
     return status;

@@ -3,9 +3,9 @@
  * Tracks how many ops of each change are still live while the compaction watermark advances
  * (replica/compact.h).
  *
- * A kill reference supersedes an op only if both are at the same path. To make this check cheap for
- * large changes, the offsets of their ops are cached between steps. Marks for superseded ops are
- * collected during a step and written at its end.
+ * A kill reference supersedes its target only if both ops are at the same path. To make this check
+ * cheap for large changes, the offsets of their ops are cached between steps. Marks for superseded
+ * ops are collected during a step and written at its end.
  */
 #ifndef MSY_REPLICA_COMPACT_LIVENESS_H
 #define MSY_REPLICA_COMPACT_LIVENESS_H
@@ -18,11 +18,11 @@ struct msy_liveness; /* Opaque. */
 struct msy_liveness_entry {
     uint64_t lsn;    /* 0 if the slot is empty. */
     uint32_t ops;    /* Number of ops, or 0 if the change is a stub. */
-    uint32_t values; /* Number of ops that can be superseded or have been trimmed. */
-    uint32_t dead;   /* Number of those ops that are marked as superseded. */
+    uint32_t values; /* Number of ops that can be superseded, including ops already removed. */
+    uint32_t dead;   /* Number of ops that are marked as superseded. */
     uint32_t dropped;
     bool stays;       /* The change has ops that are kept forever. */
-    bool has_control; /* The change has a control op: it can be trimmed but not stubbed. */
+    bool has_control; /* The change has a control op, so it never becomes a stub. */
     bool listed;      /* The change is known to be queued for trimming. */
     /* Private to the cache: */
     bool counted;     /* The number of superseded ops is valid for this step. */
@@ -44,15 +44,17 @@ static inline bool msy_liveness_obsolete(const struct msy_liveness_entry *entry)
     return entry->ops > 0 && !entry->stays && !entry->has_control && entry->dead == entry->values;
 }
 
-/* Returns true if at most half of the remaining ops are needed. With this threshold, all trims of a
- * change together cost at most twice as much as the first trim. */
+/* Returns true if at most half of the change's remaining ops are needed, so that it is worth
+ * trimming. Each trim thus halves the change, and all trims together cost at most twice as much as
+ * the first. */
 static inline bool msy_liveness_sparse(const struct msy_liveness_entry *entry)
 {
     const uint32_t left = entry->ops - entry->dropped;
     return left > 0 && !entry->stays && 2 * (entry->values - entry->dead) <= left;
 }
 
-/* The target of a kill reference, and the path at which the target must be to be superseded. */
+/* The target of a kill reference. The target is superseded only if it is at `path` in
+ * `collection`. */
 struct msy_liveness_op {
     uint64_t lsn;
     uint32_t index;
@@ -69,7 +71,8 @@ void msy_liveness_begin(struct msy_liveness *cache, struct msy_space_state *spac
  * E_STORE_CORRUPT if the record is missing or damaged. */
 meshsync_status msy_liveness_get(struct msy_liveness *cache, uint64_t lsn,
                                  struct msy_liveness_entry **entry);
-/* Marks an op as superseded if it is at the given path and of a kind that can be superseded. */
+/* Marks an op as superseded, provided that the op is at the given path and its kind can be
+ * superseded. */
 meshsync_status msy_liveness_supersede(struct msy_liveness *cache, const struct msy_liveness_op *op,
                                        struct msy_liveness_entry **entry);
 /* Discards the entry and the pending marks of a change that has become a stub. */

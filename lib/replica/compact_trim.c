@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rewrites a log record with some ops dropped or redacted, and updates the marks and leaves that
- * refer to the record. */
+/* Trims a change: rewrites its log record with some ops dropped or their values redacted. Also
+ * updates the marks and leaves that refer to the record. */
 #include "replica/compact_trim.h"
 
 #include "replica/apply.h"
 #include "wire/change_trim.h"
 
-/* Units of work: reading an op costs an eighth of hashing and writing it, and each TRIM_OP_BYTES of
- * a rewritten change cost as much as one op. */
+/* One unit of work is the cost of hashing and writing one op. Reading TRIM_READ_SHARE ops costs one
+ * unit, and so does rewriting TRIM_OP_BYTES bytes. */
 enum { TRIM_READ_SHARE = 8, TRIM_OP_BYTES = 512 };
 
 /* ---- Marks and leaves ---- */

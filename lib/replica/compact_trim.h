@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Trims changes in the log (wire/change_trim.h), and does the bookkeeping for trimmed changes
- * received from peers. Compaction drops ops (replica/compact.h), and erasure redacts values
- * (replica/erasure.h). */
+/*
+ * Trims changes in the log, which means removing ops or values from them (wire/change_trim.h).
+ * Compaction drops superseded ops (replica/compact.h), and erasure redacts values
+ * (replica/erasure.h). This file also does the bookkeeping for trimmed changes received from peers.
+ */
 #ifndef MSY_REPLICA_COMPACT_TRIM_H
 #define MSY_REPLICA_COMPACT_TRIM_H
 
 #include "replica/machine.h"
 
-/* A data op that has not been dropped, as passed to the `choose` callback. */
+/* An op that is passed to the `choose` callback. Control ops and dropped ops are never passed. */
 struct msy_trim_op {
     void *user;
     const struct msy_change *change;
@@ -33,22 +35,23 @@ struct msy_trim {
  * for the new record. Nothing has been written if the result is E_BUSY or E_STORE_CORRUPT. */
 meshsync_status msy_trim(struct msy_replica *replica, struct msy_space_state *space,
                          struct msy_trim *trim);
-/* Updates the leaves after the record at `lsn` was replaced by replica->change, a different form of
- * the same change. This is needed because leaves refer to large values by their offset in the
- * record. */
+/* Updates the leaves after the record at `lsn` was replaced by replica->change, which is a
+ * differently trimmed copy of the same change. This is needed because leaves refer to large values
+ * by their offset in the record. */
 meshsync_status msy_trim_move(struct msy_replica *replica, uint32_t space, uint64_t lsn);
-/* Marks the trimmed ops of replica->change as superseded, after it was received from a peer and
- * stored at `lsn`. Set `unreconciled` if this node does not know which ops the dropped ops
- * superseded. */
+/* Marks the removed ops of replica->change as superseded. Call after a trimmed change from a peer
+ * has been stored at `lsn`. Set `unreconciled` if this node does not know which earlier ops were
+ * superseded by the dropped ops. */
 meshsync_status msy_trim_received(struct msy_replica *replica, uint32_t space, uint64_t lsn,
                                   bool unreconciled);
 
-/* Returns E_PROTOCOL if the space must keep all changes in full. Sets *known to false on a new node
- * that does not yet have the record that decides this. */
+/* Returns E_PROTOCOL if the space must keep all changes in full. Sets *known to false if this node
+ * does not have the space's genesis record yet, and so cannot tell. */
 meshsync_status msy_trim_allowed(struct msy_replica *replica, const struct msy_space_state *space,
                                  bool *known);
-/* Makes all earlier versions of the space unreadable, because the effects of the missing ops are
- * unknown. Live-set reconciliation reveals only which of the live values those ops superseded. */
+/* Makes all earlier versions of the space unreadable. Call after accepting changes with missing
+ * ops, whose effect on those versions is unknown. Live-set reconciliation corrects only the current
+ * values. */
 meshsync_status msy_trim_raise(struct msy_replica *replica, uint32_t space);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements counter resets. A reset lists the amounts that each actor has added at a path, which
- * are read from the path's history in the log. */
+/* Implements counter resets. A reset lists the amount that each actor has added to the counter. The
+ * amounts are read from the history of the counter's path in the log. */
 #include "replica/counter_reset.h"
 
 #include "base/array.h"
@@ -64,8 +64,8 @@ struct reset_place {
     uint64_t lsn;
 };
 
-/* Adds the increments that one change made at the path. Sets *before to the LSN of the path's
- * previous writer. */
+/* Adds up the increments that one change made at the path. Sets *before to the LSN of the previous
+ * change that wrote the path. */
 static meshsync_status reset_visit(struct reset_sums *sums, const struct msy_change *change,
                                    const struct reset_place *place, meshsync_bytes trailer,
                                    uint64_t *before)
@@ -134,7 +134,7 @@ static meshsync_status reset_history(struct msy_commit *at, meshsync_bytes path,
     return status;
 }
 
-/* Returns the LSN that last wrote the path before the change being built. */
+/* Returns the LSN of the last change that wrote the path, not counting the change being built. */
 static uint64_t reset_start(const struct msy_commit *at, const struct msy_ws_leaf *leaf)
 {
     return leaf->leaf.last_lsn == at->lsn ? leaf->lsn_before : leaf->leaf.last_lsn;
@@ -187,15 +187,15 @@ static void reset_self(const struct msy_commit *at, struct msy_tip *self)
     }
 }
 
-/* Returns true if a leaf's sums may omit some increments, because the increments are excluded or an
- * undo references them. */
+/* Returns true if a leaf's sums may omit some increments, because the increments were excluded or
+ * undone. */
 static bool reset_sums_partial(const struct msy_replica *replica, bool undo_by_ref)
 {
     return undo_by_ref || msy_store_has_excluded(replica->txn);
 }
 
-/* Computes the amounts that the current change added, for a leaf whose sums may omit some
- * increments. On entry, *plus and *minus are the leaf's sums. */
+/* Computes the amounts that the change being built has added to a counter. Used when the leaf's
+ * sums may omit some increments. On entry, *plus and *minus are the leaf's sums. */
 static meshsync_status reset_own(struct msy_commit *at, const struct msy_ws_leaf *leaf,
                                  uint64_t *plus, uint64_t *minus)
 {
@@ -226,7 +226,7 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
     meshsync_status status = reset_history(at, path, reset_start(at, leaf), &sums);
     if (status == MESHSYNC_OK && partial && leaf->reset_lsn != at->lsn) {
         status = reset_own(at, leaf, &plus, &minus);
-    } else { /* The sums include the whole history, also after an earlier reset in this change. */
+    } else { /* The leaf's sums include every increment in the history, so subtract those. */
         for (uint32_t i = 0; i < sums.count; i++) {
             plus -= sums.items[i].plus;
             minus -= sums.items[i].minus;
@@ -245,7 +245,8 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
         }
     }
     if (status == MESHSYNC_OK && partial) {
-        /* The reset subtracts every increment ever made here, so the sums must include them all. */
+        /* The reset subtracts every increment ever made to this counter, so the leaf's sums must
+         * include them all. */
         leaf->reset_lsn = at->lsn;
         leaf->leaf.plus = 0;
         leaf->leaf.minus = 0;

@@ -11,9 +11,10 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
                                          meshsync_bytes path, struct msy_buf *payload);
 
 /*
- * Recomputes the counters that `change` resets, if their sums may omit excluded or undone
- * increments (docs/internals/format.md). Reads the history of each path. Call after the change is
- * in the log. Set `own` for a local commit, which has already handled all resets except undos.
+ * Recomputes the counters that `change` resets from their histories (docs/internals/format.md).
+ * Does nothing unless the counters' sums may omit excluded or undone increments. Call after the
+ * change is in the log. Set `own` for a local commit, in which only the resets that undo increments
+ * need to be recomputed.
  */
 meshsync_status msy_reset_recompute(struct msy_replica *replica, struct msy_space_state *space,
                                     const struct msy_change *change, bool own);

@@ -24,8 +24,8 @@ static meshsync_status causes_has(struct msy_replica *replica, uint32_t space,
 }
 
 /* Finds a missing change that a CLEAR or RESET op references. Without this check, the op's effect
- * would depend on the order of arrival. An honest author references only the change's own
- * dependencies and the change itself, so its ops never cause an extra wait. */
+ * would depend on the order of arrival. The op of an honest author references only its own change
+ * and that change's dependencies, so it never causes an extra wait. */
 static meshsync_status causes_missing_seen(struct msy_replica *replica, uint32_t space,
                                            const struct msy_op *op, struct msy_tip *missing)
 {
@@ -59,8 +59,8 @@ static meshsync_status causes_missing_seen(struct msy_replica *replica, uint32_t
     return good ? status : MESHSYNC_E_INTERNAL; /* The parser has checked the format. */
 }
 
-/* Finds a missing change in the cutoff of an access decision. Without this check, the meaning of
- * the decision would depend on which changes this node has. */
+/* Finds a missing change among the changes that an access decision lists as its cutoff. Without
+ * this check, the meaning of the decision would depend on which changes this node has. */
 static meshsync_status causes_missing_from(struct msy_replica *replica, uint32_t space,
                                            const struct msy_op *op, struct msy_tip *missing)
 {

@@ -70,7 +70,7 @@ meshsync_status msy_totals_settle(struct msy_replica *replica, struct msy_space_
     }
     msy_repair_drop(replica); /* A running repair would compare digests of the old format. */
     space->row.totals = true;
-    replica->upgraded = true; /* Peers that do not support totals must be refused first. */
+    replica->upgraded = true; /* Refuse peers that do not support totals before sending more. */
     msy_replica_space_changed(replica, space);
     status = totals_sum(replica, space->number);
     if (status == MESHSYNC_OK) {

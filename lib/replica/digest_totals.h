@@ -2,10 +2,10 @@
 /*
  * Switches between the two digest formats (docs/internals/protocol.md, section 9).
  *
- * In the first format, each increment is a permanent dot. In the second format, a counter is a
- * single element computed from its totals, so the digest can be derived from the leaves without the
- * increments. A space starts with the first format and switches when the record that selects the
- * second format arrives: its terms or its upgrade.
+ * In the first format, each increment of a counter is a permanent element of the digest. In the
+ * second format, each counter is a single element, computed from its totals. The second format can
+ * therefore be computed from the leaves alone. A space starts with the first format. It switches
+ * when a genesis or upgrade record that selects the second format arrives.
  */
 #ifndef MSY_REPLICA_DIGEST_TOTALS_H
 #define MSY_REPLICA_DIGEST_TOTALS_H

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Deletes the rows of an erased space from all tables. The space itself disappears with the commit
- * that erases it. Its rows are deleted in parts, so that other commits can run in between. The list
- * of erased spaces is stored, so the sweep resumes after a crash. */
+/*
+ * Deletes all rows of a space after this node has left it and erased its local copy. This
+ * background deletion is called the sweep. The space itself disappears at once, but its rows are
+ * deleted in parts, so that other commits can run in between. The list of erased spaces is stored,
+ * so the sweep resumes after a crash.
+ */
 #include "replica/drop_space.h"
 
 #include "base/error.h"
 
-/* Log records are found through the actor index, so they are deleted together with that index,
- * which comes last. */
+/* The tables to sweep, in order. Log records are found through the actor index, so they are deleted
+ * together with that index, which comes last. */
 static const enum msy_table sweep_tables[] = {
     MSY_TABLE_STATE,  MSY_TABLE_CLOCK, MSY_TABLE_HEADS, MSY_TABLE_KILLS,    MSY_TABLE_DIGEST,
     MSY_TABLE_SPACES, MSY_TABLE_NAMES, MSY_TABLE_PEERS, MSY_TABLE_BY_ACTOR,
@@ -22,7 +25,7 @@ static meshsync_bytes sweep_mark(uint8_t key[sizeof MSY_META_ERASED + 3], uint32
 }
 
 /* Finds the first row of a table at or after `from`. A row with a damaged value is returned too,
- * because it only needs to be deleted. */
+ * because the caller only deletes it. */
 static meshsync_status sweep_seek(struct msy_replica *replica, enum msy_table table,
                                   meshsync_bytes from, uint8_t key[MSY_KEY_BYTES_MAX],
                                   size_t *key_len, uint64_t *number)
@@ -104,7 +107,8 @@ static meshsync_status sweep_row(struct msy_replica *replica)
             status = msy_store_del(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn));
             if (status == MESHSYNC_E_NOT_FOUND) { /* The change is a stub. */
                 status = msy_stubs_del(replica->txn, lsn);
-                /* Keep damaged stubs: their row may also hold stubs of other spaces. */
+                /* Leave a damaged row of stubs in place, as it may also hold stubs of other
+                 * spaces. */
                 status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
             }
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -167,7 +171,8 @@ meshsync_status msy_sweep_tick(struct msy_replica *replica)
     if (status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }
-    /* No caller waits for the sweep, and other writes must continue. The next open retries. */
+    /* Do not fail the batch: no caller waits for the sweep, and other writes must continue. The
+     * sweep is retried when the store is next opened. */
     msy_log_write(replica->log, MSY_LOG_WARN, "replica",
                   "cannot delete the rows of erased space %u: %s", replica->sweep.space,
                   meshsync_strerror(status));

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Redacts erased values in the log, a slice of work at a time.
+ * Removes (redacts) erased values from the log, a small amount of work at a time.
  *
  * The values of a key are found by following the key's history, so the cost depends on the length
- * of that history. Histories are incomplete before the compaction watermark. The records that
- * remain there are scanned once for all erasures in progress.
+ * of that history. Before the compaction watermark, the histories are incomplete. That part of the
+ * log is scanned instead, once for all erasures in progress.
  */
 #include "replica/erasure.h"
 
@@ -22,14 +22,15 @@
 #include "replica/erasure_copies.h"
 
 enum {
-    ERASURE_SLICE_WORK = 8192, /* In the units of struct msy_trim; about 10 ms. */
-    ERASURE_TRACE_BYTES = 256, /* Bytes of key history that make one unit of work. */
+    ERASURE_SLICE_WORK = 8192, /* Work per slice, in the units of struct msy_trim; about 10 ms. */
+    ERASURE_TRACE_BYTES = 256, /* Reading this many bytes of a key's history is one unit of work. */
     ERASURE_ASK_MS = 3000,     /* Minimum wait before a member requests a checkpoint. */
     ERASURE_ASK_SPREAD_MS = 15000,
     ERASURE_KEYS_ENOUGH = 65536 /* Further erasures wait once this many keys are in progress. */
 };
 
-/* A CLEAR op of an erasure, or a delete of a follow-up erasure, which has no CLEAR. */
+/* A key to erase, and the op that erases it. The op is a CLEAR, or a delete in the case of a
+ * follow-up erasure (replica/erasure_copies.h). */
 struct erasure_key {
     meshsync_bytes collection, path; /* Stored in the arena. */
     uint64_t lsn;
@@ -38,7 +39,7 @@ struct erasure_key {
 
 struct msy_erasure {
     struct msy_replica *replica;
-    struct msy_space_state *space; /* For the current slice. */
+    struct msy_space_state *space; /* Valid for the current slice of work. */
     uint32_t number;               /* Number of the space. */
     uint64_t *lsns;                /* LSNs of the unfinished erasures, newest first. */
     uint32_t lsns_count, lsns_cap;
@@ -52,7 +53,7 @@ struct msy_erasure {
     uint64_t found;                 /* LSN of the next change to redact, or 0 if none. */
     uint64_t scanned;               /* Next LSN to scan before the watermark. */
     uint64_t until;                 /* The scan must reach at least this LSN. */
-    uint32_t work;                  /* For the current slice. */
+    uint32_t work;                  /* Valid for the current slice of work. */
     const struct erasure_key *read; /* The key loaded in `change` and `vector`, or NULL. */
     struct msy_change change;
     struct msy_vector vector;
@@ -79,8 +80,8 @@ void msy_erasure_drop(struct msy_replica *replica)
 /* ---- Finding unfinished erasures ---- */
 
 /* Lists the unfinished erasures, newest first. Erasures are carried out in log order, so the search
- * ends at the first finished erasure. If the store has excluded changes, an older erasure may have
- * been skipped, so the search continues. */
+ * normally ends at the first finished erasure. If the store has excluded changes, the search
+ * continues, because an older erasure may have been skipped. */
 static meshsync_status erasure_list(struct msy_erasure *job, struct msy_erased *erased)
 {
     meshsync_status status = msy_erased_next(erased);
@@ -141,7 +142,8 @@ static meshsync_status erasure_add_keys(struct msy_erasure *job, struct msy_path
     return status;
 }
 
-/* Finds the unfinished erasures and collects the keys of the oldest stable erasures. */
+/* Finds the unfinished erasures. Collects the keys of the oldest erasures that all administrators
+ * have acknowledged. */
 static meshsync_status erasure_plan(struct msy_erasure *job, struct msy_erased *erased)
 {
     meshsync_status status = erasure_list(job, erased);
@@ -187,7 +189,7 @@ static meshsync_status erasure_begin(struct msy_replica *replica, struct msy_spa
     struct msy_erased erased;
     bool allowed = false;
     meshsync_status status = msy_erased_init(&erased, replica->alloc, replica->txn, space->number);
-    space->erasure_lsn = erased.next; /* Provisional until the plan is made. */
+    space->erasure_lsn = erased.next; /* erasure_plan() corrects this value. */
     if (status != MESHSYNC_OK) {
         space->erasure_controls = 0; /* Retry in the next batch. */
     }
@@ -267,7 +269,7 @@ static meshsync_status erasure_covers(struct msy_erasure *job, const struct eras
     return status;
 }
 
-/* Redacts the op if a later erasure of its path or of an ancestor path covers it. */
+/* Chooses to redact an op if it was superseded by an erasure of its path or of an ancestor path. */
 static meshsync_status erasure_choose(const struct msy_trim_op *op, enum msy_op_form *form)
 {
     struct msy_erasure *job = (struct msy_erasure *)op->user;
@@ -331,7 +333,8 @@ static meshsync_status erasure_trace(struct msy_erasure *job, uint64_t past)
         status = msy_keylog_init(&job->trace, job->replica->alloc, &of, NULL);
     }
     if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_LIMIT) {
-        job->until = key->lsn > job->until ? key->lsn : job->until; /* Scan the log instead. */
+        /* The key's history is unavailable, so scan the log. */
+        job->until = key->lsn > job->until ? key->lsn : job->until;
         status = MESHSYNC_E_END;
     }
     if (status == MESHSYNC_OK) {
@@ -348,7 +351,7 @@ static meshsync_status erasure_trace(struct msy_erasure *job, uint64_t past)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Finds the next full change before the watermark. Returns E_END if there is none. */
+/* Finds the next change before the watermark that is not a stub. Returns E_END if there is none. */
 static meshsync_status erasure_scan(struct msy_erasure *job, uint64_t past)
 {
     uint8_t key[8];
@@ -446,7 +449,7 @@ meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks)
             (changed || (ticks && space->erasure_lsn != 0))) {
             status = erasure_slice(replica, space);
         }
-        /* A later tick resumes once space is available or the damage is repaired. */
+        /* If the store is full or damaged, a later tick resumes the erasure. */
         const bool repairs =
             space->erasure_lsn != 0 || msy_store_flagged_space(replica->store) == space->number;
         if (status == MESHSYNC_E_BUSY || (status == MESHSYNC_E_STORE_CORRUPT && repairs)) {
@@ -456,9 +459,12 @@ meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks)
     return status;
 }
 
-/* Requests the checkpoint that makes an erasure stable. An administrator's checkpoint does not
- * cover a member's concurrent writes, so that member needs another checkpoint. One checkpoint
- * serves all members, so each member waits for a different time and few of them send a request. */
+/*
+ * Requests the checkpoint that an erasure needs before its values can be redacted. Members may have
+ * to request it too, because an administrator's checkpoint does not cover their concurrent writes.
+ * One checkpoint serves all members. Each member therefore waits for a different time, so that few
+ * of them send a request.
+ */
 static meshsync_status erasure_ask(struct msy_replica *replica, struct msy_space_state *space,
                                    bool waits)
 {
@@ -530,8 +536,9 @@ meshsync_status msy_erasure_event(struct msy_replica *replica, struct msy_space_
 
 /* ---- Repaired records ---- */
 
-/* Redacts every superseded value, because the damaged record no longer shows which values were
- * redacted. All redacted values are marked as superseded, and no read returns such values. */
+/* Chooses to redact every superseded value of a repaired record. The damaged record does not show
+ * which values had been redacted, but all of them are marked as superseded. Redacting the other
+ * superseded values is harmless, because no read returns them. */
 static meshsync_status erasure_choose_superseded(const struct msy_trim_op *op,
                                                  enum msy_op_form *form)
 {

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Carries out erasures (docs/guides/erasure.md). An erasure is a change that contains the "erased"
- * record. Its CLEAR ops supersede values like any other CLEAR. Once the change is stable, each node
- * also redacts these values in its log (replica/compact_trim.h). The values are already superseded,
- * so redaction does not change the state.
+ * Carries out erasures, which destroy all past values of a key (docs/guides/erasure.md). An erasure
+ * is a change that contains the "erased" record. Its CLEAR ops delete values like any other CLEAR.
+ * Once all administrators have acknowledged the change, each node also removes (redacts) these
+ * values from its log (replica/compact_trim.h). The values are already deleted, so redaction does
+ * not change the state.
  *
- * The only stored progress is a flag on each finished erasure (state/erased.h). After a restart,
- * unfinished erasures start over.
+ * The only progress that is stored is a flag on each finished erasure (state/erased.h). After a
+ * restart, unfinished erasures start over.
  */
 #ifndef MSY_REPLICA_ERASURE_H
 #define MSY_REPLICA_ERASURE_H
@@ -15,7 +16,7 @@
 
 /* Frees the state of the erasures in progress. */
 void msy_erasure_drop(struct msy_replica *replica);
-/* Requests the checkpoints that make erasures stable. Call on each tick. */
+/* Requests the checkpoints that unfinished erasures are waiting for. Call on each tick. */
 meshsync_status msy_erasure_request_checkpoint(struct msy_replica *replica);
 /* Starts new erasures and, if `ticks` is set, continues unfinished erasures. Takes a few
  * milliseconds at most. Call at the end of a batch, after the exclusion marks are updated. */

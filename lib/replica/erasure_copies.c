@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the values that an undo restored concurrently with their erasure, and commits a follow-up
- * erasure for these copies. */
+/* Finds copies of erased values, and commits a follow-up erasure for them. A copy arises when one
+ * node restores a value with an undo while another node erases the value. */
 #include "replica/erasure_copies.h"
 
 #include "replica/access_track.h"
@@ -12,15 +12,14 @@
 
 enum {
     COPIES_ERASED = 1, /* The op restores an erased value. */
-    COPIES_COVERED = 2 /* An erasure covers the op itself. */
+    COPIES_COVERED = 2 /* An erasure has already deleted the restored copy. */
 };
 
 struct copies {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    uint32_t powers;                 /* Powers of this device. */
-    struct msy_pathlog own, chain;   /* Readers for the current undo and for earlier undos that it
-                                        copied. */
+    uint32_t powers;                 /* Rights of this device (replica/required_rights.h). */
+    struct msy_pathlog own, chain;   /* Log readers for the current undo and for earlier undos. */
     struct msy_pathlog_change *undo; /* The current undo; owned by `own`. */
     uint8_t *marks;                  /* COPIES_* flags for each op of the undo. */
     struct msy_vector vector;        /* Version vector of the current CLEAR. */
@@ -34,8 +33,9 @@ static meshsync_status copies_covered(const struct copies *at, const struct msy_
                                 ref->seq, is);
 }
 
-/* Sets *erased if the op restores a value that the current CLEAR covers. The first kill reference
- * of a restored value is its original, so this follows those references through earlier undos. */
+/* Sets *erased if the op restores a value that the current CLEAR erased. The first kill reference
+ * of a restored value points to the original value. If the original was itself restored by an undo,
+ * the references are followed further back. */
 static meshsync_status copies_trace(struct copies *at, const struct msy_pathlog_op *op,
                                     bool *erased)
 {
@@ -81,7 +81,7 @@ static meshsync_status copies_trace(struct copies *at, const struct msy_pathlog_
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Marks the values of the undo that are affected by one op of an erasure. */
+/* Marks the restored values of the current undo that one op of an erasure affects. */
 static meshsync_status copies_mark(struct copies *at, const struct msy_pathlog_change *erasure,
                                    const struct msy_pathlog_op *op)
 {
@@ -214,8 +214,8 @@ static meshsync_status copies_erase(struct copies *at, uint64_t lsn)
     return status;
 }
 
-/* Sets *from to the first change to check, going back to the first change that a new erasure has
- * not seen. */
+/* Sets *from to the LSN at which the search for undos starts. If a new erasure has arrived, the
+ * search goes back to the first change that the erasure's author had not seen. */
 static meshsync_status copies_reach(struct copies *at, uint64_t *from)
 {
     struct msy_store_txn *txn = at->replica->txn;
@@ -233,7 +233,8 @@ static meshsync_status copies_reach(struct copies *at, uint64_t *from)
             msy_pathlog_read(erased.change, &erased.change->ops[i], &said);
         }
         if (said.kind == MSY_OP_CLEAR) {
-            unseen = 1; /* A version vector does not show which fork line it covers. */
+            unseen = 1; /* Start at the beginning after a fork, as a version vector is then
+                           ambiguous. */
             status = msy_clear_read_vector(said.payload, &at->vector);
             if (status == MESHSYNC_OK && !msy_store_forked(txn)) {
                 status = msy_cut_first_lacking(txn, at->space->number, &at->vector, &unseen);
@@ -275,7 +276,7 @@ static meshsync_status copies_run(struct copies *at)
 }
 
 /* Evaluates the authorization of the new commits. A follow-up erasure requests its checkpoint
- * immediately, because a node that only applies a bundle never ticks. */
+ * immediately instead of on a tick, because a node that only applies a bundle gets no ticks. */
 static meshsync_status copies_settle(const struct copies *at)
 {
     uint64_t end = at->replica->lsn_last + 1;

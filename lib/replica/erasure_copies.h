@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Erases copies of erased values. An undo that has not seen an erasure may restore an erased value
- * as a new op. A node that has both changes commits a follow-up erasure in the same batch.
+ * Erases copies of erased values. An undo that is concurrent with an erasure may restore an erased
+ * value as a new op. As soon as a node has both changes, it commits a follow-up erasure of the
+ * copy.
  *
  * The follow-up erasure deletes only these copies, by explicit reference. Other concurrent writes
- * therefore survive, and nodes of earlier releases reach the same state. A device that may delete
- * but not erase deletes the copies without redacting them.
+ * therefore survive, and nodes of earlier releases reach the same state. A device that has
+ * permission to delete but not to erase only deletes the copies, and their values stay in the log.
  */
 #ifndef MSY_REPLICA_ERASURE_COPIES_H
 #define MSY_REPLICA_ERASURE_COPIES_H

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Places a change among the changes of its actor, and detects forks (see log/forks.c for index
- * paths and chains). A second change with the same sequence number starts a fork line. Both changes
- * are kept as signed proof of the fork, and both take effect. */
+/*
+ * Detects forks, and determines where a change belongs in its actor's history. A fork occurs when
+ * an actor signs two changes with the same sequence number. Each of them starts a fork line. Both
+ * changes take effect, and both are kept as signed proof of the fork. log/forks.c explains index
+ * paths and chains.
+ */
 #include "replica/forks.h"
 
 #include "base/error.h"
@@ -31,7 +34,7 @@ static meshsync_status forks_put(struct msy_replica *replica, uint32_t space,
                : status;
 }
 
-/* Records in the metadata that the store has forks, which the next open must know before it reads
+/* Records in the metadata that the store has forks. The next open needs this before it reads
  * anything else. */
 static meshsync_status forks_mark(struct msy_replica *replica)
 {
@@ -81,8 +84,8 @@ static meshsync_status forks_alarm(struct msy_replica *replica, uint32_t space,
     return MESHSYNC_OK;
 }
 
-/* Records a fork: the change at `lsn` has the same position as `tip`. `tip` starts a new index
- * path, and each of the two changes starts a new chain. */
+/* Records a fork between `tip` and the stored change at `lsn`, which have the same sequence number.
+ * `tip` starts a new index path, and each of the two changes starts a new chain. */
 static meshsync_status forks_begin(struct msy_replica *replica, uint32_t space,
                                    const struct msy_tip *tip, const uint8_t *before, uint64_t lsn,
                                    struct msy_actor *path)
@@ -100,14 +103,16 @@ static meshsync_status forks_begin(struct msy_replica *replica, uint32_t space,
     memcpy(fork_line.hash, record.hash, sizeof fork_line.hash);
     msy_change_fork_line_id(&replica->hasher, &twin, &id);
     msy_track_fork(msy_replica_space(replica, space));
-    if (msy_actor_equal(path, &tip->actor)) { /* Any other index path is already a fork line. */
+    if (msy_actor_equal(path, &tip->actor)) { /* An index path with another id is already a fork
+                                                 line. */
         status = msy_forks_note_affected(replica, space, path, tip->seq);
     }
     if (status == MESHSYNC_OK) {
         status = forks_mark(replica);
     }
     if (status == MESHSYNC_OK) {
-        status = forks_put(replica, space, &id, &fork_line); /* No-op for a third sibling. */
+        status = forks_put(replica, space, &id, &fork_line); /* Already stored if this is a third
+                                                                branch. */
     }
     msy_change_fork_line_id(&replica->hasher, tip, path);
     memcpy(fork_line.hash, tip->hash, sizeof fork_line.hash);

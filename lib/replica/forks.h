@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Places a change among the changes of its actor, and starts a fork line if its sequence number is
- * already used. */
+/* Determines where a change belongs in its actor's history, and records a fork if its sequence
+ * number is already used. */
 /* The position of a change among the changes of its actor. */
 #ifndef MSY_REPLICA_FORKS_H
 #define MSY_REPLICA_FORKS_H
@@ -8,7 +8,7 @@
 #include "replica/machine.h"
 
 struct msy_place {
-    struct msy_actor path; /* The index path of the change. */
+    struct msy_actor path; /* Id under which the change is indexed (its index path). */
     bool has_before;
     struct msy_actor before; /* Index path of the preceding change. */
     uint64_t before_seq;     /* Sequence number of the preceding change. */

@@ -6,8 +6,9 @@
 #include "log/log.h"
 #include "replica/common.h"
 
-/* Sets *until to the sequence number of the index path's first known fork if that is after `seq`,
- * and otherwise to UINT64_MAX. Sets *before if change `seq` is already on a fork line. */
+/* Looks up the actor's first known fork. If that fork comes after change `seq`, sets *until to the
+ * fork's sequence number; otherwise *until is UINT64_MAX. Sets *before if the fork is at or before
+ * change `seq`. */
 static meshsync_status affected_first_fork(struct msy_store_txn *txn, uint32_t space,
                                            const struct msy_actor *actor, uint64_t seq,
                                            uint64_t *until, bool *before)

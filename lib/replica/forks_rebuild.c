@@ -8,7 +8,8 @@
 #include "replica/access_exclude.h"
 #include "replica/common.h"
 
-/* Maximum changes whose paths are rebuilt after a fork. With more, all state is compared. */
+/* Maximum number of changes whose paths are rebuilt after a fork. If more changes are affected, the
+ * whole state is checked against the log instead. */
 #define MSY_FORKED_CHANGES_MAX 4096
 
 /* Lists the LSNs of the affected changes in ascending order. Sets *all to false if there are too

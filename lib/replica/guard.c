@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Counts the entries that a request or a received change would delete from guarded collections.
- * Refuses local mass deletions and reports remote mass deletions. */
+/* Implements the delete guard, a policy that limits how much of a collection can be deleted at
+ * once. A local request that exceeds the limit is refused. A peer's change that exceeds the limit
+ * is applied and reported. */
 #include "replica/guard.h"
 
 #include <stdio.h>
@@ -239,9 +240,9 @@ static meshsync_status guard_scan_leaf(void *user, meshsync_bytes key, struct ms
     return scan->found < scan->enough ? MESHSYNC_OK : MESHSYNC_E_END;
 }
 
-/* Counts the live entries of the collection; the count may stop once it reaches `enough`. Registers
- * and sets use the digest's dot count. Other types are scanned up to twice `enough`, so that the
- * next deletions need no scan. */
+/* Counts the live entries of the collection. The count may stop once it reaches `enough`. For
+ * registers and sets, the count comes from the digest. Other types are scanned until twice that
+ * many entries are found, so that the next deletions need no scan. */
 static meshsync_status guard_live(struct msy_replica *replica, struct msy_guard *guard,
                                   uint64_t enough, uint64_t *live)
 {
@@ -262,8 +263,9 @@ static meshsync_status guard_live(struct msy_replica *replica, struct msy_guard 
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Returns E_REFUSED if deleting `count` entries after `earlier` recent deletions exceeds the guard.
- * In that case, sets *of to the number of entries before all these deletions. */
+/* Returns E_REFUSED if `count` new deletions, together with `earlier` recent deletions, exceed the
+ * guard. In that case, sets *of to the number of entries that existed before all these
+ * deletions. */
 static meshsync_status guard_evaluate(struct msy_replica *replica, struct msy_guard *guard,
                                       uint64_t count, uint64_t earlier, uint64_t *of)
 {
@@ -273,7 +275,8 @@ static meshsync_status guard_evaluate(struct msy_replica *replica, struct msy_gu
     if (count == 0 || all <= guard->keys) {
         return MESHSYNC_OK;
     }
-    /* The smallest original number of entries for which this percentage is allowed. */
+    /* The deletions are within the percentage limit if the collection originally had at least this
+     * many entries. */
     const uint64_t needed =
         guard->percent > 0 ? (all * 100 + guard->percent - 1) / guard->percent : UINT64_MAX / 4;
     meshsync_status status = guard_live(replica, guard, needed - earlier, &live);
@@ -291,7 +294,7 @@ enum guard_action { GUARD_PUTS, GUARD_ERASES, GUARD_CLEARS };
 struct guard_item {
     struct msy_guard *guard;
     meshsync_bytes path;
-    meshsync_bytes context; /* GUARD_ERASES: the dots to delete; data is NULL if unrestricted. */
+    meshsync_bytes context; /* GUARD_ERASES: the dots to delete, or data == NULL for all dots. */
     uint32_t kills;         /* Number of kill references in a peer's op, or UINT32_MAX for all. */
     uint32_t order;
     enum guard_action what;
@@ -357,7 +360,8 @@ static meshsync_status guard_count_erased(struct guard_group *group, const struc
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* Deleting an expired value loses nothing. Allow for a peer's clock being slightly ahead. */
+    /* Expired values are not counted. The margin allows for a peer whose clock is slightly
+     * ahead. */
     const struct msy_leaf *leaf = &kept->leaf;
     status = msy_leaf_unexpired(replica->txn, &leaf, replica->now_ms + replica->clock_ahead_ms_max,
                                 &replica->scratch_leaf);
@@ -494,8 +498,8 @@ static meshsync_status guard_allow(struct msy_replica *replica, struct msy_guard
     }
     const uint64_t gone = removed + earlier;
     return msy_fail(error, status,
-                    "%llu of %llu %s of \"%s\" would be deleted%s; the guard allows %llu, or %llu "
-                    "%%: commit with the option mass to override",
+                    "%llu of %llu %s of \"%s\" would be deleted%s; its delete guard allows %llu, "
+                    "or %llu%%: commit with the option mass to override",
                     (unsigned long long)gone, (unsigned long long)of, guard_unit(guard->type),
                     guard->name, before, (unsigned long long)guard->keys,
                     (unsigned long long)guard->percent);
@@ -563,8 +567,8 @@ struct guard_seen {
     const struct msy_change *change;
 };
 
-/* Finds the newest change of the space. It identifies the version at which the data can still be
- * read after a deletion. */
+/* Finds the newest change of the space. Deleted values can still be read at the version that this
+ * change identifies. */
 static meshsync_status guard_last(const struct msy_replica *replica,
                                   const struct msy_space_state *space, struct msy_tip *last)
 {

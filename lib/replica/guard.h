@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Guards against mass deletion. A local request is refused if it would delete too much of a guarded
- * collection, including this node's deletions in the last ten minutes. A peer's mass deletion is
- * applied and reported. A space without guards costs one comparison per request or change.
+ * The delete guard, which protects a collection against mass deletion. A local request is refused
+ * if it would delete too much of a guarded collection. This node's deletions in the last ten
+ * minutes count toward the limit. A peer's mass deletion is applied and reported. In a space
+ * without guards, the check costs one comparison.
  */
 #ifndef MSY_REPLICA_GUARD_H
 #define MSY_REPLICA_GUARD_H
@@ -16,7 +17,7 @@ meshsync_status msy_guard_check(struct msy_replica *replica, struct msy_space_st
 /* Emits a GUARD effect if a peer's change exceeds a guard. Call before the change is applied. */
 meshsync_status msy_guard_observe(struct msy_replica *replica, struct msy_space_state *space,
                                   const struct msy_change *change);
-/* Stores the recent deletion counts, so that the guard also covers programs that exit after each
+/* Stores the recent deletion counts, so that the guard also works for programs that exit after each
  * commit. */
 meshsync_status msy_guard_write(struct msy_replica *replica);
 void msy_guard_fini(struct msy_replica *replica);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Translates the intents of a request into ops. The live values at a path determine which dots an
- * op supersedes. */
+/* Translates the intents (requested writes) of a request into ops. The live values at a path
+ * determine which dots an op supersedes. */
 #include "replica/intent.h"
 
 #include "base/array.h"
@@ -55,7 +55,8 @@ meshsync_status msy_commit_kill(struct msy_commit *at, struct msy_ws_leaf *leaf,
 /* Returns true if a leaf entry is to be superseded. */
 typedef bool (*intent_select_fn)(const struct msy_leaf_entry *entry, const void *of);
 
-/* Selects all entries or, for a write with a context, only the entries that the context saw. */
+/* Selects all entries. For a write with a context (a token from an earlier read), selects only the
+ * entries in that context. */
 static bool intent_select_seen(const struct msy_leaf_entry *entry, const void *of)
 {
     const struct msy_intent *intent = (const struct msy_intent *)of;
@@ -63,9 +64,9 @@ static bool intent_select_seen(const struct msy_leaf_entry *entry, const void *o
            msy_context_has(intent->context, entry->lsn, entry->index);
 }
 
-/* Selects the entries that a CLEAR's version vector cannot cover: entries written by this change,
- * and future-dated entries. A vector with a future-dated change would delay every node that waits
- * for the vector. */
+/* Selects the entries that the version vector of a CLEAR op cannot cover. These are the entries
+ * written by this change, and future-dated entries. Future-dated changes are left out of the vector
+ * because other nodes would have to wait for them before applying the CLEAR. */
 static bool intent_select_uncovered(const struct msy_leaf_entry *entry, const void *of)
 {
     const struct msy_commit *at = (const struct msy_commit *)of;
@@ -86,7 +87,7 @@ static bool intent_select_kind(const struct msy_leaf_entry *entry, const void *o
 struct intent_selection {
     intent_select_fn selects;
     const void *of;
-    const struct msy_intent *intent; /* NULL if the op references only the selected entries. */
+    const struct msy_intent *intent; /* If NULL, already superseded values are not referenced. */
 };
 
 static bool intent_selects_any(const struct msy_leaf *leaf,
@@ -166,7 +167,8 @@ struct intent_below {
     size_t path_len;         /* Length of the path whose subtree is visited. */
     bool others;             /* A CLEAR is needed: it was requested, or the subtree has older
                                 dots. */
-    struct msy_buf own;      /* Paths with dots that need explicit references: be16 length, path. */
+    struct msy_buf own;      /* Paths whose dots a CLEAR cannot cover, each after its be16
+                                length. */
     struct msy_buf counters; /* Descendant paths that have a counter. */
     struct msy_buf vector;   /* Payload of the CLEAR. */
 };
@@ -268,7 +270,8 @@ static meshsync_status intent_kill_covered(void *user, meshsync_bytes key, struc
     return MESHSYNC_OK;
 }
 
-/* Collects the tips of all chains by actor id, because changes cannot refer to chain ids. */
+/* Collects the tips of all chains. The tips use actor ids, because the ids of chains are local to
+ * this store. */
 static meshsync_status intent_vector(struct msy_commit *at, struct msy_vector *vector)
 {
     struct msy_vector chains;
@@ -383,9 +386,8 @@ static meshsync_status intent_clear_below(struct intent_below *below, meshsync_b
     return intent_clear_covered(at, path, &below->vector);
 }
 
-/* Deletes all visible values at and below a path with one CLEAR op. Before that, deletes by
- * explicit reference the dots that the version vector cannot cover, and resets each descendant
- * counter. */
+/* Deletes all visible values at and below a path with one CLEAR op. First deletes, by explicit
+ * reference, the dots that the CLEAR cannot cover. Also resets each counter below the path. */
 static meshsync_status intent_clear(struct msy_commit *at, const struct msy_intent *intent)
 {
     const meshsync_bytes path = intent->path;
@@ -401,8 +403,8 @@ static meshsync_status intent_clear(struct msy_commit *at, const struct msy_inte
     return status;
 }
 
-/* Deletes the values of a leaf. If the intent has a context, deletes only the values that the
- * context saw. */
+/* Deletes the values of a leaf. If the intent has a context, deletes only the values in that
+ * context. */
 static meshsync_status intent_erase(struct msy_commit *at, const struct msy_intent *intent)
 {
     const struct intent_selection selection = {
@@ -426,7 +428,8 @@ static meshsync_status intent_delete(struct msy_commit *at, const struct msy_int
     if (at->collection->type == MESHSYNC_COUNTER) {
         return intent_reset(at, intent->path);
     }
-    /* A watcher of a register expects a delete event. */
+    /* Delete the value explicitly even if a CLEAR follows, because a watcher of a register expects
+     * a delete event. */
     meshsync_status status = intent_erase(at, intent);
     return status == MESHSYNC_OK && intent->type == MSY_INTENT_CLEAR ? intent_clear(at, intent)
                                                                      : status;
@@ -435,8 +438,8 @@ static meshsync_status intent_delete(struct msy_commit *at, const struct msy_int
 /* ---- Writing ---- */
 
 /* Flags each ancestor of a field as having a descendant. If `erases` is set, also deletes the
- * scalars at the ancestors, because a field turns a scalar into a map. A write with a context does
- * not set `erases`: it must supersede only the values in its context. */
+ * scalar values at the ancestors, because writing a field turns a scalar into a map. `erases` is
+ * false for a write with a context, which must supersede only the values in its context. */
 static meshsync_status intent_visit_ancestors(struct msy_commit *at,
                                               const struct msy_intent *intent, bool erases)
 {
@@ -462,9 +465,9 @@ static meshsync_status intent_visit_ancestors(struct msy_commit *at,
     }
 }
 
-/* Sets *has if any leaf exists below `path`. Empty leaves are included, because clearing them has
- * no effect. The batch's leaves are flushed first, once per change. Writes of the current change
- * are detected by the flag on their ancestors' leaves. */
+/* Sets *has if any leaf exists below `path`. Empty leaves count too, because clearing them is
+ * harmless. Earlier changes of the batch are flushed so that the scan finds their leaves. Writes of
+ * the current change are detected by the `below` flag of their ancestors. */
 static meshsync_status intent_has_below(struct msy_commit *at, meshsync_bytes path, bool *has)
 {
     struct msy_ws_leaf *leaf = NULL;
@@ -492,8 +495,8 @@ static meshsync_status intent_has_below(struct msy_commit *at, meshsync_bytes pa
     return row.status;
 }
 
-/* Deletes the values that a new map value replaces: the scalars at its ancestors, its subtree, and
- * a counter at its own path. */
+/* Deletes everything that a new map value replaces: scalar values at its ancestors, all values
+ * below it, and a counter at its own path. */
 static meshsync_status intent_displace(struct msy_commit *at, const struct msy_intent *intent)
 {
     const meshsync_bytes path = intent->path;
@@ -574,8 +577,8 @@ static meshsync_status intent_add(struct msy_commit *at, const struct msy_intent
     return msy_commit_op(at, leaf, MSY_OP_ADD, intent->path, intent->payload);
 }
 
-/* Writes a set element or a marker. The new dot supersedes the visible dots of the same kind, so
- * the element is present only once. */
+/* Writes a set element, or a marker that makes an empty map or set exist. The new dot supersedes
+ * the visible dots of the same kind, so the element or marker is present only once. */
 static meshsync_status intent_presence(struct msy_commit *at, const struct msy_intent *intent,
                                        uint32_t kind)
 {

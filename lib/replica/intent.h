@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Translates intents into the ops of the local change that is being built. */
+/* Translates intents (requested writes) into the ops of the local change that is being built. */
 #ifndef MSY_REPLICA_INTENT_H
 #define MSY_REPLICA_INTENT_H
 

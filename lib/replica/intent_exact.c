@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks and applies exact intents, which specify their op kind and the dots to supersede. */
+/* Checks and applies exact intents. An exact intent is a requested write that specifies its op kind
+ * and the dots to supersede. */
 #include "replica/intent_exact.h"
 
 #include "base/error.h"
@@ -30,7 +31,8 @@ meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *
         if (status != MESHSYNC_OK) {
             return status;
         }
-        /* Compaction may have discarded both the change that emptied the path and its leaf. */
+        /* A path without a leaf may also have been written: compaction may have removed both the
+         * delete and the empty leaf. */
         if (leaf->leaf.last_lsn > exact.read_lsn ||
             (leaf->leaf.last_lsn == 0 && watermark.lsn > exact.read_lsn + 1)) {
             return msy_fail(error, MESHSYNC_E_CONFLICT, "the path was written concurrently");

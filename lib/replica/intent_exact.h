@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Exact intents specify the kind of their op and the dots that it references, whether live or
- * superseded. Ordinary intents supersede all live values at their path. */
+/* An exact intent is a requested write that specifies the kind of its op and the dots that the op
+ * references. The dots may be live or already superseded. In contrast, an ordinary intent
+ * supersedes all live values at its path. */
 #ifndef MSY_REPLICA_INTENT_EXACT_H
 #define MSY_REPLICA_INTENT_EXACT_H
 

@@ -19,12 +19,14 @@ enum {
     MSY_COLLECTION_CACHE_SLOTS = 1024,
     /* Number of leaves that a batch keeps in memory before an intermediate flush. */
     MSY_WRITESET_LEAVES_MAX = 100000,
-    /* Limits for state repair. A pass keeps this many leaves in memory, at about 150 bytes or more
-     * each. A tick processes this many ops, dots and leaves, which takes about 20 ms. */
+    /* Limits for state repair. A pass keeps at most MSY_REPAIR_PASS_MAX leaves in memory, at 150
+     * bytes or more each. A tick processes at most MSY_REPAIR_SLICE_MAX ops, dots and leaves, which
+     * takes about 20 ms. */
     MSY_REPAIR_PASS_MAX = 50000,
     MSY_REPAIR_SLICE_MAX = 10000,
-    /* Number of rows of an erased space that are deleted by the erasing event itself, and by each
-     * tick. A tick stays short enough that it barely delays other writes. */
+    /* Number of rows of an erased space that are deleted immediately (MSY_SWEEP_ROWS), and on each
+     * later tick (MSY_SWEEP_TICK_ROWS). The limits are small so that other writes are barely
+     * delayed. */
     MSY_SWEEP_ROWS = 128,
     MSY_SWEEP_TICK_ROWS = 2048
 };
@@ -51,8 +53,8 @@ struct msy_collection_state {
     uint32_t space; /* 0 if the slot is empty. */
     uint32_t number;
     int32_t type;         /* 0 if the collection has no schema record. */
-    uint64_t controls;    /* The space's `controls` when the type was read, or 0 if unread. */
-    uint64_t guards_seen; /* The space's `controls` when the guard was read, or 0. */
+    uint64_t controls;    /* Value of space->controls when the type was read, or 0. */
+    uint64_t guards_seen; /* Value of space->controls when the guard was read, or 0. */
 };
 
 /* Caches whether the control records admit a device. */
@@ -60,8 +62,9 @@ struct msy_access_slot {
     uint8_t device[32];
     uint32_t space;
     bool member;
-    uint64_t controls;         /* The space's `controls` when cached, or 0 if the slot is empty. */
-    uint64_t perms_generation; /* Snapshot generation for which the next member holds, or 0. */
+    uint64_t controls;         /* Value of space->controls when cached, or 0 if the slot is
+                                  empty. */
+    uint64_t perms_generation; /* Snapshot generation for which `unrestricted` is valid, or 0. */
     bool unrestricted; /* The permission snapshot authorizes all data changes of the device. */
 };
 
@@ -75,9 +78,9 @@ struct msy_space_state {
     bool has_epoch;
     bool has_own; /* `own` holds this device's last change, from any epoch. */
     struct msy_own_row own;
-    struct msy_vector heads; /* Keyed by index path (replica/forks.h). */
-    uint64_t ahead_hlc;      /* Upper bound on the heads' timestamps: 0 if none is future-dated,
-                                UINT64_MAX if unknown. */
+    struct msy_vector heads; /* Sorted by the id under which each is indexed (replica/forks.h). */
+    uint64_t ahead_hlc;      /* Upper bound on the heads' timestamps. It is 0 if no head is
+                                future-dated, and UINT64_MAX if unknown. */
     struct msy_vector heads_stored; /* The heads as last written to their table. */
     uint64_t changes;
     bool dirty;           /* `own`, `heads` or `changes` must be written. */
@@ -106,7 +109,7 @@ struct msy_space_state {
     struct msy_perms *perms_next; /* A newer snapshot built in this batch, or NULL. Owned. */
     bool perms_stale;             /* Control records are newer than both snapshots. */
     bool perms_unsure;            /* The exclusion marks may not match the snapshot. */
-    bool perms_forked;            /* A fork has changed the chain ids. */
+    bool perms_forked;            /* A fork has made the snapshot's chains obsolete. */
     uint64_t perms_generation;    /* Generation of the snapshot; increases when it is replaced. */
     uint64_t *unevaluated;        /* LSNs of new changes that must be evaluated. Owned. */
     uint32_t unevaluated_count, unevaluated_cap;
@@ -120,8 +123,8 @@ struct msy_added {
     bool counter;        /* The op is an increment or a reset, whose dot is never superseded. */
 };
 
-/* The end of a peer's chain that is held, because it is future-dated or depends on a future-dated
- * change. */
+/* The changes at the end of a peer's chain that are held (not applied yet), because they are
+ * future-dated or depend on a future-dated change. */
 enum { MSY_HELD_MAX = 64 };
 struct msy_held {
     uint32_t space;
@@ -133,8 +136,8 @@ struct msy_held {
                           fit. */
 };
 
-/* Changes that a device has vouched for after correcting its clock. They are accepted regardless of
- * their timestamps. */
+/* Future-dated changes that are accepted anyway, because a device has vouched for them after
+ * correcting its clock. */
 enum { MSY_VOUCHED_MAX = 64 };
 struct msy_vouched {
     uint32_t space;
@@ -144,7 +147,7 @@ struct msy_vouched {
     bool missed; /* The changes did not arrive in time and are no longer awaited. */
 };
 
-/* A local change that peers may be holding because it is future-dated. */
+/* A future-dated local change that peers may not have applied. */
 struct msy_suspect {
     uint32_t space; /* 0 if there is no such change. */
     struct msy_tip tip;
@@ -177,7 +180,7 @@ struct msy_guard {
 struct msy_guest {
     uint32_t space;
     uint8_t device[32];
-    uint64_t due_ms; /* When this device admits the guest, unless another member has. */
+    uint64_t due_ms; /* When this device will admit it, unless another member does so first. */
 };
 
 /* A buffered row of the peers table. */
@@ -192,7 +195,7 @@ struct msy_peer_row {
 /* Progress of deleting the rows of an erased space. */
 struct msy_sweep {
     uint32_t space; /* 0 if no space is being swept. */
-    uint32_t table; /* Index of the current table; `from` is the last key deleted. */
+    uint32_t table; /* Index of the current table. `from` is the last key deleted from it. */
     uint8_t from[MSY_KEY_BYTES_MAX];
     size_t from_len;
 };
@@ -220,7 +223,7 @@ struct msy_replica {
     uint64_t now_ms;
     uint64_t peers_at_least_ms; /* Lower bound on the peers' time, or 0 if unknown. */
     uint64_t peers_at_most_ms;
-    uint64_t assertions; /* The process's count of failed assertions at open. */
+    uint64_t assertions; /* Number of failed assertions in the process when the replica opened. */
     struct msy_hlc hlc;
     uint64_t lsn_last;
     struct msy_space_state *spaces; /* Sorted by space number. */
@@ -255,7 +258,7 @@ struct msy_replica {
     uint32_t vouched_count;
     struct msy_suspect suspect;
     bool peers_agree;     /* The peers' clocks agree with the local clock. */
-    bool recovers_clock;  /* Peers are holding local changes; the next tick starts a new epoch. */
+    bool recovers_clock;  /* The next tick performs clock recovery (replica/clock_recover.h). */
     uint64_t ahead_at_ms; /* Earliest time for the next clock recovery attempt. */
     struct msy_clock_trust *ticking; /* Comes from the options, or points to own_ticking. */
     struct msy_clock_trust own_ticking;
@@ -277,21 +280,22 @@ struct msy_replica {
     uint32_t space_changed; /* Number of the space that changed, or 0 if several did. */
     struct msy_sweep sweep;
     bool refusal_written; /* A refusal note was written in this batch. */
-    bool swept;           /* This batch swept rows of an erased space or expired values. */
+    bool swept;           /* This batch deleted expired values or rows of an erased space. */
     bool compacted;       /* This batch compacted changes or recorded a peer's compaction. */
     bool repaired;        /* This batch rewrote a record of the log or of the state. */
     struct msy_compaction *compaction; /* State of the running compaction, or NULL. Owned. */
     struct msy_erasure *erasure;       /* State of the erasures in progress, or NULL. Owned. */
     uint32_t erased;                   /* Number of values redacted since the store was opened. */
     struct msy_repair *repair;         /* State of the running state repair, or NULL. Owned. */
-    uint32_t repair_pass_max; /* Defaults to MSY_REPAIR_PASS_MAX; tests lower both limits. */
+    uint32_t repair_pass_max; /* Defaults to MSY_REPAIR_PASS_MAX; tests lower this and the next
+                                 limit. */
     uint32_t repair_slice_max;
     struct msy_forked forked[MSY_FORKED_MAX]; /* Forks detected in this batch. */
     uint32_t forked_count;
 };
 
-/* The part of a change's limits that is still available for references to values that are already
- * superseded (replica/supersede.h). */
+/* The remaining room in a change for references to values that are already superseded
+ * (replica/supersede.h). */
 struct msy_kill_budget {
     uint32_t kills, bytes;
     uint32_t ops; /* Lower bound on the final number of ops in the change. */
@@ -302,11 +306,11 @@ struct msy_commit {
     struct msy_replica *replica;
     struct msy_space_state *space;
     struct msy_collection_state *collection; /* Collection of the current intent. */
-    meshsync_bytes name;                     /* Name of that collection. */
+    meshsync_bytes name;                     /* Name of the current intent's collection. */
     uint64_t lsn;                            /* LSN of the change being built. */
     bool explicit_txn;
     struct msy_access rights; /* Permissions of this device. */
-    bool unadmitted;          /* This device may write, but peers may not accept its changes. */
+    bool unadmitted;          /* This device may write, but peers might refuse its changes. */
     bool flushed;             /* The state table reflects all earlier changes. */
     bool exact;               /* The change contains an exact intent (replica/intent_exact.h). */
     struct msy_kill_budget kill_budget;

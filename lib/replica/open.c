@@ -101,7 +101,9 @@ static meshsync_status open_check(struct msy_replica *replica, bool *fresh, mesh
         return msy_fail(error, status, "the store's metadata cannot be read");
     }
     if (memcmp(value.data, msy_identity_public(replica->identity), 32) != 0) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "the store belongs to another identity");
+        return msy_fail(
+            error, MESHSYNC_E_INVALID,
+            "the store belongs to another identity: restore the key that it was created with");
     }
     return MESHSYNC_OK;
 }
@@ -300,7 +302,7 @@ static meshsync_status open_repair(struct msy_replica *replica, uint64_t entries
     if (status == MESHSYNC_OK && repaired > 0) {
         status = msy_store_commit(txn);
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "%llu damaged state records were rebuilt from the log",
+                      "rebuilt damaged state records from the log: %llu",
                       (unsigned long long)repaired);
     } else {
         msy_store_abort(txn);

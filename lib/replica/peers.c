@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stores the information about peers that the mesh state machine reuses after a restart. The
- * information is only an optimization, so it does not justify its own disk sync. It is written with
- * the next commit, after at most a minute, or at shutdown. A crash loses the buffered rows. */
+/* Stores each peer's sync state, which the mesh state machine reuses after a restart. This state is
+ * only an optimization, so it does not justify its own disk sync. Rows are buffered, and written
+ * with the next commit, after a minute, or at shutdown. A crash loses the buffered rows. */
 #include "replica/peers.h"
 
 #include "base/error.h"
 #include "replica/common.h"
 
-/* Maximum number of rows in the table; a further row evicts an existing row. */
+/* Maximum number of rows in the peers table. When the table is full, a new row evicts an existing
+ * row. */
 enum { PEERS_ROWS_MAX = 16384 };
 
 void msy_replica_save_peer(struct msy_replica *replica, const struct msy_replica_event *event)

@@ -23,7 +23,7 @@
 
 enum { RECEIVE_ACTORS_MAX = 64 };
 
-/* One change of a delivery, before its ops are parsed. */
+/* One change in a delivery (a batch of changes from a peer), before its ops are parsed. */
 struct receive_item {
     meshsync_bytes bytes;
     struct msy_tip tip; /* Actor, sequence number and hash. */
@@ -74,7 +74,7 @@ static meshsync_status receive_inspect(struct msy_replica *replica, struct msy_s
         if (!msy_actor_equal(&actor, &header->actor)) {
             return MESHSYNC_E_PROTOCOL;
         }
-        /* The actor id is a hash over the device key, so the sender need not be trusted. */
+        /* The actor id is a hash that covers the device key, so a sender cannot forge the key. */
         msy_replica_know_device(replica, space->number, &actor, header->device);
     }
     meshsync_status status = msy_history_find(replica->txn, space->number, &header->actor,
@@ -127,8 +127,9 @@ static meshsync_status receive_check(struct msy_replica *replica, struct msy_spa
     return status;
 }
 
-/* Authenticates a delivery from last change to first. A change whose hash appears in an
- * authenticated successor needs no signature check, so one signature covers a whole run. */
+/* Authenticates the changes of a delivery, from last to first. A change needs no signature check if
+ * an authenticated successor contains its hash. One signature thus covers all consecutive changes
+ * of an actor. */
 static meshsync_status receive_prove(struct msy_replica *replica, struct msy_space_state *space,
                                      struct receive_item *items, uint32_t count)
 {
@@ -181,8 +182,8 @@ static meshsync_status receive_wait(struct msy_replica *replica,
     return msy_pending_add(&replica->pending, &entry, item->bytes);
 }
 
-/* Holds a change until `until_ms`, because it or its dependency `wants` is future-dated. The change
- * should not be requested again before that time. */
+/* Queues a change until `until_ms`, because the change or its dependency `wants` is future-dated.
+ * The change should not be requested again before that time. */
 static meshsync_status receive_hold(struct msy_replica *replica,
                                     const struct msy_space_state *space,
                                     const struct receive_item *item, const struct msy_tip *wants,
@@ -202,7 +203,8 @@ static meshsync_status receive_report_missing(struct msy_replica *replica, uint3
 {
     static const uint8_t no_hash[MSY_CHANGE_HASH_BYTES];
     if (memcmp(tip->hash, no_hash, sizeof no_hash) == 0) {
-        return MESHSYNC_OK; /* A CLEAR or RESET gives no hash; peers will advertise the change. */
+        return MESHSYNC_OK; /* A CLEAR or RESET gives no hash to request. Peers will advertise the
+                               change. */
     }
     struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_MISSING);
     if (effect == NULL) {
@@ -248,8 +250,8 @@ static meshsync_status receive_admits_itself(struct msy_replica *replica,
     return MESHSYNC_OK;
 }
 
-/* Returns true if the change is the founder's upgrade. A version 1 space accepts no other version 2
- * change; such changes wait for the upgrade. */
+/* Returns true if the change is the founder's upgrade. That is the only version 2 change that a
+ * version 1 space accepts. Other version 2 changes wait for the upgrade. */
 static bool receive_upgrades(const struct msy_change *change, const struct msy_space_state *space,
                              const uint8_t device[32])
 {
@@ -292,8 +294,9 @@ meshsync_status msy_receive_own_epoch(struct msy_replica *replica, struct msy_sp
     space->has_epoch = false;
     effect->space = space->number;
     replica->stats.alarms += 1;
-    (void)msy_fail(&effect->error, MESHSYNC_E_STATE,
-                   "another machine writes in this node's epoch: starting a new epoch");
+    (void)msy_fail(
+        &effect->error, MESHSYNC_E_STATE,
+        "a copy of this running node is writing with the same key: starting a new epoch");
     return MESHSYNC_OK;
 }
 
@@ -368,9 +371,9 @@ static meshsync_status receive_prove_by_successor(struct msy_replica *replica,
     return status;
 }
 
-/* Raises an alarm if a change that is waiting for its dependencies revokes this device. The
- * revocation may never be applied here, because members send a revoked device nothing else, not
- * even the revocation's dependencies. */
+/* Raises an alarm if a change that is waiting for its dependencies revokes this device. Such a
+ * revocation might never be applied here. Members send nothing else to a revoked device, not even
+ * the revocation's dependencies. */
 static meshsync_status receive_alarm_revoked(struct msy_replica *replica,
                                              struct msy_space_state *space,
                                              const struct receive_item *item)
@@ -411,8 +414,8 @@ static meshsync_status receive_alarm_revoked(struct msy_replica *replica,
     return MESHSYNC_OK;
 }
 
-/* Queues a change whose dependency `missing` is not stored. If that dependency is held, the change
- * is held too. */
+/* Queues a change whose dependency `missing` is not stored. If that dependency is waiting because
+ * it is future-dated, the change waits until the same time. */
 static meshsync_status receive_gate_cause(struct msy_replica *replica,
                                           struct msy_space_state *space, struct receive_item *item,
                                           const struct msy_tip *missing)
@@ -603,9 +606,9 @@ static uint32_t receive_count(meshsync_bytes delivery)
     return count;
 }
 
-/* Emits VERIFIED, which allows the changes to be forwarded before they are durable. Does not do so
- * if any change was rejected or is waiting. Nor does it after a change of permissions, because some
- * peers may have just been revoked. */
+/* Emits VERIFIED, which allows the changes to be forwarded before they are durable. The effect is
+ * not emitted if any change was rejected or is waiting. It is also not emitted if permissions have
+ * changed, because some peers may have just been revoked. */
 static meshsync_status receive_early(struct msy_replica *replica,
                                      const struct msy_space_state *space,
                                      const struct msy_replica_event *event,

@@ -18,7 +18,7 @@ meshsync_status msy_refusal_now(struct msy_replica *replica, const struct msy_sp
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* No reason is known. */
 }
 
-/* Stores the note if it contains new information, and logs the resulting refusal. */
+/* Stores the refusal note if it contains new information, and logs the resulting refusal. */
 static meshsync_status refusal_store(struct msy_replica *replica, struct msy_space_state *space,
                                      const struct msy_refusal_note *note)
 {
@@ -72,9 +72,9 @@ meshsync_status msy_refusal_reported(struct msy_replica *replica, struct msy_spa
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
-/* Finds the administrator that signed the bytes in replica->record. The change may not contain its
- * signer's key, and the first change of its epoch may be missing, so this tries every administrator
- * that outranks this device. Returns E_END if no key matches. */
+/* Finds the administrator that signed the bytes in replica->record. The signer's key may be
+ * unavailable, because only the first change of an epoch contains it. This therefore tries the key
+ * of every administrator that outranks this device. Returns E_END if no key matches. */
 static meshsync_status refusal_signer(struct msy_replica *replica,
                                       struct msy_perms_cache *perms_cache,
                                       const struct msy_space_state *space, const uint8_t *signature,

@@ -12,9 +12,9 @@ meshsync_status msy_refusal_now(struct msy_replica *replica, const struct msy_sp
  * effect. */
 meshsync_status msy_refusal_reported(struct msy_replica *replica, struct msy_space_state *space,
                                      meshsync_bytes report);
-/* Records a revocation of this device if an administrator that outranks the device signed it. Call
- * when replica->change revokes this device and its ops match its header, but its dependencies are
- * missing. */
+/* Records a revocation of this device that cannot be applied because its dependencies are missing.
+ * The revocation is recorded only if its signer is an administrator that outranks this device. The
+ * change must be in replica->change, and its ops must match its header. */
 meshsync_status msy_refusal_signed(struct msy_replica *replica, struct msy_space_state *space,
                                    meshsync_bytes change);
 

@@ -2,9 +2,9 @@
 /*
  * Rewrites a damaged log record from a copy of the change that a peer sent.
  *
- * The copy must have the hash that the intact local data expects. The rest of the record is derived
- * from the index and the earlier records: for each op, the log is scanned from the start to find
- * the record that last wrote the op's path.
+ * The copy must have the hash that the intact local data refers to. The rest of the record is
+ * derived from the index and the earlier records. In particular, the log is scanned from the start
+ * to find the previous change that wrote each op's path.
  */
 #include "replica/repair_log.h"
 
@@ -16,8 +16,8 @@
 #include "replica/erasure.h"
 #include "state/state.h"
 
-/* A record with more predecessors than this is not repaired, because scanning them would stall the
- * writer. */
+/* Maximum number of earlier log records to scan. A record later in the log is not repaired, because
+ * the scan would stall the writer. */
 #define REPAIR_RECORDS_MAX 1000000u
 
 /* An open-addressing hash table that maps each path of the change to its first op. */
@@ -80,7 +80,7 @@ static meshsync_status repair_paths_make(struct msy_replica *replica, struct rep
     return MESHSYNC_OK;
 }
 
-/* Records `lsn` as the previous writer of each path that the earlier change `before` writes. */
+/* Records `lsn`, the LSN of the earlier change `before`, for each path that both changes write. */
 static void repair_visit(struct msy_replica *replica, const struct repair_paths *paths,
                          const struct msy_change *before, uint64_t lsn)
 {
@@ -127,7 +127,7 @@ static meshsync_status repair_previous(struct msy_replica *replica, uint32_t spa
 }
 
 /* Gets the expected full hash of a change from the version vector or from the next change in the
- * chain. Sets *known if either has the hash. */
+ * chain. Sets *known if the hash was found. */
 static meshsync_status repair_expected_hash(struct msy_replica *replica, uint32_t space,
                                             const struct msy_tip *tip,
                                             uint8_t hash[MSY_CHANGE_HASH_BYTES], bool *known)
@@ -188,9 +188,9 @@ static meshsync_status repair_signed(struct msy_replica *replica, uint32_t space
     return status;
 }
 
-/* Sets *good if the parsed change is the change that the damaged record held. Compares the full
- * hash if that is known. Otherwise, as at the end of an epoch, relies on the index and the
- * signature. */
+/* Sets *good if the parsed change is the change that the damaged record contained. The full hash is
+ * compared if it is known. The hash is unknown at the end of an epoch, for example, and the index
+ * and the signature are then checked instead. */
 static meshsync_status repair_matches(struct msy_replica *replica, uint32_t space,
                                       const struct msy_tip *tip, bool *good)
 {
@@ -211,9 +211,9 @@ static meshsync_status repair_matches(struct msy_replica *replica, uint32_t spac
  * Reconstructs the flags of the record. The flags for a local commit are copied from the damaged
  * record, but only for changes of this device.
  *
- * A record before the watermark is kept permanently, because it is unknown whether its ops are
- * still needed. The same applies to a record with ops marked as superseded, because the marks may
- * refer to trimmed ops that are not values.
+ * A record before the watermark is flagged to be kept permanently, because it is unknown whether
+ * its ops are still needed. So is a record that has ops marked as superseded. Those marks may
+ * belong to ops that were trimmed and were never values.
  */
 static meshsync_status repair_flags(struct msy_replica *replica, uint32_t space, uint64_t lsn,
                                     uint32_t *flags)
@@ -250,7 +250,8 @@ static meshsync_status repair_flags(struct msy_replica *replica, uint32_t space,
     return status;
 }
 
-/* Sets *dead if every op that the peer has trimmed is marked as superseded on this node. */
+/* Sets *dead if every op that is missing from the peer's copy is marked as superseded on this
+ * node. */
 static meshsync_status repair_all_dead(struct msy_replica *replica, uint32_t space, uint64_t lsn,
                                        bool *dead)
 {
@@ -264,9 +265,12 @@ static meshsync_status repair_all_dead(struct msy_replica *replica, uint32_t spa
     return status;
 }
 
-/* Handles a peer's copy that is trimmed differently from the original record. If the copy lacks ops
- * that are still needed, schedules a rebuild of the state from the log. The targets of dropped ops
- * are marked as superseded only for changes before the watermark. */
+/*
+ * Handles a peer's copy that is trimmed differently from the original record. If the copy lacks ops
+ * that are still needed, schedules a rebuild of the state from the log. A dropped op may also be
+ * needed if the watermark has not passed its change, because the ops that it superseded are not
+ * marked yet.
+ */
 static meshsync_status repair_adjust(struct msy_replica *replica, struct msy_space_state *space,
                                      uint64_t lsn)
 {
@@ -360,8 +364,8 @@ static void repair_done(struct msy_replica *replica, uint64_t lsn)
                   "damaged record %llu of the log was repaired", (unsigned long long)lsn);
 }
 
-/* Turns the errors that merely prevent the repair into OK: missing or damaged data, or a
- * mismatching change. */
+/* Returns OK for the errors that only prevent this repair: missing or damaged data, or a copy that
+ * does not match. */
 static meshsync_status repair_end(meshsync_status status)
 {
     const bool ours = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ||
@@ -384,7 +388,8 @@ meshsync_status msy_repair_record(struct msy_replica *replica, struct msy_space_
     }
     if (!stub && lsn > REPAIR_RECORDS_MAX) {
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "damaged record %llu is too far into the log to repair",
+                      "damaged record %llu is too far into the log to repair: restore a backup, or "
+                      "move the store aside and join again",
                       (unsigned long long)lsn);
         return MESHSYNC_OK;
     }
@@ -396,8 +401,8 @@ meshsync_status msy_repair_record(struct msy_replica *replica, struct msy_space_
         status = msy_trim_allowed(replica, space, &good);
     }
     if (status == MESHSYNC_OK && good) {
-        /* A stub stays a stub. The changes that superseded its ops may be compacted, so restoring
-         * the ops would resurrect them. */
+        /* A stub stays a stub. Restoring its ops could resurrect deleted values, because the
+         * changes that superseded them may have been compacted. */
         status = stub ? msy_watermark_accept_stub(replica->txn, space->number, lsn, tip)
                       : repair_write(replica, space->number, lsn, tip->hash);
         if (status == MESHSYNC_OK) {

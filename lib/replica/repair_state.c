@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Repairs a state that does not match the log, while writes continue. A repair starts, for example,
- * when a peer with the same changes has a different digest. Either node may be wrong, so each
- * checks itself. The log is replayed into a separate model, a little on each tick:
+ * when a peer with the same changes has a different digest. Either node may be wrong, so each node
+ * checks its own state. The log is replayed into a separate copy of the state, called the model, a
+ * little on each tick:
  *
  *            replayed up to the last               all dots counted
  *   REPLAY  ---------------------------->  COUNT  ------------------>  COMPARE  -> next pass or end
  *            change at the start                                       (also replays new changes)
  *
  * Each pass covers a subset of the leaves, which bounds memory. A stored leaf that differs from the
- * model is rewritten. Digests are sums, so later writes do not change the error that a digest had
- * at the start. Adding the difference at the end corrects the digest.
+ * model is rewritten. A digest is a sum, so its error stays the same while writes continue. The
+ * error is measured as of the start of the repair, and subtracted at the end.
  */
 #include "replica/repair_state.h"
 
@@ -89,8 +90,8 @@ static meshsync_status repair_keep_sum(struct msy_replica *replica, struct msy_r
     return status;
 }
 
-/* Saves the current digests. An unreadable digest is skipped: its collection cannot be written in
- * the meantime, so the digest is finally replaced by the recomputed value. */
+/* Saves the current digests. An unreadable digest is skipped, and is replaced by the recomputed
+ * value at the end. That is safe because its collection cannot be written in the meantime. */
 static meshsync_status repair_keep_sums(struct msy_replica *replica, struct msy_repair *repair)
 {
     struct msy_store_iter *iter = NULL;
@@ -254,7 +255,8 @@ static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repai
     meshsync_bytes has = {NULL, 0}, has_value = {NULL, 0};
     meshsync_bytes should = {NULL, 0}, should_value = {NULL, 0};
     meshsync_status status = repair_next(repair, stored, &has, &has_value, left);
-    const bool others = status == MESHSYNC_E_BUSY; /* Leaves up to `has` are in other passes. */
+    const bool others = status == MESHSYNC_E_BUSY; /* No stored leaf up to `has` belongs to this
+                                                      pass. */
     if (status == MESHSYNC_OK || others) {
         status = repair_next(repair, model, &should, &should_value, left);
     }
@@ -262,7 +264,8 @@ static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repai
     if (status != MESHSYNC_OK || *end) {
         return status;
     }
-    /* A model leaf within the skipped range is missing from the store and must not be skipped. */
+    /* Skip ahead to `has`, unless the model has a leaf in the skipped range. Such a leaf is missing
+     * from the store. */
     if (others && (should.len == 0 || msy_bytes_compare(has, should) < 0)) {
         repair_skip(repair, has);
         return MESHSYNC_OK;
@@ -393,7 +396,7 @@ static void repair_end(struct msy_replica *replica, const struct msy_repair *rep
                       repair->space);
     } else {
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "%llu wrong state records of space %u were rebuilt from the log",
+                      "rebuilt wrong state records from the log: %llu in space %u",
                       (unsigned long long)repair->repaired, repair->space);
     }
     replica->stats.state_repaired += repair->repaired;
@@ -427,8 +430,8 @@ meshsync_status msy_repair_tick(struct msy_replica *replica)
         msy_store_unflag_space(replica->store, suspect);
         return MESHSYNC_OK;
     }
-    /* Restart after a compaction: the model may contain values that a now compacted change
-     * superseded. */
+    /* Restart after a compaction, because the model may still contain values whose deletes have now
+     * been compacted. */
     if (replica->repair != NULL &&
         replica->repair->compactions != msy_store_compactions(replica->store)) {
         msy_repair_drop(replica);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Incrementally compares a suspect state with its log and repairs the differences. */
+/* Incrementally compares the state of a space with its log and repairs the differences. */
 #ifndef MSY_REPLICA_REPAIR_STATE_H
 #define MSY_REPLICA_REPAIR_STATE_H
 

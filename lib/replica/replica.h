@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The replica state machine, which owns the write side of the store. It runs on one thread, and
+ * The replica state machine, which performs all writes to the store. It runs on one thread, and
  * each step turns a batch of events into effects.
  *
- * A batch is one store transaction. Effects that report its outcome are returned only after it is
- * durable. Production, tests and the simulator all run the same state machine.
+ * A batch is one store transaction. Effects that report the outcome of a batch are returned only
+ * after the transaction is durable. Production, tests and the simulator all run the same state
+ * machine.
  */
 #ifndef MSY_REPLICA_REPLICA_H
 #define MSY_REPLICA_REPLICA_H
@@ -39,23 +40,24 @@ struct msy_replica_options {
                                         entries; 0 disables the check. */
     struct msy_sig_cache *verified;  /* Borrowed; may be NULL. Shared by simulated nodes. */
     const struct msy_helper *helper; /* Borrowed; may be NULL. */
-    struct msy_clock_trust *ticking; /* Borrowed so that it survives a failed step; may be NULL. */
+    struct msy_clock_trust *ticking; /* Borrowed, so that it outlives a replica whose step fails.
+                                        May be NULL. */
 };
 
 struct msy_terms;
 
 enum msy_replica_event_type {
-    MSY_REPLICA_COMMIT = 1,  /* Commit `request` to `space`. Answered by DONE. */
-    MSY_REPLICA_CHANGES = 2, /* Apply the peer's changes in `bytes`. Answered by RECEIVED. */
-    MSY_REPLICA_CREATE = 3,  /* Create a space with the name in `bytes`. Answered by DONE. */
-    MSY_REPLICA_JOIN = 4,    /* Join with `ticket`. `bytes` is the local name, or empty for the
+    MSY_REPLICA_COMMIT = 1,    /* Commit `request` to `space`. Answered by DONE. */
+    MSY_REPLICA_CHANGES = 2,   /* Apply the peer's changes in `bytes`. Answered by RECEIVED. */
+    MSY_REPLICA_CREATE = 3,    /* Create a space with the name in `bytes`. Answered by DONE. */
+    MSY_REPLICA_JOIN = 4,      /* Join with `ticket`. `bytes` is the local name, or empty for the
                                 ticket's name. Answered by DONE. */
-    MSY_REPLICA_LEAVE = 5,   /* Leave `space`, erasing it if `erase` is set. Answered by DONE. */
-    MSY_REPLICA_TICK = 6,    /* Run timed work. Send about once per second. */
-    MSY_REPLICA_SAVE_PEER =
-        7,                   /* Store `bytes`, a device key and its sync state in `space`, with the
-                                next commit or after a minute. Losing this data is harmless. */
-    MSY_REPLICA_SWEEP = 8,   /* Continue deleting the rows of erased spaces, as TICK also does.
+    MSY_REPLICA_LEAVE = 5,     /* Leave `space`, erasing it if `erase` is set. Answered by DONE. */
+    MSY_REPLICA_TICK = 6,      /* Run timed work. Send about once per second. */
+    MSY_REPLICA_SAVE_PEER = 7, /* Store a peer's sync state for `space`. `bytes` is the peer's key
+                                followed by the state. The write can be delayed by a minute, and
+                                losing it is harmless. */
+    MSY_REPLICA_SWEEP = 8,     /* Continue deleting the rows of erased spaces, as TICK also does.
                                 Answered by DONE. */
     MSY_REPLICA_COMPACT = 9, /* Compact the changes of `space` before `lsn`, until the work limiter
                                 ends the step. Answered by DONE. */
@@ -68,8 +70,8 @@ enum msy_replica_event_type {
     MSY_REPLICA_ERASURE = 13, /* Continue the erasures of `space`, as TICK also does. Answered by
                                  DONE. */
     MSY_REPLICA_REFUSAL = 14  /* A peer refuses this device in `space`. `bytes` is a u8 reason and
-                                 the peer's key; reason 0 means that a member admits the device. Not
-                                 answered. */
+                                 the peer's key. Reason 0 means that the peer admits this device.
+                                 Not answered. */
 };
 
 /* A work limiter: `enough` returns true when a step should end. */
@@ -85,26 +87,27 @@ struct msy_replica_event {
      * that all pass their checks. */
     int32_t early;
     int32_t erase;                       /* LEAVE: nonzero to erase the space's data. */
-    struct msy_replica_limiter *limiter; /* SWEEP, FORGET: consulted after each row or change.
+    struct msy_replica_limiter *limiter; /* SWEEP, COMPACT: consulted after each row or change.
                                             Borrowed. */
-    /* FORGET: the target of the watermark. COMMIT of access decisions: the last LSN that the
-     * decisions are based on; the commit fails with E_CONFLICT if this device has since
-     * acknowledged later changes in a checkpoint. */
+    /* For COMPACT, the target LSN of the watermark. For a COMMIT of access decisions, the last LSN
+     * on which the decisions are based. Such a commit fails with E_CONFLICT if this device has
+     * since acknowledged later changes in a checkpoint. */
     uint64_t lsn;
     struct msy_request *request; /* COMMIT: borrowed for the step. */
     /* Borrowed for the step. CHANGES: a sequence of changes, each preceded by its be32 length.
-     * CREATE, JOIN: the space's name. NAMES, DEAD, SETTLED: see replica/compact_stubs.h. */
+     * CREATE, JOIN: the space's name. STUBS, SUPERSEDED, RECONCILED: see
+     * replica/compact_stubs.h. */
     meshsync_bytes bytes;
     const struct msy_ticket *ticket; /* JOIN: borrowed. */
-    /* FORGET in a version 2 space: request a checkpoint once this many bytes of changes are not yet
-     * stable. If 0, never request a checkpoint. */
+    /* COMPACT in a version 2 space: request a checkpoint once this many bytes of changes are
+     * waiting for one. If 0, never request a checkpoint. */
     uint32_t ask_bytes;
     union {
         int32_t version;     /* CREATE: the space version; any value but 2 selects 1. */
-        uint32_t collection; /* FORGET: selects the watermark (log/compact_collections.h). */
+        uint32_t collection; /* COMPACT: selects the watermark (log/compact_collections.h). */
     };
-    const struct msy_terms *terms; /* CREATE of a version 2 space: borrowed, or NULL for the default
-                                      terms. */
+    const struct msy_terms *terms; /* CREATE of a version 2 space: its fixed settings, or NULL for
+                                      the defaults. Borrowed. */
 };
 
 enum msy_replica_effect_type {
@@ -112,19 +115,20 @@ enum msy_replica_effect_type {
     MSY_REPLICA_QUEUED = 2,    /* Emitted before the commit; `tip` will not change. */
     MSY_REPLICA_RECEIVED = 3,  /* An event with data from a peer has been processed. */
     MSY_REPLICA_COMMITTED = 4, /* Records lsn_first to lsn_last are new and durable. */
-    /* The membership of `space` changed. If `space` is 0, the list of spaces changed, and lsn_first
-     * is the affected space, or 0 if there are several. */
+    /* The membership of `space` changed. If `space` is 0, the list of spaces changed instead.
+     * lsn_first is then the number of the affected space, or 0 if there are several. */
     MSY_REPLICA_SPACES = 5,
     MSY_REPLICA_MISSING = 6,  /* `tip` in `space` is a missing dependency of a received change. */
     MSY_REPLICA_ALARM = 7,    /* An abnormal condition was detected; `error` describes it. */
     MSY_REPLICA_VERIFIED = 8, /* Emitted before the commit; the event's changes passed all
                                  checks. */
-    /* The received change `tip` is held for lsn_last milliseconds, because it or a dependency is
-     * future-dated. The first such effect for a chain has a message in `error`. */
+    /* The received change `tip` will not be applied for lsn_last milliseconds, because the change
+     * or one of its dependencies is future-dated. The first such effect for a chain has a message
+     * in `error`. */
     MSY_REPLICA_HELD = 9,
-    MSY_REPLICA_AHEAD = 10, /* The local change `tip` in `space` is future-dated, and the peers
-                               confirm the local clock. If they lack the change, call
-                               msy_replica_recover_clock(). */
+    MSY_REPLICA_AHEAD = 10, /* The local change `tip` in `space` is future-dated, although the
+                               peers' clocks agree with the local clock. If the peers lack the
+                               change, call msy_replica_recover_clock(). */
     MSY_REPLICA_GUARD = 11  /* `device` deleted lsn_first entries of a guarded collection. `tip`
                                is the last change before the deletions, and `error` has a
                                message. */
@@ -137,21 +141,21 @@ struct msy_replica_effect {
     /*
      * In a DONE effect, the meaning depends on the event:
      * - CREATE, JOIN: the number of the new space.
-     * - SWEEP, erasing LEAVE: an erased space that still has rows, or 0 if none has.
-     * - FORGET: the space, or 0 once all changes before the event's LSN are processed.
+     * - SWEEP, or LEAVE with `erase`: an erased space that still has rows, or 0 if there is none.
+     * - COMPACT: the space, or 0 once all changes before the event's LSN are processed.
      * - ERASURE: the space, or 0 if no more work can be done now.
      */
     uint32_t space;
     struct msy_tip tip; /* DONE, QUEUED: the new change; seq is 0 if nothing was written. For other
                            effects, see their descriptions above. */
-    uint64_t lsn_first; /* See COMMITTED and GUARD. DONE of FORGET: the next LSN to process. */
+    uint64_t lsn_first; /* See COMMITTED and GUARD. DONE of COMPACT: the next LSN to process. */
     uint64_t lsn_last;
     uint8_t device[32];                           /* Used by GUARD. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1]; /* Used by GUARD. */
-    /* RECEIVED: the number of changes accepted. DONE of FORGET: the number of changes replaced by
+    /* RECEIVED: the number of changes accepted. DONE of COMPACT: the number of changes replaced by
      * stubs. DONE of ERASURE: the number of values redacted since the store was opened. */
     uint32_t accepted;
-    uint32_t duplicate; /* DONE of FORGET: the number of changes trimmed. */
+    uint32_t duplicate; /* DONE of COMPACT: the number of changes trimmed. */
     uint32_t pending;   /* DONE of ERASURE: 1 while an erasure waits for administrators. */
     uint32_t rejected;
     meshsync_error error;
@@ -178,9 +182,9 @@ typedef void (*msy_replica_early_fn)(void *user, const struct msy_replica_effect
  * E_STORE_VERSION for an unsupported format and E_STORE_CORRUPT for a damaged store. */
 meshsync_status msy_replica_open(const struct msy_replica_options *options, uint64_t now_ms,
                                  struct msy_replica **replica, meshsync_error *error);
-/* Buffers a REMEMBER event. May also be called outside a step, during shutdown. */
+/* Buffers a SAVE_PEER event. May also be called outside a step, during shutdown. */
 void msy_replica_save_peer(struct msy_replica *replica, const struct msy_replica_event *event);
-/* Writes any buffered REMEMBER events. Call before a clean shutdown. */
+/* Writes any buffered SAVE_PEER events. Call before a clean shutdown. */
 void msy_replica_flush_peers(struct msy_replica *replica);
 void msy_replica_close(struct msy_replica *replica);
 
@@ -202,16 +206,17 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
                                  const struct msy_replica_event *events, uint32_t count,
                                  uint64_t now_ms, msy_replica_early_fn early, void *user,
                                  struct msy_replica_effects *effects);
-/* Returns true if the batch may use the reserve of a full store or disk. This applies to a batch
- * that only deletes data or carries records that compaction may wait for: access decisions, and
- * control records from peers. */
+/* Returns true if the batch may use the reserved space of a full store or disk. Every event must
+ * either delete data or carry records that compaction may be waiting for. Those records are access
+ * decisions, and control records from peers. */
 bool msy_replica_frees_space(const struct msy_replica_event *events, uint32_t count);
 /*
- * Sets the bounds on the peers' time, in Unix ms, until the next call. A bound of 0 is unknown.
+ * Sets lower and upper bounds on the peers' time, in Unix ms, until the next call. Pass 0 for a
+ * bound that is unknown.
  *
  * Timestamps up to `at_least_ms` are not future-dated. While the local clock is more than
  * clock_ahead_ms_max past `at_most_ms`, COMMIT, CREATE and JOIN fail with E_CLOCK. `agree` is true
- * if the peers' clocks confirm the local clock.
+ * if the peers' clocks agree with the local clock.
  */
 void msy_replica_set_time(struct msy_replica *replica, uint64_t at_least_ms, uint64_t at_most_ms,
                           bool agree);

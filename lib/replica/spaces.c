@@ -90,7 +90,8 @@ static meshsync_status spaces_new(struct msy_replica *replica,
     return msy_replica_put_row(replica, *space);
 }
 
-/* Encodes the genesis record. `terms` is empty for a version 1 space. */
+/* Encodes the genesis record. `terms` holds the fixed settings of a version 2 space, and is empty
+ * for version 1. */
 static meshsync_status spaces_genesis_array(const struct msy_space_row_descriptor *row,
                                             meshsync_bytes terms, struct msy_buf *array)
 {
@@ -126,8 +127,8 @@ static meshsync_status spaces_commit_genesis(struct msy_replica *replica,
     return status;
 }
 
-/* Chooses the nonce of a new space. It is random in version 1. In version 2 it is the hash of the
- * terms, which contain random bytes. */
+/* Chooses the nonce of a new space. In version 1 the nonce is random. In version 2 it is the hash
+ * of the space's fixed settings (access/terms.h), which include random bytes. */
 static meshsync_status spaces_choose_nonce(struct msy_replica *replica,
                                            const struct msy_replica_event *event,
                                            struct msy_space_row_descriptor *row,
@@ -220,7 +221,7 @@ static const char *spaces_join_refusal(struct msy_replica *replica,
 {
     const struct msy_ticket *ticket = event->ticket;
     if (ticket->expires_ms != 0 && ticket->expires_ms < replica->now_ms) {
-        return "the ticket has expired";
+        return "the ticket has expired: ask for a new one";
     }
     if (!spaces_name_valid(msy_key_name(row->name))) {
         return "a space's name must be 1 to 64 bytes of UTF-8 without zero bytes";
@@ -228,7 +229,7 @@ static const char *spaces_join_refusal(struct msy_replica *replica,
     return NULL;
 }
 
-/* Commits the member record by which this device applies to join with the ticket's invitation. */
+/* Commits this device's member record, which proves that it has the ticket. */
 static meshsync_status spaces_apply(struct msy_replica *replica, struct msy_space_state *space,
                                     const struct msy_ticket *ticket, struct msy_tip *tip)
 {
@@ -244,8 +245,8 @@ static meshsync_status spaces_apply(struct msy_replica *replica, struct msy_spac
     return status;
 }
 
-/* Gets the reason why this device is refused. Reports no reason if the device has already joined
- * with this ticket. */
+/* Gets the reason why this device is refused. Gives no reason if `ticket` is the ticket that the
+ * device has already used. */
 static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_space_state *space,
                                       const struct msy_ticket *ticket, int32_t *reason)
 {
@@ -264,8 +265,9 @@ static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_sp
     return status;
 }
 
-/* Joins a space whose data is already stored, because this device left it or its earlier ticket was
- * refused. A device that was never admitted writes a member record for the new ticket. */
+/* Joins a space whose data is already stored, because this device left the space or its earlier
+ * ticket was refused. A device that was never admitted writes a member record for the new
+ * ticket. */
 static meshsync_status spaces_rejoin(struct msy_replica *replica,
                                      const struct msy_replica_event *event,
                                      struct msy_space_state *space)
@@ -285,13 +287,14 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
             "restore it: ask an administrator to grant it a role");
     }
     if (!space->row.left && (!space->row.joining || reason <= MESHSYNC_REFUSAL_NOT_SYNCED)) {
-        return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
-                             "this space already exists here");
+        return spaces_refuse(
+            replica, event->id, MESHSYNC_E_EXISTS,
+            "this space already exists here: check its status instead of joining again");
     }
     if (event->bytes.len > 0 && !msy_bytes_equal(event->bytes, msy_key_name(space->row.name))) {
         return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
-                             "this space is already here under another name: join "
-                             "without a name, or erase it first");
+                             "this space is already here under another name: join without a name, "
+                             "or erase the local copy first");
     }
     space->row.left = false;
     msy_replica_space_changed(replica, space);
@@ -353,9 +356,9 @@ meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_re
                : status;
 }
 
-/* Corrects the space version from the founder's records, because the ticket may be wrong. Set
- * `complete` once the ticket's invitation has arrived, since any earlier upgrade has then arrived
- * too. */
+/* Corrects the space version from the founder's records, because the ticket may state the wrong
+ * version. Set `complete` once the ticket's invitation has arrived. Any earlier upgrade has arrived
+ * by then, so the version can also be lowered. */
 static meshsync_status spaces_learn_version(struct msy_replica *replica,
                                             struct msy_space_state *space, bool complete)
 {
@@ -388,7 +391,7 @@ meshsync_status msy_spaces_settle(struct msy_replica *replica, struct msy_space_
         return status;
     }
     const uint8_t *device = msy_identity_public(replica->identity);
-    if (space->row.version == 2) { /* Peers accept a guest's changes before admitting it. */
+    if (space->row.version == 2) { /* In version 2, accepted changes do not imply membership. */
         struct msy_access access;
         status = msy_authz_now(replica, space, device, &access);
         member = status == MESHSYNC_OK && access.member;

@@ -10,7 +10,7 @@ meshsync_status msy_spaces_create(struct msy_replica *replica,
 meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_replica_event *event);
 meshsync_status msy_spaces_leave(struct msy_replica *replica,
                                  const struct msy_replica_event *event);
-/* Ends the joining state of a space once the control records show that this device is a member. */
+/* Marks the join as complete once the control records show that this device is a member. */
 meshsync_status msy_spaces_settle(struct msy_replica *replica, struct msy_space_state *space);
 
 #endif

@@ -191,8 +191,8 @@ void msy_replica_set_time(struct msy_replica *replica, uint64_t at_least_ms, uin
     replica->peers_at_most_ms = at_most_ms;
 }
 
-/* Returns true if the event must be refused because peers would hold a change with the current
- * timestamp. */
+/* Returns true if the event must be refused because the local clock is ahead. Peers would treat the
+ * new change as future-dated. */
 static bool replica_clock_off(const struct msy_replica *replica,
                               const struct msy_replica_event *event)
 {
@@ -210,9 +210,10 @@ static meshsync_status replica_refuse_clock(struct msy_replica *replica,
     }
     effect->id = event->id;
     effect->space = event->space;
-    effect->status = msy_fail(
-        &effect->error, MESHSYNC_E_CLOCK, "this machine's clock is %llu s ahead of its peers'",
-        (unsigned long long)((replica->now_ms - replica->peers_at_most_ms) / 1000));
+    effect->status =
+        msy_fail(&effect->error, MESHSYNC_E_CLOCK,
+                 "this machine's clock is %llu s ahead of its peers': correct the clock",
+                 (unsigned long long)((replica->now_ms - replica->peers_at_most_ms) / 1000));
     return MESHSYNC_OK;
 }
 
@@ -372,7 +373,8 @@ static bool replica_ticks(const struct msy_replica_event *events, uint32_t count
     return ticks;
 }
 
-/* On a tick, continues the repair of a suspect state. Runs after all writes of the batch. */
+/* On a tick, continues the repair of a state that may not match its log. Runs after all writes of
+ * the batch. */
 static meshsync_status replica_repair(struct msy_replica *replica, bool ticks)
 {
     return ticks && msy_store_flagged_space(replica->store) != 0 ? msy_repair_tick(replica)
@@ -454,13 +456,15 @@ static meshsync_status replica_emit_spaces(struct msy_replica *replica)
 static meshsync_status replica_emit_committed(struct msy_replica *replica, uint64_t lsn_before)
 {
     const uint64_t decided = replica->decided_lsn > lsn_before ? replica->decided_lsn : lsn_before;
-    /* Peers that cannot read an upgrade must be refused before it is forwarded. */
+    /* After an upgrade, report the space first, so that peers with an older release are refused
+     * before the upgrade is sent to them. */
     meshsync_status status = replica->upgraded ? replica_emit_spaces(replica) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && replica->upgraded) {
         status = replica_emit_members(replica, 2);
     }
-    /* Any control record may be a revocation. The revoked device is sent the changes up to the
-     * batch's first control record, and is refused before any later change is pushed. */
+    /* Any control record may be a revocation, so report the new changes in two parts. The first
+     * part ends with the batch's first control record, and is also sent to a revoked device. That
+     * device is then refused before the second part is sent. */
     if (status == MESHSYNC_OK) {
         status = replica_emit_new(replica, lsn_before, decided);
     }

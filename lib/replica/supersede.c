@@ -10,23 +10,23 @@
 #include "replica/common.h"
 #include "wire/msgpack_check.h"
 
-/* Maximum earlier ops of a path that a write searches for superseded values to reference. */
+/* Maximum number of earlier changes to a path that a write searches for superseded values. */
 #define MSY_SUPERSEDE_OPS_MAX 64
 
 enum {
-    SUPERSEDE_SLOTS = 256,    /* Slots for cached changes; must be a power of two. */
-    SUPERSEDE_LARGE_OPS = 32, /* A change with this many ops is always cached. */
-    SUPERSEDE_KEPT_OPS_MIN =
-        4, /* The lower threshold that applies while half of the slots are free. */
-    /* Limits on cached ops, at 24 bytes each: while one change is built, and carried over to the
-     * next change. */
+    SUPERSEDE_SLOTS = 256,      /* Slots for cached changes; must be a power of two. */
+    SUPERSEDE_LARGE_OPS = 32,   /* A change with at least this many ops is cached. */
+    SUPERSEDE_KEPT_OPS_MIN = 4, /* Replaces SUPERSEDE_LARGE_OPS while half of the slots are free. */
+    /* Maximum numbers of cached ops, at 24 bytes each. The first limit applies while a change is
+     * being built, and the second limit applies between changes. */
     SUPERSEDE_KEPT_OPS_MAX = 1 << 20,
     SUPERSEDE_LEFT_OPS_MAX = 1 << 16,
     SUPERSEDE_PART_BYTES = 16, /* Buffer size for the first component of a path. */
-    /* Larger records are not checksummed, because that takes longer than reading the needed parts.
-     * A wrong reference is harmless, since it supersedes nothing. */
+    /* The checksum of a larger record is not verified, because that would take longer than reading
+     * the needed parts. Damage can at worst produce a wrong reference, which supersedes nothing. */
     SUPERSEDE_CHECKED_BYTES_MAX = 4096,
-    /* Maximum size of one kill reference, and the one-time cost of referencing another change. */
+    /* Maximum bytes for one kill reference, and the additional bytes for the first reference to a
+     * given change. */
     SUPERSEDE_KILL_BYTES = 10,
     SUPERSEDE_REF_BYTES = 40
 };
@@ -34,17 +34,17 @@ enum {
 /* The fields of an op that the walk through a path's history needs. */
 struct supersede_op {
     uint64_t path;   /* Keyed hash of the collection's name and the path. */
-    uint64_t before; /* LSN of the path's previous writer; 0 if none or this same change. */
+    uint64_t before; /* LSN of the previous change that wrote the path, or 0 if there is none. */
     uint32_t index;
     bool puts;       /* The op writes a value that no later op of its change supersedes. */
-    bool supersedes; /* The op superseded all values that it saw, unlike markers and increments. */
+    bool supersedes; /* The op superseded all visible values (markers and increments do not). */
     bool clears;     /* The op also superseded all descendant paths. */
 };
 
 struct supersede_change {
     uint64_t lsn; /* 0 if the slot is empty. */
     struct msy_ref ref;
-    bool complete; /* A local change that referenced all superseded values at its paths. */
+    bool complete; /* The change is local and references all older values at its paths. */
     struct supersede_op *ops; /* Sorted by path and index. Owned. */
     uint32_t count;
 };
@@ -80,8 +80,8 @@ void msy_supersede_free(struct msy_supersede_cache *cache)
     msy_free(cache->alloc, cache, sizeof *cache);
 }
 
-/* Allocates the cache on first use, because many replicas have only one writer. Returns false if
- * out of memory. */
+/* Allocates the cache on first use, because a space with one writer never needs it. Returns false
+ * if out of memory. */
 static bool supersede_ensure_cache(struct msy_replica *replica)
 {
     if (replica->supersede == NULL) {
@@ -149,8 +149,8 @@ static bool supersede_read_tables(const struct msy_replica *replica, struct msy_
            *ops_count <= MSY_CHANGE_OPS_MAX;
 }
 
-/* Reads an op's kill references. A reference within the same change cancels the value of the
- * earlier op. */
+/* Reads an op's kill references. If a reference targets an earlier op of the same change, that op
+ * no longer counts as writing a value. */
 static bool supersede_read_kills(struct msy_cursor *cursor, struct supersede_op *ops,
                                  uint32_t index)
 {
@@ -246,8 +246,9 @@ static struct supersede_change *supersede_slot(struct msy_supersede_cache *cache
     return &cache->kept[at];
 }
 
-/* Caches a large change, so that it is read only once although many of its paths are looked up. If
- * the cache is full, the change is treated as empty, which ends the walk at its paths. */
+/* Caches a large change, so that it is read only once even if many of its paths are looked up. If
+ * the cache is full, the change is treated as having no ops, and the walk through the history ends
+ * there. */
 static meshsync_status supersede_keep(struct msy_supersede_cache *cache,
                                       struct supersede_change *found)
 {
@@ -269,15 +270,15 @@ static meshsync_status supersede_keep(struct msy_supersede_cache *cache,
     return MESHSYNC_OK;
 }
 
-/* Returns true for a local change without exact intents. Its ops reference all values that they
- * saw. */
+/* Returns true if a change is local and has no exact intents. The ops of such a change reference
+ * all older values at their paths. */
 static bool supersede_is_complete(uint32_t flags)
 {
     return (flags & (MSY_RECORD_LOCAL | MSY_RECORD_EXACT)) == MSY_RECORD_LOCAL;
 }
 
 /* Gets the ops of the change at `lsn`, borrowed until the next call. A stub or a damaged record
- * yields no ops. Damage does not fail the write, and peers still have the change. */
+ * yields no ops, so damage does not fail the write. */
 static meshsync_status supersede_read(struct msy_replica *replica, uint64_t lsn,
                                       struct supersede_change *found)
 {
@@ -353,8 +354,8 @@ static uint64_t supersede_newest(meshsync_bytes context)
     return newest;
 }
 
-/* Returns true if one more reference fits in the change. Two change references are reserved for the
- * live values of each op that is still to come. */
+/* Returns true if one more reference fits in the change. Each op that is still to come needs room
+ * to reference its live values, so two entries of the reference table are reserved for it. */
 static bool supersede_fits(const struct msy_commit *at)
 {
     const struct msy_change_builder *builder = &at->replica->builder;
@@ -376,11 +377,9 @@ static void supersede_kill(struct msy_commit *at, const struct msy_ref *ref, uin
     }
 }
 
-/*
- * References the values that `change` wrote at the path and that are now superseded. Sets *lsn to
- * the path's previous writer, or to 0 if there is none or all older values are already referenced.
- * An excluded change is skipped: its values were not visible, and its references have no effect.
- */
+/* Adds a kill reference for each superseded value that `change` wrote at the path. Sets *lsn to the
+ * next older change to visit, or to 0 if the walk is finished. An excluded change is skipped,
+ * because its values were not visible and its references have no effect. */
 static meshsync_status supersede_visit(const struct supersede_walk *walk,
                                        const struct supersede_change *change, uint64_t *lsn)
 {
@@ -411,8 +410,8 @@ static meshsync_status supersede_visit(const struct supersede_walk *walk,
     return MESHSYNC_OK;
 }
 
-/* Returns the LSN that wrote the leaf before the current change. Returns 0 if there is none or the
- * current change has already added the references. */
+/* Returns the LSN of the last change that wrote the leaf, not counting the change being built.
+ * Returns 0 if there is none, or if the change being built has already added the references. */
 static uint64_t supersede_start(const struct msy_commit *at, const struct msy_ws_leaf *leaf)
 {
     const struct msy_leaf *own = &leaf->leaf;
@@ -423,7 +422,7 @@ static uint64_t supersede_start(const struct msy_commit *at, const struct msy_ws
     return put ? 0 : leaf->lsn_before;
 }
 
-/* Sets *complete if the path was last written by a local op that references all values it saw. */
+/* Sets *named if the path was last written by a local op that references all older values. */
 static meshsync_status supersede_last_complete(struct msy_replica *replica,
                                                const struct msy_leaf *leaf, uint64_t lsn, bool live,
                                                bool *named)
@@ -479,8 +478,8 @@ static meshsync_status supersede_removed(struct msy_commit *at, meshsync_bytes p
     return MESHSYNC_OK;
 }
 
-/* Sets *none if no other change has affected the path since this store last wrote it. For a path
- * with a single writer, this is the only check needed. */
+/* Sets *none if no other node's change has affected the path since this node last wrote it. For a
+ * path with a single writer, this is the only check needed. */
 static meshsync_status supersede_none(struct msy_commit *at, const struct msy_leaf *leaf,
                                       meshsync_bytes path, uint64_t lsn, bool *none)
 {

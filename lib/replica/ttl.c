@@ -9,14 +9,15 @@
 #include "replica/ttl_queue.h"
 
 enum {
-    TTL_TICK_OPS = 16384,    /* A tick starts no further change after examining this many ops. */
+    TTL_TICK_OPS = 16384,    /* A tick stops taking entries from the queue after examining this many
+                                ops. */
     TTL_CHANGE_OPS = 4096,   /* Maximum number of deletes in one change. */
     TTL_RETRY_MS = 3600000,  /* Delay before retrying a change that could not be processed. */
     TTL_DELETE_BYTES = 256,  /* Maximum store growth per delete, excluding its path. */
     TTL_CHANGE_BYTES = 2048, /* Maximum store growth per change, excluding its deletes. */
-    /* After a forward jump of TTL_JUMP_MS, the clock is not trusted until TTL_JUMP_TICKS
-     * ticks have passed or peers confirm it. A briefly wrong clock must not delete unexpired
-     * values. */
+    /* After the clock jumps forward by TTL_JUMP_MS, it is not trusted until TTL_JUMP_TICKS ticks
+     * have passed or peers confirm the time. This prevents a briefly wrong clock from deleting
+     * values early. */
     TTL_JUMP_MS = 3600000,
     TTL_JUMP_TICKS = 60
 };
@@ -29,7 +30,7 @@ struct ttl_run {
     struct msy_replica *replica;
     uint64_t now_ms;
     uint32_t ops;                  /* Number of ops examined in this tick. */
-    uint64_t spare_bytes;          /* Space left for deletes; the rest is reserved for
+    uint64_t spare_bytes;          /* Store space left for deletes, after the reserve for
                                       compaction. */
     struct msy_space_state *space; /* The space of `request`. */
     struct msy_request request;
@@ -136,8 +137,8 @@ static meshsync_status ttl_ops(struct ttl_run *at, uint64_t lsn, uint32_t record
 
 /* ---- Processing one queue entry ---- */
 
-/* Switches the request to `space`. Returns E_REFUSED if this device may not delete there, or not
- * yet. */
+/* Switches the request to `space`. Returns E_REFUSED if this device currently lacks permission to
+ * delete in that space. */
 static meshsync_status ttl_select_space(struct ttl_run *at, struct msy_space_state *space)
 {
     struct msy_access access = {.member = true, .actions = MSY_ACTIONS_ALL};
@@ -244,7 +245,8 @@ meshsync_status msy_ttl_tick(struct msy_replica *replica)
     const uint64_t now_ms = ttl_horizon(replica);
     struct msy_ttl_entry due;
     if (!msy_store_timed(replica->txn) || msy_store_flagged_space(replica->store) != 0) {
-        return MESHSYNC_OK; /* A damaged leaf would fail the very ticks that repair it. */
+        return MESHSYNC_OK; /* During a repair, a damaged leaf could fail the tick and so block the
+                               repair. */
     }
     meshsync_status status = msy_ttl_queue_first(replica->txn, &due);
     if (status != MESHSYNC_OK || due.at_ms > now_ms) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Deletes values whose time to live (TTL) has elapsed. Each value is superseded by explicit
- * reference in an ordinary change of this device. Nodes therefore converge regardless of their
- * clocks, and a value that was written again in the meantime survives. */
+/* Deletes values whose time to live (TTL) has elapsed. This device commits an ordinary change that
+ * deletes each expired value by explicit reference. Nodes therefore converge regardless of their
+ * clocks, and a newer value at the same key survives. */
 #ifndef MSY_REPLICA_TTL_H
 #define MSY_REPLICA_TTL_H
 

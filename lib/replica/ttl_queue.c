@@ -4,7 +4,7 @@
 #include "replica/ttl_queue.h"
 
 enum {
-    TTL_HEAD_START_MS = 10000, /* Head start of the value's writer over the other nodes. */
+    TTL_HEAD_START_MS = 10000, /* Time during which only the value's writer deletes it. */
     TTL_SLOT_MS = 2000,        /* Length of each other node's time slot. */
     TTL_SLOTS = 16
 };
@@ -14,8 +14,8 @@ meshsync_status msy_ttl_schedule(struct msy_replica *replica, uint64_t lsn, uint
 {
     struct msy_ttl_entry due = {.at_ms = due_ms, .lsn = lsn};
     if ((record_flags & MSY_RECORD_LOCAL) == 0) {
-        /* A node that is catching up receives long-expired values shortly before their deletes, so
-         * the delay starts no earlier than now. */
+        /* Count the delay from now if the value has already expired. A node that is catching up
+         * will probably receive the delete shortly. */
         const uint64_t slot = msy_get_be64(msy_identity_public(replica->identity)) % TTL_SLOTS;
         due.at_ms = due_ms > replica->now_ms ? due_ms : replica->now_ms;
         due.at_ms += TTL_HEAD_START_MS + slot * TTL_SLOT_MS;

@@ -148,7 +148,8 @@ static struct msy_ws_leaf *writeset_find(const struct msy_writeset *set, meshsyn
     return NULL;
 }
 
-/* Records the digest element of the leaf's counter, if the leaf has one. */
+/* Records the element that represents the leaf's counter in the digest, if the leaf has a
+ * counter. */
 static void writeset_note_total(const struct msy_writeset *set, struct msy_ws_leaf *leaf)
 {
     leaf->in_sum = leaf->leaf.has_counter && set->totals(set->user, leaf->space);
@@ -431,8 +432,8 @@ meshsync_status msy_writeset_flush_leaves(struct msy_writeset *set)
 
 /* ---- Digests ---- */
 
-/* Returns true if there are few enough dots to store them as notes next to the stored sums, instead
- * of updating the sums. */
+/* Returns true if the batch has so few dots that they can be stored as a list of deltas. This
+ * avoids updating the stored sums. */
 static bool writeset_notes(const struct msy_writeset *set)
 {
     uint32_t counts[MSY_SUMS_DELTAS_MAX] = {0};

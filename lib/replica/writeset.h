@@ -18,8 +18,8 @@ struct msy_ws_leaf {
     uint32_t space;
     uint64_t key_hash;
     uint32_t slot;       /* Index in the set's hash table. */
-    uint64_t lsn_before; /* The LSN that wrote the leaf before leaf.last_lsn. Valid only if
-                            leaf.last_lsn is in this batch. */
+    uint64_t lsn_before; /* The previous value of leaf.last_lsn. Valid only if this batch has
+                            written the leaf. */
     uint64_t reset_lsn;  /* LSN of the last local change that reset the counter. */
     uint8_t total[32];   /* Key of the counter's digest element; valid if in_sum is set. */
     bool in_sum;
@@ -28,12 +28,13 @@ struct msy_ws_leaf {
     bool below; /* The batch has written a descendant of this path. */
 };
 
-/* The batch's update to the digest of one collection, which is a sum over its live dots. */
+/* The batch's update to the digest of one collection. A digest is a sum over the collection's live
+ * dots. */
 struct msy_ws_digest {
     uint32_t space;
     uint32_t collection;
     uint64_t entries;      /* Number of live dots, including the batch's. */
-    uint32_t deltas_count; /* Number of dots stored as notes next to the sums. */
+    uint32_t deltas_count; /* Number of stored deltas: dots not yet added to the stored sum. */
     bool dirty;
     bool summed;           /* At least one dot has been added into `sum`. */
     struct msy_lthash sum; /* The amount to add to the stored sum. */
@@ -48,9 +49,9 @@ struct msy_ws_dot {
 };
 
 enum { MSY_WS_POOL_ROWS = 32, MSY_WS_POOL_LEAVES = 4096 };
-/* The maximum number of dots waiting to be summed, and the number of dots in one chunk of that
- * work. Expanding a dot takes about a microsecond, so any idle thread sums chunks while the leaves
- * are written. */
+/* At most MSY_WS_DOTS_MAX dots wait to be added to the digests, in chunks of MSY_WS_CHUNK_DOTS.
+ * Hashing a dot takes about a microsecond, so an idle thread can sum chunks while the leaves are
+ * being written. */
 enum { MSY_WS_DOTS_MAX = 4096, MSY_WS_CHUNK_DOTS = 64 };
 enum { MSY_WS_CHUNKS_MAX = MSY_WS_DOTS_MAX / MSY_WS_CHUNK_DOTS };
 
@@ -75,7 +76,8 @@ struct msy_writeset {
     struct msy_ws_dot *dots;
     uint32_t dots_count, dots_cap;
     struct msy_lthash *parts;      /* One sum per chunk of dots. */
-    bool mixed[MSY_WS_CHUNKS_MAX]; /* The chunk spans collections, so its sum is unused. */
+    bool mixed[MSY_WS_CHUNKS_MAX]; /* The chunk has dots of several collections, so its sum is
+                                      unused. */
     uint8_t hash_key[16];
     struct msy_buf scratch;
 };
