@@ -24,7 +24,7 @@ const char *msy_refusal_text(int32_t reason)
     case MESHSYNC_REFUSAL_TICKET_UNKNOWN:
         return "its ticket is unknown; the device that made the ticket must sync first";
     case MESHSYNC_REFUSAL_PENDING:
-        return "it is waiting to be admitted by a member that may invite";
+        return "it is waiting for a member with the invite right to admit it";
     case MESHSYNC_REFUSAL_TICKET_USED_UP:
         return "its ticket is used up; it must join again with a new ticket";
     case MESHSYNC_REFUSAL_TICKET_EXPIRED:
@@ -33,7 +33,7 @@ const char *msy_refusal_text(int32_t reason)
         return "its ticket was withdrawn; it must join again with a new ticket";
     case MESHSYNC_REFUSAL_INVITER:
         return "its ticket is from a device that may not invite, or had no such right at the time; "
-               "it needs a new ticket, or a role from an administrator";
+               "use a new ticket, or ask an administrator";
     case MESHSYNC_REFUSAL_REMOVED: return "it was removed; an administrator can reinstate it";
     default: return "no reason was given; see the log of the refusing node";
     }

@@ -7,6 +7,7 @@
 #include "replica/access_track.h"
 #include "replica/access_update.h"
 #include "replica/refusal.h"
+#include "replica/required_rights.h"
 #include "state/state.h"
 
 /* Applies the stored refusal note (access/refusal.h) to the commit. A revocation with a verified

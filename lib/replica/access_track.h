@@ -21,13 +21,4 @@ void msy_track_fork(struct msy_space_state *space);
 meshsync_status msy_track_change(struct msy_replica *replica, struct msy_space_state *space,
                                  const uint8_t device[32], uint64_t lsn);
 
-/* Powers are a device's actions (enum msy_action) plus the right to change policies. */
-enum { MSY_POWER_POLICY = MSY_ACTIONS_ALL + 1, MSY_POWERS_ALL = 2 * MSY_POWER_POLICY - 1 };
-/* Returns the powers that `answer` grants. `perms` is the permission snapshot that produced the
- * answer, or NULL if there is none. */
-uint32_t msy_powers_granted(const struct msy_perms *perms, struct msy_rules_answer answer);
-/* Returns the power that the author of an op needs, or 0 if the op is authorized regardless of its
- * author. The same rule applies to local commits and to changes from peers. */
-uint32_t msy_powers_needed(meshsync_bytes collection, meshsync_bytes path, bool removes);
-
 #endif

@@ -10,6 +10,7 @@
 #include "replica/access_exclude.h"
 #include "replica/access_track.h"
 #include "replica/common.h"
+#include "replica/required_rights.h"
 
 enum { UPDATE_EDITS = MSY_ACTION_WRITE | MSY_ACTION_DELETE };
 

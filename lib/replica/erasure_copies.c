@@ -9,6 +9,7 @@
 #include "replica/common.h"
 #include "replica/compact_checkpoint.h"
 #include "replica/intent.h"
+#include "replica/required_rights.h"
 
 enum {
     COPIES_ERASED = 1, /* The op restores an erased value. */

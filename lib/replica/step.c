@@ -17,6 +17,7 @@
 #include "replica/drop_space.h"
 #include "replica/erasure.h"
 #include "replica/forks_rebuild.h"
+#include "replica/group_commit.h"
 #include "replica/guard.h"
 #include "replica/peers.h"
 #include "replica/receive.h"
@@ -25,11 +26,6 @@
 #include "replica/spaces.h"
 #include "replica/ttl.h"
 #include "wire/message.h"
-
-/* Maximum number of ops up to which group commit combines commits into one change. */
-#define MSY_GROUP_OPS_MAX 4096
-/* Maximum size up to which group commit combines commits into one change, in bytes. */
-#define MSY_GROUP_BYTES_MAX 65536
 
 /* ---- Flushing ---- */
 
@@ -158,29 +154,6 @@ static meshsync_status replica_flush(struct msy_replica *replica)
     return replica_flush_numbers(replica);
 }
 
-/* Returns the number of leading events to merge into one change. Only plain commits to the same
- * space are merged, up to the group limits. */
-static uint32_t replica_group(const struct msy_replica_event *events, uint32_t count)
-{
-    uint64_t ops = 0;
-    uint64_t bytes = 0;
-    uint32_t n = 0;
-    if (events[0].request->explicit_txn || events[0].request->meta.len > 0) {
-        return 1;
-    }
-    while (n < count && events[n].type == MSY_REPLICA_COMMIT &&
-           events[n].space == events[0].space && !events[n].request->explicit_txn &&
-           events[n].request->meta.len == 0) {
-        ops += events[n].request->intents_count;
-        bytes += events[n].request->bytes.len;
-        if (n > 0 && (ops > MSY_GROUP_OPS_MAX || bytes > MSY_GROUP_BYTES_MAX)) {
-            break;
-        }
-        n++;
-    }
-    return n;
-}
-
 /* ---- Time ---- */
 
 void msy_replica_set_time(struct msy_replica *replica, uint64_t at_least_ms, uint64_t at_most_ms,
@@ -297,7 +270,7 @@ static meshsync_status replica_event(struct msy_replica *replica,
     }
     switch (events[0].type) {
     case MSY_REPLICA_COMMIT:
-        *taken = replica_group(events, count);
+        *taken = msy_group_count(events, count);
         return open ? msy_commit_group(replica, space, events, *taken)
                     : replica_no_space(replica, events, *taken);
     case MSY_REPLICA_CHANGES:

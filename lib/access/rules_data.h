@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Internal structures of the permission rules, shared by rules.c, rules_revocation.c and
+ * rules_invitation.c. */
+#ifndef MSY_ACCESS_RULES_DATA_H
+#define MSY_ACCESS_RULES_DATA_H
+
+#include "access/rules.h"
+
+enum { RULES_NOT_EFFECTIVE = MSY_RULES_LEVELS };
+
+/* Evaluation state of a record. Lists are linked by record index and end with MSY_RULES_NONE. */
+struct rules_record {
+    uint32_t
+        effective_level; /* Level from which the decision is effective, or RULES_NOT_EFFECTIVE. */
+    uint32_t superseded; /* Value of `looks` when the decision was last found to be superseded. */
+    int32_t next_about;  /* Next effective decision about the same device. */
+    int32_t next_by;     /* Next record by the same author. */
+    int32_t next_under;  /* Next invitation or member record with the same invitation key. */
+    bool applies;        /* The decision's cutoff does not cover the change being evaluated. */
+    bool barred;         /* The device was revoked at the time it wrote this member record. */
+    bool seen;           /* This member record precedes all decisions about its device. */
+    bool admits;         /* The author of this invitation may invite. */
+};
+
+struct rules_device {
+    int32_t about;   /* First effective decision about the device. */
+    uint32_t forces; /* Bit n is set if a decision about the device is effective from level n. */
+    int32_t by;      /* First record that the device wrote. */
+    int32_t next;    /* Next device in the work queue. */
+    bool queued;
+    bool admitted;
+    uint32_t actions;    /* Union of the permissions from all records that admit the device. */
+    int32_t admitted_by; /* The first record that admitted the device. */
+    int32_t under;       /* The invitation used, if admitted_by is a member record. */
+};
+
+struct msy_rules {
+    struct msy_alloc *alloc; /* Borrowed. */
+    struct msy_rules_input input;
+    struct rules_record *records; /* This and the arrays below are owned. */
+    struct rules_device *devices;
+    int32_t *under; /* For each invitation key, the first record in its list. */
+    uint32_t looks;
+    int32_t queue; /* Head of the queue of devices whose records must be evaluated again. */
+};
+
+/* The combined result of the decisions about a device. */
+struct rules_view {
+    bool decided;
+    bool revoked;
+    uint32_t actions;
+    uint32_t level;
+    uint32_t levels; /* Bit n is set if the decisions effective from level n were applied. */
+};
+
+static inline uint32_t rules_author(const struct msy_rules *rules,
+                                    const struct msy_rules_record *record)
+{
+    return rules->input.chains[record->at.chain].device;
+}
+
+static inline bool rules_ignores(const struct msy_rules *rules, uint32_t record)
+{
+    return rules->input.ignored != NULL && rules->input.ignored[record];
+}
+
+/* True if a decision applies to the change being evaluated, and is effective from one of the levels
+ * in the mask `levels`. */
+static inline bool rules_applies(const struct rules_record *state, uint32_t levels)
+{
+    return state->applies && (levels >> state->effective_level & 1) != 0;
+}
+
+#endif

@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which invitations are valid in a version 2 space, and which devices they admit. An
+ * admitted device can admit others, so the evaluation repeats until nothing changes. */
+#include "access/rules_invitation.h"
+
+#include "access/access.h"
+#include "access/rules_revocation.h"
+
+static void rules_enqueue(struct msy_rules *rules, uint32_t device)
+{
+    struct rules_device *state = &rules->devices[device];
+    if (!state->queued) {
+        state->queued = true;
+        state->next = rules->queue;
+        rules->queue = (int32_t)device;
+    }
+}
+
+/* Admits a device through the record `by`. `under` is the invitation used, or MSY_RULES_NONE. The
+ * device is queued again only if it gains membership or one of the five permissions, so the work
+ * queue eventually empties. */
+static void rules_admit(struct msy_rules *rules, uint32_t device, uint32_t actions, uint32_t by,
+                        int32_t under)
+{
+    struct rules_device *state = &rules->devices[device];
+    if (!state->admitted) {
+        state->admitted_by = (int32_t)by;
+        state->under = under;
+    }
+    if (!state->admitted || (state->actions | actions) != state->actions) {
+        state->admitted = true;
+        state->actions |= actions;
+        rules_enqueue(rules, device);
+    }
+}
+
+/*
+ * Returns the effective expiry time of an invitation. The issuer withdraws an invitation by writing
+ * an earlier expiry time, and can choose any time. That would remove every device that joined after
+ * the chosen time, so the earlier time is used only if the issuer is an administrator. A withdrawal
+ * by any other issuer prevents new joins but removes nobody.
+ */
+static uint64_t rules_expiry(struct msy_rules *rules, const struct msy_rules_record *invitation)
+{
+    const uint32_t author = rules_author(rules, invitation);
+    uint64_t end_ms = invitation->time_ms != 0 ? invitation->time_ms : UINT64_MAX;
+    for (int32_t i = rules->under[invitation->subject]; i != MSY_RULES_NONE;
+         i = rules->records[i].next_under) {
+        const struct msy_rules_record *other = &rules->input.records[i];
+        if (other->type == MSY_RULES_INVITATION && other->time_ms != 0 && other->time_ms < end_ms &&
+            rules_author(rules, other) == author &&
+            msy_rules_evaluate(rules, author, &other->at, MSY_RULES_LEVELS).level <
+                MSY_RULES_LEVELS) {
+            end_ms = other->time_ms;
+        }
+    }
+    return end_ms;
+}
+
+/* Admits the devices that joined with an invitation. `opens` is false if the issuer has lost the
+ * invite permission. In that case, a device is admitted only if an administrator had seen its
+ * member record when making a decision about the device. */
+static void rules_invitation(struct msy_rules *rules, uint32_t number, uint32_t actions, bool opens)
+{
+    const struct msy_rules_record *invitation = &rules->input.records[number];
+    const uint64_t end_ms = rules_expiry(rules, invitation);
+    rules->records[number].admits = opens;
+    for (int32_t i = rules->under[invitation->subject]; i != MSY_RULES_NONE && !invitation->limited;
+         i = rules->records[i].next_under) {
+        const struct msy_rules_record *member = &rules->input.records[i];
+        if (member->type == MSY_RULES_MEMBER && !rules->records[i].barred &&
+            (opens || rules->records[i].seen) && member->time_ms <= end_ms) {
+            rules_admit(rules, rules_author(rules, member), actions & invitation->actions,
+                        (uint32_t)i, (int32_t)number);
+        }
+    }
+}
+
+/* Applies the admissions and invitations that `device` has written. */
+static void rules_records_by(struct msy_rules *rules, uint32_t device)
+{
+    const struct msy_rules_answer now = msy_rules_rights(rules, device, NULL);
+    for (int32_t i = rules->devices[device].by; i != MSY_RULES_NONE;
+         i = rules->records[i].next_by) {
+        const struct msy_rules_record *record = &rules->input.records[i];
+        bool admits = record->type == MSY_RULES_DECISION &&
+                      rules->records[i].effective_level == RULES_NOT_EFFECTIVE &&
+                      !record->revokes && record->level == MSY_RULES_LEVEL_OTHERS &&
+                      record->from_count == 0;
+        if (!admits && record->type != MSY_RULES_INVITATION) {
+            continue;
+        }
+        const struct msy_rules_answer there = msy_rules_rights(rules, device, &record->at);
+        if (!there.member || (!record->own && (there.actions & MSY_ACTION_INVITE) == 0)) {
+            continue;
+        }
+        if (admits) {
+            rules_admit(rules, record->subject, record->actions & there.actions, (uint32_t)i,
+                        MSY_RULES_NONE);
+        } else {
+            rules_invitation(rules, (uint32_t)i, there.actions,
+                             now.member && (record->own || (now.actions & MSY_ACTION_INVITE) != 0));
+        }
+    }
+}
+
+void msy_rules_admissions(struct msy_rules *rules)
+{
+    for (uint32_t i = 0; i < rules->input.records_count; i++) {
+        const struct msy_rules_record *record = &rules->input.records[i];
+        if (record->type == MSY_RULES_MEMBER) {
+            const uint32_t device = rules_author(rules, record);
+            const struct rules_view there =
+                msy_rules_evaluate(rules, device, &record->at, MSY_RULES_LEVELS);
+            rules->records[i].barred = there.revoked;
+            rules->records[i].seen =
+                !there.decided && msy_rules_evaluate(rules, device, NULL, MSY_RULES_LEVELS).decided;
+        }
+    }
+    for (uint32_t i = 0; i < rules->input.devices_count; i++) {
+        rules_enqueue(rules, i);
+    }
+    while (rules->queue != MSY_RULES_NONE) {
+        uint32_t device = (uint32_t)rules->queue;
+        rules->queue = rules->devices[device].next;
+        rules->devices[device].queued = false;
+        rules_records_by(rules, device);
+    }
+}

@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The second pass of the permission rules (access/rules.h): admission through invitations. */
+#ifndef MSY_ACCESS_RULES_INVITATION_H
+#define MSY_ACCESS_RULES_INVITATION_H
+
+#include "access/rules_data.h"
+
+/* Finds all admitted devices. Call after msy_rules_find_effective(). */
+void msy_rules_admissions(struct msy_rules *rules);
+
+#endif

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The first pass of the permission rules (access/rules.h): the effect of revocations and grants. */
+#ifndef MSY_ACCESS_RULES_REVOCATION_H
+#define MSY_ACCESS_RULES_REVOCATION_H
+
+#include "access/rules_data.h"
+
+/* Finds the effective decisions, starting with the authors at level 0. The decisions made at each
+ * level determine which devices hold the lower ranks. */
+void msy_rules_find_effective(struct msy_rules *rules);
+/* Computes a device's level and the combined decisions about it at the change `at`.
+ * docs/internals/format.md calls these level(d, q, below) and decided(d, q, below). */
+struct rules_view msy_rules_evaluate(struct msy_rules *rules, uint32_t device,
+                                     const struct msy_rules_position *at, uint32_t below);
+/* Implements msy_rules_may(). During the second pass, reflects only the admissions found so far. */
+struct msy_rules_answer msy_rules_rights(struct msy_rules *rules, uint32_t device,
+                                         const struct msy_rules_position *at);
+
+#endif
