@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Adds the reason why this device is not admitted to a space to warnings and timeout errors. */
+/* Explains, in warnings and timeout errors, why this device has not been admitted to a space. */
 #include "admission_warnings.h"
 
 #include <stdio.h>

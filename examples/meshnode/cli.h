@@ -135,7 +135,8 @@ enum cli_flag {
     CLI_FILE_0 = 64,        /* The first argument is a file name. */
     CLI_FILE_1 = 128,       /* The second argument is a file name. */
     CLI_LONG_RUNNING = 256, /* May run indefinitely. */
-    CLI_PRINTS = 512        /* Its purpose is its output, so it is useless if the output is lost. */
+    CLI_PRINTS = 512        /* The command exists only to print a result, so it fails if the output
+                               is lost. */
 };
 
 struct cli_context;
@@ -158,7 +159,8 @@ enum { CLI_GIVEN_MAX = 64 };
 struct cli_use {
     enum cli_option option;
     const char *text;  /* The option's last argument, or NULL; points into cli_args.words. */
-    const char *other; /* An earlier argument with a different meaning, or NULL. */
+    const char *other; /* An earlier argument of the same option that conflicts with `text`, or
+                          NULL. */
 };
 
 /* A parsed command line. */
@@ -167,7 +169,7 @@ struct cli_args {
     int argc;
     int given_count;
     struct cli_use given[CLI_GIVEN_MAX];
-    cli_options repeated; /* Options that were repeated without adding a value. */
+    cli_options repeated; /* Options that were repeated with the same value. */
     char *words;          /* Storage for all argument strings; owned. */
 };
 
@@ -241,13 +243,14 @@ int cli_exit_code(meshsync_status status);
 /* Prints an error as text or JSON, and returns the exit code for status. */
 int cli_fail(struct cli_context *ctx, meshsync_status status, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* Like cli_fail(), with the message of a failed library call. error may be NULL. */
+/* Like cli_fail(), but prints the message of a failed library call, with meshnode's remedy if there
+ * is one. error may be NULL. */
 int cli_error(struct cli_context *ctx, meshsync_status status, const meshsync_error *error);
 /* Like cli_error(), for a failure to open the node. Adds a remedy if creating the node was
  * refused. */
 int cli_error_open(struct cli_context *ctx, meshsync_status status, const meshsync_error *error);
-/* Like cli_fail(), but the JSON also carries a version token that remains valid. token may be
- * NULL. */
+/* Like cli_fail(), but the JSON error also includes `token`, the version of a write that was
+ * committed despite the error. token may be NULL. */
 int cli_error_token(struct cli_context *ctx, meshsync_status status, const char *message,
                     const meshsync_token *token);
 int cli_usage(struct cli_context *ctx, const char *format, ...)
@@ -272,13 +275,17 @@ const char *format_span(uint64_t ms, char out[32]);
 uint64_t monotonic_ms(void);
 /* Formats 1234567 as "1,234,567". Returns out. */
 const char *group_digits(uint64_t number, char out[32]);
+/* Returns the plural ending for a count: "" for 1, and "s" otherwise. */
+const char *plural_s(uint64_t count);
+/* Returns "entry" for a count of 1, and "entries" otherwise. */
+const char *entries_noun(uint64_t count);
 /* Formats 1234567 as "1.2 MB". Returns out. */
 const char *show_bytes(uint64_t bytes, char out[32]);
 
 /* Runs the command in this process, once ctx->node has been set up. Returns the exit code. */
 int cli_run(struct cli_context *ctx);
-/* Runs the parsed command without a node, in the running node, or directly on the store, as
- * appropriate. Returns the exit code. */
+/* Runs the parsed command and returns the exit code. Depending on the command, it runs without a
+ * node, in the running node, or directly on the store. */
 int cli_dispatch(struct cli_context *ctx);
 
 #endif

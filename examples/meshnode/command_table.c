@@ -32,8 +32,8 @@ static const char import_details[] =
     "FILE is a file, or '-' for standard input, in one of these formats:\n"
     "    jsonl  one object per line, as written by 'export'; with --key, any object,\n"
     "           whose member FIELD becomes the key\n"
-    "    json   an array of objects, an object that contains one such array, or a\n"
-    "           single object of keys and values\n"
+    "    json   an array of objects, or one object whose members become the rows; with\n"
+    "           --key, the rows may also be in an array inside an object\n"
     "    csv    a table with a header line\n"
     "Byte order marks, UTF-16 and the CSV separator are detected automatically.\n"
     "Ambiguous input is rejected, and the error names the option that resolves it.\n"
@@ -58,7 +58,8 @@ static const char run_details[] =
 static const char sync_details[] =
     "Syncs with each peer in turn, until both sides have the same changes or the\n"
     "budget is used up. The next sync resumes where this one stopped. If no node is\n"
-    "running, the command starts one temporarily and connects to the known peers.\n";
+    "running, the command starts one temporarily and connects to the known peers.\n"
+    "A running node must be metered; otherwise it syncs continuously, so use 'wait'.\n";
 
 #define FILE_OUT_DETAILS                                                                           \
     "FILE is a new file, a pipe, or '-' for standard output. With '-', the report\n"               \
@@ -78,7 +79,8 @@ static const char repair_details[] =
     "renamed to data.mdb.damaged-N. Nothing is deleted, and the node keeps its key\n"
     "and ID. Afterwards, rejoin each space with a ticket from a peer ('space join')\n"
     "to recover all data that the peers have, including this node's own writes. If\n"
-    "you have a backup that is newer than the peers' data, restore it instead.\n";
+    "you have a backup that is newer than the peers' data, restore it instead.\n"
+    "A damaged or missing identity.key cannot be repaired; nothing is changed then.\n";
 
 static const char create_details[] =
     "This device becomes the administrator of the space: it controls who may read,\n"
@@ -124,6 +126,10 @@ static const char recover_details[] =
 static const char access_details[] =
     "WHO is a device ID or a unique prefix of one ('access SPACE' lists the devices).\n"
     "Exits with 1 if the action is not permitted.\n";
+
+static const char history_details[] =
+    "The change that this node applied last comes first. Concurrent changes may\n"
+    "therefore appear out of time order, and in a different order on each node.\n";
 
 static const char diff_details[] =
     "A version is a tag, a version token, or a time such as 2026-07-01T12:00Z. The\n"
@@ -267,7 +273,7 @@ static const struct cli_command commands[] = {
     {"conflicts", "SPACE", "List the keys and fields that have concurrent values", NULL,
      CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 1, 1, cmd_conflicts},
     {"history", "SPACE COLLECTION KEY [FIELD[.FIELD...]]",
-     "Show who changed a key, when, how and why, newest first", NULL, CLI_BIT(CLI_OPT_LIMIT),
+     "Show who changed a key, when, how and why", history_details, CLI_BIT(CLI_OPT_LIMIT),
      CLI_PRINTS, 3, 4, cmd_history},
     {"diff", "SPACE VERSION [VERSION]", "Show the differences between two versions", diff_details,
      CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PREFIX), CLI_LONG_RUNNING, 2, 3, cmd_diff},
@@ -329,8 +335,8 @@ static int table_match(const char *name, int argc, char **argv)
     return name[len] == ' ' && argc > 1 && strcmp(name + len + 1, argv[1]) == 0 ? 2 : 0;
 }
 
-/* Detects --type, which makes "collection list X --type T" create the collection X in a space named
- * "list". */
+/* Returns true if argv contains --type. With that option, "collection list X" is not a listing: it
+ * creates the collection X in a space named "list". */
 static bool table_has_type(int argc, char **argv)
 {
     for (int i = 0; i < argc; i++) {

@@ -101,10 +101,11 @@ int await_peers(struct cli_context *ctx, meshsync_space *space, const struct wri
     }
     char text[128];
     char message[TIMEOUT_MESSAGE_BYTES];
-    (void)snprintf(text, sizeof text,
-                   "written locally, but not confirmed by %u peers in time; use 'meshnode wait' to "
-                   "keep waiting",
-                   ack->peers);
+    (void)snprintf(
+        text, sizeof text,
+        "written locally, but not confirmed by %u peer%s in time; use 'meshnode wait' to "
+        "keep waiting",
+        ack->peers, plural_s(ack->peers));
     return cli_error_token(ctx, status,
                            status == MESHSYNC_E_TIMEOUT ? explain_timeout(space, text, message)
                                                         : error.message,

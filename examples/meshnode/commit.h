@@ -6,7 +6,8 @@
 
 #include "cli.h"
 
-/* Longest wait within one library call, so that a shutdown or a lost client is noticed quickly. */
+/* Maximum duration of one waiting library call. It is short so that a shutdown or a disconnected
+ * client is noticed quickly. */
 enum { WAIT_SLICE_MS = 200 };
 
 /* The --ack and --timeout options of a write. */

@@ -13,9 +13,9 @@
 #include "streams.h"
 
 enum {
-    DISPATCH_SLICE_MS = 250,               /* Wait for the writer lock per attempt. */
-    DISPATCH_SNAPSHOT_MS_MAX = 3600 * 1000 /* Generous, because no other client depends on this
-                                              process. */
+    DISPATCH_SLICE_MS = 250,               /* Time to wait for the writer lock in each attempt. */
+    DISPATCH_SNAPSHOT_MS_MAX = 3600 * 1000 /* Maximum age of a snapshot. It can be long, because
+                                              this process serves no other client. */
 };
 
 int cli_run(struct cli_context *ctx)
@@ -96,8 +96,9 @@ static int dispatch_open_failed(struct cli_context *ctx, meshsync_status status,
     return cli_error_open(ctx, status, error);
 }
 
-/* Sends the command to the running node, or opens the store. While another process holds the writer
- * lock, retries both, because that process may be a node that is starting. */
+/* Sends the command to the running node or, if there is none, opens the store. If another process
+ * holds the writer lock, it may be a node that is still starting, so both the socket and the store
+ * are tried again. */
 static int dispatch_to_node(struct cli_context *ctx, int in_fd)
 {
     const uint64_t begin_ms = monotonic_ms();

@@ -7,6 +7,7 @@
 
 #include "cli.h"
 #include "escape.h"
+#include "remedies.h"
 
 struct report_row {
     meshsync_status status;
@@ -134,8 +135,13 @@ int cli_usage(struct cli_context *ctx, const char *format, ...)
 int cli_error(struct cli_context *ctx, meshsync_status status, const meshsync_error *error)
 {
     bool has_message = error != NULL && error->status == status && error->message[0] != '\0';
-    return cli_error_token(ctx, status, has_message ? error->message : meshsync_strerror(status),
-                           NULL);
+    if (!has_message) {
+        return cli_error_token(ctx, status, meshsync_strerror(status), NULL);
+    }
+    char *adapted = message_with_remedy(ctx, error);
+    const int code = cli_error_token(ctx, status, adapted != NULL ? adapted : error->message, NULL);
+    free(adapted);
+    return code;
 }
 
 int cli_error_open(struct cli_context *ctx, meshsync_status status, const meshsync_error *error)

@@ -70,8 +70,8 @@ static int files_refuse_closed(struct cli_context *ctx, int descriptor)
                     names[descriptor]);
 }
 
-/* Marks *name as a stream, or makes it absolute because a running node has a different working
- * directory. */
+/* If *name is a stream, prefixes it with STREAMS_MARK. Otherwise makes the path absolute, because a
+ * running node has a different working directory. */
 static int files_rename(struct cli_context *ctx, struct files *files, bool stream,
                         const char **name)
 {
@@ -112,7 +112,7 @@ static int files_open_input(struct cli_context *ctx, const char *name)
     if (process->in_fd < 0 || fstat(process->in_fd, &about) != 0) {
         return files_fail(ctx, name, errno);
     }
-    /* For compatibility, each command keeps its exit code from release 0.1 for a directory. */
+    /* If the file is a directory, each command exits with the same code as in release 0.1. */
     const meshsync_status status =
         ctx->command->handler == cmd_import || ctx->command->handler == cmd_txn ? MESHSYNC_E_INVALID
                                                                                 : MESHSYNC_E_IO;
@@ -250,14 +250,16 @@ int files_open(struct cli_context *ctx, struct files *files)
     *files = (struct files){.names_count = 0};
     process->data_fd = -1;
     if (cli_prints_secret(ctx)) {
-        (void)signal(SIGPIPE, SIG_IGN); /* The process must survive to roll back. */
+        (void)signal(SIGPIPE, SIG_IGN); /* A closed pipe must not kill the process, which has to
+                                           roll back if the secret cannot be printed. */
     }
     int code = cli_prints_result(ctx) ? files_refuse_closed(ctx, STDOUT_FILENO) : CLI_EXIT_DONE;
     if (code == CLI_EXIT_DONE && text != NULL) {
         code = files_open_input(ctx, text);
     }
     if (ctx->command->handler == cmd_import && files_descriptor(text, -1) == STDIN_FILENO) {
-        memcpy(ctx->args.argv[2], "-", sizeof "-"); /* Use the default format of "-". */
+        memcpy(ctx->args.argv[2], "-", sizeof "-"); /* Treat the stream as "-", so that it gets the
+                                                       same default format. */
     }
     for (int i = ctx->args.given_count; code == CLI_EXIT_DONE && i-- > 0;) {
         if (ctx->args.given[i].option == CLI_OPT_SINCE) {

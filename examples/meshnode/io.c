@@ -69,9 +69,11 @@ static bool io_is_layout(const char *text, size_t len, size_t at)
            (text[at] == '\r' && at + 1 < len && text[at + 1] == '\n');
 }
 
-/* Appends escaped text. Tabs and line endings are kept, unless `foreign` has the same character at
- * that offset, which shows that it came from an untrusted argument. `foreign` is NULL or as long as
- * text. */
+/*
+ * Appends text with control characters escaped. Tabs and line endings are escaped only if they came
+ * from an untrusted argument. `foreign` identifies these: it is a copy of text in which the trusted
+ * tabs and line endings are replaced by spaces. If `foreign` is NULL, all of them are trusted.
+ */
 static void io_escaped(struct io *io, const char *text, size_t len, const char *foreign)
 {
     for (size_t at = 0; at < len;) {
@@ -110,8 +112,8 @@ void io_out(struct io *io, const void *data, size_t len)
     }
 }
 
-/* Formats with the format string's own tabs and newlines replaced by spaces, so that any remaining
- * ones come from the arguments. Returns NULL if out of memory. */
+/* Formats a string after replacing the tabs and newlines of the format by spaces. Any tab or
+ * newline in the result therefore came from an argument. Returns NULL if out of memory. */
 __attribute__((format(printf, 1, 0))) static char *io_format_flat(const char *format, va_list list)
 {
     char *flat = strdup(format);
@@ -123,7 +125,8 @@ __attribute__((format(printf, 1, 0))) static char *io_format_flat(const char *fo
         *at = ' ';
     }
 #pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Wformat-nonliteral" /* Same conversions as format. */
+#pragma GCC diagnostic ignored "-Wformat-nonliteral" /* The copy has the same conversions as
+                                                        `format`. */
     const int len = vasprintf(&text, flat, list);
 #pragma GCC diagnostic pop
     free(flat);
@@ -218,7 +221,7 @@ static ssize_t process_read(void *self, void *data, size_t len)
 
 static bool process_alive(void *self)
 {
-    (void)self; /* Signals terminate this process directly. */
+    (void)self; /* A signal terminates this process, so there is no shutdown to detect. */
     return true;
 }
 

@@ -36,7 +36,7 @@ struct io {
     bool broken;     /* A write failed, so further output is discarded. */
     bool err_is_tty; /* The user's standard error is a terminal. */
     bool out_is_tty;
-    bool confirms; /* The client confirms that it wrote the output by ending its input. */
+    bool confirms; /* The client ends its input to confirm that it has written the output. */
 };
 
 /* Returns false if out of memory. */

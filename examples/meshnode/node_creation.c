@@ -7,11 +7,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* A node's files (docs/internals/storage.md) in order of removal. The writer lock is the last file,
- * so that other writers stay locked out. Bit i of ctx->absent corresponds to entry i. */
+/* A node's files (docs/internals/storage.md), in the order in which they are removed. The writer
+ * lock is removed after the other files, so that no other writer can open the node meanwhile. Bit i
+ * of ctx->absent corresponds to entry i. */
 static const char *const creation_files[] = {
     "data.mdb", "journal", "lock.mdb", "addresses.txt", "identity.key", "writer.lock", "."};
-enum { CREATION_STORE = 0, CREATION_FOLDER = sizeof creation_files / sizeof creation_files[0] - 1 };
+enum {
+    CREATION_STORE = 0,
+    CREATION_KEY = 4,
+    CREATION_FOLDER = sizeof creation_files / sizeof creation_files[0] - 1
+};
 
 static uint32_t creation_absent(const char *dir)
 {
@@ -44,6 +49,11 @@ meshsync_status creation_open(struct cli_context *ctx, const meshsync_options *o
                                              : status;
 }
 
+bool creation_kept_key(const struct cli_context *ctx)
+{
+    return (ctx->absent & 1u << CREATION_KEY) == 0;
+}
+
 /* Errors are ignored: the command has already reported its failure, and an empty node is
  * harmless. */
 void creation_undo(const struct cli_context *ctx)
@@ -54,7 +64,8 @@ void creation_undo(const struct cli_context *ctx)
     meshsync_options_init(&options, sizeof options);
     options.path = ctx->dir;
     options.create = 0;
-    /* Opening takes the writer lock, so the node cannot gain a space after it was found empty. */
+    /* Opening the node takes the writer lock, so no other process can add a space between the check
+     * and the removal. */
     if (!ctx->created || meshsync_node_open(&options, &node, NULL) != MESHSYNC_OK) {
         return;
     }

@@ -97,7 +97,7 @@ const char *show_bytes(uint64_t bytes, char out[32])
     double value = (double)bytes / 1000;
     size_t unit = 0;
     if (bytes < 1000) {
-        (void)snprintf(out, 32, "%" PRIu64 " bytes", bytes);
+        (void)snprintf(out, 32, "%" PRIu64 " byte%s", bytes, plural_s(bytes));
         return out;
     }
     while (value >= 999.95 && unit + 1 < sizeof units / sizeof units[0]) {
@@ -106,4 +106,14 @@ const char *show_bytes(uint64_t bytes, char out[32])
     }
     (void)snprintf(out, 32, "%.1f %s", value, units[unit]);
     return out;
+}
+
+const char *plural_s(uint64_t count)
+{
+    return count == 1 ? "" : "s";
+}
+
+const char *entries_noun(uint64_t count)
+{
+    return count == 1 ? "entry" : "entries";
 }

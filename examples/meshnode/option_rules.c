@@ -17,8 +17,9 @@ enum rule_verdict { RULE_REFUSE, RULE_WARN, RULE_QUIET /* Ignored without a warn
 struct rule {
     enum rule_verdict verdict;
     cli_options options;
-    cli_options with;    /* Condition: one of these is given. 0 disables the condition. */
-    cli_options without; /* Condition: none of these is given. */
+    cli_options with;    /* The rule applies only if one of these options is given, unless this is
+                            0. */
+    cli_options without; /* The rule applies only if none of these options is given. */
     bool (*when)(const struct cli_context *ctx, const char *text); /* Optional condition. */
     const char *message; /* Printed after the option's name. */
 };
@@ -66,7 +67,8 @@ static bool rule_not_strict(const struct cli_context *ctx, const char *text)
     return !rule_has(ctx, CLI_OPT_SPACE_VERSION, "2");
 }
 
-/* Programs written for releases 0.1 and 0.2 rely on a silent '--json --ack queued --timeout'. */
+/* Scripts written for releases 0.1 and 0.2 expect no warning for '--json --ack queued
+ * --timeout'. */
 static bool rule_no_peers_awaited(const struct cli_context *ctx, const char *text)
 {
     (void)text;
@@ -159,8 +161,8 @@ static int rules_apply(struct cli_context *ctx, enum rule_verdict verdict)
     return CLI_EXIT_DONE;
 }
 
-/* Returns true if neither of an option's two values has an effect, so that the conflict is
- * harmless. */
+/* Returns true if an option was given two different values but ignores both, so that the conflict
+ * is harmless. */
 static bool rules_both_ignored(const struct cli_context *ctx, const struct cli_use *use)
 {
     for (size_t r = 0; use->option != CLI_OPT_DIR && r < sizeof rules / sizeof rules[0]; r++) {
@@ -198,8 +200,8 @@ static void rules_warn_of_repeat(struct cli_context *ctx, enum cli_option option
 
 int cli_execute(struct cli_context *ctx)
 {
-    /* A direct client of the control socket bypasses main(), so handle --help and check the options
-     * again. */
+    /* Another program can connect to the control socket without going through main(), so handle
+     * --help and check the options here too. */
     if (cli_given(&ctx->args, CLI_OPT_HELP)) {
         cli_help(ctx->command, &ctx->io);
         return CLI_EXIT_DONE;
@@ -215,7 +217,8 @@ int cli_execute(struct cli_context *ctx)
     }
     (void)rules_apply(ctx, RULE_WARN); /* Warnings never fail. */
     code = ctx->command->handler(ctx, ctx->args.argc, ctx->args.argv);
-    /* An erasure that awaits an administrator exits with CLI_EXIT_NEGATIVE, but was written. */
+    /* 'erase' exits with CLI_EXIT_NEGATIVE while it awaits an administrator's confirmation,
+     * although its write was committed. */
     if (code == CLI_EXIT_DONE || (code == CLI_EXIT_NEGATIVE && ctx->io.buffer_len > 0)) {
         warn_if_write_stays_local(ctx);
     }

@@ -99,9 +99,7 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
                      "when to return: queued, durable (default), or the number of peers that must "
                      "store the write",
                      0},
-    [CLI_OPT_TIMEOUT] = {"timeout", "S",
-                         "seconds, or a duration such as 1h30min (default: 30; 'watch': no limit)",
-                         0},
+    [CLI_OPT_TIMEOUT] = {"timeout", "S", "seconds, or a duration such as 1h30min (default: 30)", 0},
     [CLI_OPT_PREFIX] = {"prefix", "P", "only keys that start with P", 0},
     [CLI_OPT_FROM_KEY] = {"from", "K", "start at key K", 0},
     [CLI_OPT_FROM_CURSOR] = {"from", "CURSOR",
@@ -274,7 +272,8 @@ static void parse_tables(const struct cli_command *command, struct option longs[
     char name[32];
     int count = 0;
     char *letter = letters;
-    *letter++ = '-'; /* Otherwise POSIXLY_CORRECT turns options after an argument into arguments. */
+    *letter++ = '-'; /* Without this '-', POSIXLY_CORRECT would make getopt stop at the first
+                        positional argument. */
     *letter++ = ':';
     for (int i = 0; i < CLI_OPT_COUNT; i++) {
         const struct parse_option *option = &parse_options[i];
@@ -503,6 +502,13 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
     return true;
 }
 
+static const char *option_help(const struct cli_command *command, enum cli_option option)
+{
+    return option == CLI_OPT_TIMEOUT && strcmp(command->name, "watch") == 0
+               ? "seconds, or a duration such as 1h30min (default: no limit)"
+               : parse_options[option].help;
+}
+
 void cli_help(const struct cli_command *command, struct io *io)
 {
     io_printf(io, "usage: meshnode %s%s%s [options]\n\n%s.\n", command->name,
@@ -528,7 +534,7 @@ void cli_help(const struct cli_command *command, struct io *io)
                        option->argument != NULL ? option->argument : "");
         io_printf(io, "  %c%c%s %-20s %s%s\n", option->letter != 0 ? '-' : ' ',
                   option->letter != 0 ? option->letter : ' ', option->letter != 0 ? "," : " ", name,
-                  option->help,
+                  option_help(command, (enum cli_option)i),
                   (CLI_BIT(i) & (PARSE_EVERY_USE | PARSE_EVERY_VALUE)) != 0 ? "; may be repeated"
                                                                             : "");
     }

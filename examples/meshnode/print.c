@@ -33,7 +33,7 @@ void print_value(struct cli_context *ctx, const meshsync_value *value)
     json = json != NULL ? json : json_of_value(value, &type);
     char *text = NULL;
     if (json_is_text(json)) {
-        /* A number beyond 2^53, nan, or a string in msgpack. */
+        /* The JSON form is a string: a number beyond 2^53, nan, or MessagePack text. */
         print_bytes(ctx, (meshsync_bytes){(const uint8_t *)json_string_value(json),
                                           json_string_length(json)});
     } else {
@@ -93,4 +93,18 @@ void print_hex(struct cli_context *ctx, const uint8_t *data, size_t len)
     for (size_t i = 0; i < len; i++) {
         io_printf(&ctx->io, "%02x", data[i]);
     }
+}
+
+int print_result(struct cli_context *ctx, const char *name, const char *text, const char *label)
+{
+    if (!ctx->json) {
+        io_printf(&ctx->io, "%s %s\n", label, text);
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_object();
+    if (!json_put(line, name, json_of_bytes(meshsync_bytes_of(text)))) {
+        json_decref(line);
+        return no_memory(ctx);
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }

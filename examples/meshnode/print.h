@@ -21,4 +21,8 @@ bool print_below_key(struct cli_context *ctx, int32_t type, meshsync_bytes path)
 void print_timestamp(struct cli_context *ctx, uint64_t hlc);
 void print_hex(struct cli_context *ctx, const uint8_t *data, size_t len);
 
+/* Prints a one-line result: `label` followed by text, or {"NAME":text} with --json. Returns an exit
+ * code. */
+int print_result(struct cli_context *ctx, const char *name, const char *text, const char *label);
+
 #endif

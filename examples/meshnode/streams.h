@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Files and streams named on the command line. Only the process that the user started can open its
- * own standard input or paths such as /dev/fd/63. That process therefore opens every stream, and
- * the handler, which may run in a node, accesses the stream through struct io. Backups and bundles
- * in regular files are passed by name.
+ * own standard input, or paths such as /dev/fd/63. That process therefore opens every stream. The
+ * command's handler may run in another process, the running node, and accesses the stream through
+ * struct io. Backups and bundles in regular files are passed by name instead.
  */
 #ifndef MESHNODE_STREAMS_H
 #define MESHNODE_STREAMS_H
@@ -34,8 +34,8 @@ int files_output_failed(struct cli_context *ctx, int errno_value);
 
 /* ---- Called by the handler ---- */
 
-/* State of the thread that copies the input to the library, and then the library's output to
- * IO_DATA. */
+/* State of the copying thread. It first passes the command's input to the library, and then passes
+ * the library's output to IO_DATA. */
 struct streams {
     const char *in; /* `in` and `out` are the paths to pass to the library. */
     const char *out;
@@ -53,8 +53,8 @@ struct streams {
  * use ctx->io until streams_end(). */
 int streams_begin(struct cli_context *ctx, struct streams *streams, const char *in,
                   const char *out);
-/* Stops the thread, and reports a stream failure or else a failure of the library call. Returns an
- * exit code. */
+/* Stops the copying thread and returns an exit code. If both a stream and the library call failed,
+ * the stream's failure is reported. */
 int streams_end(struct cli_context *ctx, struct streams *streams, meshsync_status status,
                 const meshsync_error *error);
 /* Returns the name without STREAMS_MARK, as the user gave it. */

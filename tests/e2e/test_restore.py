@@ -90,7 +90,7 @@ def refused_bundle(checks, place, hub):
     hub.run("put", "s", "r", "last", "1")
     late = hub.run("bundle", "create", "s", "-", "--since", "-", data=bundle).raw
     answer = far.run("bundle", "apply", "-", data=late)
-    checks.that("1 were not applied" in answer.out, "changes that are not kept", answer)
+    checks.that("1 not applied" in answer.out, "changes that are not kept", answer)
     said = far.json("bundle", "apply", "-", "--trust", data=bundle).one()
     checks.that(said.get("accepted", 0) == said.get("changes") > 4, "with --trust", said)
 

@@ -20,7 +20,7 @@ def new_nodes(checks, place):
     checks.that(not os.path.exists(node.folder), "nothing is made")
     checks.that(node.start(), "a node is made")
     with open(node.log, encoding="utf-8") as log:
-        checks.that("a new one was made, id " in log.read(), "which is said")
+        checks.that("a new one was created, id " in log.read(), "which is said")
     id_line = node.json("id").one()["id"]
     node.stop()
     os.unlink(node.log)

@@ -92,7 +92,7 @@ static void access_print_rights(struct cli_context *ctx, const meshsync_access *
                        : access->rights == MESHSYNC_ROLE_MEMBER ? "everything"
                                                                 : role_name(access->rights);
     io_printf(&ctx->io, "  %-10s  %s", role, access_reason_name(access->reason));
-    if (access->level > 1) {
+    if (access->level > 0) {
         io_printf(&ctx->io, ", administrator of level %u,", (unsigned)access->level);
     }
 }

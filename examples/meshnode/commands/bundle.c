@@ -31,8 +31,8 @@ int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv)
     }
     char bytes[32];
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s: %" PRIu64 " changes, %s; the bundle is not encrypted\n", name,
-                  info.changes, show_bytes(info.bytes, bytes));
+        io_printf(&ctx->io, "%s: %" PRIu64 " change%s, %s; the bundle is not encrypted\n", name,
+                  info.changes, plural_s(info.changes), show_bytes(info.bytes, bytes));
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
@@ -116,17 +116,16 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
     if (ctx->json) {
         return json_line(ctx, bundle_counts(&info)) ? CLI_EXIT_DONE : no_memory(ctx);
     }
-    io_printf(&ctx->io, "%" PRIu64 " changes: %" PRIu64 " new, %" PRIu64 " were here already",
-              info.changes, info.accepted, info.duplicate);
+    io_printf(&ctx->io, "%" PRIu64 " change%s: %" PRIu64 " new, %" PRIu64 " already present",
+              info.changes, plural_s(info.changes), info.accepted, info.duplicate);
     if (info.pending > 0) {
         /* Pending changes are kept only in memory, so they are lost on exit unless a node is
          * running. */
         io_printf(&ctx->io,
-                  ctx->running ? "; %" PRIu64 " depend on changes that are not in this bundle, and "
-                                 "stay pending until the node stops"
-                               : "; %" PRIu64
-                                 " were not applied, because they depend on changes that are "
-                                 "missing here: apply the earlier bundles, then this one again",
+                  ctx->running ? "; %" PRIu64 " pending until earlier changes arrive; pending "
+                                              "changes are dropped when the node stops"
+                               : "; %" PRIu64 " not applied because earlier changes are missing: "
+                                              "apply the earlier bundles, then this one again",
                   info.pending);
     }
     io_text(&ctx->io, "\n");

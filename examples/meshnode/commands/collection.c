@@ -61,10 +61,11 @@ static int collection_list(struct cli_context *ctx, meshsync_space *space)
         if (!ctx->json) {
             print_bytes(ctx, meshsync_bytes_of(info.name));
             char text[CLASH_BYTES];
-            io_printf(
-                &ctx->io, ": %s (%s), %s, %" PRIu64 " entries%s%s", collection_type_name(info.type),
-                collection_view_name(info.view), priority_name(info.priority), info.entries,
-                info.clash != 0 ? "; clash: " : "", collection_clash(&info, text, sizeof text));
+            io_printf(&ctx->io, ": %s (%s), %s, %" PRIu64 " %s%s%s",
+                      collection_type_name(info.type), collection_view_name(info.view),
+                      priority_name(info.priority), info.entries, entries_noun(info.entries),
+                      info.clash != 0 ? "; clash: " : "",
+                      collection_clash(&info, text, sizeof text));
             columns_print(ctx, space, info.name);
             policy_print(ctx, space, info.name);
             io_text(&ctx->io, "\n");
@@ -165,9 +166,8 @@ static int collection_read(struct cli_context *ctx, meshsync_space *space, const
     return code == CLI_EXIT_DONE ? collection_read_schema(ctx, space, plan) : code;
 }
 
-/* Applies the policy to an existing collection. For a new collection, only tests whether the
- * library would reject the policy. This works because the library validates the policy before it
- * looks up the collection. */
+/* Applies the policy if the collection exists. For a new collection, the same call only checks that
+ * the policy is valid, because the library validates a policy before it looks up the collection. */
 static int collection_policy_first(struct cli_context *ctx, meshsync_space *space,
                                    const struct collection_plan *plan)
 {

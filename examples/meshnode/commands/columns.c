@@ -36,7 +36,8 @@ bool columns_set_row(json_t *line, meshsync_space *space, const char *collection
     meshsync_status status = meshsync_row_read(value, &row, NULL);
     if (status != MESHSYNC_E_LIMIT ||
         meshsync_collection_field_at(space, collection, 0, &field, NULL) != MESHSYNC_OK) {
-        return true; /* The row has no columns, or the collection declares none. */
+        return true; /* The value is not a row with columns, or the collection declares no
+                        columns. */
     }
     row.columns = calloc(row.columns_count, sizeof *row.columns);
     json_t *object = json_object();

@@ -103,16 +103,18 @@ static void compact_print(struct cli_context *ctx, const meshsync_compact_report
 {
     char number[32];
     if (dry) {
-        io_printf(&ctx->io, "to look at: %s changes; the obsolete ones would be discarded\n",
-                  group_digits(report->looked_at, number));
+        io_printf(&ctx->io, "candidates: %s change%s; only obsolete changes would be discarded\n",
+                  group_digits(report->looked_at, number), plural_s(report->looked_at));
     } else {
-        io_printf(&ctx->io, "forgotten:  %s changes", group_digits(report->changes, number));
-        io_printf(&ctx->io, " of %s\n", group_digits(report->looked_at, number));
+        io_printf(&ctx->io, "forgotten:  %s change%s", group_digits(report->changes, number),
+                  plural_s(report->changes));
+        io_printf(&ctx->io, " of %s examined\n", group_digits(report->looked_at, number));
         if (report->trimmed > 0) {
-            io_printf(&ctx->io, "trimmed:    %s changes, reduced to their live values\n",
-                      group_digits(report->trimmed, number));
+            io_printf(&ctx->io,
+                      "trimmed:    %s change%s, of which only the current values were kept\n",
+                      group_digits(report->trimmed, number), plural_s(report->trimmed));
         }
-        io_printf(&ctx->io, "free now:   %s bytes, for new data\n",
+        io_printf(&ctx->io, "freed:      %s bytes, reusable for new data\n",
                   group_digits(report->bytes, number));
     }
     io_text(&ctx->io, "versions:   ");
@@ -120,9 +122,9 @@ static void compact_print(struct cli_context *ctx, const meshsync_compact_report
         io_text(&ctx->io, "all can be read\n");
     } else {
         const bool longer = report->held_by == MESHSYNC_HELD_BY_HISTORY && report->name[0] != '\0';
-        io_text(&ctx->io, longer ? "of all collections can be read from " : "can be read from ");
+        io_text(&ctx->io, longer ? "all collections are readable from " : "readable from ");
         print_timestamp(ctx, report->readable_ms << 16);
-        io_text(&ctx->io, " on\n");
+        io_text(&ctx->io, " onward\n");
     }
     compact_print_blocker(ctx, report);
 }

@@ -90,7 +90,8 @@ static bool diff_print(struct cli_context *ctx, const meshsync_difference *diffe
     return true;
 }
 
-/* Maps errors away from exit code 1, which must always mean that the versions differ. */
+/* Replaces exit code 1 of an error with another code, because 1 must always mean that the versions
+ * differ. */
 static int diff_failed(int code)
 {
     return code == CLI_EXIT_NEGATIVE ? CLI_EXIT_USAGE : code;

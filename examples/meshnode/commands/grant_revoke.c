@@ -15,7 +15,7 @@
 enum {
     GRANT_LEVEL_DEFAULT = 2,      /* Default administrator level. */
     GRANT_KEY_BYTES_MAX = 4096,   /* Size limit of the input that holds a recovery key. */
-    GRANT_LOG_LINES_MAX = 1000000 /* Far more than the few decisions expected per device. */
+    GRANT_LOG_LINES_MAX = 1000000 /* Maximum number of decisions that 'access log' lists. */
 };
 
 static const struct {
@@ -139,8 +139,8 @@ static bool grant_add(struct removed_devices *removed, const meshsync_access *ac
     return true;
 }
 
-/* Collects the devices to revoke: the given device and, with --with-invited, those that it invited
- * or admitted. */
+/* Collects the devices to revoke. With --with-invited, the list also includes the devices that were
+ * invited or admitted by the given device. */
 static int grant_collect_revoked(struct cli_context *ctx, meshsync_space *space,
                                  const uint8_t device[MESHSYNC_NODE_ID_BYTES],
                                  struct removed_devices *removed)
@@ -162,7 +162,8 @@ static int grant_collect_revoked(struct cli_context *ctx, meshsync_space *space,
     return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-/* A dry run must not announce a revocation that would be refused. */
+/* Checks that this device may make the revocation, so that a dry run does not announce one that
+ * would be refused. */
 static int grant_check_dry(struct cli_context *ctx, meshsync_space *space, const char *name,
                            const struct removed_devices *removed)
 {

@@ -51,7 +51,9 @@ static int invite_read_options(struct cli_context *ctx, meshsync_invite *request
         }
     }
     if (uses != NULL && (!parse_u64(uses, UINT32_MAX, &request->uses) || request->uses == 0)) {
-        return cli_usage(ctx, "--uses takes a number of devices, not '%.80s'", uses);
+        return cli_usage(
+            ctx, "--uses takes a number of devices from 1 up (omit it for no limit), not '%.80s'",
+            uses);
     }
     return CLI_EXIT_DONE;
 }
@@ -70,14 +72,15 @@ static void invite_mix_ids(struct cli_context *ctx, meshsync_space *space, uint8
     }
 }
 
-/* Creates an invitation and determines its ID. The library does not return the ID, so it is
- * computed as the difference between the lists of invitations before and after. If a list cannot be
- * read, the result matches no invitation. */
+/* Creates an invitation and determines its ID, which the library does not return. The IDs of all
+ * invitations are XORed together before and after the call, so only the new ID remains. If the
+ * invitations cannot be listed, the result matches no invitation. */
 static meshsync_status invite_create(struct cli_context *ctx, meshsync_space *space,
                                      const meshsync_invite *request, char *text, uint8_t *id,
                                      meshsync_error *error)
 {
-    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* Excludes other clients. */
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* Keeps other clients from creating an
+                                                                invitation in between. */
     (void)pthread_mutex_lock(&lock);
     invite_mix_ids(ctx, space, id);
     const meshsync_status status = meshsync_invite_create(space, request, text, error);
@@ -124,7 +127,7 @@ static int invite_make(struct cli_context *ctx, meshsync_space *space)
 static void invite_print(struct cli_context *ctx, const meshsync_invite *invite)
 {
     print_hex(ctx, invite->id, 8);
-    io_printf(&ctx->io, "  %s  %s, made on ", invite->open != 0 ? "open  " : "closed",
+    io_printf(&ctx->io, "  %s  %s, issued on ", invite->open != 0 ? "open  " : "closed",
               role_name(invite->rights));
     print_timestamp(ctx, invite->made_ms << 16);
     io_text(&ctx->io, " by ");
@@ -196,14 +199,21 @@ static int invite_withdraw(struct cli_context *ctx, meshsync_space *space, const
     if (status != MESHSYNC_E_END) {
         return cli_error(ctx, status, &error);
     }
-    if (count != 1) {
+    if (count == 0) { /* The argument is not echoed, because it may be the secret ticket. */
+        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
+                        "no ticket has that ID; give an ID from --list, not the ticket itself");
+    }
+    if (count > 1) {
         return cli_fail(
-            ctx, count == 0 ? MESHSYNC_E_NOT_FOUND : MESHSYNC_E_INVALID,
+            ctx, MESHSYNC_E_INVALID,
             "%d tickets have an ID that begins with '%.80s'; give a unique prefix from --list",
             count, id);
     }
     status = meshsync_invite_withdraw(space, found, &error);
     meshsync_hex_format(found, sizeof found, text);
+    if (status == MESHSYNC_OK && !ctx->json) {
+        io_err(&ctx->io, "meshnode: the ticket with this ID was withdrawn:\n");
+    }
     return status == MESHSYNC_OK ? invite_print_text(ctx, "withdrawn", text)
                                  : cli_error(ctx, status, &error);
 }

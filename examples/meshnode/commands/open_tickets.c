@@ -24,7 +24,8 @@ bool removed_has(const struct removed_devices *removed, const uint8_t *device)
     return false;
 }
 
-/* Returns a revoked device that joined with the ticket and therefore knows it, or NULL. */
+/* Returns a revoked device that joined with this ticket, or NULL if there is none. Such a device
+ * knows the ticket's secret. */
 static const uint8_t *tickets_user(const struct removed_devices *removed, const uint8_t *id)
 {
     for (size_t i = 0; i < removed->count; i++) {

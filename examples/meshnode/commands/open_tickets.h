@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reports the tickets with which the owner of a revoked device could rejoin. */
+/* Reports the tickets that are still valid after a revocation. The user of the revoked device could
+ * rejoin with one of them. */
 #ifndef MESHNODE_COMMANDS_OPEN_TICKETS_H
 #define MESHNODE_COMMANDS_OPEN_TICKETS_H
 
@@ -14,8 +15,8 @@ struct removed_devices {
 };
 
 bool removed_has(const struct removed_devices *removed, const uint8_t *device);
-/* Warns about each ticket that remains open. With --withdraw-tickets, withdraws the tickets that
- * this device issued instead, or only lists them in a dry run. `name` is the space name. */
+/* Warns about each ticket that is still valid. With --withdraw-tickets, this device's own tickets
+ * are withdrawn instead; a dry run only lists them. `name` is the space name. */
 int open_tickets_report(struct cli_context *ctx, meshsync_space *space, const char *name,
                         const struct removed_devices *removed);
 /* Returns one line of 'space invite --list', or NULL if out of memory. */

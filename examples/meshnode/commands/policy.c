@@ -134,8 +134,8 @@ void policy_print(struct cli_context *ctx, meshsync_space *space, const char *co
     const meshsync_policy policy = policy_of(space, collection);
     char span[32];
     if (policy.guard_keys > 0) {
-        io_printf(&ctx->io, "; guard %" PRIu64 " keys, %" PRIu64 " %%", policy.guard_keys,
-                  policy.guard_percent);
+        io_printf(&ctx->io, "; guard %" PRIu64 " key%s, %" PRIu64 " %%", policy.guard_keys,
+                  plural_s(policy.guard_keys), policy.guard_percent);
     }
     if (policy.ttl_ms > 0) {
         io_printf(&ctx->io, "; values expire after %s", format_span(policy.ttl_ms, span));

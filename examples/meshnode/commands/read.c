@@ -11,8 +11,8 @@
 #include "print.h"
 #include "values/values.h"
 
-/* Prints an entry as JSON, or just its value without --json. `line` already holds the key and
- * fields; this function takes the reference. */
+/* Prints an entry as JSON, or only its value if --json was not given. `line` already holds the key
+ * and fields. This function releases the reference to `line`. */
 static int read_show(struct reading *reading, json_t *line, const meshsync_entry *entry)
 {
     struct cli_context *ctx = reading->ctx;
@@ -57,7 +57,7 @@ static int read_missing(struct reading *reading, meshsync_status status, const c
     meshsync_collection_info info = {.size = sizeof info};
     int code = find_collection(reading->ctx, reading->space, collection, &info);
     if (code != CLI_EXIT_DONE) {
-        return code; /* A missing collection is the more useful error. */
+        return code; /* If the collection is missing, report that rather than the missing key. */
     }
     const bool past = cli_given(&reading->ctx->args, CLI_OPT_AT);
     return cli_fail(reading->ctx, MESHSYNC_E_NOT_FOUND, "'%s' %s not in collection '%s'%s", what,

@@ -222,7 +222,8 @@ static bool nest_add(struct nest *nest, const meshsync_entry *entry, uint32_t ba
         parts++;
     }
     if (parts == base) {
-        return true; /* This entry is the container marker of the requested path. */
+        return true; /* This entry only marks the requested path as a map, and has no value to
+                        add. */
     }
     char *name = NULL;
     if (!nest_walk(nest, entry->key, base, parts, &name) || name == NULL) {

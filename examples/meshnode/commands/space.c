@@ -7,6 +7,7 @@
 #include "commands.h"
 #include "input.h"
 #include "lookup.h"
+#include "node_creation.h"
 #include "print.h"
 #include "values/values.h"
 
@@ -55,9 +56,12 @@ static int space_print_result(struct cli_context *ctx, meshsync_space *space, co
     }
     if (!ctx->json) {
         if (ctx->created) {
-            io_err(&ctx->io, "meshnode: there was no node in '");
+            const bool kept = creation_kept_key(ctx);
+            io_err(&ctx->io,
+                   kept ? "meshnode: there was no store in '" : "meshnode: there was no node in '");
             io_err(&ctx->io, ctx->dir);
-            io_err(&ctx->io, "': a new one was made\n");
+            io_err(&ctx->io, kept ? "': a new one was created for the existing identity\n"
+                                  : "': a new one was created\n");
         }
         io_printf(&ctx->io, "%s space '", verb);
         print_bytes(ctx, meshsync_bytes_of(info.name));
@@ -119,7 +123,7 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
     meshsync_status status =
         meshsync_space_create_with(ctx->node, argv[0], &plan, key, &space, &error);
     if (status == MESHSYNC_E_EXISTS) {
-        return cli_fail(ctx, status, "a space named '%s' exists here already; choose another name",
+        return cli_fail(ctx, status, "a space named '%s' already exists here; choose another name",
                         argv[0]);
     }
     meshsync_space_info info = {.size = sizeof info};
@@ -163,8 +167,9 @@ int cmd_space_list(struct cli_context *ctx, int argc, char **argv)
         if (!ctx->json) {
             print_bytes(ctx, meshsync_bytes_of(info.name));
             io_printf(&ctx->io,
-                      ": %" PRIu64 " changes, %" PRIu64 " entries, %" PRIu64 " members%s%s\n",
-                      info.changes, info.entries, info.members,
+                      ": %" PRIu64 " change%s, %" PRIu64 " %s, %" PRIu64 " member%s%s%s\n",
+                      info.changes, plural_s(info.changes), info.entries,
+                      entries_noun(info.entries), info.members, plural_s(info.members),
                       info.joined ? "" : ", not admitted yet", info.left ? ", left" : "");
         }
     }
@@ -215,9 +220,9 @@ int cmd_space_info(struct cli_context *ctx, int argc, char **argv)
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* Extracts a ticket from pasted text. Index 0 takes the first word, without any quotes. Index 1
- * joins all words, for a ticket that a mail program wrapped. Returns a string that the caller
- * frees, or NULL if out of memory. */
+/* Extracts a ticket from pasted text. If the index is 0, the ticket is the first word, without any
+ * quotes. If it is 1, all words are joined, because a mail program may have wrapped the ticket.
+ * Returns a string that the caller frees, or NULL if out of memory. */
 static char *space_ticket_form(const char *text, int index)
 {
     static const char around[] = " \t\r\n\"'<>";

@@ -82,7 +82,8 @@ static json_t *refusal_json(const meshsync_refusal *refusal)
     return object;
 }
 
-/* Fetches the peer's index-th refusal. Returns false past the last one. */
+/* Gets the index-th reason why a space is not synced with the peer. Returns false if there are no
+ * more reasons. */
 static bool peer_refusal(struct cli_context *ctx, const meshsync_peer_info *info, uint32_t index,
                          meshsync_refusal *refusal)
 {
@@ -235,8 +236,9 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
         if (!ctx->json) {
             io_text(&ctx->io, "space ");
             print_bytes(ctx, meshsync_bytes_of(info.name));
-            io_printf(&ctx->io, ": %" PRIu64 " changes, %" PRIu64 " entries%s\n", info.changes,
-                      info.entries, info.joined ? "" : ", not admitted yet");
+            io_printf(&ctx->io, ": %" PRIu64 " change%s, %" PRIu64 " %s%s\n", info.changes,
+                      plural_s(info.changes), info.entries, entries_noun(info.entries),
+                      info.joined ? "" : ", not admitted yet");
             if (refusal.reason != MESHSYNC_REFUSAL_NONE) {
                 io_printf(&ctx->io, "  %s\n", refusal.message);
             }

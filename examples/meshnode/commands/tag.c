@@ -86,8 +86,8 @@ static int tag_check(struct cli_context *ctx, meshsync_space *space, const char 
     }
     if (!ctx->json) {
         char number[32];
-        io_printf(&ctx->io, "%s matches its creator's data: %s entries, digest ", name,
-                  group_digits(report.entries, number));
+        io_printf(&ctx->io, "%s matches its creator's data: %s %s, digest ", name,
+                  group_digits(report.entries, number), entries_noun(report.entries));
         print_hex(ctx, report.digest, sizeof report.digest);
         io_text(&ctx->io, "\n");
         return CLI_EXIT_DONE;

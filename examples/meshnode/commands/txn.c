@@ -36,7 +36,7 @@ static bool txn_is_set(meshsync_space *space, const json_t *line)
            info.type == MESHSYNC_SET;
 }
 
-/* Checks an applied line for known members that its operation ignores. */
+/* Checks a line for JSON members that 'txn' knows but that do not apply to the line's operation. */
 static int txn_check_line(struct cli_context *ctx, const json_t *line, uint64_t number,
                           struct txn_tally *tally)
 {
@@ -76,8 +76,8 @@ static int txn_check_line(struct cli_context *ctx, const json_t *line, uint64_t 
     return CLI_EXIT_DONE;
 }
 
-/* Rejects an unknown member that looks like an instruction, and warns once about other unknown
- * members. */
+/* Checks a line for unknown JSON members. A member that looks like a misspelled instruction is an
+ * error. Any other unknown member causes one warning. */
 static int txn_check_members(struct cli_context *ctx, json_t *line, uint64_t number,
                              struct txn_tally *tally)
 {
@@ -89,7 +89,7 @@ static int txn_check_members(struct cli_context *ctx, json_t *line, uint64_t num
         if (txn_member_is_known(line, op, name)) {
             continue;
         }
-        /* A null member requests nothing, and neither does "if_absent":false. */
+        /* A JSON member that is null has no effect, and neither does "if_absent":false. */
         const bool unset =
             json_is_null(value) ||
             (json_is_false(value) && (strcmp(name, "if_absent") == 0 || strcmp(name, "mass") == 0));

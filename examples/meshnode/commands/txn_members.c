@@ -70,7 +70,8 @@ static bool listed(const char *list, const char *name, bool typos)
 bool txn_member_is_known(const json_t *line, const char *op, const char *name)
 {
     if (strcmp(name, "context") ==
-        0) { /* Unless the line is the output of a read, "context" is meant as a condition. */
+        0) { /* The user probably meant "context" as a condition, unless the line was copied from
+                the output of a read. */
         return json_object_get(line, "hlc") != NULL || json_object_get(line, "siblings") != NULL;
     }
     if (strcmp(name, "element") == 0 || strcmp(name, "member") == 0) {

@@ -6,7 +6,8 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-/* Returns true if 'txn' reads the member, or if meshnode itself prints it in such lines. */
+/* Returns true if 'txn' uses this JSON member, or if the member occurs in meshnode output that may
+ * be piped to 'txn'. */
 bool txn_member_is_known(const json_t *line, const char *op, const char *name);
 /* Returns the suggested correction if an unknown member looks like an instruction, or NULL
  * otherwise. */

@@ -40,21 +40,21 @@ static void undo_print(struct cli_context *ctx, const meshsync_undo_report *repo
     }
     io_printf(&ctx->io, "selected commits:  %" PRIu64 "\n", report->changes);
     io_printf(&ctx->io, "%s %" PRIu64 ", %" PRIu64 " of them restored to an earlier value\n",
-              dry ? "places to change: " : "changed places:   ", report->changed, report->restored);
+              dry ? "paths to change:  " : "changed paths:    ", report->changed, report->restored);
     if (report->left > 0) {
-        io_printf(&ctx->io, "left places:       %" PRIu64 ", which have newer writes\n",
-                  report->left);
+        io_printf(&ctx->io, "skipped paths:     %" PRIu64 " (overwritten since)\n", report->left);
     }
     if (report->lost > 0) {
-        io_printf(&ctx->io, "lost places:       %" PRIu64 ", whose old value cannot be restored\n",
+        io_printf(&ctx->io, "lost paths:        %" PRIu64 " (the old value cannot be restored)\n",
                   report->lost);
     }
     if (report->added > 0) {
-        io_printf(&ctx->io,
-                  "removed counters:  %" PRIu64
-                  " %s their amounts back; if another node undoes the same commits concurrently, "
-                  "repeat this undo after the two have synced\n",
-                  report->added, dry ? "would get" : "got");
+        io_printf(
+            &ctx->io,
+            "deleted counters:  %" PRIu64
+            " %s by adding the old amount; if another node undoes the same commits concurrently, "
+            "repeat this undo after the two have synced\n",
+            report->added, dry ? "would be restored" : "restored");
     }
     if (report->version.len > 0) {
         meshsync_token_format(&report->version, version);

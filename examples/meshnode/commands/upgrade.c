@@ -23,8 +23,8 @@ static uint64_t upgrade_peer_version(meshsync_node *node, const uint8_t *device)
 
 /* Prints the other members that are too old or not connected, and adds their IDs to `old` or
  * `away`. */
-static int upgrade_members(struct cli_context *ctx, meshsync_space *space, json_t *old,
-                           json_t *away)
+static int upgrade_members(struct cli_context *ctx, meshsync_space *space, bool upgraded,
+                           json_t *old, json_t *away)
 {
     uint8_t own[MESHSYNC_NODE_ID_BYTES];
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -33,7 +33,9 @@ static int upgrade_members(struct cli_context *ctx, meshsync_space *space, json_
     while (status == MESHSYNC_OK &&
            (status = meshsync_access_next(space, &access, &error)) == MESHSYNC_OK) {
         const uint64_t supported = upgrade_peer_version(ctx->node, access.device);
-        if (access.allowed == 0 || supported >= 2 || memcmp(access.device, own, sizeof own) == 0) {
+        /* The recovery key is in the access list, but it is not a device that could connect. */
+        if (access.allowed == 0 || access.reason == MESHSYNC_ACCESS_RECOVERY || supported >= 2 ||
+            memcmp(access.device, own, sizeof own) == 0) {
             continue;
         }
         if (json_array_append_new(supported == 1 ? old : away,
@@ -45,7 +47,8 @@ static int upgrade_members(struct cli_context *ctx, meshsync_space *space, json_
             io_text(&ctx->io,
                     supported == 1
                         ? " is too old: it will receive no more data until it is updated\n"
-                        : " is not connected to this node: its release may be too old\n");
+                    : upgraded ? " is not connected to this node\n"
+                               : " is not connected to this node: its release may be too old\n");
         }
     }
     return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
@@ -61,16 +64,19 @@ static int upgrade_run(struct cli_context *ctx, const char *name, json_t *line)
                                       ? MESHSYNC_UPGRADE_ANYWAY
                                       : MESHSYNC_UPGRADE_IF_READY;
     int code = find_space(ctx, name, &space);
-    if (code == CLI_EXIT_DONE) {
-        code = upgrade_members(ctx, space, json_object_get(line, "too_old"),
-                               json_object_get(line, "away"));
-    }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     meshsync_status status = meshsync_space_get_info(space, &info, &error);
+    code = status == MESHSYNC_OK
+               ? upgrade_members(ctx, space, info.space_version > 1,
+                                 json_object_get(line, "too_old"), json_object_get(line, "away"))
+               : cli_error(ctx, status, &error);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
     const bool raises = !dry && info.space_version == 1;
-    if (status == MESHSYNC_OK && raises) {
+    if (raises) {
         status = meshsync_space_upgrade(space, when, &error);
     }
     if (status != MESHSYNC_OK) {
@@ -81,7 +87,8 @@ static int upgrade_run(struct cli_context *ctx, const char *name, json_t *line)
         io_printf(&ctx->io, "'%s' has version %u%s\n", name, (unsigned)version,
                   raises ? " now, and this device is its administrator. Let the members sync once "
                            "before you revoke any of them"
-                         : "");
+                  : version > 1 ? " already; there is nothing to upgrade"
+                                : "");
     }
     return json_put(line, "space_version", json_of_u64(version)) ? CLI_EXIT_DONE : no_memory(ctx);
 }

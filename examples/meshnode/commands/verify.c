@@ -99,19 +99,24 @@ int cmd_verify(struct cli_context *ctx, int argc, char **argv)
         meshsync_space_verify_watched(space, verify_progress, &run, &report, &error);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         return cli_fail(ctx, status,
-                        "space '%s' is damaged: %" PRIu64 " changes (the first is LSN %" PRIu64
-                        "), %" PRIu64 " leaves, %" PRIu64 " index entries: %s",
-                        argv[0], report.damaged_changes, report.first_damaged_lsn,
-                        report.damaged_leaves, report.damaged_indexes, error.message);
+                        "space '%s' is damaged: %" PRIu64 " change%s (the first is LSN %" PRIu64
+                        "), %" PRIu64 " %s, %" PRIu64
+                        " index %s: %s; run 'meshnode repair' or restore a backup",
+                        argv[0], report.damaged_changes, plural_s(report.damaged_changes),
+                        report.first_damaged_lsn, report.damaged_leaves,
+                        report.damaged_leaves == 1 ? "leaf" : "leaves", report.damaged_indexes,
+                        entries_noun(report.damaged_indexes), error.message);
     }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
     if (!ctx->json) {
         io_printf(&ctx->io,
-                  "space '%s' is sound: %" PRIu64 " changes, %" PRIu64 " signatures, %" PRIu64
-                  " ops, %" PRIu64 " leaves\n",
-                  argv[0], report.changes, report.signatures, report.ops, report.leaves);
+                  "space '%s' is sound: %" PRIu64 " change%s, %" PRIu64 " signature%s, %" PRIu64
+                  " op%s, %" PRIu64 " %s\n",
+                  argv[0], report.changes, plural_s(report.changes), report.signatures,
+                  plural_s(report.signatures), report.ops, plural_s(report.ops), report.leaves,
+                  report.leaves == 1 ? "leaf" : "leaves");
         return CLI_EXIT_DONE;
     }
     return json_line(ctx, verify_json(argv[0], &report)) ? CLI_EXIT_DONE : no_memory(ctx);

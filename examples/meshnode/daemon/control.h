@@ -43,13 +43,15 @@ enum {
     CONTROL_VERSION = 1,
     CONTROL_HEAD_BYTES = 5,
     CONTROL_PART_BYTES_MAX = 64 * 1024,       /* Payload limit of an input or output frame. */
-    CONTROL_ARGS_BYTES_MAX = 4 * 1024 * 1024, /* Larger than any command line. */
+    CONTROL_ARGS_BYTES_MAX = 4 * 1024 * 1024, /* Maximum size of a request, which exceeds that of
+                                                 any command line. */
     CONTROL_WORDS_MAX = 65536,
     CONTROL_CLIENTS_MAX = 256,
     CONTROL_LONG_RUNNING_MAX =
-        192, /* Limit for CLI_LONG_RUNNING commands, which leaves slots for short ones. */
-    CONTROL_REQUEST_MS_MAX = 10000, /* Time for a client to send its request. */
-    CONTROL_DRAIN_MS_MAX = 3000,    /* Time for a client to read its output at shutdown. */
+        192, /* Maximum number of concurrent CLI_LONG_RUNNING commands. The other slots stay free
+                for short commands. */
+    CONTROL_REQUEST_MS_MAX = 10000, /* Time allowed for a client to send its request. */
+    CONTROL_DRAIN_MS_MAX = 3000,    /* Time allowed for a client to read its output at shutdown. */
     CONTROL_POLL_MS = 100
 };
 

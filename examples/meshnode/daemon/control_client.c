@@ -60,7 +60,8 @@ static bool client_feed(struct control_client *client)
     }
     client->in_fd = -1;
     if (n < 0) {
-        client->done = true; /* The node aborts the command because it never receives 'E'. */
+        client->done = true; /* The end-of-input frame 'E' is never sent, so the node aborts the
+                                command. */
         client->code = cli_fail(client->ctx, MESHSYNC_E_IO, "the input could not be read: %s",
                                 strerror(errno));
         return true;
@@ -95,8 +96,8 @@ static bool client_output(struct control_client *client, const uint8_t *data, si
         return io->broken ? shutdown(client->fd, SHUT_WR) == 0
                           : client_push(client, CONTROL_INPUT_END, NULL, 0);
     }
-    /* A command that makes changes continues despite broken output, so that its outcome is
-     * known. */
+    /* If the output cannot be written, stop a command that only prints. A command that writes data
+     * continues, so that its exit code is known. */
     if (io->broken && cli_prints_result(client->ctx)) {
         client->done = true;
         client->code = CLI_EXIT_STORE;

@@ -124,7 +124,10 @@ static int run_rates(struct cli_context *ctx, meshsync_options *options)
         (void)snprintf(number, sizeof number, "%llu", (unsigned long long)bytes);
         meshsync_status status = meshsync_options_set(options, rates[i].name, number, &error);
         if (status != MESHSYNC_OK) {
-            return cli_fail(ctx, status, "--%s: %s", rates[i].word, error.message);
+            /* Report the flag in place of the library's prefix "option NAME: ". */
+            const char *reason = strstr(error.message, ": ");
+            return cli_fail(ctx, status, "--%s, in bytes: %s", rates[i].word,
+                            reason != NULL ? reason + 2 : error.message);
         }
     }
     return CLI_EXIT_DONE;
@@ -139,7 +142,8 @@ static int run_hours(struct cli_context *ctx, meshsync_options *options)
     if (text == NULL) {
         return CLI_EXIT_DONE;
     }
-    unsigned long from = strtoul(text, &dash, 10); /* A negative number wraps out of range. */
+    unsigned long from = strtoul(text, &dash, 10); /* strtoul() turns a negative number into a huge
+                                                      one, which is rejected below. */
     unsigned long until = *dash == '-' ? strtoul(dash + 1, &end, 10) : RUN_DAY_HOURS + 1;
     if (strspn(text, "0123456789-") != strlen(text) || dash == text || end == dash + 1 ||
         from >= RUN_DAY_HOURS || until > RUN_DAY_HOURS || *end != '\0' ||
@@ -156,7 +160,20 @@ static int run_hours(struct cli_context *ctx, meshsync_options *options)
 static int run_history(struct cli_context *ctx, meshsync_options *options)
 {
     const char *text = cli_text(&ctx->args, CLI_OPT_HISTORY);
-    return text == NULL ? CLI_EXIT_DONE : read_span(ctx, "--history", text, &options->history_ms);
+    uint64_t ms = 0;
+    char number[24];
+    if (text == NULL) {
+        return CLI_EXIT_DONE;
+    }
+    const int code = read_span(ctx, "--history", text, &ms);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    (void)snprintf(number, sizeof number, "%" PRIu64, ms);
+    return meshsync_options_set(options, "history_ms", number, NULL) == MESHSYNC_OK
+               ? CLI_EXIT_DONE
+               : cli_usage(ctx, "--history takes a duration from 1 second to 100 years, not '%s'",
+                           text);
 }
 
 /* Parses the peer discovery options --exchange and --no-remember. */
@@ -187,9 +204,10 @@ static void run_log_new_node(const struct cli_context *ctx, const struct run_log
     char message[512];
     if (meshsync_node_id(ctx->node, id) == MESHSYNC_OK) {
         (void)snprintf(message, sizeof message,
-                       "there was no node in '%.300s': a new one was made, id %02x%02x%02x%02x... "
+                       "there was no %s in '%.300s': a new one was created, id %02x%02x%02x%02x... "
                        "If you expected an existing node, check that its disk is mounted",
-                       ctx->dir, id[0], id[1], id[2], id[3]);
+                       creation_kept_key(ctx) ? "store" : "node", ctx->dir, id[0], id[1], id[2],
+                       id[3]);
         run_on_log((void *)(uintptr_t)log, MESHSYNC_LOG_INFO, "node", message);
     }
 }
@@ -328,8 +346,8 @@ static int run_connect(struct cli_context *ctx, struct run_log *log)
 
 static void run_warn_history(struct cli_context *ctx)
 {
-    /* Probe whether each space allows compaction. With a retention period of a century, the dry run
-     * reads nothing. */
+    /* Use a dry run to test whether each space allows compaction. The dry run keeps a century of
+     * history, so it has no changes to read. */
     const meshsync_compact_options probe = {
         .size = sizeof probe, .keep_ms = RUN_CENTURY_MS, .dry_run = 1};
     meshsync_space *space = NULL;
@@ -426,11 +444,10 @@ static void run_log_event(struct cli_context *ctx, struct run_log *log, const me
         meshsync_space_get_info(event->space, &info, &error) != MESHSYNC_OK) {
         return; /* The library logs sessions itself. */
     }
-    run_log_info(log,
-                 "space '%s' is in sync with %02x%02x%02x%02x: %" PRIu64 " changes, %" PRIu64
-                 " entries",
-                 info.name, event->device[0], event->device[1], event->device[2], event->device[3],
-                 info.changes, info.entries);
+    run_log_info(
+        log, "space '%s' is in sync with %02x%02x%02x%02x: %" PRIu64 " change%s, %" PRIu64 " %s",
+        info.name, event->device[0], event->device[1], event->device[2], event->device[3],
+        info.changes, plural_s(info.changes), info.entries, entries_noun(info.entries));
 }
 
 /* Opens the event queue if -v or --map-ports needs it. Call this before connecting, so that no
@@ -528,8 +545,9 @@ static int run_serve(struct cli_context *ctx, struct run_log *log, const sigset_
     return code;
 }
 
-/* A copy of addresses.txt. The library updates that file as listeners and peers are added. A failed
- * start must restore it, or tickets would contain an address on which nothing listens. */
+/* A saved copy of addresses.txt, which the library updates as listeners and peers are added. If the
+ * node fails to start, the copy is restored. Otherwise later tickets would contain an address on
+ * which nothing listens. */
 struct run_addresses {
     char *path; /* Owned; NULL if the file could not be read. */
     char *text; /* Owned; NULL if the file did not exist. */
@@ -572,7 +590,7 @@ static void run_addresses_restore(const struct run_addresses *saved)
     }
     const int fd = mkostemp(temporary, O_CLOEXEC);
     if (fd >= 0) {
-        /* Preserve the owner, because root may run another user's node. */
+        /* Preserve the file's owner, because root may run another user's node. */
         if (fchown(fd, about.st_uid, about.st_gid) != 0 ||
             !io_write_all(fd, saved->text, strlen(saved->text)) || fsync(fd) != 0 ||
             rename(temporary, saved->path) != 0) {

@@ -13,8 +13,8 @@
 #include "daemon/systemd_notify.h"
 
 enum { OPENING_INTERVAL_MS = 2000 };
-/* An interval shows progress if the process read from disk or used more than this CPU time, in
- * microseconds. Waiting for another writer does neither. */
+/* CPU time, in microseconds, above which an interval counts as progress. Reading from disk also
+ * counts as progress, but waiting for another writer does not. */
 enum { OPENING_WORK_US = 200000 };
 
 struct opening_work {

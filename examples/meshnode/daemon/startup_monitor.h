@@ -15,10 +15,10 @@ struct opening {
 };
 
 /*
- * Starts the monitor thread. It extends the service manager's timeout while the process makes
- * progress, and exits the process on any of `signals`, which must be blocked. Exiting is safe
- * because no write has been acknowledged yet and the store is crash-safe. If the thread cannot be
- * started, the node opens without monitoring.
+ * Starts the monitor thread, which extends the service manager's timeout while the process makes
+ * progress. The caller must have blocked `signals`; if one of them arrives, the thread exits the
+ * process. Exiting is safe because no write has been acknowledged yet and the store is crash-safe.
+ * If the thread cannot be started, the node opens without monitoring.
  */
 void opening_begin(struct opening *opening, const sigset_t *signals);
 void opening_end(struct opening *opening);

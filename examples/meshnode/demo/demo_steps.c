@@ -13,7 +13,7 @@ enum demo_who { AMBER, BIRCH, CEDAR };
 
 enum {
     DEMO_POLL_US = 20000,
-    DEMO_QUIET_MS = 1000, /* Time without sessions that confirms a partition. */
+    DEMO_QUIET_MS = 1000, /* A partition is confirmed after this long without a session. */
     DEMO_PARTITION_MS_MAX = 20000,
     DEMO_KILLED_PUTS = 40,
     DEMO_AMBER_ADDS = 19,
@@ -189,8 +189,8 @@ bool demo_part_replicate(struct demo *demo)
                       written_ms, duplicates_ms);
 }
 
-/* Removes every address that the node dials. A learned address cannot be removed directly, so each
- * address is first added explicitly. */
+/* Removes every address that the node dials. Only configured addresses can be removed, so an
+ * address that the node discovered is first added with 'peer add'. */
 static bool demo_drop_peers(struct demo *demo, const struct demo_node *node)
 {
     json_t *lines = DEMO_RUN(demo, node, "peers");

@@ -208,18 +208,20 @@ static enum number_form number_decimal(const char *digits, size_t len,
         return NUMBER_GOOD;
     }
     if (points > 0 && commas > 0) {
-        for (size_t i = 0; i < len; i++) { /* With both marks, the last one is the decimal. */
+        for (size_t i = 0; i < len; i++) { /* If both '.' and ',' occur, the last one is the decimal
+                                              separator. */
             *decimal = digits[i] == '.' || digits[i] == ',' ? digits[i] : *decimal;
         }
         return NUMBER_GOOD;
     }
     char mark = points > 0 ? '.' : ',';
     if (points + commas > 1) {
-        return NUMBER_GOOD; /* A repeated mark must be a thousands separator. */
+        return NUMBER_GOOD; /* A '.' or ',' that occurs more than once must be a thousands
+                               separator. */
     }
     *decimal = mark;
-    /* A number such as 1.234 is ambiguous, except in a comma-separated file, where 'export' writes
-     * decimals this way. */
+    /* A number such as 1.234 is ambiguous, because the '.' could separate thousands. It is accepted
+     * as a decimal only in a comma-separated file, which is how 'export' writes it. */
     size_t before = (size_t)((const char *)memchr(digits, mark, len) - digits);
     bool thousands = before >= 1 && before <= 3 && digits[0] != '0' && len - before == 4 &&
                      digits[len] == '\0'; /* No exponent. */

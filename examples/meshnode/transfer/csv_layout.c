@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Detects the header and the separator of a CSV file. The header is a record that names the
- * required columns and fits the record below it. All records above it are titles. If the lines
- * above could be a table themselves, or a later line could also be the header, the user must
- * choose.
+ * required columns and whose width matches the record below it. The records above the header are
+ * called titles and are skipped. The user must choose the header if the titles could be a table
+ * themselves, or if a later line could also be the header.
  */
 #include <ctype.h>
 #include <stdio.h>
@@ -12,10 +12,11 @@
 #include "transfer/readers.h"
 
 enum {
-    LAYOUT_NEAR_ROWS = 8,    /* Weak evidence of a second header counts only within this many
-                                records. */
-    LAYOUT_SURE_ROWS = 40,   /* No better header is expected after this many records. */
-    LAYOUT_TABLE_ROWS = 1000 /* This many consecutive records of equal width must be a table. */
+    LAYOUT_NEAR_ROWS = 8,    /* Number of records after the header within which weak evidence of a
+                                second header counts. */
+    LAYOUT_SURE_ROWS = 40,   /* Number of records after which the search for a better header
+                                stops. */
+    LAYOUT_TABLE_ROWS = 1000 /* A run of this many records of equal width is taken to be a table. */
 };
 
 /* The shape of one record. */
@@ -28,10 +29,12 @@ struct layout_record {
     size_t filled;    /* Number of non-blank fields. */
     size_t used;      /* Number of fields up to the last non-blank one. */
     uint64_t numbers; /* Bit i % 64 is set if field i is a number, date or time. */
-    uint64_t hash;    /* Case-insensitive hash of the non-blank fields; valid only if `names`. */
+    uint64_t hash;    /* Case-insensitive hash of the non-blank fields; valid only if `names` is
+                         true. */
     int key;          /* Position of the first required column. */
     bool names;       /* The record names all required columns. */
-    bool exact;       /* The first required name also matches in case. */
+    bool exact;       /* The record spells the first required column name with the same letter
+                         case. */
     bool too_wide;    /* The record has more than CSV_FIELDS_MAX fields. */
     bool spaced;      /* A space follows every separator, as in prose. */
     bool comment;     /* The record looks like a comment. */
@@ -45,12 +48,12 @@ struct layout_scan {
     struct byte_reader in;
     struct csv_reader csv;
     bool whole;          /* The buffer reaches the end of the input. */
-    size_t single_until; /* Before this offset, records are limited to one line, which keeps the
-                            pass linear. */
+    size_t single_until; /* Before this offset, a record may not span lines. This keeps the time of
+                            a pass linear. */
     uint64_t records;
 };
 
-/* How well a header is supported by the record below it. */
+/* How well a candidate header matches the record below it. */
 enum layout_rank { RANK_NONE, RANK_MISFIT, RANK_POSSIBLE, RANK_FITS };
 
 /* The result of a pass. */
@@ -62,10 +65,11 @@ struct layout_trial {
     bool settled;               /* More input would not change the header. */
     bool pinned;                /* The user chose the header. */
     bool commented;             /* A line above the header looks like a comment. */
-    uint64_t excluded_line;     /* Line of a --comment record that names the columns, or 0. */
+    uint64_t excluded_line;     /* Line of a record that names the required columns but is skipped
+                                   by --comment, or 0. */
     struct layout_record table; /* First record of the largest run of equal-width records. */
     uint64_t table_rows, table_end_line;
-    uint64_t table_size; /* Number of separators in that run. */
+    uint64_t table_size; /* Number of separators in the run that starts at `table`. */
 };
 
 int csv_column(const struct text *names, size_t count, const char *name)
@@ -237,7 +241,8 @@ static ptrdiff_t layout_prefix(const struct layout_record *first, const struct l
     return (ptrdiff_t)at;
 }
 
-/* Returns true if the record is spaced like a sentence, in contrast to `other`. */
+/* Returns true if the record has a space after every separator, as a sentence does, and `other`
+ * does not. */
 static bool layout_is_prose(const struct layout_record *record, const struct layout_record *other)
 {
     return (record->comment && record->len > 1 && record->text[1] == ' ') ||
@@ -284,8 +289,8 @@ static void layout_consider(struct layout_trial *trial, const struct layout_reco
     if (trial->below++ == 0) {
         trial->rank = !fits ? RANK_MISFIT : header->filled > 1 ? RANK_FITS : RANK_POSSIBLE;
     }
-    /* A fit is weak evidence if the header has one column or the row looks like prose, so wait for
-     * more rows then. */
+    /* A matching row is weak evidence if the header has only one column or the row looks like
+     * prose. In those cases, wait for more rows. */
     trial->settled =
         fits && ((header->filled > 1 && !record->spaced) || trial->below >= LAYOUT_SURE_ROWS);
 }
@@ -326,9 +331,9 @@ static struct layout_trial layout_try(const struct byte_reader *in, const struct
     return trial;
 }
 
-/* Returns the first record above the detected header that could be the real header, with the
- * detected one as a row. The result's line is 0 if there is none. A block that is set apart by a
- * blank line counts as a title. */
+/* Looks above the detected header for a record that could be the real header, which would make the
+ * detected header a data row. Returns the first such record, or a record whose line is 0 if there
+ * is none. Lines that are set apart by a blank line count as titles. */
 static struct layout_record layout_earlier_header(const struct byte_reader *in,
                                                   const struct csv_wanted *wanted,
                                                   const struct layout_trial *trial)
@@ -391,7 +396,7 @@ static bool layout_contested(const struct byte_reader *in, const struct csv_want
     const struct layout_record *header = &trial->header;
     struct layout_record record;
     struct layout_scan scan;
-    size_t used = header->used; /* Maximum `used` of the records so far. */
+    size_t used = header->used; /* Highest value of `used` among the records so far. */
     bool contested = false;
     *other = (struct layout_record){.line = 0};
     layout_scan_init(&scan, in, wanted, trial->separator);
@@ -472,11 +477,12 @@ static void layout_try_all(const struct byte_reader *in, const struct csv_wanted
         }
         const struct layout_trial trial = layout_try(in, wanted, separators[i]);
         const bool earlier = trial.header.line < best->header.line;
-        /* A later row that resembles a header does not displace a settled multi-column header. */
+        /* Once a header with several columns is settled, a later row that resembles a header does
+         * not replace it. */
         const bool stands =
             best->settled && best->header.filled > 1 && trial.header.line > best->header.line;
-        /* A single-column header contains no separator, so it is no evidence against the default
-         * one. */
+        /* A header with one column contains no separator, so it does not rule out the default
+         * separator. */
         const bool better = trial.rank > best->rank || (trial.rank == best->rank && earlier);
         const bool chosen = best->pinned && best->header.count > 1;
         if (!stands && trial.header.count > 1 && (chosen == trial.pinned ? better : trial.pinned)) {
@@ -489,7 +495,8 @@ static void layout_try_all(const struct byte_reader *in, const struct csv_wanted
             *widest = trial;
         }
     }
-    /* A header skipped by --comment is more likely than a row split at the wrong separator. */
+    /* If a line skipped by --comment names the columns, it is probably the header. Prefer it to a
+     * row that names them only when split at another separator. */
     if (best->rank == RANK_MISFIT && !best->pinned && excluded.rank == RANK_NONE &&
         excluded.excluded_line != 0) {
         *best = excluded;

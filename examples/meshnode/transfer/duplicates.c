@@ -8,7 +8,8 @@
 
 enum {
     DUPLICATES_HASHES_MIN = 256,
-    DUPLICATES_FILTER_BITS = 1 << 21, /* Few false positives for up to half a million paths. */
+    DUPLICATES_FILTER_BITS = 1 << 21, /* Size of the Bloom filter, which has few false positives for
+                                         up to half a million paths. */
     DUPLICATES_FILTER_PROBES = 3
 };
 
@@ -114,8 +115,8 @@ static int duplicates_order(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
-/* Sets *before if one of this import's changes wrote a live value at the path. Sets *lsn to the
- * change of the last sibling examined. */
+/* Sets *before to true if this import wrote one of the current values at the path. Sets *lsn to the
+ * LSN of the last value examined. */
 static meshsync_status duplicates_in_store(const struct duplicates *seen, const meshsync_path *path,
                                            bool *before, uint64_t *lsn, meshsync_error *error)
 {
@@ -139,8 +140,8 @@ static meshsync_status duplicates_in_store(const struct duplicates *seen, const 
     return nothing ? MESHSYNC_OK : status;
 }
 
-/* Sets *before if this import wrote a value at an ancestor of the path, which the new put would
- * replace. */
+/* Sets *before to true if this import wrote a value at an ancestor of the path. The new put would
+ * replace that value. */
 static meshsync_status duplicates_ancestor(struct duplicates *seen, const meshsync_path *path,
                                            bool *before, meshsync_error *error)
 {
@@ -192,8 +193,9 @@ meshsync_status duplicates_add(struct duplicates *seen, const meshsync_path *pat
     return status;
 }
 
-/* Finds the LSN of the transaction just committed, by reading the last path that it wrote. That
- * write superseded the path's other values. */
+/* Finds the LSN of the transaction just committed, by reading the last path that the transaction
+ * wrote. The write replaced all earlier values at that path, so the value found there has the
+ * wanted LSN. */
 static meshsync_status duplicates_last_lsn(const struct duplicates *seen, uint64_t *lsn,
                                            meshsync_error *error)
 {
@@ -213,7 +215,8 @@ meshsync_status duplicates_commit(struct duplicates *seen, meshsync_error *error
     uint64_t lsn = 0;
     meshsync_status status = seen->count > 0 ? duplicates_last_lsn(seen, &lsn, error) : MESHSYNC_OK;
     if (status != MESHSYNC_OK || lsn == 0) {
-        return status; /* Nothing was written, or another command has already deleted it. */
+        return status; /* The transaction wrote nothing, or another command has already deleted the
+                          path. */
     }
     if (seen->lsns_count == seen->lsns_cap) {
         size_t cap = seen->lsns_cap == 0 ? 64 : seen->lsns_cap * 2;

@@ -12,7 +12,7 @@
 /* Maximum length of a character in any encoding, including shift sequences. */
 enum { SOURCE_CHARACTER_BYTES_MAX = 8 };
 
-/* Byte order marks. A mark must precede any shorter mark that is a prefix of it. */
+/* Byte order marks. If one mark is a prefix of another, the longer one must be listed first. */
 static const struct {
     uint8_t bytes[4];
     size_t len;

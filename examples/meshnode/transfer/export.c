@@ -23,7 +23,8 @@ struct export_run {
     struct sheet_row row;
     uint64_t encoded; /* Number of texts written as base64url because they do not fit in a
                          formula. */
-    bool long_text;   /* A formula-like text was too long to protect. */
+    bool long_text;   /* A text that looks like a formula was too long to be escaped for a
+                         spreadsheet. */
     uint64_t runs;    /* Number of texts that a spreadsheet would run as formulas. */
     uint64_t timed;   /* Number of values whose expiry time CSV cannot represent. */
 };
@@ -135,8 +136,8 @@ static bool export_cell_value(struct export_run *run, const meshsync_value *valu
     if (point != NULL && run->style.decimal != '\0') {
         *point = run->style.decimal;
     }
-    /* Protect these as text: spreadsheets round long integers and evaluate -inf, and arrays and
-     * rows contain commas. */
+    /* Write these values as text. A spreadsheet would round a long integer, evaluate -inf as a
+     * formula, and might split an array or row at its commas. */
     const bool as_text = (value->type == MESHSYNC_VALUE_INT && strlen(text) > EXPORT_DIGITS_MAX) ||
                          strcmp(text, "-inf") == 0 || text[0] == '{';
     if (run->sheet && as_text) {
@@ -153,7 +154,7 @@ static void export_header(struct export_run *run)
 {
     static const char *const names[] = {"key", "field", "value", "type"};
     struct io *io = &run->reading.ctx->io;
-    io_text(io, run->sheet ? "\ufeff" : ""); /* Excel needs the mark to detect UTF-8. */
+    io_text(io, run->sheet ? "\ufeff" : ""); /* Excel needs the byte order mark to detect UTF-8. */
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (i != 1 || run->type == MESHSYNC_MAP) {
             export_field(run, names[i], strlen(names[i]));

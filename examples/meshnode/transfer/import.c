@@ -17,9 +17,10 @@
 #include "values/values.h"
 
 enum {
-    IMPORT_ROWS_MAX = 1000,         /* Rows per transaction. */
-    IMPORT_OPS_MAX = 16384,         /* Operations per transaction, for maps with many fields. */
-    IMPORT_BYTES_MAX = 1024 * 1024, /* Input bytes per transaction. */
+    IMPORT_ROWS_MAX = 1000,         /* Maximum number of rows per transaction. */
+    IMPORT_OPS_MAX = 16384,         /* Maximum number of operations per transaction; matters for
+                                       maps with many fields. */
+    IMPORT_BYTES_MAX = 1024 * 1024, /* Maximum number of input bytes per transaction. */
     IMPORT_PROGRESS_MS = 250
 };
 
@@ -36,10 +37,10 @@ static void import_progress(struct import *import, bool last)
     char bytes[32];
     char line[128];
     import->shown_ms = now_ms;
-    (void)snprintf(line, sizeof line, "%s%s rows, %s%s%s", ctx->io.err_is_tty ? "\r" : "",
+    (void)snprintf(line, sizeof line, "%s%s row%s, %s%s%s", ctx->io.err_is_tty ? "\r" : "",
                    group_digits(import->rows + import->rows_pending, rows),
-                   show_bytes(import->bytes, bytes), ctx->io.err_is_tty ? "\033[K" : "",
-                   ctx->io.err_is_tty && !last ? "" : "\n");
+                   plural_s(import->rows + import->rows_pending), show_bytes(import->bytes, bytes),
+                   ctx->io.err_is_tty ? "\033[K" : "", ctx->io.err_is_tty && !last ? "" : "\n");
     io_raw(&ctx->io, IO_ERR, line);
     import->progress_open = ctx->io.err_is_tty && !last;
 }
@@ -58,10 +59,10 @@ int import_fail(struct import *import, meshsync_status status, const char *messa
         return cli_fail(import->ctx, status, "line %" PRIu64 ": %s; no row was committed",
                         import->line, message);
     }
-    return cli_fail(
-        import->ctx, status,
-        "line %" PRIu64 ": %s; %s rows, up to line %" PRIu64 ", are committed, none after it",
-        import->line, message, group_digits(import->rows, rows), import->line_committed);
+    return cli_fail(import->ctx, status,
+                    "line %" PRIu64 ": %s; committed so far: %s row%s, up to line %" PRIu64,
+                    import->line, message, group_digits(import->rows, rows), plural_s(import->rows),
+                    import->line_committed);
 }
 
 static int import_commit(struct import *import, int32_t ack)
@@ -345,7 +346,8 @@ static int import_check(struct cli_context *ctx, const char *format)
     return CLI_EXIT_DONE;
 }
 
-/* Warns about options that had no effect, and about rows that may not be meant as data. */
+/* Warns about options that had no effect, and about imported rows that look like comments or
+ * headers. */
 static void import_warn(const struct import *import)
 {
     struct cli_context *ctx = import->ctx;

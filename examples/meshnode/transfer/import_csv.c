@@ -14,10 +14,10 @@ enum table_role { TABLE_KEY, TABLE_VALUE, TABLE_TYPE, TABLE_FIELD, TABLE_ROLES }
 static const char *const table_roles[TABLE_ROLES] = {"key", "value", "type", "field"};
 
 enum {
-    TABLE_FIRST_ROWS = 100,       /* A bad record among this many first rows suggests a wrong
-                                     header. */
-    TABLE_COMMENT_BYTES_MAX = 255 /* Limit for --comment, well within the lookahead of
-                                     byte_starts(). */
+    TABLE_FIRST_ROWS = 100,       /* A malformed record within this many rows of the header suggests
+                                     that the header is wrong. */
+    TABLE_COMMENT_BYTES_MAX = 255 /* Maximum length of a --comment prefix. It must fit in the
+                                     lookahead of byte_starts(). */
 };
 
 struct table {
@@ -26,8 +26,8 @@ struct table {
     struct cell_style style;
     char **names; /* Trimmed column names; the array and the strings are owned. */
     size_t count;
-    int roles[TABLE_ROLES];                  /* Column index of each role, or -1; all -1 with
-                                                --key. */
+    int roles[TABLE_ROLES];                  /* Index of the column for each enum table_role, or -1
+                                                if absent. All are -1 with --key. */
     int key;                                 /* Index of the key column. */
     const char *comments[CLI_GIVEN_MAX + 1]; /* Values of --comment, NULL-terminated. */
     uint64_t skip_lines;
@@ -82,10 +82,10 @@ static const char *table_names(struct table *table)
 }
 
 /*
- * Detects a stray opening quote, which merges all rows up to the next quote into one field.
- * Tab-separated files are often unquoted, so such a record is rejected there, unless 'export' wrote
- * the file. With other separators the record is valid RFC 4180 and only causes a warning. Returns
- * an error message, or NULL.
+ * Detects a stray opening quote, which merges all rows up to the next quote into one field. In a
+ * tab-separated file, such a record is rejected unless 'export' wrote the file, because these files
+ * often do not use quoting. With other separators, the record is valid under RFC 4180 and only
+ * causes a warning. Returns an error message, or NULL if the record is accepted.
  */
 static const char *table_check_quotes(struct table *table)
 {
@@ -490,7 +490,8 @@ static int table_record(struct table *table)
     const char *mark = csv_comment_mark(csv->fields[0].data, csv->fields[0].len);
     import->line = csv->line;
     if (csv_blank(csv, 0)) {
-        return CLI_EXIT_DONE; /* Spreadsheets write empty rows as separators only. */
+        return CLI_EXIT_DONE; /* Skip an empty row, which spreadsheets write as a line of
+                                 separators. */
     }
     if (table_repeats(table)) {
         import->titles++;
@@ -579,7 +580,7 @@ int import_csv(struct import *import)
     const char *problem = table_begin(&table, &bytes);
     code =
         problem == NULL ? table_records(&table) : import_fail(import, MESHSYNC_E_INVALID, problem);
-    import->key = NULL; /* It may point into the table, which is freed below. */
+    import->key = NULL; /* import->key may point into the table, which is freed below. */
     import->marked = bytes.source.marked;
     table_fini(&table);
     byte_reader_fini(&bytes);

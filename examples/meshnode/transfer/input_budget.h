@@ -9,7 +9,8 @@
 
 enum {
     BUDGET_EXEMPT_BYTES = 128 * 1024,   /* Buffers up to this size are not counted. */
-    BUDGET_BYTES_MAX = 64 * 1024 * 1024 /* Fits the longest line with space to spare. */
+    BUDGET_BYTES_MAX = 64 * 1024 * 1024 /* Maximum total size of the counted buffers. It is larger
+                                           than the longest valid line. */
 };
 #define BUDGET_MESSAGE                                                                             \
     "not enough memory for this line while other commands read long lines; try again later"

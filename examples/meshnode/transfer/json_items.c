@@ -50,7 +50,7 @@ static const char *items_collect(struct item_reader *reader, bool keep)
         }
         bool ends = byte == ',' || byte == ']' || byte == '}' || byte == ':';
         if (!in_string && depth == 0 && ends) {
-            return empty ? "a value is missing, or there is a comma too many" : NULL;
+            return empty ? "a value is missing (one comma too many?)" : NULL;
         }
         (void)byte_take(reader->in);
         empty = false;
@@ -125,9 +125,9 @@ static int items_step(struct item_reader *reader, int closing, const char **prob
     return 1;
 }
 
-/* Handles a member array after its opening bracket: enters it if it holds the rows, and skips it
- * otherwise. Only an array of objects is chosen automatically. Returns 2 to continue, or -1 on
- * error. */
+/* Handles an array that is a member of the top-level object, after its opening bracket. Enters the
+ * array if it holds the rows, and skips it otherwise. Without --list, only an array of objects can
+ * hold the rows. Returns 2 to continue, or -1 on error. */
 static int items_list(struct item_reader *reader, const char *name, const char **problem)
 {
     bool wanted = reader->list == NULL || strcmp(reader->list, name) == 0;
@@ -150,8 +150,9 @@ static int items_list(struct item_reader *reader, const char *name, const char *
     return 2;
 }
 
-/* Handles a member of the top-level object. Returns 1 with the member as an item, or -1 on error.
- * In `inner` mode, enters or skips the member and returns 2 to continue. */
+/* Handles a member of the top-level object. Normally the member is an item, and the result is 1. If
+ * reader->inner is set, the member is entered or skipped instead, and the result is 2 (continue).
+ * Returns -1 on error. */
 static int items_member(struct item_reader *reader, json_t **item, const char **problem)
 {
     json_t *name = NULL;
@@ -175,7 +176,8 @@ static int items_member(struct item_reader *reader, json_t **item, const char **
     if (*problem != NULL || reader->inner) {
         json_decref(name);
         json_decref(value);
-        return *problem != NULL ? -1 : 2; /* In `inner` mode, other members are only metadata. */
+        return *problem != NULL ? -1 : 2; /* The rows are in an inner array, so the other members
+                                             are ignored. */
     }
     *item = json_object();
     bool good = json_put(*item, "key", name);

@@ -54,7 +54,7 @@ void text_fini(struct text *text);
 struct csv_reader {
     struct byte_reader *in;
     char separator;
-    bool spaced;                 /* A space after a separator is part of the separator. */
+    bool spaced;                 /* A space that follows a separator is skipped. */
     bool literal;                /* Quotes are ordinary characters. */
     const char *const *comments; /* NULL-terminated prefixes of lines to skip, or NULL. */
     struct text *fields;         /* Owned. The first fields_count entries are the current record. */
@@ -62,7 +62,8 @@ struct csv_reader {
     uint64_t line;  /* First line of the current record. */
     bool multiline; /* A quoted field of the record contains a line break. */
 };
-/* A value of MESHSYNC_VALUE_BYTES_MAX bytes cannot hold more than CSV_FIELDS_MAX columns. */
+/* Maximum number of fields in a record. More would not fit in a value of MESHSYNC_VALUE_BYTES_MAX
+ * bytes. */
 enum { CSV_FIELDS_MAX = 512 * 1024, CSV_COLUMNS_BYTES = 256 };
 /* The error message for a record that exceeds CSV_FIELDS_MAX. Callers may compare it by address. */
 extern const char csv_too_wide[];
@@ -109,10 +110,13 @@ struct csv_wanted {
                                     columns. */
 };
 enum csv_header {
-    CSV_HEADER_FOUND,     /* If other_line is not 0, that row resembles a header. */
+    CSV_HEADER_FOUND,     /* The header was found. If other_line is not 0, the row on that line also
+                             resembles a header. */
     CSV_HEADER_MISSING,   /* `line` and `columns` describe the most likely header. */
-    CSV_HEADER_AMBIGUOUS, /* `line` names the columns, but may be a row under other_line. */
-    CSV_HEADER_CONTESTED, /* `line` names the columns, but may be a title above other_line. */
+    CSV_HEADER_AMBIGUOUS, /* `line` names the columns, but it could be a data row under a header at
+                             other_line. */
+    CSV_HEADER_CONTESTED, /* `line` names the columns, but it could be a title above a header at
+                             other_line. */
     CSV_HEADER_TOO_WIDE,  /* The most likely header, at `line`, exceeds CSV_FIELDS_MAX. */
     CSV_HEADER_TOO_FAR,   /* No header was found within CSV_TITLES_BYTES_MAX. */
     CSV_HEADER_COMMENTED, /* Only `line` names the columns, and it matches --comment. */
@@ -128,7 +132,8 @@ struct csv_layout {
                                         --comment lines. */
     char columns[CSV_COLUMNS_BYTES]; /* Column names for an error message. */
 };
-/* Maximum input searched for the header. Lines skipped by --skip-lines do not count. */
+/* Maximum number of bytes that are searched for the header. Lines skipped by --skip-lines do not
+ * count. */
 enum { CSV_TITLES_BYTES_MAX = 16 << 20 };
 /* Detects the header and separator by looking ahead, without consuming input. */
 struct csv_layout csv_layout_find(struct byte_reader *in, const struct csv_wanted *wanted);
@@ -154,7 +159,8 @@ enum item_place {
 struct item_reader {
     struct byte_reader *in;
     struct text text; /* Text of the current item. */
-    const char *list; /* Name of the member array with the items, or NULL to use the only one. */
+    const char *list; /* Name of the member array that holds the items, or NULL to use the object's
+                         only such array. */
     bool inner;       /* The items are in an array within the top-level object. */
     bool first;       /* No item of the current array or object has been read yet. */
     bool list_found;  /* The array with the items was found. */

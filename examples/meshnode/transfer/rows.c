@@ -164,7 +164,8 @@ static bool row_members(struct row_target *target, struct field_path *path, json
         }
         bool good = true;
         if (json_is_object(member)) {
-            good = row_members(target, path, member, error); /* Depth is bounded by the path. */
+            good = row_members(target, path, member, error); /* The recursion is bounded by the
+                                                                maximum length of a path. */
         } else {
             struct owned_value value;
             problem = value_from_json(member, NULL, &value);

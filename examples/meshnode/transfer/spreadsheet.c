@@ -16,7 +16,8 @@
 enum {
     SHEET_PIECE_MAX = 255,    /* Excel's limit on the characters of a string in a formula. */
     SHEET_FORMULA_MAX = 8192, /* Excel's limit on the characters of a formula. */
-    SHEET_LETTERS_MAX = 64    /* No date or number in any language has more bytes of letters. */
+    SHEET_LETTERS_MAX = 64    /* Maximum number of bytes of letters in a text that could be a date
+                                 or number. */
 };
 
 static bool sheet_sign(const char *text, size_t len)
@@ -64,8 +65,8 @@ bool sheet_runs(const char *text, size_t len)
     return sheet_sign(text + at, len - at);
 }
 
-/* Returns true if a cell could start at the second character of text. `before` is true if a cell
- * could start at the first. */
+/* Returns true if a spreadsheet that splits on the wrong separator could start a cell at the second
+ * character of text. `before` is the same result for the first character. */
 static bool sheet_cell_starts(bool before, const char *text, size_t len)
 {
     const char c = text[0];
@@ -88,9 +89,9 @@ static bool sheet_digit(const char *text, size_t len)
     return false;
 }
 
-/* Returns true if a spreadsheet might reinterpret the text. Date formats depend on the locale, so
- * this includes every short text with a digit, or with a # as in #N/A. Multi-line text and JSON
- * objects are never read as numbers or dates. */
+/* Returns true if a spreadsheet might convert the text to another type. Date formats depend on the
+ * locale, so every short text with a digit counts, as does a text with a # such as #N/A. Multi-line
+ * text and JSON objects are never converted. */
 static bool sheet_changes(const char *text, size_t len)
 {
     char message[CELL_MESSAGE_BYTES];
@@ -132,7 +133,8 @@ static size_t sheet_formula(const char *text, size_t len, char formula[3 * SHEET
     size_t at = sheet_signs(formula, 0, "=\"");
     size_t count = 2;    /* Length of the formula in UTF-16 code units. */
     size_t piece = 0;    /* Length of the current string in UTF-16 code units. */
-    bool starts = false; /* A cell could start here after a wrong split. */
+    bool starts = false; /* A spreadsheet that splits on the wrong separator could start a cell
+                            here. */
     for (size_t i = 0; i < len;) {
         size_t step = sheet_step(text[i]);
         size_t wide = text[i] == '"' || step == 4 ? 2 : 1;
@@ -159,7 +161,8 @@ static size_t sheet_formula(const char *text, size_t len, char formula[3 * SHEET
     return at;
 }
 
-/* Returns true if part of the text would start a formula after a split on the wrong character. */
+/* Returns true if part of the text would become a formula in a spreadsheet that splits on the wrong
+ * separator. */
 static bool sheet_splits(const struct sheet_row *row, const char *text, size_t len)
 {
     bool starts = row->first;
@@ -174,9 +177,9 @@ static bool sheet_splits(const struct sheet_row *row, const char *text, size_t l
     return starts && (sheet_blank(&row->separator, 1) > 0 || sheet_sign(&row->separator, 1));
 }
 
-/* After a split on the wrong character, a formula in the first field extends over the rest of the
- * line. Returns true if this text could continue that formula. Any other text makes it a syntax
- * error. */
+/* Returns true if this text could continue a formula in the first field of its line. If a
+ * spreadsheet splits on the wrong separator, that formula extends over the rest of the line. A text
+ * that cannot continue the formula is harmless, because it causes a syntax error. */
 static bool sheet_continues(const struct sheet_row *row, const char *text, size_t len)
 {
     const size_t at = sheet_start(text, len);

@@ -31,8 +31,9 @@ bool base64_parse(const char *text, size_t text_len, uint8_t **data, size_t *len
     const size_t size = text_len / 4 * 3 + 4;
     *len = 0;
     *data = malloc(size);
-    /* With no characters to ignore and no end pointer, libsodium rejects white space, padding,
-     * trailing text and nonzero trailing bits. So each byte string has exactly one encoding. */
+    /* This call passes no characters to ignore and no end pointer. libsodium then rejects white
+     * space, padding, trailing text and nonzero trailing bits, so each byte string has exactly one
+     * encoding. */
     if (*data != NULL && base64_is_ascii(text, text_len) &&
         sodium_base642bin(*data, size, text, text_len, NULL, len, NULL, BASE64_VARIANT) == 0) {
         return true;

@@ -154,7 +154,7 @@ static json_t *read_word(struct json_in *in)
         }
     }
     if (*in->at == '}' || *in->at == ']' || *in->at == ',') {
-        return read_error(in, "a value is missing, or there is a comma too many,");
+        return read_error(in, "a value is missing (one comma too many?)");
     }
     if (*in->at == '/' || *in->at == '#' || *in->at == '`') {
         return read_error(in, "JSON has no comments or code fences: remove the text");
@@ -171,7 +171,7 @@ static json_t *read_value(struct json_in *in);
 static bool read_member(struct json_in *in, json_t *object)
 {
     if (read_peek(in) != '"') {
-        (void)read_error(in, "a name in quotes is missing, or there is a comma too many,");
+        (void)read_error(in, "a name in quotes is missing (one comma too many?)");
         return false;
     }
     const char *begin = in->at;

@@ -23,8 +23,8 @@ enum { REAL_PLAIN_MIN = -4, REAL_PLAIN_MAX = 16 };
 const char *real_text(double real, char text[REAL_TEXT_BYTES])
 {
     char digits[REAL_TEXT_BYTES];
-    /* A double preserves 15 digits and is identified by 17. Subnormal numbers may need fewer than
-     * 15. */
+    /* Start with 15 digits, which a double always preserves; 17 digits are always enough to
+     * identify it. A subnormal number may need fewer than 15, so it starts with 1. */
     int precision = fabs(real) < DBL_MIN ? 1 : DBL_DIG;
     do {
         (void)snprintf(digits, sizeof digits, "%.*e", precision - 1, real);
@@ -56,7 +56,8 @@ static void write_text(struct json_out *out, const char *text)
 
 static void write_string(struct json_out *out, const char *text, size_t len)
 {
-    static const char letters[] = "btn\0fr"; /* Escape letters for 8 to 13; 11 has none. */
+    static const char letters[] = "btn\0fr"; /* Escape letters for the character codes 8 to 13. Code
+                                                11 has no letter. */
     size_t from = 0;
     write_text(out, "\"");
     for (size_t i = 0; i < len; i++) {

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The 'repair' command, which moves a damaged store aside so that peers can rebuild it. */
+#include "commands.h"
+#include "print.h"
+#include "remedies.h"
+
+/* Returns false if verification finds damage in any space. */
+static bool repair_is_intact(meshsync_node *node)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
+        meshsync_space *space = NULL;
+        meshsync_verify_report report = {.size = sizeof report};
+        status = meshsync_space_at(node, i, &space);
+        if (status == MESHSYNC_OK) {
+            status = meshsync_space_verify(space, &report, &error);
+        }
+    }
+    return status != MESHSYNC_E_STORE_CORRUPT;
+}
+
+int cmd_repair(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    (void)argv;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_options options;
+    meshsync_node *node = NULL;
+    meshsync_options_init(&options, sizeof options);
+    options.path = ctx->dir;
+    options.create = 0;
+    meshsync_status status = meshsync_node_open(&options, &node, &error);
+    bool sound = status == MESHSYNC_OK && repair_is_intact(node);
+    if (node != NULL) {
+        (void)meshsync_node_close(node); /* Nothing was written, so errors do not matter. */
+    }
+    if (sound) {
+        return print_result(ctx, "sound", ctx->dir, "nothing to repair in");
+    }
+    /* A damaged or missing key file has the same status as a damaged store, but moving the store
+     * aside would not fix it. */
+    if (status != MESHSYNC_OK &&
+        (status != MESHSYNC_E_STORE_CORRUPT || is_key_file_error(ctx, &error))) {
+        return cli_error(ctx, status, &error);
+    }
+    status = meshsync_set_aside(ctx->dir, &error);
+    return status == MESHSYNC_OK
+               ? print_result(
+                     ctx, "aside", ctx->dir,
+                     "rejoin each space with 'space join'; the damaged store was moved aside in")
+               : cli_error(ctx, status, &error);
+}

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The table of meshnode's remedies for library errors. The library serves several interfaces, so
+ * its messages cannot name meshnode's commands and flags. */
+#include "remedies.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Number of leading bytes of a long path that are sure to fit in a library message. */
+enum { REMEDY_PATH_BYTES = 150 };
+
+/* Errors are recognized by their text, which tests/e2e/test_remedies.py keeps in step with the
+ * library. The first matching row applies. */
+static const struct {
+    const char *command;     /* The only command to which the row applies, or NULL for all. */
+    const char *fragment;    /* Text that identifies the library's message. */
+    const char *replacement; /* Text that replaces the fragment, or NULL to keep it. */
+    const char *advice;      /* Text that is appended to the message. */
+} remedies[] = {
+    {NULL, "commit with the option mass", "pass --mass", ""},
+    {"space upgrade", "upgrade anyway", "pass --anyway", ""},
+    {"sync", "the node is not metered", NULL,
+     "; to wait until a peer is up to date, use 'meshnode wait SPACE --peers 1'"},
+    {"sync", "no peer to sync with", NULL,
+     "; name a peer with --peer HOST:PORT, or with 'meshnode peer add' if the node is running"},
+    {"restore", "is not empty", NULL, "; select a new directory with -d DIR"},
+    {NULL, "reopen it with a larger store_bytes_max", "free space with 'meshnode space compact'",
+     ""},
+};
+
+bool is_key_file_error(const struct cli_context *ctx, const meshsync_error *error)
+{
+    /* These messages start with the file's path, so a long directory name cuts off the rest. */
+    const bool cut_off = ctx->dir != NULL && strlen(ctx->dir) >= REMEDY_PATH_BYTES &&
+                         strncmp(error->message, ctx->dir, REMEDY_PATH_BYTES) == 0;
+    return error->status == MESHSYNC_E_STORE_CORRUPT &&
+           (cut_off || strstr(error->message, "identity.key") != NULL);
+}
+
+static const char *remedy_for_damage(const struct cli_context *ctx, const meshsync_error *error)
+{
+    if (is_key_file_error(ctx, error)) {
+        return "; 'meshnode repair' cannot replace the key: without a copy of that file, run "
+               "'meshnode restore' or 'meshnode space join' in a new directory";
+    }
+    /* 'restore' and 'bundle apply' report a damaged input file with the same status. */
+    return error->status == MESHSYNC_E_STORE_CORRUPT && strncmp(error->message, "store ", 6) == 0
+               ? "; run 'meshnode repair' to rebuild the store from peers, or 'meshnode restore' a "
+                 "backup into a new directory"
+               : NULL;
+}
+
+char *message_with_remedy(const struct cli_context *ctx, const meshsync_error *error)
+{
+    const char *message = error->message;
+    const char *command = ctx->command != NULL ? ctx->command->name : "";
+    const char *advice = remedy_for_damage(ctx, error);
+    char *text = NULL;
+    if (advice != NULL) {
+        return asprintf(&text, "%s%s", message, advice) >= 0 ? text : NULL;
+    }
+    for (size_t i = 0; i < sizeof remedies / sizeof remedies[0]; i++) {
+        const char *at = strstr(message, remedies[i].fragment);
+        if (at == NULL ||
+            (remedies[i].command != NULL && strcmp(remedies[i].command, command) != 0)) {
+            continue;
+        }
+        const char *words =
+            remedies[i].replacement != NULL ? remedies[i].replacement : remedies[i].fragment;
+        const int len = asprintf(&text, "%.*s%s%s%s", (int)(at - message), message, words,
+                                 at + strlen(remedies[i].fragment), remedies[i].advice);
+        return len >= 0 ? text : NULL;
+    }
+    return NULL;
+}
