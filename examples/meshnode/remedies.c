@@ -9,8 +9,7 @@
 /* Number of leading bytes of a long path that are sure to fit in a library message. */
 enum { REMEDY_PATH_BYTES = 150 };
 
-/* Errors are recognized by their text, which tests/e2e/test_remedies.py keeps in step with the
- * library. The first matching row applies. */
+/* Errors are recognized by their text, and tests/e2e/test_remedies.py checks that the library still has each fragment. The first matching row applies. */
 static const struct {
     const char *command;     /* The only command to which the row applies, or NULL for all. */
     const char *fragment;    /* Text that identifies the library's message. */
@@ -19,11 +18,18 @@ static const struct {
 } remedies[] = {
     {NULL, "commit with the option mass", "pass --mass", ""},
     {"space upgrade", "upgrade anyway", "pass --anyway", ""},
-    {"sync", "the node is not metered", NULL,
-     "; to wait until a peer is up to date, use 'meshnode wait SPACE --peers 1'"},
-    {"sync", "no peer to sync with", NULL,
-     "; name a peer with --peer HOST:PORT, or with 'meshnode peer add' if the node is running"},
-    {"restore", "is not empty", NULL, "; select a new directory with -d DIR"},
+    {"sync", "use wait to", "use 'meshnode wait SPACE --peers N' to", ""},
+    {"sync", "no peer to sync with", NULL, " (--peer HOST:PORT, or 'meshnode peer add')"},
+    {"restore", "is not empty", NULL, "; select the folder with -d DIR"},
+    {NULL, "do a space upgrade", "run 'meshnode space upgrade'", ""},
+    {NULL, "verify the space to find out", "run 'meshnode verify' to find out", ""},
+    {NULL, "with the compactable option",
+     "with 'meshnode space create' (if you pass --version 2, add --compactable)", ""},
+    {NULL, "set it aside and join again", "run 'meshnode repair' and join again", ""},
+    {NULL, "move the store aside and join again", "run 'meshnode repair' and join again", ""},
+    {NULL, "join without a name, or erase the local copy first",
+     "omit --as, or first run 'meshnode space leave --erase'", ""},
+    {NULL, "open a new one, or raise snapshot_ms_max", "run the command again", ""},
     {NULL, "reopen it with a larger store_bytes_max", "free space with 'meshnode space compact'",
      ""},
 };

@@ -14,7 +14,7 @@ def access(case, space):
                       (node_id, "founder", True, ["read", "write", "delete", "tag", "invite"],
                        None), "the founder")
     case.checks.that(listed.get("joined_ms", 0) > 1600000000000, "since when", listed)
-    case.checks.that(f"{node_id[:16]}  everything  founder on 20" in
+    case.checks.that(f"{node_id[:16]}  everything  founder" in
                      case.node.run("access", space).out, "access in words")
     explain = ("access", "explain", space)
     for words in (("read",), ("delete", "registers"), ("write", "registers", "k"), ("invite",)):

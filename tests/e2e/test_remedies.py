@@ -5,8 +5,9 @@
 
 import os
 import pathlib
+import re
 
-from support import Place, main
+from support import ROOT, Place, main
 
 
 def new_node(place, name):
@@ -82,7 +83,20 @@ def flags_and_commands(checks, node):
     fails(checks, node.run("sync"), 5, "meshnode wait")
 
 
+def fragments_exist(checks):
+    """meshnode recognizes library errors by their text, so a reworded error loses its remedy."""
+    def source(path):
+        return re.sub(r'"\s+"', "", path.read_text(encoding="utf-8"))
+    library = "".join(source(path) for path in pathlib.Path(ROOT, "lib").glob("*/*.c"))
+    table = source(pathlib.Path(ROOT, "examples", "meshnode", "remedies.c"))
+    fragments = re.findall(r'\{(?:NULL|"[a-z ]+"),\s+"([^"]+)"', table)
+    checks.that(len(fragments) > 5, "the table was found", fragments)
+    for fragment in fragments:
+        checks.that(fragment in library, "a library message has the fragment", fragment)
+
+
 def test(checks):
+    fragments_exist(checks)
     with Place("remedies") as place:
         repair_with_bad_key(checks, place)
         repair_with_bad_store(checks, place)

@@ -92,7 +92,10 @@ static void access_print_rights(struct cli_context *ctx, const meshsync_access *
                        : access->rights == MESHSYNC_ROLE_MEMBER ? "everything"
                                                                 : role_name(access->rights);
     io_printf(&ctx->io, "  %-10s  %s", role, access_reason_name(access->reason));
-    if (access->level > 0) {
+    /* The founder has level 1 in every space, but version 1 has no administrators. */
+    meshsync_space_info info = {.size = sizeof info};
+    if (access->level > 0 && meshsync_space_get_info(ctx->space, &info, NULL) == MESHSYNC_OK &&
+        info.space_version > 1) {
         io_printf(&ctx->io, ", administrator of level %u,", (unsigned)access->level);
     }
 }
