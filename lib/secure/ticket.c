@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encodes and decodes the text of invitation tickets. lib/access decides whether a ticket admits a
- * device. */
+/* Encodes and decodes the text of invitation tickets, and signs and verifies join proofs.
+ * lib/access decides whether a ticket admits a device. */
 #include "secure/ticket.h"
 
 #include <string.h>
@@ -17,10 +17,12 @@ enum {
                          4 + 4,
     TICKET_BYTES_MAX = TICKET_FIXED_BYTES + 2 + MESHSYNC_NAME_BYTES_MAX + 1 +
                        MSY_TICKET_ADDRESSES_MAX * (2 + MSY_TICKET_ADDRESS_BYTES_MAX - 1) +
-                       TICKET_CHECK_BYTES
+                       TICKET_CHECK_BYTES,
+    JOIN_BYTES = MESHSYNC_SPACE_ID_BYTES + MSY_SIGN_PUBLIC_BYTES
 };
 
 static const char ticket_prefix[] = "mst1"; /* The digit is the version. */
+static const char join_label[] = "meshsync join 1";
 _Static_assert(TICKET_FIXED_BYTES == 145, "the layout in docs/internals/ticket.md");
 _Static_assert(sizeof ticket_prefix + (TICKET_BYTES_MAX + 2) / 3 * 4 <= MSY_TICKET_TEXT_BYTES_MAX,
                "every ticket that is allowed fits");
@@ -297,6 +299,41 @@ meshsync_status msy_ticket_decode(const char *text, size_t text_len, struct msy_
     }
     msy_wipe(bytes, len);
     return status;
+}
+
+static meshsync_bytes ticket_join_bytes(uint8_t out[sizeof join_label - 1 + JOIN_BYTES],
+                                        const uint8_t *space, const uint8_t *device)
+{
+    size_t label_len = sizeof join_label - 1;
+    memcpy(out, join_label, label_len);
+    memcpy(out + label_len, space, MESHSYNC_SPACE_ID_BYTES);
+    memcpy(out + label_len + MESHSYNC_SPACE_ID_BYTES, device, MSY_SIGN_PUBLIC_BYTES);
+    return (meshsync_bytes){out, label_len + JOIN_BYTES};
+}
+
+void msy_ticket_prove(const struct msy_ticket *ticket, const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
+                      uint8_t proof[MSY_SIGN_BYTES])
+{
+    uint8_t message[sizeof join_label - 1 + JOIN_BYTES];
+    msy_sign(proof, ticket_join_bytes(message, ticket->space, device), ticket->invite_seed);
+}
+
+bool msy_ticket_check_cached(struct msy_sig_cache *verified,
+                             const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
+                             const uint8_t invite[MSY_SIGN_PUBLIC_BYTES],
+                             const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
+                             const uint8_t proof[MSY_SIGN_BYTES])
+{
+    uint8_t message[sizeof join_label - 1 + JOIN_BYTES];
+    return msy_verify_cached(verified, proof, ticket_join_bytes(message, space, device), invite);
+}
+
+bool msy_ticket_check(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
+                      const uint8_t invite[MSY_SIGN_PUBLIC_BYTES],
+                      const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
+                      const uint8_t proof[MSY_SIGN_BYTES])
+{
+    return msy_ticket_check_cached(NULL, space, invite, device, proof);
 }
 
 void msy_ticket_bind(uint8_t seed[MSY_SIGN_SEED_BYTES], const uint8_t issuer[MSY_SIGN_PUBLIC_BYTES])
