@@ -127,7 +127,7 @@ static meshsync_status access_read_ticket(meshsync_node *node, struct msy_store_
     return status;
 }
 
-/* Fills in all members except `allowed` and `words`. */
+/* Fills in all fields of *access except `allowed` and `words`. */
 static meshsync_status access_read(meshsync_node *node, struct msy_store_txn *txn, uint32_t space,
                                    const uint8_t *device, meshsync_access *access)
 {

@@ -248,7 +248,8 @@ meshsync_status meshsync_access_invited(meshsync_space *space, const uint8_t *de
     return meshsync_access_explain(space, &question, access, error);
 }
 
-/* Advances to the next older decision about the same device, or else to the next device. */
+/* Advances to the next older decision about the same device. If there is none, advances to the
+ * newest decision about the next device. */
 static meshsync_status decide_next(struct msy_store_txn *txn, uint32_t space,
                                    meshsync_decision *decision, struct msy_query_past *past)
 {

@@ -9,13 +9,13 @@
 /* Maximum number of tips in a version token. */
 enum { MSY_TOKEN_TIPS_MAX = 10 };
 
-/* Copies the application's sized struct over full, which holds the defaults. Both structs begin
- * with a size_t size. Returns E_INVALID if the size is not set, and E_UNSUPPORTED if a member is
- * set that only later releases know. */
+/* Copies a struct from the application into `full`, which holds the defaults. Both structs begin
+ * with a size_t field that gives their size. Returns E_INVALID if the application did not set the
+ * size. Returns E_UNSUPPORTED if it set a field that exists only in later releases. */
 meshsync_status msy_check_read_sized(const void *given, void *full, size_t full_size,
                                      const char *what, meshsync_error *error);
-/* Copies as much of full as fits into the application's sized struct. Returns E_INVALID if its size
- * is not set. */
+/* Copies `full` into the application's struct, up to the size given in that struct's first field.
+ * Returns E_INVALID if the size is not set. */
 meshsync_status msy_check_write_sized(void *given, const void *full, size_t full_size,
                                       const char *what, meshsync_error *error);
 /* Fails with E_INVALID if pointer is NULL. */
@@ -64,8 +64,8 @@ static inline meshsync_status msy_check_forward(meshsync_status status, const me
 meshsync_status msy_check_enter(meshsync_node *node, meshsync_error *error);
 /* Returns E_INVALID if bytes has a length but no data. */
 meshsync_status msy_check_bytes(meshsync_bytes bytes, const char *what, meshsync_error *error);
-/* Returns E_INVALID if an optional result struct has no size. Call this before doing the work,
- * because failing afterwards would not undo it. */
+/* Returns E_INVALID if the application passed a result struct without setting its size. Call this
+ * before the operation, so that the error is not reported after the operation has taken effect. */
 meshsync_status msy_check_result(const void *given, const char *what, meshsync_error *error);
 
 /* Warnings for harmless arguments that have no effect. They are not errors because earlier releases

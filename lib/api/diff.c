@@ -70,7 +70,8 @@ static void diff_release(struct msy_owned *owned)
 
 /* ---- Opening ---- */
 
-/* Resolves a version to the cut of changes that it includes. NULL selects the current version. */
+/* Resolves a version to a cut, the set of changes that the version includes. NULL selects the
+ * current version. */
 static meshsync_status diff_resolve(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
                                     const char *version, struct msy_cut *cut, meshsync_error *error)
 {
@@ -207,7 +208,8 @@ static meshsync_status diff_step(meshsync_diff *diff, meshsync_difference *diffe
     if (status == MESHSYNC_OK) {
         return msy_check_write_sized(difference, &full, sizeof full, "difference", error);
     }
-    diff_unpin(diff); /* Unpin at the end and on errors, so that a retry sees a repaired record. */
+    diff_unpin(diff); /* Release the read transaction at the end and after an error. A retry then
+                         sees any record that was repaired meanwhile. */
     return msy_check_forward(status, &inner, "diff", error);
 }
 
@@ -243,7 +245,8 @@ void meshsync_diff_close(meshsync_diff *diff)
 {
     meshsync_status status = MESHSYNC_OK;
     diff = (meshsync_diff *)msy_handle_get(diff, MSY_HANDLE_DIFF, &status, NULL);
-    /* A diff that another call still uses stays until the node closes. */
+    /* If another call is using the diff, do nothing. The diff is then freed when the node
+     * closes. */
     if (diff != NULL && msy_node_check(diff->space->node, NULL) == MESHSYNC_OK &&
         msy_exclusive_acquire(&diff->exclusive, "diff", NULL) == MESHSYNC_OK) {
         msy_node_disown(diff->space->node, &diff->owned);

@@ -9,8 +9,8 @@ _Static_assert(sizeof(meshsync_erase_report) == offsetof(meshsync_erase_report, 
                                                     sizeof(((meshsync_erase_report *)0)->reserved),
                "no padding at the end");
 
-/* Validates all paths and appends each to keys, preceded by its be16 length. This happens up front,
- * so that nothing is erased if any path is invalid. */
+/* Validates all paths and appends each to `keys`, preceded by its length as a 16-bit big-endian
+ * number. All paths are checked first, so that nothing is erased if any path is invalid. */
 static meshsync_status erase_paths(meshsync_space *space, const meshsync_erasure *erasure,
                                    struct msy_buf *keys, meshsync_error *error)
 {

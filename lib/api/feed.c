@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Public functions for the change feed. With a feed the application pulls events; with a watch the
- * network thread passes them to a callback. */
+/* Public functions for the change feed. The application can pull events from a feed, or have a
+ * watch deliver them to a callback on the network thread. */
 #include "api/feed.h"
 
 #include <string.h>
@@ -80,7 +80,8 @@ meshsync_status msy_feed_start(struct msy_feed_reader *reader, meshsync_space *s
     return msy_check_forward(status, &inner, "opening the feed", error);
 }
 
-/* Starts the reader of a feed or a watch, neither of which delivers log messages. */
+/* Starts the reader of a feed or a watch. Warns if the `log` option is set, because only queues
+ * deliver log messages. */
 static meshsync_status feed_start(struct msy_feed_reader *reader, meshsync_space *space,
                                   const meshsync_feed_options *options, meshsync_error *error)
 {
@@ -231,8 +232,8 @@ static meshsync_status feed_now(meshsync_feed *feed, meshsync_event *event, mesh
                                     : status;
 }
 
-/* Waits up to timeout_ms for an event. A closing node frees the feed as soon as this call leaves
- * the progress monitor, so the feed is released first. */
+/* Waits up to timeout_ms for an event. The feed must be released before msy_progress_leave(),
+ * because a closing node may free the feed right after that call. */
 static meshsync_status feed_within(meshsync_feed *feed, uint64_t timeout_ms, meshsync_event *event,
                                    meshsync_error *error)
 {
@@ -276,7 +277,8 @@ void meshsync_feed_close(meshsync_feed *feed)
 {
     meshsync_status status = MESHSYNC_OK;
     feed = (meshsync_feed *)msy_handle_get(feed, MSY_HANDLE_FEED, &status, NULL);
-    /* A feed that another call still uses stays until the node closes. */
+    /* If another call is using the feed, do nothing. The feed is then freed when the node
+     * closes. */
     if (feed != NULL && msy_node_check(feed->space->node, NULL) == MESHSYNC_OK &&
         msy_exclusive_acquire(&feed->exclusive, "feed", NULL) == MESHSYNC_OK) {
         msy_node_disown(feed->space->node, &feed->owned);

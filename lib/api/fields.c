@@ -35,7 +35,8 @@ static meshsync_status fields_read(const meshsync_field *given, size_t count,
     size_t stride = 0;
     memcpy(&stride, given, sizeof stride);
     for (size_t i = 0; i < count; i++) {
-        /* Step by the caller's struct size, which depends on the release it was built with. */
+        /* Advance by the size of the caller's struct, which depends on the release that the caller
+         * was compiled against. */
         meshsync_status status =
             field_read((const uint8_t *)given + i * stride, i, &fields[i], error);
         if (status != MESHSYNC_OK) {

@@ -28,7 +28,8 @@ static meshsync_status version_open(meshsync_space *space, const char *version, 
 {
     meshsync_status status = version_find(space, version, cut, error);
     if (status == MESHSYNC_OK) {
-        /* The snapshot is opened after the lookup, so its log contains the cut. */
+        /* Open the snapshot after resolving the version, so that the snapshot contains all of the
+         * version's changes. */
         status = msy_snapshot_new(space, NULL, made, error);
     }
     if (status != MESHSYNC_OK) {
@@ -197,7 +198,8 @@ void meshsync_history_close(meshsync_history *history)
 {
     meshsync_status status = MESHSYNC_OK;
     history = (meshsync_history *)msy_handle_get(history, MSY_HANDLE_HISTORY, &status, NULL);
-    /* A history that another call still uses stays until the node closes. */
+    /* If another call is using the history, do nothing. The history is then freed when the node
+     * closes. */
     if (history != NULL && msy_node_check(history->space->node, NULL) == MESHSYNC_OK &&
         msy_exclusive_acquire(&history->exclusive, "history", NULL) == MESHSYNC_OK) {
         msy_node_disown(history->space->node, &history->owned);

@@ -80,7 +80,8 @@ static void merge_value(struct msy_prng *prng, meshsync_value *value, uint8_t *t
     }
 }
 
-/* Generates random siblings as a read would pass them: in timestamp order, from several actors. */
+/* Generates random siblings (concurrent values) from several actors. They are in timestamp order,
+ * as in a real read. */
 static void merge_generate(struct msy_prng *prng, struct merge_siblings *siblings)
 {
     uint64_t hlc = (uint64_t)1700000000000 << 16;
@@ -98,8 +99,8 @@ static void merge_generate(struct msy_prng *prng, struct merge_siblings *sibling
     }
 }
 
-/* Copies siblings, except the one at index `without`, if there is one. The copy's values point into
- * the copy. */
+/* Copies the siblings, omitting the one at index `without` if that index exists. The copy shares no
+ * memory with the original. */
 static void merge_copy(const struct merge_siblings *from, struct merge_siblings *to,
                        uint32_t without)
 {
@@ -158,7 +159,8 @@ static bool merge_input_unchanged(const struct merge_trial *trial,
     return same;
 }
 
-/* Calls the merge function. Returns a description of a rule that the function broke, or NULL. */
+/* Calls the merge function. Returns NULL if the function behaved correctly, and otherwise a
+ * description of its fault. */
 static const char *merge_call(struct merge_trial *trial, const struct merge_siblings *siblings,
                               struct merge_result *result)
 {
@@ -197,8 +199,8 @@ static bool merge_agrees(const struct merge_result *a, const struct merge_result
            (a->returned != 0 || merge_same(&a->value, &b->value));
 }
 
-/* A function that chooses one of the siblings must make the same choice when another sibling is
- * missing. */
+/* If the function chose one of the siblings, checks that removing any other sibling does not change
+ * the choice. */
 static const char *merge_without_losers(struct merge_trial *trial)
 {
     struct merge_siblings fewer;

@@ -117,7 +117,7 @@ void meshsync_options_init(meshsync_options *options, size_t size)
 {
     meshsync_options full;
     if (options == NULL || size < sizeof full.size) {
-        return; /* There is no memory to fill, and this function returns no error. */
+        return; /* There is nothing to initialize, and this function cannot report an error. */
     }
     memset(&full, 0, sizeof full);
     for (size_t i = 0; i < sizeof option_table / sizeof option_table[0]; i++) {

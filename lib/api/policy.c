@@ -54,7 +54,8 @@ meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char
     }
     meshsync_policy old = {.history_ms = 0};
     if (status == MESHSYNC_OK) {
-        /* Leave a missing collection to msy_policy_set(), which reports other errors first. */
+        /* Ignore a missing collection here. msy_policy_set() reports it, after checking for other
+         * errors. */
         status = policy_read(space, collection, &old, msy_check_inner(&inner));
         status = status == MESHSYNC_E_NOT_FOUND
                      ? MESHSYNC_OK
@@ -63,7 +64,8 @@ meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* Keep the retention period if the caller's struct predates history_ms. */
+    /* If the caller was compiled against a release without history_ms, keep the current retention
+     * period. */
     if (policy->size <= offsetof(meshsync_policy, history_ms)) {
         full.history_ms = old.history_ms;
     }
@@ -71,8 +73,8 @@ meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char
         return msy_fail(error, MESHSYNC_E_INVALID, "policy: guard_percent %llu exceeds %d",
                         (unsigned long long)full.guard_percent, POLICY_PERCENT_MAX);
     }
-    /* Tolerate the old percentage: a program that reads the policy and clears guard_keys passes it
-     * back. */
+    /* guard_percent is meaningless without guard_keys. Still accept the current percentage, so that
+     * a program can read the policy, clear guard_keys, and write the policy back. */
     if (full.guard_keys == 0 && full.guard_percent != 0 &&
         full.guard_percent != old.guard_percent) {
         return msy_fail(

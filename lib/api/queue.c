@@ -154,7 +154,7 @@ static void queue_event(const meshsync_queue *queue, const struct msy_notice *no
     }
 }
 
-/* Takes an event without waiting. Returns E_END if there is none, and the descriptor is then not
+/* Takes an event without waiting. If there is none, returns E_END and leaves the descriptor not
  * readable. */
 static meshsync_status queue_take(meshsync_queue *queue, meshsync_event *event,
                                   meshsync_error *error)
@@ -163,8 +163,8 @@ static meshsync_status queue_take(meshsync_queue *queue, meshsync_event *event,
     struct msy_notice notice;
     for (int attempt = 0; attempt < 2 && status == MESHSYNC_E_END; attempt++) {
         if (attempt == 1) {
-            /* Reset the descriptor before the last attempt. An event that arrives after that
-             * attempt makes it readable again. */
+            /* Reset the descriptor before the last attempt, not after it. An event that arrives
+             * later then makes the descriptor readable again. */
             msy_mailbox_reset(queue->mailbox);
         }
         if (msy_mailbox_take(queue->mailbox, &notice)) {
@@ -310,7 +310,7 @@ meshsync_status meshsync_txn_commit_queued(meshsync_txn *txn,
     return status;
 }
 
-/* Gets the tips that a wait is for. An empty token selects the current version. */
+/* Gets the tips to wait for from a token. An empty token selects the current version. */
 static meshsync_status queue_tips(meshsync_space *space, const meshsync_token *token,
                                   struct msy_tip *tips, uint32_t *count, meshsync_error *error)
 {
@@ -385,7 +385,8 @@ void meshsync_queue_close(meshsync_queue *queue)
 {
     meshsync_status status = MESHSYNC_OK;
     queue = (meshsync_queue *)msy_handle_get(queue, MSY_HANDLE_QUEUE, &status, NULL);
-    /* A queue that another call still uses stays until the node closes. */
+    /* If another call is using the queue, do nothing. The queue is then freed when the node
+     * closes. */
     if (queue != NULL && msy_node_check(queue->node, NULL) == MESHSYNC_OK &&
         msy_exclusive_acquire(&queue->exclusive, "queue", NULL) == MESHSYNC_OK) {
         msy_node_disown(queue->node, &queue->owned);

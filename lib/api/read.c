@@ -47,8 +47,8 @@ bool msy_read_acquire_or_warn(meshsync_snapshot *snapshot, const char *what)
     return status == MESHSYNC_OK;
 }
 
-/* Returns NULL if the caller wants no error message, because formatting one costs more than a
- * read. */
+/* Returns the error struct to pass to an internal function. That is NULL if the caller wants no
+ * message, because formatting a message costs more than a read. */
 static meshsync_error *read_inner_error(meshsync_error *inner, const meshsync_error *error)
 {
     return error == NULL ? NULL : msy_check_inner(inner);
@@ -305,7 +305,8 @@ meshsync_status meshsync_conflicts_open(meshsync_snapshot *snapshot, meshsync_sc
     return msy_read_release(snapshot, status);
 }
 
-/* Reading the clock costs a fifth of a step, so only some steps check the age of the snapshot. */
+/* Checks that the scan's snapshot has not expired. Only some steps do the check, because reading
+ * the clock makes a step 20% slower. */
 static inline meshsync_status scan_check(meshsync_scan *scan, meshsync_error *error)
 {
     if (scan->open && scan->snapshot->open && scan->steps++ % SCAN_STEPS_PER_CHECK != 0) {

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Public functions for networking and synchronization: listening, peers, sync rounds, version
- * tokens, and waiting for replication. */
+/* Public functions for networking: listening, LAN discovery, adding and listing peers, and sync
+ * rounds on metered links. */
 #include <meshsync/sync.h>
 
 #include <string.h>
 
 #include "api/check.h"
-#include "base/buf.h"
-#include "system/clock.h"
 
 enum { SYNC_ROUND_MS_MAX = 24 * 3600 * 1000 };
 
@@ -117,7 +115,9 @@ meshsync_status meshsync_peer_at(meshsync_node *node, uint32_t index, meshsync_p
         memcpy(full.last_error_text, first.message, sizeof full.last_error_text);
         if (full.state == MESHSYNC_PEER_REFUSED &&
             info->size <= offsetof(meshsync_peer_info, refusals)) {
-            full.state = MESHSYNC_PEER_SYNCING; /* An older caller may index a table by state. */
+            /* Hide the REFUSED state from callers built before it existed. They may use the state
+             * as an array index. */
+            full.state = MESHSYNC_PEER_SYNCING;
         }
     }
     return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", NULL)
@@ -236,114 +236,4 @@ meshsync_status meshsync_member_at(meshsync_node *node, uint32_t index, meshsync
     status = msy_network_member_at(node->network, index, &full);
     return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", NULL)
                                  : status;
-}
-
-meshsync_status meshsync_space_version(meshsync_space *space, meshsync_token *token,
-                                       meshsync_error *error)
-{
-    struct msy_vector heads;
-    meshsync_status status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_check_given(token, "token", error);
-    }
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    token->len = 0;
-    msy_vector_init(&heads, &space->node->alloc);
-    status = msy_wait_heads(space, &heads, error);
-    if (status == MESHSYNC_OK && heads.count > MSY_TOKEN_TIPS_MAX) {
-        status = msy_fail(error, MESHSYNC_E_LIMIT,
-                          "\"%s\" has %u concurrent heads, a token holds at most %d", space->name,
-                          (unsigned)heads.count, MSY_TOKEN_TIPS_MAX);
-    }
-    if (status == MESHSYNC_OK && heads.count > 0 &&
-        msy_token_make(heads.tips, heads.count, token) != MESHSYNC_OK) {
-        status = msy_fail(error, MESHSYNC_E_LIMIT, "the heads of \"%s\" do not fit in a token",
-                          space->name);
-    }
-    msy_vector_fini(&heads);
-    return status;
-}
-
-/* Waits until wait.k peers, or the peer in wait.peer, hold the token's version. */
-static meshsync_status sync_wait(meshsync_space *space, const meshsync_token *token,
-                                 struct msy_wait wait, uint64_t timeout_ms, meshsync_error *error)
-{
-    struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
-    meshsync_status status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_check_token(token, tips, &wait.count, error);
-    }
-    if (status == MESHSYNC_OK && timeout_ms > 0) { /* A timeout of 0 only polls. */
-        status = msy_node_may_wait(space->node, true, error);
-    }
-    wait.tips = tips;
-    wait.deadline_ms = msy_clock_after(msy_clock_mono_ms(), timeout_ms);
-    return status == MESHSYNC_OK ? msy_wait_for(space, &wait, error) : status;
-}
-
-meshsync_status meshsync_wait(meshsync_space *space, const meshsync_token *token, uint32_t k,
-                              uint64_t timeout_ms, meshsync_error *error)
-{
-    return sync_wait(space, token, (struct msy_wait){.k = k}, timeout_ms, error);
-}
-
-meshsync_status meshsync_wait_peer(meshsync_space *space, const meshsync_token *token,
-                                   const uint8_t peer[MESHSYNC_NODE_ID_BYTES], uint64_t timeout_ms,
-                                   meshsync_error *error)
-{
-    meshsync_status status = msy_check_given(peer, "peer", error);
-    return status == MESHSYNC_OK
-               ? sync_wait(space, token, (struct msy_wait){.k = 1, .peer = peer}, timeout_ms, error)
-               : status;
-}
-
-meshsync_status meshsync_wait_agreed(meshsync_space *space, const meshsync_token *token, uint32_t k,
-                                     uint64_t timeout_ms, meshsync_error *error)
-{
-    return sync_wait(space, token, (struct msy_wait){.k = k, .agreed = true}, timeout_ms, error);
-}
-
-meshsync_status meshsync_space_wait_synced(meshsync_space *space, uint64_t timeout_ms,
-                                           meshsync_error *error)
-{
-    meshsync_status status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_node_may_wait(space->node, true, error);
-    }
-    uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), timeout_ms);
-    return status == MESHSYNC_OK ? msy_wait_synced(space, deadline_ms, error) : status;
-}
-
-void meshsync_token_format(const meshsync_token *token, char *out)
-{
-    if (token == NULL || out == NULL) {
-        return;
-    }
-    size_t len = token->len <= MESHSYNC_TOKEN_BYTES_MAX ? token->len : 0;
-    (void)msy_base64url_encode(out, token->bytes, len);
-}
-
-meshsync_status meshsync_token_parse(const char *text, meshsync_token *token, meshsync_error *error)
-{
-    struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
-    uint32_t count = 0;
-    size_t len = 0;
-    meshsync_status status = msy_check_given(text, "text", error);
-    if (status == MESHSYNC_OK) {
-        status = msy_check_given(token, "token", error);
-    }
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    memset(token, 0, sizeof *token);
-    size_t text_len = strnlen(text, (size_t)2 * MESHSYNC_TOKEN_BYTES_MAX);
-    bool good = msy_base64url_decode(text, text_len, token->bytes, sizeof token->bytes, &len);
-    token->len = good ? (uint32_t)len : 0;
-    if (!good || (len > 0 && msy_token_read(token, tips, &count) != MESHSYNC_OK)) {
-        memset(token, 0, sizeof *token);
-        return msy_fail(error, MESHSYNC_E_INVALID, "\"%.64s\" is not a version token", text);
-    }
-    return MESHSYNC_OK;
 }

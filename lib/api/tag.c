@@ -50,7 +50,8 @@ static meshsync_status draft_read(struct tag_draft *draft, struct msy_store_txn 
     meshsync_status status = msy_tag_find(txn, space, name, &draft->old);
     draft->exists = status == MESHSYNC_OK;
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
-        /* The context also covers records that this release cannot read. */
+        /* Read the causal context even if no tag was found, because a record from a later release
+         * may exist. */
         status = msy_tag_context(txn, space, name, &draft->context);
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
@@ -72,7 +73,8 @@ static meshsync_status draft_commit(struct tag_draft *draft, meshsync_token *tok
     return msy_admin_write(draft->space, &intent, token, error);
 }
 
-/* Callback that encodes the new record into draft->array, or fails to refuse the write. */
+/* Callback that encodes the new record into draft->array. It returns an error to refuse the
+ * write. */
 typedef meshsync_status (*draft_fn)(struct tag_draft *draft, struct msy_store_txn *txn,
                                     const void *spec, meshsync_error *error);
 
@@ -121,8 +123,8 @@ struct tag_spec {
     const char *note;
 };
 
-/* Appends the version's cut to out in the record's encoding, and gets the digest at that
- * version. */
+/* Appends the tips of a version to `out`, encoded as in a tag record. Also gets the space's digest
+ * at that version. */
 static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store_txn *txn,
                                        const char *version, struct msy_buf *out,
                                        uint8_t digest[MESHSYNC_DIGEST_BYTES], meshsync_error *error)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Public functions for transactions. The caller's thread validates and collects the intents, and
- * the writer commits them. */
+/* Public functions for transactions. The caller's thread validates the writes and collects them as
+ * intents, and the writer thread commits them. */
 #include <stdio.h>
 #include <string.h>
 
@@ -13,9 +13,9 @@ enum { TXN_TIMEOUT_MS = 30000 };
 
 /* ---- Beginning ---- */
 
-/* Resolves a transaction handle and acquires the transaction. Calls that leave the transaction open
- * release it with txn_release(). A finished transaction stays acquired until its object is reused,
- * so that later calls are refused. */
+/* Resolves a transaction handle and marks the transaction as in use. If the call leaves the
+ * transaction open, it must clear the mark with txn_release(). A commit or abort leaves the mark
+ * set, so that later calls are refused. */
 static meshsync_status txn_acquire(const meshsync_txn *handle, meshsync_txn **txn,
                                    meshsync_error *error)
 {
@@ -477,8 +477,8 @@ static meshsync_status txn_options(const meshsync_txn *txn, const meshsync_commi
     return MESHSYNC_OK;
 }
 
-/* Submits the transaction to the writer and waits for the result, and for peers if options ask for
- * them. The transaction ends in any case. */
+/* Submits the transaction to the writer and waits for the result. Then waits for peers, if the
+ * options ask for that. The transaction ends even on failure. */
 static meshsync_status txn_call(meshsync_txn *txn, const meshsync_commit_options *options,
                                 meshsync_token *token, meshsync_error *error)
 {

@@ -11,8 +11,8 @@
 #include "api/check.h"
 #include "undo/undo.h"
 
-/* Maximum number of consecutive retries after conflicts with other writers, and maximum size of the
- * lineage note. */
+/* UNDO_TRIES_MAX limits consecutive retries after conflicts with other writers. UNDO_NOTE_BYTES_MAX
+ * limits the note that describes the undo in each commit's lineage. */
 enum { UNDO_TRIES_MAX = 64, UNDO_NOTE_BYTES_MAX = 2048 };
 
 struct undo_run {
@@ -25,8 +25,9 @@ struct undo_run {
     meshsync_undo_report report;
     char note[UNDO_NOTE_BYTES_MAX];
     size_t note_len;
-    bool guarded;            /* The space has a delete guard, and mass is not set. */
-    bool counting;           /* Steps are computed but not committed. */
+    bool guarded;            /* A collection has a delete guard, and selection.mass does not
+                                override it. */
+    bool counting;           /* This pass only counts: steps are computed but not committed. */
     struct msy_buf removals; /* The deletions found by the counting pass. */
 };
 
@@ -212,7 +213,7 @@ static meshsync_status undo_explain(const struct undo_run *run, meshsync_txn *tx
 }
 
 /* Computes and commits one step. Sets *more if there may be more to do. Returns E_CONFLICT if
- * another writer got in between. */
+ * another writer changed the data in the meantime. */
 static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_error *error)
 {
     meshsync_txn *txn = NULL;
@@ -229,7 +230,8 @@ static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_erro
     if (status != MESHSYNC_OK || !*more || run->counting) {
         msy_txn_end(txn);
     } else {
-        if (run->report.commits == 0) { /* The guard checks the whole undo at its first commit. */
+        if (run->report.commits == 0) { /* Pass all deletions with the first commit, so that the
+                                           delete guard checks the undo as a whole. */
             txn->work.request.removals = msy_buf_bytes(&run->removals);
         }
         status =
@@ -253,8 +255,8 @@ static meshsync_status undo_steps(struct undo_run *run, meshsync_error *error)
             msy_undo_retry(&run->undo);
             more = true;
         } else if (status == MESHSYNC_E_REFUSED && run->undo.path_len > 0) {
-            run->undo.path_len = 0; /* Retry without the undo record, which needs the delete
-                                       right. */
+            run->undo.path_len = 0; /* Writing the control record that describes the undo needs the
+                                       delete right, so retry without that record. */
             msy_undo_retry(&run->undo);
             more = true;
         } else if (status != MESHSYNC_OK) {

@@ -54,9 +54,9 @@ static bool address_port(const char *text, uint16_t *port)
     return number <= UINT16_MAX;
 }
 
-/* Returns the index of the interface that follows the % in a link-local address, given by name or
- * number. Returns 0 if the interface does not exist now. Dialling then fails and is retried, as for
- * an unknown host name. */
+/* Returns the index of the interface named after the % in a link-local address. The interface may
+ * be given by name or by number. Returns 0 if it does not exist now, in which case dialling fails
+ * and is retried later. */
 static uint32_t address_zone(const char *zone)
 {
     unsigned long number = 0;
@@ -173,7 +173,7 @@ static void address_format_v4(const struct in_addr *host, uint16_t port, char *t
     (void)snprintf(text, MESHSYNC_ADDRESS_BYTES_MAX, "%s:%u", host_text, (unsigned)ntohs(port));
 }
 
-/* A link-local address is only usable together with its interface. */
+/* Formats the "%interface" suffix, without which a link-local address cannot be used. */
 static void address_format_zone(const struct sockaddr_in6 *v6, char zone[IF_NAMESIZE + 1])
 {
     char name[IF_NAMESIZE] = "";
@@ -305,7 +305,8 @@ static bool address_of_interface(const struct ifaddrs *interface, uint16_t port,
         memcpy(&v6, interface->ifa_addr, sizeof v6);
         v6.sin6_port = port;
         if (IN6_IS_ADDR_LINKLOCAL(&v6.sin6_addr)) {
-            /* A link-local address is useless without the name of the peer's own interface. */
+            /* Skip link-local addresses. A peer could use one only by adding the name of its own
+             * interface. */
             return false;
         }
         msy_address_format((const struct sockaddr *)&v6, sizeof v6, text);
@@ -327,7 +328,7 @@ uint32_t msy_address_expand(const struct sockaddr *sockaddr, socklen_t len,
         return 1;
     }
     if (getifaddrs(&interfaces) != 0) {
-        return 0; /* Peers learn of this node when it dials them. */
+        return 0; /* Without addresses to advertise, the node can still dial its peers. */
     }
     for (uint32_t loopback = 0; loopback < 2 && count == 0; loopback++) {
         for (const struct ifaddrs *at = interfaces; at != NULL && count < texts_max;

@@ -12,8 +12,9 @@
 
 struct msy_address {
     bool is_unix;
-    bool numeric;                          /* sockaddr is set. */
-    uint16_t port;                         /* Unused for unix. */
+    bool numeric;                          /* The host needs no DNS lookup, so sockaddr is already
+                                              set. */
+    uint16_t port;                         /* Unused for Unix sockets. */
     char host[MESHSYNC_ADDRESS_BYTES_MAX]; /* Host, or path of a Unix socket. */
     struct sockaddr_storage sockaddr;
     socklen_t sockaddr_len;
@@ -32,8 +33,8 @@ void msy_address_format(const struct sockaddr *sockaddr, socklen_t len, char *te
 void msy_address_set_port(struct msy_address *address, uint16_t port);
 /* True for a wildcard address (0.0.0.0 or ::). */
 bool msy_address_is_any(const struct sockaddr *sockaddr);
-/* Returns the port on which a socket bound to `listener` accepts connections to `host`, a local
- * address. Returns 0 if it accepts none. */
+/* Checks whether a socket bound to `listener` accepts connections to the local address `host`.
+ * Returns the socket's port if it does, and 0 otherwise. */
 uint16_t msy_address_port_for(const struct sockaddr_storage *listener, const struct sockaddr *host);
 /* Lists the addresses at which peers can reach a socket bound to sockaddr, and returns their
  * number. A wildcard expands to the address of each interface. Loopback addresses are listed only

@@ -123,7 +123,7 @@ static void file_read(struct msy_addrfile *saved)
     FILE *file = fd < 0 ? NULL : fdopen(fd, "re");
     int failure = file == NULL && errno != ENOENT ? errno : 0;
     if (folder >= 0) {
-        (void)close(folder); /* Nothing was written through it. */
+        (void)close(folder); /* Nothing was written through this descriptor. */
     }
     while (file != NULL && lines_left > 0 && fgets(line, sizeof line, file) != NULL) {
         line[strcspn(line, "\r\n")] = '\0';
@@ -163,7 +163,8 @@ struct msy_addrfile *msy_addrfile_new(struct msy_alloc *alloc, const char *folde
     _Static_assert(sizeof saved->folder >= PATH_MAX, "realpath needs PATH_MAX bytes");
     saved->log = log;
     if (realpath(folder, saved->folder) == NULL) {
-        saved->folder[0] = '\0'; /* Opening the folder then fails, and this is reported. */
+        saved->folder[0] = '\0'; /* The empty path cannot be opened, so the error is reported
+                                    then. */
     }
     file_read(saved);
     for (uint32_t i = 0; i < saved->listens_count; i++) {
@@ -190,7 +191,7 @@ void msy_addrfile_free(struct msy_addrfile *saved, struct msy_alloc *alloc)
 struct file_sink {
     int fd;
     char *text;
-    size_t size; /* Bytes left at text, which stays NUL-terminated. */
+    size_t size; /* Number of bytes left in `text`, including the terminating NUL. */
 };
 
 static bool file_write_line(struct file_sink *sink, const char *keyword, const char *text)
@@ -239,7 +240,7 @@ static bool file_write_all(struct file_sink *sink, struct msy_addrfile *saved)
  * file is removed rather than opened, because it may belong to another user. */
 static int file_write(struct msy_addrfile *saved, int folder)
 {
-    /* If this fails, creating the file fails too, and this is reported. */
+    /* If the removal fails, openat() below reports the error. */
     (void)unlinkat(folder, TEMP_NAME, 0);
     int fd = openat(folder, TEMP_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd < 0) {
@@ -329,7 +330,8 @@ meshsync_status msy_addrfile_import(struct msy_alloc *alloc, const char *folder,
         saved->changed = true;
     }
     meshsync_status status = msy_addrfile_save(saved, error);
-    saved->changed = false; /* No second attempt: the caller cleans up. */
+    saved->changed = false; /* Keep msy_addrfile_free() from retrying a failed save. The caller
+                               removes the folder's files. */
     msy_addrfile_free(saved, alloc);
     return status;
 }

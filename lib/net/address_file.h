@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The address file, DIR/addresses.txt, which saves addresses for the node's next run. It lists,
- * newest first, peers that the node reached or was invited by and addresses that other devices
- * advertised. It also lists the node's own listeners.
+ * The address file, DIR/addresses.txt, which saves addresses for the node's next run. It has three
+ * lists: addresses of peers that the node reached or found in a ticket, addresses that other
+ * devices advertised, and the node's own listening addresses. The first two lists are ordered
+ * newest first.
  *
  * A node that has just joined would find no peer without this file, so the file is on disk before a
  * join is acknowledged. Threads that must not block on the disk only update the lists, and the
@@ -20,12 +21,12 @@
 #include "base/limits.h"
 #include "base/log.h"
 
-#define MSY_ADDRFILE_LISTENS_MAX 8u
-#define MSY_ADDRFILE_ADVERTISED_MAX 128u
-
-/* Maximum number of addresses saved for the next run: dialled peers, this node's listeners, and
- * addresses that devices advertised. */
+/* Maximum number of saved addresses of peers that this node dialled. */
 #define MSY_ADDRFILE_PEERS_MAX 64u
+/* Maximum number of saved addresses on which this node listens. */
+#define MSY_ADDRFILE_LISTENS_MAX 8u
+/* Maximum number of saved addresses that other devices advertised. */
+#define MSY_ADDRFILE_ADVERTISED_MAX 128u
 
 #define MSY_ADDRFILE_NAME "addresses.txt"
 
@@ -39,8 +40,8 @@ struct msy_addrfile {
     const struct msy_log *log; /* Borrowed; may be NULL. */
     char folder[4096];         /* An absolute path, because the host program may change its working
                                   directory. */
-    int unreadable;            /* errno if the file could not be read. It is then never
-                                  overwritten. */
+    int unreadable;            /* The errno value if the file could not be read, or 0. An unreadable
+                                  file is never overwritten. */
     pthread_mutex_t file_lock; /* Guards the file and `failed`. Always taken before lock. */
     bool failed;               /* The last save failed; only the first failure in a row is
                                   logged. */
@@ -64,13 +65,13 @@ struct msy_addrfile *msy_addrfile_new(struct msy_alloc *alloc, const char *folde
 /* Saves pending changes durably, blocking on the disk. Logs only the first of consecutive failures.
  * The next call retries. */
 meshsync_status msy_addrfile_save(struct msy_addrfile *remember, meshsync_error *error);
-/* Writes as many lines of the file as fit into text, which must be `size` zero bytes. Listeners
+/* Writes as many lines of the file as fit into `text`, a zeroed buffer of `size` bytes. Listeners
  * come first, then peers from newest to oldest. */
 void msy_addrfile_export(struct msy_addrfile *remember, char *text, size_t size);
-/* Saves exported lines in the file of a folder. Modifies text. */
+/* Saves lines from msy_addrfile_export() in a folder's address file. Modifies `text`. */
 meshsync_status msy_addrfile_import(struct msy_alloc *alloc, const char *folder, char *text,
                                     meshsync_error *error);
-/* Counts the addresses of other nodes in the file of a folder. */
+/* Counts the addresses of other nodes in a folder's address file. */
 meshsync_status msy_addrfile_count(const char *folder, uint32_t *count, meshsync_error *error);
 /* Discards all peer addresses and stores none from now on. */
 void msy_addrfile_no_peers(struct msy_addrfile *remember);
@@ -92,7 +93,8 @@ void msy_addrfile_remove_advertised(struct msy_addrfile *remember, const char *t
 /* Gets the advertised address at index. Returns false after the last. */
 bool msy_addrfile_advertised_at(struct msy_addrfile *remember, uint32_t index,
                                 struct msy_advertised_address *told);
-/* Returns the port at index among those on which the last run listened, or 0 after the last. */
+/* Iterates by index over the ports on which the node listened in its last run. Returns 0 after the
+ * last port. */
 uint16_t msy_addrfile_port_at(const struct msy_addrfile *remember, uint32_t index);
 /* These functions get the peer or listening address at index, and return false after the last. text
  * must hold MESHSYNC_ADDRESS_BYTES_MAX bytes. */

@@ -11,15 +11,10 @@
 #include "system/clock.h"
 #include "system/thread.h"
 
-/* Minimum and maximum interval between DNS lookups of a peer's host name, in ms. The interval
- * doubles each time, and is reset when a peer is lost. The other two limits are the number of
- * concurrent lookups and the number of addresses used per name. */
-#define MSY_DNS_MS_MIN 1000
-
 /* A DNS lookup in progress. */
 struct msy_lookup {
     struct msy_alloc alloc;  /* Uses malloc, because the thread may outlive the node. */
-    struct msy_lookup *next; /* Only the loop thread uses this member and the next. */
+    struct msy_lookup *next; /* Only the loop thread uses `next` and `reports_all`. */
     bool reports_all;        /* Report every address to the mesh state machine. */
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
     struct msy_address address;

@@ -2,12 +2,12 @@
 /*
  * Resolves the host names of peers asynchronously. getaddrinfo() cannot be interrupted, and can
  * block for half a minute if name servers do not answer. Each lookup therefore gets its own thread,
- * for which a closing node does not wait. libuv's small thread pool is avoided because the host
- * program shares it.
+ * and a closing node does not wait for these threads. libuv's small thread pool is not used,
+ * because the host program shares it.
  *
  * A name with several addresses, such as a Kubernetes headless service, represents several nodes.
- * Names are resolved again periodically. The mesh state machine receives every address, and dials
- * them while it has few peers.
+ * Names are resolved again periodically. The mesh state machine receives all the addresses, and
+ * dials them while it has few peers.
  */
 #ifndef MSY_NET_DNS_H
 #define MSY_NET_DNS_H
@@ -17,8 +17,14 @@
 #include "net/address.h"
 #include "net/network.h"
 
+/* Initial interval between DNS lookups of a peer's host name, in ms. The interval doubles after
+ * each lookup, and returns to this value when a peer is lost. */
+#define MSY_DNS_MS_MIN 1000
+/* Maximum interval between DNS lookups of a peer's host name, in ms. */
 #define MSY_DNS_MS_MAX 30000
+/* Maximum number of concurrent DNS lookups. */
 #define MSY_DNS_LOOKUPS_MAX 16u
+/* Maximum number of addresses that are used from one DNS answer. */
 #define MSY_DNS_ADDRESSES_MAX 64u
 
 /* The result of a lookup. */
@@ -37,7 +43,7 @@ bool msy_dns_start(struct msy_network *net, const char *text, const struct msy_a
 bool msy_dns_take(struct msy_network *net, struct msy_dns_result *answer);
 /* Abandons all running lookups. Does not block. */
 void msy_dns_abandon(struct msy_network *net);
-/* Starts the periodic lookups, and sets net->names_at_ms to the time of the next call. */
+/* Starts the periodic lookups, and sets net->dns_at_ms to the time of the next call. */
 void msy_dns_due(struct msy_network *net);
 /* Schedules the next lookups early, because a peer was lost and its name may now point to a new
  * node. */

@@ -9,7 +9,8 @@ const struct msy_gateway_kind *msy_gateway_kind_at(size_t index)
 {
     static const struct msy_gateway_kind *const kinds[MSY_GATEWAY_KINDS + 1] = {
 #ifdef MSY_NATPMP_SONAME
-        &msy_gateway_natpmp, /* First, because routers answer NAT-PMP immediately or never. */
+        &msy_gateway_natpmp, /* Try NAT-PMP first, because a router that supports it answers
+                                immediately. */
 #endif
 #ifdef MSY_UPNP_SONAME
         &msy_gateway_upnp,

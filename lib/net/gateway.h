@@ -2,7 +2,7 @@
 /*
  * A common interface to NAT-PMP (libnatpmp) and UPnP (miniupnpc) for asking a router to forward
  * ports. Only their headers are needed at build time. The libraries are loaded when a node first
- * needs them, so that other programs do not depend on them.
+ * maps ports, so programs that never do this run without them.
  *
  * The protocol functions block, so only the thread of net/port_mapping.c calls them.
  */
@@ -19,12 +19,15 @@
 #include "base/alloc.h"
 #include "base/limits.h"
 
-/* Port mapping: the timeout for a router's reply, the requested lease, the longest renewal interval
- * and the first retry delay. Mappings are renewed well before the lease ends, because a router
- * loses them when it restarts. The retry delay doubles up to MSY_PORTS_RENEW_MS. */
+/* Timeout for a router's reply, in ms. */
 #define MSY_PORTS_ANSWER_MS 2000
+/* Lease time that the node requests for a port mapping, in seconds. */
 #define MSY_PORTS_LEASE_S 3600u
+/* Maximum interval between renewals of a port mapping, in ms. The interval is much shorter than the
+ * lease, because a router loses its mappings when it restarts. */
 #define MSY_PORTS_RENEW_MS 300000u
+/* Delay before a failed port mapping is retried, in ms. The delay doubles after each failure, up to
+ * MSY_PORTS_RENEW_MS. */
 #define MSY_PORTS_RETRY_MS_MIN 1000u
 
 /* A router, with the internal and external addresses of the mapping. */
@@ -79,8 +82,8 @@ void msy_gateway_pin_library(void);
  * Private addresses are accepted. */
 bool msy_gateway_address_valid(struct in_addr outside);
 
-/* The build passes the names of the libraries without quotes, because quotes would have to pass
- * through make and a shell. */
+/* Turns a library's file name into a string literal. The build defines the names without quotes,
+ * which would be hard to pass through make and a shell. */
 #define MSY_GATEWAY_TEXT(name) MSY_GATEWAY_TEXT_OF(name)
 #define MSY_GATEWAY_TEXT_OF(name) #name
 

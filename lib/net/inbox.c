@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The inbox, through which other threads pass events and requests to the event loop. */
+/* The inbox, through which other threads pass events and requests to the event loop. An inbox entry
+ * is called a post. */
 #include "net/network.h"
 
 /* ---- Posts ---- */

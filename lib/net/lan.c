@@ -58,8 +58,9 @@ static bool lan_bind_socket(struct msy_lan_socket *at)
     if (at->fd < 0 || setsockopt(at->fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one) != 0) {
         return false;
     }
-    /* Without this option the socket also receives groups that other processes on this machine
-     * joined, on any interface. For IPv6 it exists since Linux 4.20. */
+    /* Turn off MULTICAST_ALL. Otherwise the socket also receives datagrams for groups that other
+     * processes joined, on any interface. The IPv6 option needs Linux 4.20, so its failure is
+     * ignored. */
     if (at->group.any.sa_family == AF_INET6) {
         (void)setsockopt(at->fd, IPPROTO_IPV6, IPV6_MULTICAST_ALL, &zero, sizeof zero);
     } else if (setsockopt(at->fd, IPPROTO_IP, IP_MULTICAST_ALL, &zero, sizeof zero) != 0) {
@@ -171,8 +172,9 @@ static bool lan_same(const union msy_lan_name *a, const union msy_lan_name *b)
                : memcmp(&a->v6.sin6_addr, &b->v6.sin6_addr, sizeof a->v6.sin6_addr) == 0;
 }
 
-/* True if `at` belongs to a selected interface. If the caller selected the interface by an IPv4
- * address, IPv4 uses only that address, and IPv6 may use any address of the interface. */
+/* Returns true if the address `at` belongs to an interface that is selected for LAN discovery. If
+ * the caller selected the interface by an IPv4 address, only that address is used for IPv4. Any of
+ * the interface's addresses may be used for IPv6. */
 static bool lan_is_wanted(const struct msy_lan *lan, const struct ifaddrs *all,
                           const struct ifaddrs *at)
 {
@@ -195,8 +197,8 @@ static bool lan_is_wanted(const struct msy_lan *lan, const struct ifaddrs *all,
     return false;
 }
 
-/* True if the socket can send beacons from this address. IPv6 uses the link-local address, which
- * every interface has and which the kernel would also choose. */
+/* Returns true if the socket can send beacons from the address `at`. For IPv6, only link-local
+ * addresses qualify. Every interface has one, and the kernel would choose it too. */
 static bool lan_is_host(const struct msy_lan_socket *socket, const struct ifaddrs *at,
                         struct msy_lan_host *host)
 {
@@ -233,7 +235,8 @@ static bool lan_join(const struct msy_lan_socket *socket, const struct msy_lan_h
     return result == 0 || errno == EADDRINUSE;
 }
 
-/* Joins the group on new interfaces. The kernel drops interfaces that are gone. */
+/* Joins the multicast group on new interfaces. Interfaces that have disappeared need no action,
+ * because the kernel removes their memberships. */
 static void lan_refresh(struct msy_lan_socket *socket)
 {
     struct ifaddrs *interfaces = NULL;
@@ -308,7 +311,8 @@ bool msy_lan_ask(struct msy_network *net, uint32_t index)
     return true;
 }
 
-/* Sets the source address explicitly, because the tags in the beacon depend on it. */
+/* Sends an IPv6 beacon. The source address is set explicitly, because the tags in the beacon are
+ * computed from that address. */
 static void lan_send_v6(const struct msy_lan *lan, meshsync_bytes bytes)
 {
     union {

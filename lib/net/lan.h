@@ -56,14 +56,15 @@ struct msy_lan {
  * Fails with E_INVALID, E_RESOURCE or E_NO_MEMORY. */
 meshsync_status msy_lan_bind(struct msy_alloc *alloc, const char *group, const char *interface,
                              struct msy_lan **lan, meshsync_error *error);
-/* Closes and frees sockets that the loop has not taken over. */
+/* Closes and frees sockets that were never passed successfully to msy_lan_open(). */
 void msy_lan_drop(struct msy_alloc *alloc, struct msy_lan *lan);
 /* Call the remaining functions on the loop thread only. */
 bool msy_lan_open(struct msy_network *net, struct msy_lan *lan);
 /* Refreshes the list of local addresses for a round of beacons. */
 void msy_lan_refresh(struct msy_lan *lan);
-/* Requests the beacon for the local address at index from the mesh state machine. The beacon must
- * be sent with msy_lan_send() before the next request. Returns false after the last address. */
+/* Asks the mesh state machine for the beacon to send from the local address at `index`. The beacon
+ * must be sent with msy_lan_send() before the next request. Returns false after the last
+ * address. */
 bool msy_lan_ask(struct msy_network *net, uint32_t index);
 void msy_lan_send(const struct msy_lan *lan, meshsync_bytes bytes);
 void msy_lan_close(struct msy_network *net);

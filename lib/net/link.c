@@ -15,18 +15,6 @@
 #include "net/dns.h"
 #include "system/clock.h"
 
-/* Maximum number of open links, including accepted ones. Further connections are closed
- * immediately. */
-#define MSY_LINKS_MAX (2 * MSY_SESSIONS_MAX)
-/* A link with more unsent bytes is closed. The mesh state machine stops sending long before
- * that. */
-#define MSY_LINK_OUT_BYTES_MAX (256u << 20)
-/* Timeouts for connecting a link and for closing it gracefully, in ms. */
-#define MSY_LINK_CONNECT_MS_MAX 5000
-/* Timeout for the DNS lookup before connecting, in ms. The system resolver tries the next name
- * server after 5 s. */
-#define MSY_LINK_DNS_MS_MAX 30000
-
 /* ---- Link table ---- */
 
 struct msy_link *msy_link_find(struct msy_network *net, uint32_t number)
@@ -115,8 +103,8 @@ static void link_poll_closed(uv_handle_t *handle)
     if (!link->destroyed && link->retry) {
         link->retry = false;
         link_connect(link);
-        msy_network_wake(net); /* Otherwise the loop would block in poll before handling the
-                                  link. */
+        msy_network_wake(net); /* Wake the loop, which would otherwise block in poll before handling
+                                  the link. */
     }
     link_free(link);
     msy_network_handle_gone(net); /* Must be last: closing the last handle may free the node. */
@@ -210,13 +198,13 @@ static void link_no_delay(int fd, int family)
 {
     const int one = 1;
     if (family != AF_UNIX) {
-        /* Without this option the link is slower, but loses nothing. */
+        /* Ignore errors: without TCP_NODELAY the link is only slower. */
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
     }
 }
 
-/* Starts connecting to one target. Returns false and sets *errno_value if that fails
- * immediately. */
+/* Starts connecting to one of the link's target addresses. Returns false and sets *errno_value if
+ * that fails immediately. */
 static bool link_try(struct msy_link *link, uint32_t target, int *errno_value)
 {
     const struct sockaddr *to = (const struct sockaddr *)&link->targets[target];
@@ -465,7 +453,8 @@ static void link_report_down(struct msy_link *link)
                                    .status = link->status,
                                    .text = link->message};
     bool was_closing = link->closing;
-    link_destroy(link); /* Destroy the link first, because the step may dial the peer again. */
+    link_destroy(link); /* Destroy the link first, because the mesh state machine may react by
+                           dialling the peer again. */
     if (!was_closing) {
         msy_network_step(link->net, &event);
     }

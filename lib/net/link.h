@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Links are stream sockets that libuv polls. They use send() with MSG_NOSIGNAL instead of libuv
- * streams, whose write() could raise SIGPIPE in a host program that runs the loop.
+ * streams. A libuv stream calls write(), which could raise SIGPIPE in the host program.
  *
  *    dialled: RESOLVING --> CONNECTING --> UP --> LINGERING --> destroyed
  *    accepted:                             UP
@@ -17,10 +17,22 @@
 
 #include "net/network.h"
 
-/* Size of one read, and maximum reads per link in one loop iteration, so that no link starves the
- * others. */
+/* Maximum number of open links, dialled and accepted together. Further incoming connections are
+ * closed immediately. */
+#define MSY_LINKS_MAX (2 * MSY_SESSIONS_MAX)
+/* Maximum number of unsent bytes on a link. A link that exceeds this limit is closed, but the mesh
+ * state machine normally stops sending much earlier. */
+#define MSY_LINK_OUT_BYTES_MAX (256u << 20)
+/* Maximum size of one read from a socket, in bytes. */
 #define MSY_LINK_READ_BYTES (64u << 10)
+/* Maximum number of reads from one link per loop iteration, so that no link starves the others. */
 #define MSY_LINK_READS_MAX 4
+/* Timeout for the DNS lookup before connecting, in ms. The timeout is long because the system
+ * resolver waits 5 s for each name server. */
+#define MSY_LINK_DNS_MS_MAX 30000
+/* Timeout for connecting a link, in ms. */
+#define MSY_LINK_CONNECT_MS_MAX 5000
+/* Timeout for closing a link gracefully, in ms. */
 #define MSY_LINK_LINGER_MS_MAX 1000
 
 enum { MSY_LINK_TARGETS_MAX = 8 };
@@ -70,8 +82,8 @@ struct msy_link *msy_link_find(struct msy_network *net, uint32_t number);
 /* Creates a link and starts connecting. Connection failures are reported later as events. Returns
  * false if out of memory. */
 bool msy_link_dial(struct msy_network *net, uint32_t number, const char *text);
-/* Passes the addresses of a host name, or the error of getaddrinfo, to the links that wait for
- * them. */
+/* Passes the result of a DNS lookup to the links that are waiting for that host name. `result` is
+ * the return value of getaddrinfo(). */
 void msy_link_resolved(struct msy_network *net, const char *text, int result,
                        const struct addrinfo *found);
 void msy_link_send(struct msy_link *link, meshsync_bytes bytes);

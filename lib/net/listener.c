@@ -40,9 +40,10 @@ meshsync_status msy_listener_bind(struct msy_address *address, int *fd, meshsync
     if (*fd < 0) {
         return msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "listen: socket");
     }
-    msy_inherit_register(*fd); /* Register it now, because the process may fork at any time. */
-    /* Errors do not matter: without the first option a restart has to wait, and the second is the
-     * system's default. */
+    msy_inherit_register(*fd); /* Register the socket now, because the process may fork at any
+                                  time. */
+    /* Errors in the next two calls do not matter. Without SO_REUSEADDR, a restarted node merely has
+     * to wait for its port. IPV6_V6ONLY is off by default. */
     (void)setsockopt(*fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
     if (sockaddr->sa_family == AF_INET6) {
         (void)setsockopt(*fd, IPPROTO_IPV6, IPV6_V6ONLY, &zero, sizeof zero);

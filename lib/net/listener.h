@@ -6,7 +6,9 @@
 #include "net/address.h"
 #include "net/network.h"
 
+/* Maximum number of connections that a listener accepts per loop iteration. */
 #define MSY_ACCEPTS_MAX 16
+/* Time for which a listener stops accepting when file descriptors run out, in ms. */
 #define MSY_LISTEN_PAUSE_MS 200
 
 struct msy_listener {

@@ -64,7 +64,8 @@ void msy_local_addresses_check(struct msy_network *net)
     uint32_t count = local_list(net, now, &any);
     net->local_at_ms = any ? msy_clock_mono_ms() + MSY_LOCAL_ADDRESSES_MS : UINT64_MAX;
     if (!any || count == 0) {
-        return; /* Nothing can change, or the addresses could not be read. */
+        return; /* No listener has a wildcard address, or the interface addresses could not be
+                   read. */
     }
     for (uint32_t i = 0; msy_addrfile_listen_at(file, i, old); i++) {
         if (!local_contains(now, count, old)) {

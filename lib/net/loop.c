@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Creates, starts and closes a node's network. The event loop runs on a dedicated thread, belongs
- * to the caller, or is stepped by the caller. */
+/* Creates, starts and closes a node's network. net.h describes the three ways to run its event
+ * loop. */
 #include "base/error.h"
 #include "net/lan.h"
 #include "net/link.h"
 #include "net/network.h"
 #include "system/thread.h"
 
-/* Slots in the cache of verified membership proofs, 32 bytes each. Must be a power of two. */
+/* Number of slots in the cache of verified membership proofs. Each slot takes 32 bytes. The number
+ * must be a power of two. */
 #define MSY_SIG_CACHE_SLOTS 4096u
 
 /* ---- Dedicated thread ---- */
@@ -57,7 +58,7 @@ static meshsync_status net_start_loop(struct msy_network *net, enum msy_net_mode
         }
         return msy_fail(error, MESHSYNC_E_RESOURCE, "loop: %s", uv_strerror(result));
     }
-    (void)uv_timer_init(net->loop, &net->timer); /* These three never fail. */
+    (void)uv_timer_init(net->loop, &net->timer); /* These three calls never fail. */
     (void)uv_check_init(net->loop, &net->check);
     (void)uv_check_start(&net->check, net_on_check);
     net->async.data = net;
@@ -83,7 +84,7 @@ static void net_stop_loop(struct msy_network *net)
     net->handles = 0;
 }
 
-/* Dials the addresses of the last run, so that a restarted node finds its mesh. */
+/* Dials the peer addresses that the last run saved, so that a restarted node finds its mesh. */
 static void net_dial_saved(struct msy_network *net)
 {
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
@@ -116,7 +117,7 @@ static meshsync_status net_start_running(struct msy_network *net, enum msy_net_m
     return status;
 }
 
-/* Discards the posts that were queued for a loop that failed to start. */
+/* Discards the inbox entries that were queued for a loop that failed to start. */
 static void net_drop_posts(struct msy_network *net)
 {
     struct msy_post *post = msy_posts_take(net);

@@ -6,8 +6,8 @@
 
 /* ---- On the loop thread ---- */
 
-/* Publishes the peers' time for the writer thread, which must not wait for mesh_lock before each
- * batch. */
+/* Copies the estimate of the peers' wall-clock time to net->peer_time. The writer thread reads the
+ * estimate before each batch, and the copy saves it from waiting for mesh_lock. */
 static void machine_publish_time(struct msy_network *net)
 {
     struct msy_peer_time peer_time = {0};

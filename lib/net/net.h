@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The module header of the network layer: a libuv loop that runs links, listeners and the mesh
- * state machine. The loop runs on its own thread, belongs to the caller, or is stepped by the
- * caller. Any thread may call these functions. The network reaches its node only through struct
+ * The module header of the network layer. A libuv event loop runs the links (connections), the
+ * listeners and the mesh state machine. There are three ways to run the loop: on the node's own
+ * thread, as part of the caller's libuv loop, or by repeated calls from the caller.
+ *
+ * Any thread may call these functions. The network reaches its node only through struct
  * msy_net_port.
  */
 #ifndef MSY_NET_NET_H
@@ -40,14 +42,14 @@ struct msy_net_port {
     /* Passes an effect to the replica state machine (couple/couple.h). An error means that the
      * effect was not queued. */
     meshsync_status (*submit)(void *node, const struct msy_mesh_effect *effect);
-    /* Backpressure: true while the replica's queue is so long that links must not be read. The node
-     * calls msy_network_wake() when that ends. */
+    /* Returns true while the writer's inbox is so full that links must not be read (backpressure).
+     * The node calls msy_network_wake() when reading may resume. */
     bool (*busy)(void *node);
-    /* Signals that the set of changes held by peers has changed. */
+    /* Called when there is new information about which changes a peer has. */
     void (*held)(void *node);
-    /* Runs the node's own work. `committed` is set if there was a commit since the last call.
-     * Returns the monotonic time of the next call in ms, or 0 to be called again as soon as
-     * possible. */
+    /* Lets the node run its waits and watches. `committed` is set if there was a commit since the
+     * last call. Returns the monotonic time of the next call in ms, or 0 to be called again as soon
+     * as possible. */
     uint64_t (*turn)(void *node, bool committed);
     /* Asks the node to stop the replica state machine, because the sessions have ended. */
     void (*stop)(void *node);
@@ -81,7 +83,8 @@ void msy_network_close(struct msy_network *net);
 void msy_network_close_async(struct msy_network *net);
 
 /* Posts an event to the mesh state machine. The event is dropped if the network is not started. If
- * memory runs out, the node closes its sessions, and new sessions catch up without losing data. */
+ * memory runs out, the node closes its sessions instead. No data is lost, because new sessions
+ * catch up. */
 void msy_network_post(struct msy_network *net, const struct msy_mesh_event *event);
 void msy_network_committed(struct msy_network *net);
 /* Wakes the loop, which runs the node's callback and resumes pending work. */
@@ -114,7 +117,7 @@ void msy_network_get_stats(struct msy_network *net, struct msy_mesh_stats *stats
 /* Calls msy_mesh_get_round(). Returns E_NOT_FOUND while there is no mesh state machine. */
 meshsync_status msy_network_get_round(struct msy_network *net, uint64_t id,
                                       struct msy_pace_round *round);
-/* Calls msy_couple_lacking(). */
+/* Calls msy_couple_lacking() on the current mesh state machine. */
 bool msy_network_lacking(struct msy_network *net, uint32_t space, const struct msy_tip *tip);
 /* Gets the estimate of the peers' wall-clock time. */
 void msy_network_get_peer_time(struct msy_network *net, struct msy_peer_time *peer_time);

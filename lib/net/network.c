@@ -76,13 +76,16 @@ static void net_perform_one(struct msy_network *net, const struct msy_mesh_effec
         return;
     case MSY_MESH_SUBMIT: net_submit(net, effect); return;
     case MSY_MESH_REMEMBER:
-        /* Failure is harmless: the next session only costs a little more. */
+        /* Failing to save the peer's state is harmless. The next session merely exchanges a little
+         * more data. */
         (void)port->submit(port->node, effect);
         return;
     case MSY_MESH_PEER: net_peer(net, effect); return;
     case MSY_MESH_SYNCED:
     case MSY_MESH_ALARM:
-    case MSY_MESH_MEMBER: return; /* Notifications, already delivered above. */
+    case MSY_MESH_MEMBER:
+        return; /* These effects are only notifications, which were delivered
+                                     above. */
     case MSY_MESH_SAVE_ADDRESS:
         if (effect->status == MESHSYNC_OK) {
             msy_addrfile_add_advertised(port->addrfile, effect->device, effect->text);
@@ -233,7 +236,7 @@ static void net_settle_links(struct msy_network *net)
     }
 }
 
-/* Does one round of work. True when more work is left. */
+/* Makes one pass over all pending work. Returns true if more work is left. */
 static bool net_round(struct msy_network *net)
 {
     (void)pthread_mutex_lock(&net->lock);
@@ -278,7 +281,8 @@ static void closing_begin(struct msy_network *net)
     for (struct msy_link *link = net->links; link != NULL; link = link->next) {
         msy_link_close(link); /* Close any links that the state machine left open. */
     }
-    net->port.stop(net->port.node); /* The final session records have been submitted by now. */
+    net->port.stop(net->port.node); /* The mesh state machine has submitted the final state of its
+                                       sessions, so the writer can stop. */
 }
 
 static void closing_handle_closed(uv_handle_t *handle)

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The internal state of the network layer, shared by the files in this directory. Only the loop
- * thread steps the mesh state machine, and other threads send it events through the inbox. They may
- * also query it under mesh_lock, which the loop thread holds only for the duration of a step.
+ * thread runs the mesh state machine. Other threads send it events through the inbox, and may query
+ * it while holding mesh_lock. The loop thread holds that lock only while the state machine handles
+ * an event.
  */
 #ifndef MSY_NET_NETWORK_H
 #define MSY_NET_NETWORK_H
@@ -17,13 +18,11 @@
 #include "couple/couple.h"
 #include "net/net.h"
 
+/* Number of buckets in the hash table that finds a link by its number. */
 #define MSY_LINK_BUCKETS 256u
-/* Maximum number of listeners, and of connections accepted per loop iteration. When file
- * descriptors run out, accepting pauses for MSY_LISTEN_PAUSE_MS. */
+/* Maximum number of listening sockets whose addresses the node keeps track of. */
 #define MSY_LISTENERS_MAX 16u
-
-#define MSY_RESTART_MS_MAX 30000u
-/* Maximum rounds of work before the loop handles other events. */
+/* Maximum number of passes over pending work before the event loop polls for other events. */
 #define MSY_SETTLE_ROUNDS_MAX 16
 
 struct msy_link;
@@ -46,7 +45,8 @@ struct msy_network {
     enum msy_net_mode mode;
     uv_loop_t *loop; /* The caller's loop, or &own_loop. */
     uv_loop_t own_loop;
-    pthread_t thread;        /* MSY_NET_THREAD: must be joined or detached. */
+    pthread_t thread;        /* The loop's thread in mode MSY_NET_THREAD. Must be joined or
+                                detached. */
     _Atomic(pthread_t) self; /* The thread that runs the loop, or 0 if none yet. */
     _Atomic bool started;
     _Atomic uint64_t metered; /* enum meshsync_metered. */
@@ -72,19 +72,21 @@ struct msy_network {
     bool has_dns_names;         /* At least one peer is dialled by its host name. */
     uint64_t dns_at_ms;         /* When to resolve host names again. */
     uint64_t dns_last_ms;       /* When host names were last resolved. */
-    uint64_t dns_wait_ms;       /* Interval that follows the next lookup. */
+    uint64_t dns_wait_ms;       /* Time to wait after the next DNS lookup. */
     struct msy_lookup *lookups; /* DNS lookups in progress; owned. */
     uint32_t lookups_count;
     uint64_t turn_at_ms; /* Deadline for the next call of port.turn. */
     bool turn_committed; /* There was a commit since the last call of port.turn. */
     bool paused;         /* Reading from links is paused for backpressure. */
-    bool armed;          /* A watcher was added since the last poll (MSY_NET_EXTERNAL). */
+    bool armed;          /* A libuv watcher was added since the last poll. Used in mode
+                            MSY_NET_EXTERNAL. */
     bool settling;
     uint64_t failed_at_ms;          /* When the mesh state machine last failed, or 0 if never. */
-    uint64_t restart_wait_ms;       /* Backoff after that failure, or 0 for none. */
+    uint64_t restart_wait_ms;       /* Backoff delay after the last failure, or 0 for none. */
     uint64_t restart_at_ms;         /* Earliest time to restart the mesh state machine. */
-    uint64_t full_wait_ms;          /* Length of the last intake pause caused by a full store. */
-    uint64_t full_until_ms;         /* End of that intake pause. */
+    uint64_t full_wait_ms;          /* Length of the last pause in receiving changes, which a full
+                                       store causes. */
+    uint64_t full_until_ms;         /* When receiving changes resumes. */
     bool fed;                       /* The state machine has been given the listeners and the peers
                                        to dial. */
     uint8_t *read_buffer;           /* MSY_LINK_READ_BYTES; owned. */
@@ -100,7 +102,8 @@ struct msy_network {
 
     pthread_mutex_t lock; /* Guards the inbox, which consists of all members below. */
     bool open;            /* The inbox accepts posts. */
-    bool awake;           /* async may wake the loop. */
+    bool awake;           /* The handle `async` is open, so other threads may use it to wake the
+                             loop. */
     struct msy_post *posts_first, *posts_tail;
     bool restart;
     bool full;                     /* The requested restart is due to a full store. */
@@ -142,8 +145,8 @@ struct msy_port_mapper *msy_network_ports(struct msy_network *net);
 /* Flags work for the loop to do after the current poll. Callbacks that run later in the iteration,
  * such as close callbacks, must use msy_network_wake() instead. */
 void msy_network_due(struct msy_network *net);
-/* Counts a closed handle. This must be the callback's last action, because closing the last handle
- * may free the node. */
+/* Records that a libuv handle was closed. This must be the callback's last action, because closing
+ * the last handle may free the node. */
 void msy_network_handle_gone(struct msy_network *net);
 
 /* --- net/mesh_driver.c: on the loop thread --- */
@@ -166,7 +169,7 @@ void msy_network_replace_mesh(struct msy_network *net, bool full);
 
 /* --- net/network.c: on the loop thread --- */
 
-/* Performs all pending work, in a bounded number of rounds. */
+/* Performs pending work, in at most MSY_SETTLE_ROUNDS_MAX passes. */
 void msy_network_settle(struct msy_network *net);
 
 #endif

@@ -68,7 +68,7 @@ static bool ports_stopping(struct msy_port_mapper *ports)
     return stopping;
 }
 
-/* Adds an entry for each new listener to which the router can forward. */
+/* Adds an entry for each new listener that the router can reach. */
 static void ports_scan_listeners(struct msy_port_mapper *ports)
 {
     struct sockaddr_storage listener;
@@ -99,7 +99,9 @@ static meshsync_status ports_map(struct msy_port_mapper *ports, struct msy_port 
     meshsync_status status =
         ports->kinds[kind]->map(ports->states[kind], &ports->gateway, &mapping);
     if (status != MESHSYNC_OK) {
-        if (status == MESHSYNC_E_CANCELLED && !port->held) { /* The router may have mapped it. */
+        if (status == MESHSYNC_E_CANCELLED && !port->held) { /* The request was interrupted, but the
+                                                                router may still have created the
+                                                                mapping. */
             port->held = true;
             port->kind = kind;
         }
@@ -123,7 +125,8 @@ static meshsync_status ports_map(struct msy_port_mapper *ports, struct msy_port 
     return MESHSYNC_OK;
 }
 
-/* Maps and renews, with one protocol, all ports that no protocol has mapped in this round. */
+/* Uses one protocol to create or renew mappings. Skips the ports that another protocol has already
+ * mapped in this round. */
 static meshsync_status ports_try(struct msy_port_mapper *ports, uint32_t kind, bool *mapped)
 {
     meshsync_status status = ports->kinds[kind]->find(ports->states[kind], &ports->gateway);

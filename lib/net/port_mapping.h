@@ -4,10 +4,10 @@
  * deletes them at shutdown. The mesh state machine advertises each active mapping as an address of
  * this node.
  *
- * The mapper has its own thread, because the libraries behind net/gateway.h block. A closing node
- * does not wait indefinitely for that thread. Everything that the thread uses is therefore in
- * struct msy_port_mapper, which is not allocated from the node's memory. The thread accesses the
- * network only under the lock.
+ * The mapper has its own thread, because the NAT-PMP and UPnP libraries block. A closing node waits
+ * only a limited time, so the thread may outlive the node. All of the thread's data is therefore in
+ * struct msy_port_mapper, which is allocated with malloc. The thread accesses the network only
+ * while holding the mapper's lock.
  */
 #ifndef MSY_NET_PORT_MAPPING_H
 #define MSY_NET_PORT_MAPPING_H
@@ -65,8 +65,8 @@ void msy_port_mapper_wake(struct msy_port_mapper *ports);
 void msy_port_mapper_stop(struct msy_port_mapper *ports);
 /* True once the thread has finished, or if ports is NULL. */
 bool msy_port_mapper_done(struct msy_port_mapper *ports);
-/* Frees ports after msy_port_mapper_stop(), or lets the thread do so when it ends. Does not
- * block. */
+/* Frees the mapper after msy_port_mapper_stop(). If the thread is still running, it frees the
+ * mapper when it ends. Does not block. */
 void msy_port_mapper_release(struct msy_port_mapper *ports);
 /* Gets the external address at index. text must hold MSY_PORTS_TEXT_BYTES bytes. Returns false
  * after the last. */

@@ -52,8 +52,8 @@ static meshsync_status listen_post(struct msy_network *net, int fd,
     return status;
 }
 
-/* Binds a socket. For port 0 this tries a port of the last run first, because peers look for the
- * node there. */
+/* Binds a socket. If any port will do (port 0), first tries the ports of the last run, because
+ * peers will look for the node there. */
 static meshsync_status listen_bind(struct msy_network *net, struct msy_address *address, int *fd,
                                    meshsync_error *error)
 {
@@ -222,13 +222,15 @@ meshsync_status msy_network_dial(struct msy_network *net, const char *text, mesh
         return msy_fail(error, status, "cannot dial %.120s: %s", text, meshsync_strerror(status));
     }
     if (!known) {
-        /* Before the start this event is dropped; msy_network_feed() passes the address later. */
+        /* If the network is not started yet, this event is dropped, and msy_network_feed() passes
+         * the address on later. */
         msy_network_post(net, &event);
     }
     return MESHSYNC_OK;
 }
 
-/* True if the mesh state machine lists the address, which it may have learned from a peer. */
+/* Returns true if the address is in the mesh state machine's list of peers. The list includes
+ * addresses that were learned from other peers. */
 static bool net_lists_address(struct msy_network *net, const char *text)
 {
     meshsync_peer_info info = {.size = sizeof info};

@@ -6,13 +6,13 @@
 #include "net/port_mapping.h"
 #include "system/clock.h"
 
-/*
- * Minimum and maximum backoff around a restart of the mesh state machine, in ms. Backoff is needed
- * because each restart redials all peers, which then resend their data. A repeated failure within
- * the maximum delays the restart, and a full store delays only the intake of changes. The delay
- * doubles each time. The failure backoff is reset if the previous instance sent or stored changes.
- */
+/* Initial backoff delay, in ms. After each restart the node redials all peers, and they resend
+ * their data, so restarts must not follow each other rapidly. If the state machine fails
+ * repeatedly, the restart itself is delayed. If the store is full, the restart is immediate, and
+ * only the receiving of changes is delayed. */
 #define MSY_RESTART_MS_MIN 200u
+/* Maximum backoff delay, in ms. The delay doubles whenever the problem recurs within this time. */
+#define MSY_RESTART_MS_MAX 30000u
 
 /* Destroys all links and closes the mesh state machine. Resets the backoff if the state machine
  * made progress. */
@@ -36,8 +36,8 @@ static void restart_pause(struct msy_network *net)
 {
     const uint64_t now_ms = msy_clock_mono_ms();
     const bool soon = net->failed_at_ms != 0 && now_ms - net->failed_at_ms < MSY_RESTART_MS_MAX;
-    /* Cap the delay: nothing signals that memory is available again, and the node dials no peers
-     * meanwhile. */
+    /* Limit the delay to retry_ms_max. The node dials no peers during the delay, and nothing tells
+     * it when the cause, such as a lack of memory, has gone away. */
     const uint64_t ms_max = msy_min_u64(net->port.options->retry_ms_max, MSY_RESTART_MS_MAX);
     net->failed_at_ms = now_ms;
     net->restart_wait_ms = soon ? restart_backoff(net->restart_wait_ms, ms_max) : 0;
@@ -49,13 +49,14 @@ static void restart_pause(struct msy_network *net)
     }
 }
 
-/* Makes the next instance refuse incoming changes for a while. It still serves peers, because
- * changes that exist only here must be replicated before anything can be compacted. */
+/* Makes the next mesh state machine refuse incoming changes for a while. It still sends changes to
+ * peers. Compaction could free space, but must wait until peers have this node's changes. */
 static void restart_full(struct msy_network *net)
 {
     const uint64_t now_ms = msy_clock_mono_ms();
     if (now_ms < net->full_until_ms) {
-        return; /* A late report about changes that the previous instance received. */
+        return; /* Receiving is already paused. This report is about changes that arrived before the
+                   pause. */
     }
     const bool soon = now_ms - net->full_until_ms < MSY_RESTART_MS_MAX;
     net->full_wait_ms = restart_backoff(soon ? net->full_wait_ms : 0, MSY_RESTART_MS_MAX);
@@ -99,7 +100,8 @@ void msy_network_replace_mesh(struct msy_network *net, bool full)
 {
     meshsync_error error;
     bool failed = net->mesh != NULL;
-    restart_end(net); /* This also drops links accepted while no instance was running. */
+    restart_end(net); /* This also drops any links that were accepted while no state machine was
+                         running. */
     if (full) {
         restart_full(net);
     } else if (failed) {

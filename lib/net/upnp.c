@@ -95,8 +95,8 @@ static void upnp_discover(struct upnp_state *state)
                                (int)sizeof state->inside);
 #endif
     state->free_devices(devices);
-    /* Result 2 means that the router's external address is private. Peers in that outer network can
-     * still use it. */
+    /* Result 2 means that the router's external address is private (double NAT). Peers in that
+     * private network can still use the address. */
     state->found = chosen != 0;
     if (chosen != 1 && chosen != 2) {
         upnp_forget(state);
@@ -162,7 +162,8 @@ static meshsync_status upnp_map(void *user, const struct msy_gateway *gateway,
     uint32_t other = mapping->inside + (ntohl(gateway->inside.s_addr) & 0xff) * 64;
     int result = UPNP_TAKEN;
     for (uint32_t i = 0; i < UPNP_TRIES_MAX && result == UPNP_TAKEN; i++) {
-        if (i > 0) { /* Two nodes with the same port behind one router must try different ports. */
+        if (i > 0) { /* The port is taken, so try another. The choice depends on this node's IP
+                        address, so that nodes behind one router try different ports. */
             mapping->outside = (uint16_t)(UPNP_PORT_FIRST + (other + i) % UPNP_PORTS_COUNT);
         }
         result = upnp_add(state, mapping, lease_s);

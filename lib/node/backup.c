@@ -25,7 +25,8 @@ enum {
     BACKUP_AT_STORE_ID = 32,
     BACKUP_AT_NODE_ID = 48,
     BACKUP_AT_SEED = 80,
-    BACKUP_AT_ADDRESSES = 112 /* Zero-terminated text. Releases 0.1 and 0.2 ignore it. */
+    BACKUP_AT_ADDRESSES = 112 /* Saved addresses, as zero-terminated text. Releases 0.1 and 0.2
+                                 ignore this field. */
 };
 
 static const uint8_t backup_magic[BACKUP_MAGIC_BYTES] = "meshsync backup";
@@ -132,7 +133,7 @@ struct restore {
     meshsync_error *error;
 };
 
-/* A missing folder counts as empty. */
+/* Checks that the target folder is empty. A missing folder counts as empty. */
 static meshsync_status restore_check_empty(const struct restore *restore)
 {
     bool empty = true;
@@ -176,7 +177,8 @@ static meshsync_status restore_check(struct restore *restore, const char *path)
             (int)MSY_SCHEMA_VERSION_MAX);
     }
     restore->length = msy_get_be64(restore->header + BACKUP_AT_LENGTH);
-    /* Check the folder first, because a stream can be read only once and reading may take long. */
+    /* When restoring from a stream, check the folder first. The stream can be read only once, and
+     * reading it may take long. */
     status = restore->file.is_stream ? restore_check_empty(restore) : MESHSYNC_OK;
     return status == MESHSYNC_OK
                ? msy_file_verify(&restore->file, restore->length, restore->folder, error)
@@ -217,7 +219,8 @@ static meshsync_status restore_copy(struct restore *restore)
         if (status == MESHSYNC_OK) {
             status = msy_file_write(&data, block, n, at, restore->error);
         }
-        if (restore->file.is_stream) { /* Frees the copied part of the spool, if possible. */
+        if (restore->file.is_stream) { /* Free the part of the stream's temporary file that was just
+                                          copied, if possible. */
             (void)fallocate(restore->file.fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                             (off_t)(BACKUP_HEADER_BYTES + at), (off_t)n);
         }
@@ -233,8 +236,8 @@ static meshsync_status restore_copy(struct restore *restore)
     return status;
 }
 
-/* Gives the restored store a new id, so that it refuses cursors and contexts of the original
- * store. */
+/* Gives the restored store a new id. The restored store then refuses feed cursors and causal
+ * contexts that came from the original store. */
 static meshsync_status restore_new_id(struct restore *restore)
 {
     struct msy_store *store = NULL;
@@ -293,7 +296,8 @@ static meshsync_status restore_fill(struct restore *restore)
                                      (char *)restore->header + BACKUP_AT_ADDRESSES, restore->error);
     }
     if (status == MESHSYNC_OK) {
-        /* Write the key last. Without it, an unfinished folder does not look like a node. */
+        /* Write the identity key last, so that a partly restored folder does not look like a
+         * node. */
         status =
             msy_identity_store(restore->folder, restore->header + BACKUP_AT_SEED, restore->error);
     }
@@ -387,8 +391,8 @@ static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd
     if (renameat(folder_fd, "data.mdb", folder_fd, name) != 0) {
         return aside_fail(folder, "cannot move data.mdb", error);
     }
-    /* Also move the journal, which has the newest commits. If this fails, the new store deletes the
-     * old journal. */
+    /* Also move the journal, which has the newest commits. If the move fails, the next store that
+     * is created here deletes the old journal. */
     (void)snprintf(name, sizeof name, "journal.damaged-%u", number);
     (void)renameat(folder_fd, "journal", folder_fd, name);
     return fsync(folder_fd) == 0 || errno == EINVAL
@@ -413,7 +417,7 @@ meshsync_status msy_backup_set_aside(const char *folder, meshsync_error *error)
         status = aside_move(folder, folder_fd, lock_fd, error);
     }
     if (lock_fd >= 0) {
-        msy_inherit_close(lock_fd); /* Nothing was written to it. */
+        msy_inherit_close(lock_fd); /* Nothing was written to the lock file. */
     }
     (void)close(folder_fd); /* No data was written through this descriptor. */
     return status;

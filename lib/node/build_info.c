@@ -19,8 +19,8 @@ enum { BUILD_SPACE_VERSION = 2, BUILD_PROTOCOL = 1 };
 static pthread_once_t build_once = PTHREAD_ONCE_INIT;
 static char build_text[512];
 
-/* Fills build_text. A dynamically linked dependency is reported with the version that was loaded,
- * not the version of its headers. */
+/* Fills build_text. For a dynamically linked dependency, reports the version that was loaded, not
+ * the version of the headers. */
 static void build_compose(void)
 {
     int major = 0;

@@ -7,10 +7,11 @@
 #include "wire/change.h"
 #include "wire/message.h"
 
-/* Target sizes in bytes of a CHANGES message in a bundle, and of a work item for the writer when a
- * bundle is applied. */
+/* Target size of one CHANGES message in a bundle, in bytes. */
 #define MSY_BUNDLE_MESSAGE_BYTES_GOOD (256u << 10)
-/* Maximum number of earlier epochs that a bundle lists in addition to the tips. */
+/* When a bundle is applied, its changes go to the writer in batches of about this many bytes. */
+#define MSY_BUNDLE_BATCH_BYTES_GOOD (4u << 20)
+/* Maximum number of earlier epochs that bundle_expand() adds to a bundle's version vector. */
 #define MSY_BUNDLE_EPOCHS_MAX 4096u
 
 enum {
@@ -37,12 +38,13 @@ struct bundle {
     uint64_t at;               /* Current offset in the file. */
     uint64_t end;              /* Offset after the last message. */
     struct msy_buf buf;        /* Messages to be written, or the last message read. */
-    struct msy_vector vector;  /* The creator's version vector, plus the epochs that precede its
-                                  tips. */
-    struct msy_change *change; /* Owned scratch space for checking a change before it is written. */
-    struct msy_buf hashes;     /* Scratch space for the op hashes of that change. */
+    struct msy_vector vector;  /* The version vector of the bundle's creator, extended by
+                                  bundle_expand(). */
+    struct msy_change *change; /* Scratch space for checking a change before it is written.
+                                  Owned. */
+    struct msy_buf hashes;     /* Scratch space for the op hashes of the change being checked. */
     struct msy_alloc *alloc;
-    bool trusted; /* Accept redacted values. */
+    bool trusted; /* Accept changes whose values were redacted by an erasure. */
     meshsync_error *error;
 };
 
@@ -203,7 +205,7 @@ static meshsync_status bundle_put_vector(struct bundle *bundle)
     return status;
 }
 
-/* Checks that a log record contains the change whose hash it claims. */
+/* Checks that the change in a log record matches the record's hash. */
 static meshsync_status bundle_check(struct bundle *bundle, const struct msy_record *record)
 {
     if (msy_record_has_checksum(record)) {
@@ -264,8 +266,8 @@ static meshsync_status bundle_unreadable(const struct bundle *bundle, meshsync_s
                           meshsync_strerror(status));
 }
 
-/* Writes all changes. Each message has its own transaction, so that a large bundle does not pin old
- * pages of the store. */
+/* Writes all changes. Each message is read in a separate store transaction, so that a large bundle
+ * does not keep the store from reusing old pages. */
 static meshsync_status bundle_put_changes(struct bundle *bundle, meshsync_node *node,
                                           struct msy_stream *stream)
 {
@@ -286,9 +288,12 @@ static meshsync_status bundle_put_changes(struct bundle *bundle, meshsync_node *
     return status;
 }
 
-/* Adds earlier epochs to the vector, newest first. A reader that lacks the epoch of a tip cannot
- * know which earlier epochs the tip implies. If the list is cut off at the limit, the reader's
- * reply merely repeats some changes. */
+/*
+ * Adds the earlier epochs of each device to the version vector, newest first. The vector normally
+ * lists only a device's latest epoch, which implies the earlier ones. A receiver that does not have
+ * the latest epoch cannot tell which epochs those are. If the list reaches MSY_BUNDLE_EPOCHS_MAX,
+ * the only harm is that the receiver's reply repeats some changes.
+ */
 static meshsync_status bundle_expand(struct bundle *bundle, struct msy_store_txn *txn,
                                      uint32_t space)
 {
@@ -385,8 +390,8 @@ static meshsync_status bundle_fill(struct bundle *bundle, meshsync_space *space,
     return status;
 }
 
-/* A bundle whose base comes from another device is meant for that device. Refuses the base if that
- * device was revoked. */
+/* Fails if the device that created the base has been revoked. The new bundle is a reply to the
+ * base, so it would give that device the data. */
 static meshsync_status bundle_check_maker(const struct bundle *base, const meshsync_space *space)
 {
     struct msy_store_txn *txn = NULL;
@@ -492,7 +497,8 @@ static meshsync_status bundle_submit(struct bundle *bundle, const meshsync_space
     bundle->info.pending += answer.received.pending;
     bundle->info.rejected += answer.received.rejected;
     if (status == MESHSYNC_E_PROTOCOL) {
-        /* Rejected changes are reported at the end; the other changes are valid. */
+        /* Continue with the valid changes. msy_bundle_apply() reports the rejected ones at the
+         * end. */
         return MESHSYNC_OK;
     }
     return status == MESHSYNC_OK ? MESHSYNC_OK
@@ -500,9 +506,13 @@ static meshsync_status bundle_submit(struct bundle *bundle, const meshsync_space
 }
 
 /*
- * Checks and counts the changes of one message. Anyone with access to the file could have redacted
- * values in it, so redacted changes are accepted only if the user trusts the file. Trimmed changes
- * are never accepted: they require live-set reconciliation, which a file cannot answer.
+ * Checks and counts the changes of one message.
+ *
+ * A redacted change has values that were erased. Anyone with access to the file could have removed
+ * these values, so such a change is accepted only if the user trusts the file.
+ *
+ * A trimmed change lacks ops that compaction removed. Such a change is never accepted, because the
+ * receiver would have to ask the sender which values are still live, and a file cannot answer.
  */
 static meshsync_status bundle_precheck(struct bundle *bundle, meshsync_bytes list)
 {

@@ -9,12 +9,10 @@
 
 #include "node/common.h"
 
-#define MSY_BUNDLE_BATCH_BYTES_GOOD (4u << 20)
-
 enum msy_bundle_content { MSY_BUNDLE_VECTOR_ONLY = 0, MSY_BUNDLE_CHANGES = 1 };
 
-/* Writes a bundle to path. base is the path of another bundle; the changes that its version vector
- * covers are left out. base may be NULL. */
+/* Writes a bundle to path. base is NULL or the path of another bundle. If a base is given, the new
+ * bundle omits all changes that are covered by the base's version vector. */
 meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const char *base,
                                  enum msy_bundle_content content, meshsync_bundle_info *info,
                                  meshsync_error *error);

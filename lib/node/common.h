@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Defines the node object and the helpers that its parts share. A node owns its allocator, identity
- * and store, both state machines with their threads, and every object for which the application
- * holds a handle. Any thread may call these functions unless a comment says otherwise.
+ * and store, and the replica and mesh state machines with their threads. It also owns every object
+ * for which the application holds a handle. Any thread may call these functions unless a comment
+ * says otherwise.
  */
 #ifndef MSY_NODE_COMMON_H
 #define MSY_NODE_COMMON_H
@@ -54,7 +55,8 @@ struct meshsync_node {
     struct msy_entropy entropy;
     struct msy_identity *identity;
     struct msy_store *store;
-    struct msy_addrfile *remember;           /* NULL for a read-only or simulated node. */
+    struct msy_addrfile *remember;           /* The saved addresses, or NULL for a read-only or
+                                                simulated node. */
     const struct msy_simulation *simulation; /* Borrowed. NULL for a real node. */
     struct msy_progress progress;
     struct msy_notices notices;
@@ -82,7 +84,7 @@ struct meshsync_node {
     struct meshsync_txn *txns_idle; /* Pool of transaction objects, linked by idle_next. */
     uint32_t txns_idle_count;
     bool closing;
-    bool finishing; /* The writer and network threads have ended. */
+    bool finishing; /* The node is being freed. Its writer and network threads have ended. */
     bool close_async;
     meshsync_close_fn close_fn;
     void *close_user;
@@ -130,15 +132,16 @@ meshsync_status msy_node_add_merge(meshsync_node *node, const char *name, uint32
 /* Sends a notification to the event queues. device and message may be NULL. */
 void msy_node_notice(meshsync_node *node, meshsync_event_type type, uint32_t space,
                      const uint8_t *device, const char *message);
-/* Makes the effects of a commit visible to the application. Must be called before any committer
- * receives its result. Returns true if there are new changes or spaces. */
+/* Makes the effects of a commit visible to the application. Call this before returning a result to
+ * any caller that committed. Returns true if there are new changes or spaces. */
 bool msy_node_publish(meshsync_node *node, const struct msy_replica_effects *effects);
-/* Reports that programs disagree on a collection's type or view. The notification names the
- * collection, but the log message does not. */
+/* Reports that two programs declared a collection with different types or views. Only the
+ * notification names the collection, because the log must not contain user data. */
 void msy_node_report_clash(meshsync_node *node, uint32_t space, const char *message);
-/* Reports that a peer mass-deleted values in a guarded collection. */
+/* Reports that a peer deleted enough values to trigger a collection's delete guard. */
 void msy_node_report_guard(meshsync_node *node, const struct msy_replica_effect *effect);
-/* Reports an alarm from the replica state machine. E_TYPE is passed to msy_node_report_clash(). */
+/* Reports an alarm from the replica state machine. An alarm with the status E_TYPE goes to
+ * msy_node_report_clash(). */
 void msy_node_alarm(meshsync_node *node, uint32_t space, const meshsync_error *error);
 
 #endif

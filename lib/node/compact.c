@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Drives compaction, either on request or from a background thread. Each collection with a
- * retention policy has its own watermark, and the other collections share one. This file decides
- * how far each watermark may advance; the writer does the work in short steps. */
+/*
+ * Runs compaction, either on request or from a background thread. A watermark is the log position
+ * up to which history has been compacted. Each collection with a retention policy has its own
+ * watermark, and the other collections share one. This file computes a target for each watermark
+ * with msy_limit_compute(), and has the writer compact up to that target in short steps.
+ */
 #include "node/compact.h"
 
 #include <string.h>
@@ -12,12 +15,16 @@
 /* The background thread pauses between rounds for a tenth of the shortest retention period, clamped
  * to this range. */
 enum { COMPACT_ROUNDS = 10, COMPACT_ROUND_MS_MIN = 1000, COMPACT_ROUND_MS_MAX = 3600000 };
-enum { COMPACT_LIVE_ROUND_MS = 10000 }; /* Pause if a collection retains no history. */
+enum {
+    COMPACT_LIVE_ROUND_MS = 10000
+}; /* Pause between rounds, in ms, if some collection retains
+                                           no history. */
 
-/* A checkpoint and its acknowledgements are kept forever, so the background thread requests one
- * only when at least this many bytes await compaction. */
+/* The background thread requests a checkpoint only if at least this many bytes are waiting to be
+ * compacted. Checkpoints have a cost, because they and their acknowledgements are kept forever. */
 enum { COMPACT_ASK_BYTES = 65536 };
-/* How long an explicit call waits for administrators to acknowledge a checkpoint. */
+/* Maximum time that a call by the application waits for administrators to acknowledge a checkpoint,
+ * in ms. */
 enum { COMPACT_ANSWERS_MS = 3000 };
 
 /* ---- One watermark ---- */
@@ -28,10 +35,11 @@ struct compact_plan {
     uint64_t keep_ms;
     struct msy_limit keep;
     uint64_t from;      /* The watermark before this run. */
-    uint64_t wanted;    /* What keep.lsn would be if the administrators had acknowledged
-                           everything. */
+    uint64_t wanted;    /* The value that keep.lsn would have if the administrators had acknowledged
+                           all changes. */
     uint64_t looked_at; /* Number of changes between the watermark and keep.lsn. */
-    bool trims;         /* An earlier run stopped before it had finished trimming. */
+    bool trims;         /* An earlier run stopped before it had trimmed all changes, that is,
+                           removed their superseded ops. */
 };
 
 meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
@@ -60,8 +68,8 @@ meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn 
                               space->name);
 }
 
-/* Callback for msy_limit_compute(). Returns how many changes a device lags behind, or UINT64_MAX if
- * it is not a known peer. */
+/* Callback for msy_limit_compute(). Returns the number of changes that a device lacks, or
+ * UINT64_MAX if the device is not a known peer. */
 static uint64_t compact_lag(void *user, const uint8_t device[MESHSYNC_NODE_ID_BYTES])
 {
     meshsync_node *node = (meshsync_node *)user;
@@ -202,7 +210,8 @@ static bool compact_has_peer(meshsync_node *node)
     return false;
 }
 
-/* Never waits in a simulation, where time stands still during a call. */
+/* This function never waits in a simulation, because simulated time does not advance during a
+ * call. */
 bool msy_compact_wait(meshsync_node *node, uint32_t *waited_ms)
 {
     enum { POLL_MS = 50 };
@@ -225,8 +234,8 @@ static meshsync_status compact_await(meshsync_space *space, struct compact_plan 
     return status;
 }
 
-/* Compacts as far as the plan allows, and requests a checkpoint if at least ask_bytes remain
- * blocked. */
+/* Compacts as far as the plan allows. Then requests a checkpoint if at least ask_bytes cannot be
+ * compacted without the administrators' acknowledgement. */
 static meshsync_status compact_round(meshsync_space *space, const struct compact_plan *plan,
                                      uint32_t ask_bytes, meshsync_compact_report *report,
                                      meshsync_error *error)
@@ -245,15 +254,15 @@ static meshsync_status compact_round(meshsync_space *space, const struct compact
     return status;
 }
 
-/* The compaction of one space, by an explicit call or by a round of the background thread. */
+/* One compaction of one space, started by the application or by the background thread. */
 struct compact_job {
     meshsync_space *space;
     meshsync_compact_options options;
     bool requested;       /* The application requested the compaction. */
     bool others;          /* Also compact collections that have no retention policy. */
-    bool waited;          /* The job has waited for administrators, which it does only once. */
+    bool waited;          /* The job has already waited for administrators. It waits only once. */
     uint64_t shortest_ms; /* Shortest retention period seen so far. */
-    uint64_t from, until; /* The longest log range that any watermark has passed. */
+    uint64_t from, until; /* The longest range of LSNs over which this job advanced a watermark. */
     meshsync_compact_report *report;
 };
 
@@ -261,8 +270,8 @@ static meshsync_status compact_to_watermark(struct compact_job *job, struct comp
                                             meshsync_error *error)
 {
     meshsync_compact_report *report = job->report;
-    const uint64_t looked_at = report->looked_at; /* All watermarks pass the same changes, so report
-                                                     the maximum. */
+    const uint64_t looked_at = report->looked_at; /* All watermarks advance over the same log, so
+                                                     report the largest count, not the sum. */
     meshsync_status status = compact_plan(job->space, plan, error);
     const uint64_t from = plan->from;
     report->looked_at = status == MESHSYNC_OK && job->options.dry_run != 0 ? plan->looked_at : 0;
@@ -288,9 +297,12 @@ static meshsync_status compact_to_watermark(struct compact_job *job, struct comp
     return status;
 }
 
-/* Corrects report->looked_at. A run also discards and trims changes that an earlier run had passed,
- * if their values have been superseded since. So the count is all changes that this run discarded,
- * plus those that it passed and kept. */
+/*
+ * Corrects report->looked_at, the number of changes examined. So far the count covers only the
+ * changes between the old and the new watermark. But a run also discards older changes whose values
+ * were superseded after the previous run. The corrected count is the number of discarded changes
+ * plus the number of changes that were examined and kept.
+ */
 static meshsync_status compact_recount(const struct compact_job *job, meshsync_error *error)
 {
     meshsync_compact_report *report = job->report;
@@ -336,8 +348,9 @@ static meshsync_status compact_next(meshsync_space *space, struct msy_schema *sc
     return status;
 }
 
-/* Records in the report what blocks compaction, unless an earlier blocker is already recorded.
- * collection names the collection whose policy set the retention period, or is NULL. */
+/* Records in the report what blocks compaction, unless the report already names a cause. If the
+ * retention period comes from a collection's policy, `collection` is that collection's name.
+ * Otherwise it is NULL. */
 static void compact_report_blocker(meshsync_compact_report *report, const struct msy_limit *keep,
                                    const char *collection)
 {
@@ -472,8 +485,8 @@ static bool compact_is_wanted(meshsync_node *node, uint32_t space)
     return status == MESHSYNC_OK;
 }
 
-/* Starts the background thread, once. The writer and the thread that starts the node may call this
- * concurrently. */
+/* Starts the background thread unless it is already running. The writer and the thread that starts
+ * the node may call this concurrently. */
 static meshsync_status compact_begin(meshsync_node *node, meshsync_error *error)
 {
     if (atomic_exchange(&node->compacts, true)) {

@@ -13,15 +13,15 @@ meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_
                                   meshsync_compact_report *report, meshsync_error *error);
 
 /* Checks that the space allows compaction and erasure. Returns E_UNSUPPORTED if the space keeps all
- * history. If perms is not NULL, it receives a permission snapshot that the caller must free.
- * *perms is left unchanged for a version 1 space. */
+ * history. For a version 2 space, stores a permission snapshot in *perms, which the caller must
+ * free. perms may be NULL. */
 meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
                                     struct msy_perms **perms, meshsync_error *error);
 /* Submits one event to the writer and waits for the result. */
 meshsync_status msy_compact_step(meshsync_node *node, const struct msy_replica_event *event,
                                  struct msy_answer *answer, meshsync_error *error);
-/* Sleeps briefly while administrators may still acknowledge a checkpoint, and adds the time to
- * *waited_ms. Returns false if the caller should stop waiting: the time is up, no peer is
+/* Sleeps briefly to give administrators time to acknowledge a checkpoint, and adds the time slept
+ * to *waited_ms. Returns false if the caller should stop waiting: the time is up, no peer is
  * connected, or the node is closing. */
 bool msy_compact_wait(meshsync_node *node, uint32_t *waited_ms);
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Erases values permanently: commits the CLEAR ops, then drives the writer until the values are
- * redacted. */
+/* Erases values permanently. First commits CLEAR ops that delete the keys, then has the writer
+ * remove (redact) the old values from the log. */
 #include "node/erasure.h"
 
 #include "node/compact.h"
 #include "node/throttle.h"
 
-/* Keys per change. The number is small because each CLEAR op lists all devices that have
- * written. */
+/* Maximum number of keys erased by one change. The number is small because each CLEAR op is large:
+ * it lists all devices that have written. */
 enum { ERASURE_CHANGE_KEYS = 32 };
 
 meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, int32_t *type,
@@ -36,7 +36,7 @@ meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, 
                      collection);
 }
 
-/* Fills a request with the next ERASURE_CHANGE_KEYS keys at most. */
+/* Adds the next keys to a commit request, up to ERASURE_CHANGE_KEYS of them. */
 static meshsync_status erasure_fill(struct msy_work *work, const meshsync_erasure *erasure,
                                     struct msy_cursor *keys, meshsync_error *error)
 {
@@ -97,8 +97,8 @@ static meshsync_status erasure_steps(meshsync_space *space, struct msy_answer *a
     return status;
 }
 
-/* Reports the administrator who blocks the erasure: the one whose acknowledgements are furthest
- * behind. */
+/* Reports which administrator blocks the erasure. That is the administrator who is furthest behind
+ * in acknowledging checkpoints. */
 static meshsync_status erasure_report_blocker(meshsync_space *space, meshsync_erase_report *report,
                                               meshsync_error *error)
 {
@@ -132,7 +132,8 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
     struct msy_cursor cursor;
     uint32_t waited_ms = 0;
     msy_cursor_init(&cursor, keys);
-    /* Ignore errors: an earlier erasure that is stuck must not prevent deleting these keys. */
+    /* Finish earlier erasures first. Ignore their errors, which must not prevent deleting these
+     * keys. */
     (void)erasure_steps(space, &answer, NULL);
     const uint32_t before = answer.received.accepted;
     meshsync_status status = MESHSYNC_OK;

@@ -11,8 +11,8 @@
  * E_TYPE, or E_UNSUPPORTED if the space keeps all history. */
 meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, int32_t *type,
                                  meshsync_error *error);
-/* Erases the given keys, and blocks. keys holds the encoded erasure->paths, each preceded by its
- * be16 length. */
+/* Erases the given keys and waits for the result. `keys` holds the encoded form of erasure->paths.
+ * Each path is preceded by its length as a 16-bit big-endian number. */
 meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *erasure,
                                 meshsync_bytes keys, meshsync_erase_report *report,
                                 meshsync_error *error);

@@ -4,14 +4,14 @@
 
 #include <string.h>
 
-#include "node/space_admin.h"
+#include "node/collection_create.h"
 #include "wire/msgpack_check.h"
 
 /* Maximum encoded size of one column: its name and type, each with a msgpack header. */
 enum { FIELD_BYTES_MAX = 2 + MESHSYNC_NAME_BYTES_MAX + 2 + MESHSYNC_FIELD_TYPE_BYTES_MAX };
 
-/* Reads a collection's schema. On success the caller must end *txn, into which the schema
- * points. */
+/* Reads a collection's schema. The schema points into the read transaction *txn, which the caller
+ * must end if this function succeeds. */
 static meshsync_status fields_schema(meshsync_space *space, const char *name,
                                      struct msy_store_txn **txn, struct msy_schema *schema,
                                      meshsync_error *error)
@@ -28,8 +28,8 @@ static meshsync_status fields_schema(meshsync_space *space, const char *name,
     return MESHSYNC_OK;
 }
 
-/* Checks that the new columns begin with the existing ones, because rows identify columns by
- * position. */
+/* Checks that the new list of columns starts with the existing columns. Rows identify their columns
+ * by position, so existing columns must not move. */
 static meshsync_status fields_check_prefix(const struct msy_schema *schema, const char *name,
                                            const meshsync_field *fields, size_t count,
                                            meshsync_error *error)

@@ -5,9 +5,9 @@
 
 #include "node/common.h"
 
-/* Sets the columns of an existing collection, and blocks. The caller must have validated fields.
- * Returns E_NOT_FOUND if the collection does not exist, and E_INVALID if an existing column would
- * be changed, moved or dropped. */
+/* Sets the columns of an existing collection and waits for the commit. The caller must have
+ * validated `fields`. Returns E_NOT_FOUND if the collection does not exist, and E_INVALID if an
+ * existing column would be changed, moved or dropped. */
 meshsync_status msy_fields_set(meshsync_space *space, const char *name,
                                const meshsync_field *fields, size_t count, meshsync_error *error);
 /* Gets the column at index, without setting field->size. Returns E_END after the last column, and

@@ -32,8 +32,8 @@ void msy_reserve_std_fds(void)
 
 /* ---- Remote file systems ---- */
 
-/* File systems on which LMDB must not be used: its documentation forbids remote ones, even between
- * processes on one host. FUSE and virtiofs are allowed, because they may serve local files. */
+/* Remote file systems. LMDB's documentation forbids them, even if all processes run on one host.
+ * FUSE and virtiofs are not listed, because they may serve local files. */
 static const struct {
     uint32_t magic;
     const char *name;
@@ -103,8 +103,8 @@ static bool folder_mounted(struct folder_scratch *scratch, const char *dir)
     return mounted;
 }
 
-/* Finds a mount point in /etc/fstab, at or above scratch->path, on which nothing is mounted.
- * Returns a pointer into scratch->line, or NULL if there is none. */
+/* Looks in /etc/fstab for a mount point that contains scratch->path and has nothing mounted on it.
+ * Returns the mount point, which is stored in scratch->line, or NULL if there is none. */
 static const char *folder_unmounted(struct folder_scratch *scratch)
 {
     struct mntent entry;
@@ -202,8 +202,9 @@ meshsync_status msy_folder_check_new(struct msy_alloc *alloc, const char *folder
 {
     int fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
     bool has_key = fd >= 0 && folder_has(fd, "identity.key");
-    /* These signs appear only after the key and the data are on disk. Other files may be left over
-     * from a node whose creation was interrupted by a power failure. */
+    /* The three files tested here prove that the folder once held a complete node, because they are
+     * written after the key and the data. Other files may be left over from an interrupted attempt
+     * to create a node. */
     bool had_node = fd >= 0 && (folder_is_marked(fd) || folder_has(fd, "journal") ||
                                 folder_has(fd, "data.mdb.damaged-1"));
     if (fd >= 0) {

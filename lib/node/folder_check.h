@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks on a node's folder and process before the node is opened: whether a new node may be
- * created in the folder, why access to it is denied, and whether the standard descriptors are
- * open. */
+/* Checks that run before a node is opened. They test whether a new node may be created in a folder,
+ * explain permission errors, and make sure that the standard file descriptors are open. */
 #ifndef MSY_NODE_FOLDER_CHECK_H
 #define MSY_NODE_FOLDER_CHECK_H
 
@@ -17,8 +16,8 @@
 void msy_reserve_std_fds(void);
 
 /* Checks whether a new node may be created in a folder, which need not exist. Returns E_STATE if
- * the folder held a node whose store and identity are lost, if its disk is not mounted, or if its
- * file system is remote. */
+ * the folder once held a node and has lost that node's store and identity. Also returns E_STATE if
+ * the folder's disk is not mounted or its file system is remote. */
 meshsync_status msy_folder_check_new(struct msy_alloc *alloc, const char *folder,
                                      meshsync_error *error);
 
@@ -29,8 +28,8 @@ void msy_folder_mark(const char *folder);
 /* Logs a warning if an existing store is on a remote file system. */
 void msy_folder_warn_remote(const char *folder, const struct msy_log *log);
 
-/* If opening a node failed with E_PERMISSION because another user owns its files, rewrites the
- * message to name the owner and the remedy. */
+/* Rewrites an E_PERMISSION error from opening a node, if the cause is that another user owns the
+ * node's files. The new message names that user and the remedy. */
 void msy_folder_explain_denied(const char *folder, meshsync_error *error);
 
 #endif

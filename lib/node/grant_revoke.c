@@ -20,7 +20,7 @@ enum {
 /* A device that appears in the space's control records. */
 struct decide_device {
     uint8_t id[32];
-    uint8_t inviter[32]; /* The device whose invite right this one depends on, or zeros. */
+    uint8_t inviter[32]; /* The device whose ticket admitted this device, or zeros. */
     struct msy_access access;
     bool loses_invite; /* The device is being revoked or loses its invite right. */
     bool decided;      /* The change already has a decision about this device. */
@@ -30,13 +30,13 @@ struct decide_device {
 struct decide {
     meshsync_space *space;
     struct msy_store_txn *txn;
-    struct msy_perms *perms;       /* Owned, as are devices, query and work. */
+    struct msy_perms *perms;       /* This struct owns perms, devices, query and work. */
     struct decide_device *devices; /* Sorted by id. */
     uint32_t devices_count, devices_cap;
     struct msy_query query;
     struct msy_work *work;
     uint8_t author[32]; /* The signer: this node or the recovery key. */
-    uint32_t level;     /* The author's level. */
+    uint32_t level;     /* The author's administrator level. */
     meshsync_error *error;
 };
 
@@ -103,8 +103,8 @@ static const char *decide_remedy(uint32_t level)
                                            : "nobody outranks the recovery key";
 }
 
-/* Checks that the author is an administrator who outranks both the device and the level to be
- * granted. */
+/* Checks that the author is an administrator. The author must also outrank the device, both before
+ * and after the decision. */
 static meshsync_status decide_check(struct decide *decide, const uint8_t device[32],
                                     const struct decide_spec *spec)
 {
@@ -268,9 +268,11 @@ static meshsync_status decide_check_and_put(struct decide *decide, const uint8_t
     return status == MESHSYNC_OK ? decide_put(decide, device, spec) : status;
 }
 
-/* A guest's membership depends on its inviter's invite right. Gives each remaining guest of an
- * inviter that loses this right a decision of its own, which preserves the guest's current
- * rights. */
+/*
+ * Keeps guests in the space when their inviter loses the invite right. A guest is a device that was
+ * admitted by a ticket, and it is a member only while the ticket's issuer may invite. This function
+ * therefore adds a decision for each affected guest, granting the rights that the guest has now.
+ */
 static meshsync_status decide_keep_guests(struct decide *decide)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -408,9 +410,12 @@ static meshsync_status decide_try_replace(meshsync_space *space, const uint8_t f
     return status;
 }
 
-/* Returns true if the decision should be (re)built. A decision must not exclude changes that this
- * device has acknowledged in a checkpoint. If the writer acknowledges a checkpoint while the
- * decision is being built, it rejects the decision with E_CONFLICT. */
+/*
+ * Returns true if the caller should make an attempt, or another attempt, to commit a decision. A
+ * decision must not invalidate changes that this device has acknowledged in a checkpoint. The
+ * writer may acknowledge a checkpoint while the decision is being built. It then rejects the
+ * decision with E_CONFLICT, and the decision must be built again.
+ */
 static bool decide_again(meshsync_status status, uint32_t *tries)
 {
     *tries += 1;

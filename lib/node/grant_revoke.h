@@ -10,12 +10,12 @@
 #include "node/common.h"
 
 /* Sets a device's rights. level is its administrator level, or 0 for an ordinary member. If the
- * device loses its invite right, each guest that depended on that right gets a decision of its own
- * and stays a member. */
+ * device loses its invite right, the devices that joined with its tickets keep their current
+ * rights. */
 meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
                                  uint32_t level, meshsync_error *error);
-/* Revokes a device. with_invited also revokes the members that depend on it
- * (MSY_GUESTS_DEPENDENT). */
+/* Revokes a device. If with_invited is set, also revokes the members whose admission depends on
+ * that device (MSY_GUESTS_DEPENDENT). */
 meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32],
                                   bool with_invited, meshsync_error *error);
 /* Gives the rights of device `from` to device `to`, and revokes `from`. */
@@ -25,8 +25,9 @@ meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32]
  * device `instead`, unless that is NULL. */
 meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const uint8_t *instead,
                                    meshsync_error *error);
-/* Iterates in ascending order over the members that depend on device. Start with `invited` set to
- * zeros; each call replaces it with the next id. Returns E_END after the last one. */
+/* Iterates over the members whose admission depends on `device`, in ascending order of id. Start
+ * with `invited` set to zeros; each call replaces it with the next id. Returns E_END after the last
+ * member. */
 meshsync_status msy_decide_next_dependent(meshsync_space *space, const uint8_t device[32],
                                           uint8_t invited[32], meshsync_error *error);
 

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The process-wide handle table, which only grows. A handle consists of a slot number, the slot's
- * generation count, and a low bit that is never set in an object's address. The table is lock-free
- * because a process may fork while another thread runs this code, and the child may then open a
- * node.
+ * generation count, and a low bit of 1, which distinguishes it from an object's address.
+ *
+ * The table is lock-free so that it survives fork(). A lock that another thread held during the
+ * fork would stay locked in the child process.
  */
 #include "node/handle.h"
 
@@ -17,7 +18,8 @@
 #define MSY_HANDLES_MAX (1u << 20)
 
 enum {
-    HANDLE_SLOT_BITS = 20, /* The remaining bits count a slot's uses, up to at least 2^11. */
+    HANDLE_SLOT_BITS = 20, /* Bits for the slot number. The higher bits, at least 11, hold the
+                              generation count. */
     HANDLE_CHUNK_SLOTS = 1024,
     HANDLE_CHUNKS_MAX = MSY_HANDLES_MAX / HANDLE_CHUNK_SLOTS
 };
@@ -25,7 +27,8 @@ _Static_assert(MSY_HANDLES_MAX == 1u << HANDLE_SLOT_BITS, "every slot has a numb
 
 struct handle_slot {
     _Atomic bool taken;
-    _Atomic bool with_node; /* The last handle ended because its node was closed. */
+    _Atomic bool with_node; /* The slot's most recent handle became invalid because its node was
+                               closed. */
     _Atomic uintptr_t live; /* The handle while it is valid, otherwise 0. */
     _Atomic uintptr_t last; /* The slot's most recent handle. */
     _Atomic(void *) object; /* Borrowed. */
@@ -36,7 +39,8 @@ static _Atomic(struct handle_slot *) handle_chunks[HANDLE_CHUNKS_MAX]; /* Never 
 static _Atomic uint32_t handle_slots;                                  /* Number of slots in all
                                                                           chunks. */
 static _Atomic uint32_t handle_count;                                  /* Number of slots in use. */
-static _Atomic uint32_t handle_next; /* Search start. It rotates, to delay reusing slots. */
+static _Atomic uint32_t handle_next; /* Slot at which the next search starts. It advances steadily,
+                                        so that freed slots are not reused soon. */
 
 static const char *handle_name(int kind)
 {
@@ -140,8 +144,8 @@ static meshsync_status handle_refuse(uintptr_t value, const struct handle_slot *
     if (kind == MSY_HANDLE_NODE) {
         return msy_fail(error, MESHSYNC_E_CANCELLED, "this node was closed");
     }
-    /* A slot records the reason only for its most recent handle. Spaces always end with their
-     * node. */
+    /* A slot records why a handle became invalid only for its most recent handle. A space handle
+     * becomes invalid only when its node is closed. */
     bool with_node = kind == MSY_HANDLE_SPACE || (last == value && atomic_load(&slot->with_node));
     if (with_node) {
         return msy_fail(error, MESHSYNC_E_CANCELLED, "the node of this %s was closed", name);

@@ -24,8 +24,8 @@ enum msy_handle_kind {
 
 /* Creates a handle for object. Returns NULL if memory ran out or there are too many handles. */
 void *msy_handle_new(enum msy_handle_kind kind, void *object);
-/* Invalidates a handle, which may be NULL. with_node says that the reason is the closing of its
- * node. */
+/* Invalidates a handle, which may be NULL. Set with_node if the handle ends because its node is
+ * being closed. */
 void msy_handle_end(void *handle, bool with_node);
 /* Returns the object of a handle. On failure returns NULL and sets *status to E_INVALID (NULL, not
  * a handle, or the wrong kind), E_CANCELLED (closed) or E_STATE (a finished transaction). */

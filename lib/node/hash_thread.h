@@ -15,8 +15,8 @@ struct msy_helper_thread {
     struct msy_helper port; /* The interface that the replica state machine uses. */
     pthread_t thread;
     bool running;  /* The thread exists and must be joined. */
-    bool refused;  /* The machine has one processor, or the thread failed to start. There is no
-                      retry. */
+    bool refused;  /* The thread will never be started, because there is only one processor or the
+                      first attempt failed. */
     bool working;  /* A job was started and is not yet finished. */
     uint32_t next; /* Next chunk that no thread has taken. Atomic. */
 

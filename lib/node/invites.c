@@ -3,7 +3,7 @@
 #include "node/invites.h"
 
 #include "base/path.h"
-#include "node/space_admin.h"
+#include "node/control_write.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 
@@ -69,8 +69,8 @@ static meshsync_status invites_check(const meshsync_space *space, const struct i
                               "rights: its founder must first do a space upgrade",
                               space->name);
     }
-    /* A device that is still joining does not know its rights yet. If it turns out to lack the
-     * invite right, its ticket admits nobody. */
+    /* A device that is still joining does not know its rights yet, so it may create a ticket. If
+     * the device turns out to lack the invite right, the ticket admits nobody. */
     if (!facts->row.joining &&
         (!facts->now.member || (!spec->own && (facts->now.actions & MSY_ACTION_INVITE) == 0))) {
         meshsync_refusal refusal = {.size = sizeof refusal};
@@ -182,10 +182,13 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
 /* ---- Listing invitations ---- */
 
 /*
- * Sets invite->used to the number of devices that the invitation admitted. Sets invite->open to 0
- * if the inviter lacks the invite right or lacked it when inviting, and to 1 otherwise. *last_ms
- * receives the latest timestamp of the guests' member records. It is 0 for a limited-use ticket,
- * whose guests do not depend on its expiry time.
+ * Sets invite->used to the number of devices that the invitation admitted. Sets invite->open to 1
+ * if the inviter had the invite right when it created the ticket and still has it, and to 0
+ * otherwise.
+ *
+ * *last_ms receives the latest time at which a device joined with the ticket. For a limited-use
+ * ticket it receives 0, because changing that ticket's expiry time does not affect devices that
+ * were already admitted.
  */
 static meshsync_status invites_used(meshsync_space *space, struct msy_store_txn *txn,
                                     meshsync_invite *invite, uint64_t *last_ms)
@@ -235,7 +238,8 @@ static meshsync_status invites_describe(meshsync_space *space, struct msy_store_
     if (row.joining && inviter.why != MSY_ACCESS_REMOVED &&
         memcmp(found.author, node->id, sizeof found.author) == 0) {
         inviter.actions =
-            MSY_ACTIONS_ALL; /* Rights are not known yet, so assume the ticket works. */
+            MSY_ACTIONS_ALL; /* This device is still joining and does not know its rights, so assume
+                                that its ticket works. */
         invite->open = 1;
     }
     msy_wipe(&row, sizeof row);
@@ -337,11 +341,13 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
         return msy_fail(error, MESHSYNC_E_REFUSED,
                         "%s made this ticket, and only that device can withdraw it", text);
     }
-    /* A ticket is still valid during the millisecond of its expiry time. end_ms also covers guests
-     * that have joined with a clock that is ahead. */
+    /* A ticket is withdrawn by moving its expiry time into the past. Subtract 1 ms, because a
+     * ticket is still valid at its expiry time. A device with a fast clock may have a later join
+     * time; end_ms is raised to that time so that the device stays a member. */
     const uint64_t ago_ms = invites_now_ms(node) - 1;
-    /* A withdrawal is itself an invite record. If the original was written without the invite
-     * right, the new record must not admit the ticket's holders. */
+    /* The withdrawal is a new invite record. Suppose that this device lacked the invite right when
+     * it created the ticket, but has the right now. The new record would then make the ticket
+     * valid, so its expiry time is set to before the ticket was created. */
     const bool unauthorized = invite.open == 0 && (facts.now.actions & MSY_ACTION_INVITE) != 0;
     const uint64_t end_ms = last_ms > ago_ms ? last_ms : ago_ms;
     const struct msy_invite_spec spec = {.expires_ms = unauthorized ? found.made_ms - 1 : end_ms,

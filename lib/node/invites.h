@@ -29,8 +29,8 @@ meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
  * device created the invitation or the space has version 1. */
 meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32],
                                      meshsync_error *error);
-/* Returns a static string that explains why a ticket has not admitted its holder
- * (MSY_ACCESS_CLOSED). */
+/* Returns a static string that explains why a ticket did not admit a device. Call this for a device
+ * whose access reason is MSY_ACCESS_CLOSED. */
 const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_space *space,
                                    const uint8_t ticket[32]);
 

@@ -6,7 +6,8 @@
 
 #include "net/net.h"
 
-/* Returns the port for the node's network. The caller fills in `ended`. */
+/* Returns the callbacks and resources for the node's network. The caller sets the `ended`
+ * callback. */
 struct msy_net_port msy_node_net_port(meshsync_node *node);
 
 #endif

@@ -53,7 +53,8 @@ static meshsync_status node_check_folder(meshsync_node *node, meshsync_error *er
                : msy_fail_errno(error, MESHSYNC_E_IO, errno_value, "node: %.160s", path);
 }
 
-/* Number of small commits before the store creates a journal. A short-lived command makes fewer. */
+/* The store creates its journal only after this many small commits. A short-lived command makes
+ * fewer commits, and so never creates one. */
 enum { NODE_DIRECT_COUNT = 4 };
 
 /* Opens the store. If another writer has it open, retries for up to busy_wait_ms. */

@@ -80,7 +80,8 @@ static void mailbox_free_mail(const struct msy_mailbox *mailbox, struct msy_mail
     }
 }
 
-/* Frees a closed mailbox once no result is outstanding. The caller must hold the lock. */
+/* Frees a closed mailbox unless it still has entries reserved for results. The caller must hold the
+ * lock. */
 static void mailbox_free_if_unused(struct msy_mailbox *mailbox)
 {
     if (mailbox->closed && mailbox->outstanding == 0) {
@@ -115,7 +116,8 @@ void msy_mailbox_wake(const struct msy_mailbox *mailbox)
     const uint64_t one = 1;
     if (!mailbox->polling) {
         ssize_t written = write(mailbox->fd, &one, sizeof one);
-        (void)written; /* Fails only if the counter is full, and then the descriptor is readable. */
+        (void)written; /* The write fails only if the eventfd counter is full, in which case the
+                          descriptor is already readable. */
     }
 }
 
@@ -123,7 +125,7 @@ void msy_mailbox_reset(const struct msy_mailbox *mailbox)
 {
     uint64_t count = 0;
     ssize_t got = read(mailbox->fd, &count, sizeof count);
-    (void)got; /* Fails if the descriptor was not readable. */
+    (void)got; /* The read fails only if the descriptor was already reset. */
 }
 
 void msy_mailbox_interrupt(struct msy_mailbox *mailbox)

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Notifications from a node to its event queues: sessions that began or ended, alarms, log
- * messages, and results of commits. Each queue has a mailbox, which is a bounded list of
- * notifications and a file descriptor that is readable while events may be pending. */
+/*
+ * Notifications from a node to its event queues. They report sessions that began or ended, alarms,
+ * log messages, and results of commits. Each queue has a mailbox, which consists of a bounded list
+ * of notifications and a file descriptor. The descriptor is readable while events may be pending.
+ */
 #ifndef MSY_NODE_NOTIFICATIONS_H
 #define MSY_NODE_NOTIFICATIONS_H
 
@@ -16,13 +18,13 @@
 enum { MSY_NOTICE_VERSION_BYTES_MAX = 32 };
 
 struct msy_notice {
-    int32_t type;          /* enum meshsync_event_type, from PEER_UP on. */
+    int32_t type;          /* A meshsync_event_type: PEER_UP or a later value. */
     int32_t code;          /* For COMMITTED, the status. For LOG, the level. */
     uint32_t space;        /* Local space number, or 0 for none. */
     uint32_t version_len;  /* For COMMITTED and GUARD, the length of version. */
     uint64_t unix_ms;      /* Set when the notification is posted. */
-    uint64_t number;       /* For COMMITTED, the caller's number. For GUARD, the count of deleted
-                              values. */
+    uint64_t number;       /* For COMMITTED, the number that the caller passed with the commit. For
+                              GUARD, the number of deleted values. */
     const char *component; /* For LOG, a string literal. For GUARD, points to collection. */
     const char *message;   /* Zero-terminated message, or NULL. */
     uint8_t device[MESHSYNC_NODE_ID_BYTES];
@@ -34,7 +36,7 @@ struct msy_notice {
 struct msy_mail {
     struct msy_mail *next;
     struct msy_mailbox
-        *mailbox; /* Borrowed. The mailbox is not freed while a result is outstanding. */
+        *mailbox; /* Borrowed. A mailbox is not freed while it has entries reserved for results. */
     size_t size;
     struct msy_notice notice;
     char message[];
@@ -46,14 +48,16 @@ struct msy_mailbox {
     struct msy_notices *notices;      /* Borrowed. */
     struct msy_alloc *alloc;
     struct msy_mail *first, **last; /* Owned. */
-    struct msy_mail *taken;         /* Owned. The last entry taken, whose message the caller still
-                                       borrows. */
+    struct msy_mail *taken;         /* Owned. The entry that was taken last. It is kept because the
+                                       caller may still use its message. */
     uint32_t count;                 /* Number of queued notifications. */
-    uint32_t outstanding;           /* Number of outstanding results. */
+    uint32_t outstanding;           /* Number of entries reserved for results that have not arrived
+                                       yet. */
     bool overflow;                  /* Notifications were dropped since OVERFLOW was last
                                        returned. */
     bool woken;                     /* A WOKEN event is pending. */
-    bool closed;                    /* The mailbox is freed once no result is outstanding. */
+    bool closed;                    /* The queue was closed. The mailbox is freed when `outstanding`
+                                       reaches 0. */
     bool commits;                   /* Commits also make fd readable. */
     bool logs;                      /* The mailbox receives LOG notifications. */
     int fd;                         /* An eventfd, or a timerfd on a read-only node. */
@@ -85,9 +89,11 @@ void msy_notices_post(struct msy_notices *notices, const struct msy_notice *noti
 /* Wakes the mailboxes that were opened with MSY_MAILBOX_COMMITS. */
 void msy_notices_committed(struct msy_notices *notices);
 /* Takes the oldest notification, or returns false if there is none. If notifications were dropped,
- * OVERFLOW follows the queued ones. The notification's message is valid until the next call. */
+ * returns OVERFLOW after the queued notifications. The notification's message is valid until the
+ * next call. */
 bool msy_mailbox_take(struct msy_mailbox *mailbox, struct msy_notice *notice);
-/* msy_mailbox_wake() makes the descriptor readable, and msy_mailbox_reset() resets it. */
+/* msy_mailbox_wake() makes the descriptor readable, and msy_mailbox_reset() makes it not
+ * readable. */
 void msy_mailbox_wake(const struct msy_mailbox *mailbox);
 void msy_mailbox_reset(const struct msy_mailbox *mailbox);
 /* Makes the next msy_mailbox_take() return WOKEN. */

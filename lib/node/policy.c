@@ -4,7 +4,7 @@
 
 #include "base/path.h"
 #include "node/compact.h"
-#include "node/space_admin.h"
+#include "node/control_write.h"
 #include "wire/msgpack_check.h"
 
 enum { POLICY_BYTES_MAX = 1 << 20, POLICY_ELEMENTS = 7 };
@@ -19,8 +19,8 @@ static enum msy_policy_history policy_history(uint64_t ms)
     }
 }
 
-/* Encodes a policy record: [1, history, amount, ttl ms, guard keys, guard percent, labels]. old is
- * the existing record, whose other elements are preserved, or NULL. */
+/* Encodes a policy record: [1, history, amount, ttl ms, guard keys, guard percent, labels]. `old`
+ * is the existing record, or NULL. Its labels and any further elements are copied unchanged. */
 static meshsync_status policy_array(const struct msy_policy *old, const meshsync_policy *wanted,
                                     struct msy_buf *array)
 {
@@ -42,7 +42,7 @@ static meshsync_status policy_array(const struct msy_policy *old, const meshsync
     return msy_buf_end(array, start);
 }
 
-/* Writes the new record into array, which stays empty if there is nothing to change. */
+/* Writes the new policy record into `array`. Leaves `array` empty if the policy is unchanged. */
 static meshsync_status policy_make(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
                                    const meshsync_policy *wanted, struct msy_buf *array)
 {
@@ -81,9 +81,9 @@ static meshsync_status policy_write(meshsync_space *space, meshsync_bytes name,
     return msy_admin_write(space, &record, NULL, error);
 }
 
-/* Returns true if this device may not set policies. The authoritative check is the writer's
- * (replica/access_check.c). This check is for a collection that does not exist yet, so that a
- * caller need not create the collection only to have its policy refused. */
+/* Returns true if this device lacks the right to set policies. Normally the writer checks this
+ * (replica/access_check.c). This function is used only when the collection does not exist.
+ * Reporting the refusal first saves the caller from creating the collection in vain. */
 static bool policy_refused(meshsync_space *space, struct msy_store_txn *txn)
 {
     struct msy_space_row_descriptor row;

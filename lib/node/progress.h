@@ -13,7 +13,7 @@
 /* The kind of progress that a caller waits for. */
 enum msy_progress_kind {
     MSY_PROGRESS_COMMITS = 0, /* A commit on this node. */
-    MSY_PROGRESS_PEERS = 1    /* A commit, or an update on which changes peers hold. */
+    MSY_PROGRESS_PEERS = 1    /* A commit, or new information about which changes a peer has. */
 };
 
 struct msy_progress {
@@ -32,18 +32,20 @@ void msy_progress_signal(struct msy_progress *news, enum msy_progress_kind kind)
 /* Returns the current version. Read it before checking a condition, then pass it to
  * msy_progress_wait(). */
 uint64_t msy_progress_version(struct msy_progress *news);
-/* Waits until the version differs from the given one, which may be due to progress of another kind.
- * Returns E_TIMEOUT after the deadline (monotonic ms), and E_CANCELLED if the node is closing. */
+/* Waits until the version differs from the given one. Progress of any kind changes the version, so
+ * the caller must check its condition again. Returns E_TIMEOUT after the deadline (monotonic ms),
+ * and E_CANCELLED if the node is closing. */
 meshsync_status msy_progress_wait(struct msy_progress *news, enum msy_progress_kind kind,
                                   uint64_t version, uint64_t deadline_ms);
 /* Sleeps for ms milliseconds, ignoring progress. Returns false, without further delay, if the node
  * is closing. */
 bool msy_progress_sleep(struct msy_progress *news, uint64_t ms);
-/* These two bracket a call that may block. Entering returns E_CANCELLED if the node is closing. */
+/* Call msy_progress_enter() before an operation that may block, and msy_progress_leave() after it.
+ * msy_progress_enter() returns E_CANCELLED if the node is closing. */
 meshsync_status msy_progress_enter(struct msy_progress *news);
 void msy_progress_leave(struct msy_progress *news);
-/* msy_progress_close() wakes all waiting callers; msy_progress_drain() waits until all calls have
- * left. */
+/* msy_progress_close() wakes all waiting callers. msy_progress_drain() waits until they have all
+ * called msy_progress_leave(). */
 void msy_progress_close(struct msy_progress *news);
 void msy_progress_drain(struct msy_progress *news);
 bool msy_progress_closing(struct msy_progress *news);

@@ -26,7 +26,8 @@ static void recovery_sign(void *user, meshsync_bytes message,
 
 /* ---- Header ---- */
 
-/* Starts a new epoch whose predecessor is the key's last epoch, if any. */
+/* Starts a new epoch for the recovery key. If the key has written before, its last epoch becomes
+ * the predecessor. */
 static meshsync_status recovery_epoch(const struct msy_recovery_change *foreign,
                                       struct msy_change_header *header)
 {

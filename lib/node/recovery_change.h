@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commits changes that are signed by the recovery key, which has no node of its own. Each such
- * change starts a new epoch of that key and is applied like a change from a peer. */
+/* Commits changes that are signed by the recovery key. The key has no node of its own, so each such
+ * change starts a new epoch and is applied like a change from a peer. */
 #ifndef MSY_NODE_RECOVERY_CHANGE_H
 #define MSY_NODE_RECOVERY_CHANGE_H
 

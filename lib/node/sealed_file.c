@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads and writes the hash-sealed files that backups and bundles use, including through pipes. */
+/* Reads and writes backup and bundle files, which end with a hash of their content. Also supports
+ * pipes. */
 #include "node/sealed_file.h"
 
 #include <errno.h>
@@ -101,7 +102,8 @@ meshsync_status msy_file_size(const struct msy_file *file, uint64_t *size, meshs
 void msy_file_close(struct msy_file *file)
 {
     if (file->fd >= 0) {
-        (void)close(file->fd); /* The file was only read, or is a spool. */
+        (void)close(file->fd); /* The file was only read, or is temporary, so an error loses no
+                                  data. */
     }
     if (file->is_stream) {
         (void)close(file->stream_fd); /* msy_file_seal() has synced any output. */
@@ -129,7 +131,7 @@ static int file_descriptor(const char *path)
     return skip > 0 && end != path + skip && *end == '\0' && fd <= INT_MAX ? (int)fd : -1;
 }
 
-/* Turns the open fd into the stream. Refuses a terminal. */
+/* Moves the open descriptor file->fd to file->stream_fd. Fails if it is a terminal. */
 static meshsync_status file_begin_stream(struct msy_file *file, meshsync_error *error)
 {
     file->is_stream = true;
@@ -304,15 +306,16 @@ meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const 
 
 /* ---- Writing ---- */
 
-/* Accepts only FIFOs and character devices owned by this user or root. Another user could have put
- * a FIFO at the path to read the secret key. */
+/* Accepts only FIFOs and character devices that belong to this user or to root. Otherwise another
+ * user could place a FIFO at the path and read the secret key from a backup. */
 static bool file_may_stream(const struct stat *info)
 {
     return (S_ISFIFO(info->st_mode) || S_ISCHR(info->st_mode)) &&
            (info->st_uid == geteuid() || info->st_uid == 0);
 }
 
-/* Handles a path where creating a file failed: opens it if it is an acceptable FIFO or device. */
+/* Called when a file could not be created at `path`. Opens the path instead if it is an acceptable
+ * FIFO or device. */
 static meshsync_status file_open_existing(struct msy_file *file, const char *path,
                                           meshsync_error *error)
 {
@@ -404,7 +407,8 @@ static meshsync_status file_sync_parent(const struct msy_file *file, const char 
     const char *slash = strrchr(path, '/');
     size_t len = slash == NULL ? 0 : (size_t)(slash - path);
     if (len >= sizeof folder) {
-        /* Skip the sync for a path this long. The data itself is already synced. */
+        /* The path is too long for the buffer, so skip syncing the folder. The file itself is
+         * already synced. */
         return MESHSYNC_OK;
     }
     memcpy(folder, path, len);

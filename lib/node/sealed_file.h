@@ -3,9 +3,10 @@
  * Sealed files, as used for backups and bundles. A sealed file ends with a chained hash over all
  * preceding bytes, so readers detect truncation and corruption.
  *
- * A pipe, a device or a descriptor (/dev/stdout, /dev/fd/N) is treated as a stream. Its content is
- * spooled in an unlinked temporary file, so that nothing is used before it is verified and a slow
- * reader does not pin a store snapshot. The header, which may hold a secret key, stays in memory.
+ * A pipe, a device or a descriptor (/dev/stdout, /dev/fd/N) is treated as a stream. Its content
+ * passes through an unlinked temporary file, called the spool. Input can thus be verified before it
+ * is used, and a slow consumer of output does not keep a store snapshot open. The header stays in
+ * memory, because it may hold a secret key.
  */
 #ifndef MSY_NODE_SEALED_FILE_H
 #define MSY_NODE_SEALED_FILE_H
@@ -48,8 +49,8 @@ void msy_file_close(struct msy_file *file);
  * file exists. */
 meshsync_status msy_file_create(struct msy_file *file, const char *path, const char *folder,
                                 meshsync_error *error);
-/* Writes the header and appends the hash of the first len bytes. A file is then synced; a stream is
- * sent from its spool. */
+/* Writes the header and appends the hash of the first len bytes. Then syncs the file or, for a
+ * stream, sends the spool's content. */
 meshsync_status msy_file_seal(const struct msy_file *file, uint64_t len, meshsync_error *error);
 /* Closes a file made by msy_file_create(). If status is OK, syncs the directory entry; otherwise
  * removes the file. Returns status, or the error from closing or syncing. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Manages snapshots and their scans: pinning a read transaction, expiry, renewal, holds, and views
- * of earlier versions. */
+/* Manages snapshots and their scans. A snapshot keeps a read transaction open until it expires or
+ * is renewed, and can also show an earlier version. */
 #include "node/snapshot.h"
 
 #include "state/state.h"

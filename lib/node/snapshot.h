@@ -11,8 +11,8 @@ struct meshsync_scan {
     struct meshsync_scan *next, **link; /* Links in the snapshot's list of scans. */
     meshsync_snapshot *snapshot;
     void *handle;   /* The application's handle. */
-    bool open;      /* walk is open. False once the snapshot has expired. */
-    uint32_t steps; /* Step count, used to read the clock only on some steps. */
+    bool open;      /* The scanner `walk` is open. False once the snapshot has expired. */
+    uint32_t steps; /* Number of steps taken. Only some steps check the snapshot's age. */
     struct msy_scanner walk;
 };
 
@@ -21,13 +21,15 @@ struct meshsync_snapshot {
     meshsync_space *space;  /* Borrowed. */
     void *handle;           /* The application's handle. */
     struct msy_exclusive exclusive;
-    struct msy_exclusive *user; /* Points to `exclusive`, or to the transaction's flag. */
+    struct msy_exclusive *user; /* The flag that detects concurrent use: this snapshot's
+                                   `exclusive`, or that of its transaction. */
     bool of_txn;
     bool open; /* txn and view are valid. */
     uint64_t opened_ms;
-    const meshsync_snapshot *shares; /* During creation, the snapshot whose state to share, or NULL
-                                        for the current state. */
-    _Atomic uint32_t holds;          /* Number of holds. A held snapshot does not expire. */
+    const meshsync_snapshot *shares; /* Used only during creation: another snapshot whose state this
+                                        one will show, or NULL for the current state. */
+    _Atomic uint32_t holds;          /* Number of meshsync_snapshot_hold() calls in effect. While it
+                                        is above 0, the snapshot does not expire. */
     struct msy_store_txn *txn;
     struct msy_view view;
     bool past;                   /* The snapshot shows an earlier version. */
@@ -37,8 +39,8 @@ struct meshsync_snapshot {
     struct meshsync_scan *scans; /* Owned. */
 };
 
-/* Begins the snapshot's read transaction and creates its handle. over holds a transaction's
- * uncommitted writes, which the snapshot also shows, or is NULL. */
+/* Begins the snapshot's read transaction and creates its handle. If `over` is not NULL, it holds a
+ * transaction's uncommitted writes, and the snapshot shows these as well. */
 meshsync_status msy_snapshot_pin(meshsync_snapshot *snapshot, meshsync_space *space,
                                  struct msy_store_txn *over, meshsync_error *error);
 /* Releases the store transaction. The snapshot object remains, so that later calls get an error. */
@@ -53,11 +55,11 @@ meshsync_status msy_snapshot_rewind(meshsync_snapshot *snapshot, const struct ms
 void msy_snapshot_free(meshsync_snapshot *snapshot);
 /* If the snapshot is too old, releases its store transaction and returns E_EXPIRED. */
 meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *error);
-/* Moves a snapshot to the current state. Returns E_STATE if a newer state exists but the snapshot
- * is held. */
+/* Moves a snapshot to the current state. Returns E_STATE if a newer state exists and
+ * snapshot->holds is above 0. */
 meshsync_status msy_snapshot_renew(meshsync_snapshot *snapshot, meshsync_error *error);
 void msy_snapshot_hold(meshsync_snapshot *snapshot);
-/* Releases one hold, if there is any. May be called from any thread. */
+/* Undoes one msy_snapshot_hold(), if any is in effect. May be called from any thread. */
 void msy_snapshot_unhold(meshsync_snapshot *snapshot);
 /* Adds an empty scan to the snapshot's list, or returns NULL if memory ran out. The caller opens
  * scan->walk and then sets scan->open. */

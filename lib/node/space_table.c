@@ -111,8 +111,9 @@ static meshsync_status spaces_add(meshsync_node *node, uint32_t number,
     return MESHSYNC_OK;
 }
 
-/* Marks the spaces from index *at on as erased if their number is below `number`, which is the next
- * space number in the store. Advances *at past them. */
+/* Marks table entries as erased if their space is no longer in the store. `number` is the next
+ * space number found in the store, so this applies to the entries from index *at on that have a
+ * lower number. Advances *at past these entries. */
 static void spaces_mark_gone(struct msy_spaces *spaces, uint32_t *at, uint32_t number)
 {
     while (*at < spaces->count && spaces->items[*at]->number < number) {
@@ -127,8 +128,8 @@ static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error
     struct msy_spaces *spaces = &node->spaces;
     struct msy_store_txn *txn = NULL;
     struct msy_space_row_descriptor row;
-    /* A writable node only needs to look for new spaces, which have the highest numbers. It marks
-     * erased spaces when it erases them. */
+    /* A writable node only needs to look for new spaces, which have the highest numbers. Erased
+     * spaces were already marked by msy_admin_leave(). */
     uint32_t at = node->read_only ? 0 : spaces->count;
     uint32_t number = at == 0 ? 0 : spaces->items[at - 1]->number;
     uint64_t generation = atomic_load(&node->schema_generation);
@@ -221,9 +222,9 @@ void msy_spaces_synced(meshsync_node *node, uint32_t number)
         atomic_load(&space->synced) || msy_node_begin_read(node, &txn, NULL) != MESHSYNC_OK) {
         return;
     }
-    /* Require this node's own membership record: a peer that has also just joined lacks it, and
-     * syncing with such a peer does not count. After an error, the next peer triggers the check
-     * again. */
+    /* The initial sync is complete only if this node has received the records that make it a
+     * member. A peer that has itself just joined cannot supply them. If this lookup fails, it is
+     * repeated after the next sync with a peer. */
     (void)msy_spaces_may(node, txn, number, node->id, &access);
     msy_node_end_read(txn);
     if (access.member) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of a node's spaces. It keeps one object for each space that the store has or had, until
- * the node closes. */
+/* The table of a node's spaces. It has one object for each space. The object of an erased space is
+ * kept until the node closes. */
 #ifndef MSY_NODE_SPACE_TABLE_H
 #define MSY_NODE_SPACE_TABLE_H
 
@@ -57,9 +57,9 @@ meshsync_status msy_spaces_may(meshsync_node *node, struct msy_store_txn *txn, u
 /* Like msy_perms_new(), but copies the cached permissions. The caller frees the copy. */
 meshsync_status msy_spaces_copy_perms(meshsync_node *node, struct msy_store_txn *txn,
                                       uint32_t number, struct msy_perms **perms);
-/* Locks the cache and borrows its permission snapshot. *perms is NULL for a version 1 space. Call
- * msy_spaces_return_perms() afterwards, even on failure, and do not call other functions that use
- * the cache in between. */
+/* Locks the permission cache and borrows its snapshot. *perms is NULL for a version 1 space. Call
+ * msy_spaces_return_perms() afterwards, even on failure. Until then, do not call any other function
+ * that uses the cache. */
 meshsync_status msy_spaces_borrow_perms(meshsync_node *node, struct msy_store_txn *txn,
                                         uint32_t number, struct msy_perms **perms);
 void msy_spaces_return_perms(meshsync_node *node);

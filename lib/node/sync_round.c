@@ -5,8 +5,8 @@
 #include "node/wait.h"
 #include "system/clock.h"
 
-/* Interval in ms at which the request is repeated until the round begins. The previous round may
- * still be ending, or the mesh state machine may have restarted. */
+/* Interval at which the request for a round is repeated until the round begins, in ms. A request
+ * can be lost if the previous round is still ending or the mesh state machine restarts. */
 enum { ROUND_RETRY_MS = 200 };
 
 static const char round_no_peer[] =

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs sync rounds over metered links on request. Any thread may call this. */
+/* Runs a sync round on request. A node on metered links exchanges most changes only during such
+ * rounds. Any thread may call this. */
 #ifndef MSY_NODE_SYNC_ROUND_H
 #define MSY_NODE_SYNC_ROUND_H
 

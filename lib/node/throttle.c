@@ -8,13 +8,14 @@
 #include "system/clock.h"
 
 enum { THROTTLE_ROWS_SHARE = 2, THROTTLE_PAUSE_TIMES = 12, THROTTLE_PAUSE_US_MAX = 100000 };
-/* Commits count as frequent if there is at least one per polling interval. A pause then lasts for
- * THROTTLE_PAUSE_CHANGES commits. */
+/* Other commits count as frequent if at least one arrives per THROTTLE_POLL_US. In that case a
+ * pause lasts until THROTTLE_PAUSE_CHANGES commits have been made. */
 enum { THROTTLE_PAUSE_CHANGES = 400, THROTTLE_POLL_US = 1000 };
 enum { THROTTLE_IDLE_US = 1000000, THROTTLE_IDLE_TIMES = 8 };
 enum { THROTTLE_ROWS_US_MIN = 100, THROTTLE_ROWS_US_MAX = 10000, THROTTLE_SHORTER_SHARE = 4 };
 
-/* In a simulation time stands still, so a single step does all the work. */
+/* Simulated time does not advance during a call, so in a simulation a single step does all the
+ * work. */
 static uint64_t throttle_now_us(const meshsync_node *node)
 {
     return node->simulation != NULL ? msy_node_mono_ms(node) * 1000 : msy_clock_mono_us();
@@ -78,12 +79,13 @@ static void throttle_pause(const struct msy_throttle *steps, struct msy_pause *r
     }
 }
 
-/* Returns the minimum length of the step that follows a pause. If the operation has fallen behind,
- * the step may take as long as one of the other commits. */
+/* Returns the minimum duration of the step that follows a pause. If the operation is not keeping up
+ * with other writes, the step may last as long as an average commit during the pause. */
 static uint64_t throttle_min_us(const struct msy_throttle *steps, const struct msy_pause *rest)
 {
     if (msy_pause_state(rest) !=
-        MSY_PAUSE_BEHIND) { /* Shrink slowly, or every other step would fall behind. */
+        MSY_PAUSE_BEHIND) { /* Shorten steps gradually. Otherwise the operation would fall behind
+                               after every second step. */
         return steps->rows_us - steps->rows_us / THROTTLE_SHORTER_SHARE;
     }
     const uint64_t commit_us = rest->changes > 0 ? rest->us / rest->changes : 0;
@@ -109,7 +111,8 @@ void msy_throttle_end(struct msy_throttle *steps, uint64_t ops)
     }
     rows_us = rows_us < THROTTLE_ROWS_US_MAX ? rows_us : THROTTLE_ROWS_US_MAX;
     rows_us = rows_us > min_us ? rows_us : min_us;
-    /* On a full disk a step needs the space that earlier steps freed, so steps grow slowly. */
+    /* Lengthen steps gradually, because on a full disk each step needs the space that earlier steps
+     * freed. */
     rows_us = rows_us < 2 * steps->rows_us ? rows_us : 2 * steps->rows_us;
     steps->rows_us = rows_us > THROTTLE_ROWS_US_MIN ? rows_us : THROTTLE_ROWS_US_MIN;
 }

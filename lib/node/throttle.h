@@ -3,15 +3,15 @@
  * Throttles long-running operations, such as compaction or deleting a space, by splitting them into
  * short steps on the writer.
  *
- * Other commits must wait for each step. A step therefore processes rows for only half as long as
- * its fixed overhead, which is mostly its commit. While other commits are arriving, each step is
- * followed by a pause many times its length. If commits are frequent, the pause is long enough that
- * fewer than 1% of them wait for a step. When there have been no commits for a while, steps get
- * longer to amortize the overhead.
+ * Other commits must wait while a step runs. Each step has a fixed overhead, which is mostly its
+ * own commit, and it spends only half of that time again on processing rows. While other commits
+ * are arriving, each step is followed by a pause that is many times as long as the step. If commits
+ * are frequent, the pause is long enough that fewer than 1% of them wait for a step. When there
+ * have been no commits for a while, steps get longer to amortize the overhead.
  *
- * Compaction must outpace writes, or the store keeps growing. A pause therefore ends early once
- * other writers have added half as many ops as the step processed, and the next step is then
- * longer.
+ * Compaction must be faster than the writes, or the store keeps growing. A pause therefore ends
+ * early once other writers have added half as many ops as the last step processed. The next step is
+ * then longer.
  */
 #ifndef MSY_NODE_THROTTLE_H
 #define MSY_NODE_THROTTLE_H
@@ -33,9 +33,11 @@ struct msy_throttle {
 /* Measurements of the current pause and of the step before it. */
 struct msy_pause {
     uint64_t step_us;
-    uint64_t step_ops; /* Ops that the step processed, or 0 if writes do not add to the work. */
+    uint64_t step_ops; /* Number of ops that the step processed, or 0 if the operation need not keep
+                          up with other writes. */
     uint64_t us;
-    uint64_t changes, ops; /* Committed by other writers during the pause. */
+    uint64_t changes, ops; /* Numbers of changes and ops that other writers committed during the
+                              pause. */
 };
 
 enum msy_pause_state { MSY_PAUSE_CONTINUE, MSY_PAUSE_OVER, MSY_PAUSE_BEHIND };
@@ -44,7 +46,7 @@ enum msy_pause_state msy_pause_state(const struct msy_pause *rest);
 
 void msy_throttle_init(struct msy_throttle *steps, meshsync_node *node);
 void msy_throttle_begin(struct msy_throttle *steps);
-/* Plans the next step, and pauses if other writers are committing. ops is used as
+/* Plans the next step, and pauses if other writers are committing. For the meaning of `ops`, see
  * msy_pause.step_ops. */
 void msy_throttle_end(struct msy_throttle *steps, uint64_t ops);
 

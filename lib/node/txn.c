@@ -9,9 +9,10 @@
 #include "wire/msgpack_canonicalize.h"
 #include "wire/value.h"
 
-/* Maximum number of transaction objects kept for reuse, and the largest buffer that such an object
- * keeps, in bytes. */
+/* Maximum number of transaction objects that are kept for reuse. */
 #define MSY_TXN_IDLE_MAX 4096u
+/* When a transaction object is kept for reuse, any buffer larger than this is freed. */
+#define MSY_TXN_KEEP_BYTES_MAX (256u << 10)
 
 /* ---- The pool ---- */
 
@@ -161,8 +162,8 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
                              meshsync_error *error)
 {
     meshsync_node *node = txn->work.node;
-    /* Read the generation before the store. A change in between is then noticed at the next
-     * call. */
+    /* Read the generation before reading the store. If a schema changes in between, the next call
+     * notices it. */
     uint64_t generation = atomic_load(&node->schema_generation);
     struct msy_store_txn *read = NULL;
     struct msy_schema schema;
@@ -311,7 +312,7 @@ meshsync_status msy_txn_pin(meshsync_txn *txn, meshsync_error *error)
 void msy_txn_prepare(meshsync_txn *txn)
 {
     struct msy_work *work = &txn->work;
-    /* The handle ends here, whatever the result of the commit is. */
+    /* The handle becomes invalid now, even if the commit fails. */
     msy_handle_end(txn->handle, false);
     txn_drop_overlay(txn);
     memset(&work->event, 0, sizeof work->event);

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Uncommitted transactions. A transaction collects intents for the writer. If the application reads
- * its own writes, the transaction also has a snapshot with an overlay of leaves. Transaction
- * objects are pooled, so that frequent writes allocate no memory. */
+/*
+ * Uncommitted transactions. A transaction collects intents (requested writes) for the writer. If
+ * the application reads its own writes, the transaction also has a snapshot, and an in-memory
+ * overlay that holds these writes. Transaction objects are pooled, so that frequent writes allocate
+ * no memory.
+ */
 #ifndef MSY_NODE_TXN_H
 #define MSY_NODE_TXN_H
 
 #include "node/snapshot.h"
 
-#define MSY_TXN_KEEP_BYTES_MAX (256u << 10)
-
-/* Number of collections whose type a transaction caches. */
+/* Maximum number of collections in a transaction's cache of collection types. */
 #define MSY_TXN_TYPES_MAX 8u
 
 /* Cache entry: the type of a collection at one schema generation. */
@@ -29,18 +30,19 @@ struct meshsync_txn {
     meshsync_space *space; /* Borrowed. */
     void *handle;          /* The application's handle; a new one each time the object is reused. */
     struct msy_exclusive
-        exclusive;        /* A finished transaction stays acquired until its object is reused. */
+        exclusive;        /* Stays acquired after the transaction ends, until the object is
+                             reused. */
     struct msy_buf value; /* The value being encoded. */
-    struct msy_buf meta;  /* The encoded lineage for the change. */
+    struct msy_buf meta;  /* The encoded lineage, which records why the change was made. */
     struct msy_txn_type types[MSY_TXN_TYPES_MAX];
     uint32_t type_next;
-    uint64_t policy_ttl_ms;     /* Policy TTL of the collection that msy_txn_type() looked up
-                                   last. */
+    uint64_t policy_ttl_ms;     /* The default TTL of the collection that was last passed to
+                                   msy_txn_type(). */
     uint64_t ttl_ms;            /* Set by meshsync_txn_set_ttl(), or 0. */
     uint64_t due_ms;            /* Expiry time set by meshsync_txn_set_due(), or 0. */
     bool ttl_applied;           /* A value was put while ttl_ms or due_ms was in effect. */
-    bool ttl_missed;            /* A counter or set, which cannot expire, was added to while one was
-                                   in effect. */
+    bool ttl_missed;            /* A counter or set was updated while ttl_ms or due_ms was in
+                                   effect. These types cannot expire. */
     meshsync_snapshot snapshot; /* Open after meshsync_txn_snapshot(). */
     bool has_snapshot;
     struct msy_store *over_store; /* In-memory store for the transaction's uncommitted writes. */
@@ -54,7 +56,8 @@ void msy_txn_end(meshsync_txn *txn);
 /* Gets the type of a collection. Returns E_NOT_FOUND if the collection does not exist. */
 meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32_t *type,
                              meshsync_error *error);
-/* Adds an intent, also to the overlay if there is one. On failure nothing is added. */
+/* Adds an intent to the transaction, and applies it to the overlay if there is one. On failure
+ * nothing is added. */
 meshsync_status msy_txn_add(meshsync_txn *txn, const struct msy_intent *intent,
                             meshsync_error *error);
 meshsync_status msy_txn_pin(meshsync_txn *txn, meshsync_error *error);

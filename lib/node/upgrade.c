@@ -3,7 +3,7 @@
 #include "node/upgrade.h"
 
 #include "base/path.h"
-#include "node/space_admin.h"
+#include "node/control_write.h"
 #include "node/space_table.h"
 
 /* The state that is read before the upgrade record is written. */
@@ -71,7 +71,9 @@ meshsync_status msy_upgrade_space(meshsync_space *space, bool anyway, meshsync_e
     if (facts.left) {
         return msy_fail(error, MESHSYNC_E_STATE, "this node has left space \"%s\"", space->name);
     }
-    if (facts.founder && facts.old_count > 0 && !anyway) { /* The writer refuses non-founders. */
+    if (facts.founder && facts.old_count > 0 && !anyway) { /* Only the founder needs this check,
+                                                              because the writer refuses an upgrade
+                                                              by any other device. */
         return msy_fail(error, MESHSYNC_E_STATE,
                         "%s%s would stop syncing \"%s\": update meshsync there first, or "
                         "upgrade anyway",

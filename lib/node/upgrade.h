@@ -5,8 +5,8 @@
 
 #include "node/common.h"
 
-/* Upgrades the space and blocks. Fails with E_STATE if a connected member does not support version
- * 2, unless anyway is set. */
+/* Upgrades the space and waits for the commit. Fails with E_STATE if a connected member does not
+ * support version 2, unless `anyway` is set. */
 meshsync_status msy_upgrade_space(meshsync_space *space, bool anyway, meshsync_error *error);
 
 #endif

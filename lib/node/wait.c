@@ -13,7 +13,7 @@
 
 /* ---- Wait conditions ---- */
 
-/* Checks whether this node has accepted all tips. */
+/* Checks whether this node's log contains all the changes in wait->tips. */
 static meshsync_status wait_here(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
                                  bool *here)
 {
@@ -36,8 +36,8 @@ static meshsync_status wait_here(meshsync_node *node, uint32_t space, const stru
     return status;
 }
 
-/* Gets the results of the digest comparisons with peers since this node accepted the tips. The node
- * must have all the tips. */
+/* Gets the results of comparing digests with peers. Only comparisons made after this node received
+ * wait->tips count. The node must already have these changes. */
 static meshsync_status wait_agreement(meshsync_node *node, uint32_t space,
                                       const struct msy_wait *wait, struct msy_agreement *agreement)
 {
@@ -60,9 +60,9 @@ static meshsync_status wait_agreement(meshsync_node *node, uint32_t space,
     return status;
 }
 
-/* Checks whether this device is admitted. Peers store the changes of an unadmitted device but
- * exclude them, so their acknowledgements must not count. A device that is a member by its own
- * records ignores a peer's unproven claim that it is not. */
+/* Checks whether this device is admitted to the space. If it is not, peers store its changes but do
+ * not apply them, so their acknowledgements must not count. When this device's own records show
+ * that it is a member, it ignores a peer that claims otherwise without proof. */
 static meshsync_status wait_admitted(meshsync_node *node, uint32_t space, bool *admitted)
 {
     meshsync_refusal own = {.size = sizeof own};
@@ -203,9 +203,9 @@ static void wait_end(meshsync_node *node, struct msy_work *work, meshsync_status
     work->release(work);
 }
 
-/* Returns true if the wait's condition is met. A commit waits for work->tip, which this node
- * already has. A wait for a version has its tips in work->bytes, optionally followed by a peer
- * id. */
+/* Returns true if the wait's condition is met. If the work item is a commit, it waits for peers to
+ * confirm work->tip. Otherwise it waits for a version, whose tips are in work->bytes and may be
+ * followed by a peer id. */
 static bool wait_reached(meshsync_node *node, const struct msy_work *work)
 {
     struct msy_wait wait = {
@@ -215,7 +215,8 @@ static bool wait_reached(meshsync_node *node, const struct msy_work *work)
     meshsync_status status = MESHSYNC_OK;
     if (work->bytes.len > 0) {
         wait.tips = (const struct msy_tip *)(const void *)work->bytes.data;
-        wait.count = (uint32_t)(work->bytes.len / sizeof *wait.tips); /* Rounds off the peer id. */
+        /* The division discards the peer id, which is shorter than a tip. */
+        wait.count = (uint32_t)(work->bytes.len / sizeof *wait.tips);
         status = wait_here(node, work->event.space, &wait, &here);
     }
     if (status == MESHSYNC_OK && here) {
@@ -228,8 +229,8 @@ static void waits_check(meshsync_node *node, uint64_t now_ms)
 {
     struct msy_waits *waits = &node->waits;
     struct msy_work *work = waits->works;
-    /* Detaching the list is safe: a commit that a callback starts arrives later, through the
-     * writer. */
+    /* Callbacks cannot modify the list while it is detached. A commit that a callback starts goes
+     * through the writer and is added later. */
     waits->works = NULL;
     waits->at_ms = UINT64_MAX;
     waits->version = false;
@@ -464,7 +465,8 @@ meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, mes
     }
     while (status == MESHSYNC_OK && !atomic_load(&space->synced)) {
         uint64_t version = msy_progress_version(&node->progress);
-        if (!atomic_load(&space->synced)) { /* Check again: the signal may have preceded version. */
+        if (!atomic_load(&space->synced)) { /* Check again, in case the sync completed just before
+                                               `version` was read. */
             status = msy_wait_progress(node, MSY_PROGRESS_PEERS, version, deadline_ms);
         }
     }

@@ -23,10 +23,11 @@ struct msy_waits {
     /* Only the network thread uses works, at_ms and version. */
     struct msy_work *works; /* Owned. */
     uint64_t at_ms;         /* The earliest deadline in works. */
-    bool version;           /* Some item waits for a version, which any commit may bring. */
+    bool version;           /* At least one item waits for a version to arrive, so check again after
+                               every commit. */
 
-    _Atomic bool due; /* The waits must be rechecked, because peers hold more or items were
-                         added. */
+    _Atomic bool due; /* The waits must be checked again, because a peer confirmed more changes or a
+                         wait was added. */
 
     pthread_mutex_t lock; /* Guards the members below. */
     bool open;            /* The network is running, so waits may be added. */
@@ -34,15 +35,16 @@ struct msy_waits {
     struct msy_work *added; /* Owned. Items not yet moved to works. */
 };
 
-/* A wait condition: this node has all the tips, and k peers hold each of them. */
+/* A wait condition. It is met when this node and k peers have each of the changes in `tips`. */
 struct msy_wait {
     const struct msy_tip *tips; /* Borrowed for the call. */
     uint32_t count;             /* Number of tips. 0 selects the current heads. */
     uint32_t k;
-    /* NULL if any peer counts. Otherwise the 32-byte id of the only device that counts, which may
-     * be this node, and k is 1. Borrowed for the call. */
+    /* If not NULL, the 32-byte id of the one device to wait for, and k must be 1. The device may be
+     * this node. Borrowed for the call. */
     const uint8_t *peer;
-    bool agreed; /* Count only peers whose digest has matched since this node got the tips. */
+    bool agreed; /* Count a peer only if its digest matched this node's after this node received the
+                    tips. */
     uint64_t deadline_ms;
 };
 
@@ -50,8 +52,9 @@ struct msy_wait {
  * E_TIMEOUT, E_CANCELLED, or E_UNREACHABLE if peers are needed and the node is not started. */
 meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
                              meshsync_error *error);
-/* The asynchronous form of msy_wait_for(), which needs at least one tip. If it returns OK, callback
- * is called exactly once on the network thread. Returns E_BUSY if too many waits are pending. */
+/* The asynchronous form of msy_wait_for(). wait->count must be at least 1. If this function returns
+ * OK, callback is called exactly once on the network thread. Returns E_BUSY if too many waits are
+ * pending. */
 meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wait,
                                meshsync_commit_fn callback, void *user, meshsync_error *error);
 /* Waits for the initial sync of a joined space. Fails with E_TIMEOUT, E_UNREACHABLE or
@@ -66,7 +69,7 @@ bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error
 meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
                                meshsync_error *error);
 /* Blocks until the node makes progress. Returns OK, E_TIMEOUT or E_CANCELLED. A read-only node is
- * never signalled, so there this returns OK after a short sleep and the caller polls. */
+ * never signalled and must poll. For such a node, this function returns OK after a short sleep. */
 meshsync_status msy_wait_progress(meshsync_node *node, enum msy_progress_kind kind,
                                   uint64_t version, uint64_t deadline_ms);
 
@@ -77,8 +80,8 @@ void msy_waits_open(struct msy_waits *waits);
 /* Takes ownership of a durable commit or a wait, and delivers its result later. Returns false if
  * the network is not started or too many waits are pending. May be called from any thread. */
 bool msy_waits_add(meshsync_node *node, struct msy_work *work);
-/* Completes the waits that are satisfied or have timed out, and returns the earliest deadline of
- * the others. committed says whether there was a commit since the last call. Runs on the network
+/* Completes the waits that are satisfied or have timed out. Returns the earliest deadline of the
+ * remaining waits. Set `committed` if there was a commit since the last call. Runs on the network
  * thread. */
 uint64_t msy_waits_run(meshsync_node *node, bool committed);
 /* Cancels all waits and refuses new ones. Runs on the network thread, or on any thread if the

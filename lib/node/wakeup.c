@@ -15,8 +15,8 @@ void msy_wakeup_wait(struct msy_wakeup *wakeup, const atomic_bool *done)
     while (!atomic_load(done)) {
         uint32_t rings = atomic_load(&wakeup->count);
         if (!atomic_load(done)) {
-            /* Returns at once if the counter has changed, and also on a signal, so the loop checks
-             * *done again. */
+            /* The futex call may return early, for example on a signal, so the loop checks *done
+             * again. */
             (void)syscall(SYS_futex, &wakeup->count, FUTEX_WAIT_PRIVATE, rings, NULL, NULL, 0);
         }
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Wakes many threads with one system call; a semaphore for each thread would need one call per
- * thread. Each woken thread checks whether its own result has arrived. */
+/* Wakes many threads with one system call. With a semaphore for each thread, waking would take one
+ * call per thread. Each woken thread checks whether its own result has arrived. */
 #ifndef MSY_NODE_WAKEUP_H
 #define MSY_NODE_WAKEUP_H
 

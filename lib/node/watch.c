@@ -56,9 +56,9 @@ static void watch_end(meshsync_node *node, struct meshsync_watch *watch)
     msy_free(&node->alloc, watch, sizeof *watch);
 }
 
-/* Delivers up to MSY_WATCH_EVENTS_MAX events to a watch, and sets due if there may be more. The
- * events point into the reader's own copies, so no transaction stays open while the application's
- * callback runs. */
+/* Delivers up to MSY_WATCH_EVENTS_MAX events to a watch, and sets watch->due if there may be more.
+ * The feed reader copies each event out of the store, so no store transaction is open while the
+ * application's callback runs. */
 static void watch_run(meshsync_node *node, struct meshsync_watch *watch)
 {
     meshsync_status status = MESHSYNC_OK;

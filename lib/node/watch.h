@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Watches: change feeds that the network thread reads and delivers to an application callback, a
- * limited number of events per loop iteration. */
+/* Watches. A watch is a change feed whose events the network thread delivers to an application
+ * callback. Each loop iteration delivers a limited number of events. */
 #ifndef MSY_NODE_WATCH_H
 #define MSY_NODE_WATCH_H
 

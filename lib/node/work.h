@@ -17,25 +17,28 @@ struct msy_answer {
     uint32_t space;
     struct {
         uint32_t accepted, duplicate, pending, rejected;
-    } received; /* Counts for CHANGES. MSY_REPLICA_COMPACT reuses them: accepted counts discarded
-                   changes, duplicate trimmed changes, and pending the ops processed. */
+        /* The result counts of a CHANGES event. For MSY_REPLICA_COMPACT they have other meanings:
+     * `accepted` is the number of discarded changes, `duplicate` the number of trimmed (partly
+     * discarded) changes, and `pending` the number of ops processed. */
+    } received;
     meshsync_error error;
 };
 
 /* A work item for the writer. The writer owns it from msy_writer_put() until it calls release. */
 struct msy_work {
     struct msy_work *next;
-    struct msy_replica_event event;  /* The writer sets id. May point to request and bytes below. */
+    struct msy_replica_event event;  /* The event for the replica state machine. It may point to
+                                        `request` and `bytes`. The writer assigns its id. */
     struct msy_request request;      /* The intents of a COMMIT. */
     struct msy_buf bytes;            /* The payload of CHANGES, CREATE and JOIN. */
     const struct msy_ticket *ticket; /* For JOIN. Owned by the blocked caller. */
     uint64_t submit_id;              /* For CHANGES, the mesh state machine's id for the
                                         submission. */
     size_t weight;                   /* Bytes that this item counts towards the inbox limit. */
-    struct msy_answer *answer;       /* Owned by a blocked caller. NULL if no caller is waiting (any
-                                        more). */
-    meshsync_commit_fn callback;     /* For asynchronous commits. NULL if absent or already
-                                        called. */
+    struct msy_answer *answer;       /* Where to store the result for a blocked caller, who owns it.
+                                        NULL if no caller is waiting. */
+    meshsync_commit_fn callback;     /* The callback of an asynchronous commit. NULL if there is
+                                        none or it was already called. */
     void *user;
     int32_t ack;          /* enum meshsync_ack, or a number of peers. */
     uint64_t deadline_ms; /* Monotonic time until which to wait for peers. */
@@ -51,8 +54,8 @@ struct msy_work {
 struct msy_work *msy_work_new(meshsync_node *node);
 void msy_work_init(struct msy_work *work, meshsync_node *node,
                    void (*release)(struct msy_work *work));
-/* Delivers a result by calling the item's callback, or by storing it for the blocked caller and
- * scheduling that caller's wake-up. Does not release the item. */
+/* Delivers a work item's result. If the item has a callback, calls it. If a caller is blocked on
+ * the item, stores the result and schedules that caller's wake-up. Does not release the item. */
 void msy_work_answer(struct msy_work *work, meshsync_status status, const struct msy_tip *tip,
                      uint32_t space, const meshsync_error *error);
 /* Like msy_work_answer(), with the result taken from a DONE or RECEIVED effect. */

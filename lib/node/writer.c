@@ -10,23 +10,15 @@
 #include "node/compact.h"
 #include "system/clock.h"
 
-/* Maximum number of ops batched into one store transaction. This bounds its dirty pages. */
-#define MSY_BATCH_OPS_MAX 131072
-/* When the writer's inbox holds more bytes than this, the node stops reading from its connections
- * until the inbox has drained to half of this size. */
-#define MSY_INBOX_BYTES_HIGH (16u << 20)
-/* Maximum work items and bytes in one store transaction, which is also limited to MSY_BATCH_OPS_MAX
- * ops. Writing a megabyte takes longer than a disk sync, and much larger transactions bypass the
- * journal. */
-#define MSY_BATCH_COUNT_MAX 4096u
-/*
- * Group commit. After a batch of at least MSY_GATHER_COUNT_MIN commits, the writer waits until half
- * as many new commits have arrived, because the same callers will soon commit again. The wait is
- * limited to an eighth of the last batch's duration, and to MSY_GATHER_US_MAX microseconds.
- */
+/* Minimum batch size that enables group commit. After such a batch, the same callers will probably
+ * commit again soon. The writer therefore delays the next batch until half as many commits have
+ * arrived. */
 #define MSY_GATHER_COUNT_MIN 8u
-/* When a store is opened after an unclean shutdown and has more records and leaves than this, the
- * node checks only the pages and does not replay the log. */
+/* Maximum delay for group commit, in microseconds. The delay is also limited to an eighth of the
+ * last batch's duration. */
+#define MSY_GATHER_US_MAX 2000
+/* After an unclean shutdown, the node verifies its data by replaying the log. If the store has more
+ * log records and leaves than this, the node checks only the store's pages instead. */
 #define MSY_CHECK_ENTRIES_MAX 20000u
 
 /* Wakes all callers whose result is ready. */
@@ -90,7 +82,8 @@ meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
         status = MESHSYNC_E_BUSY;
     } else {
         writer_add(writer, work);
-        /* Do not signal while a caller leads. That caller wakes the thread after its batch. */
+        /* Do not wake the writer thread while a caller is running a batch. That caller wakes the
+         * thread afterwards. */
         wake =
             !writer->led && (writer->inbox_count == 1 || writer->inbox_count == writer->inbox_goal);
     }
@@ -101,8 +94,8 @@ meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
     }
     (void)pthread_mutex_unlock(&writer->lock);
     if (wake && how != MSY_WRITER_TRY) {
-        /* Signal after unlocking, so that the writer need not wait. Closing waits for this
-         * caller. */
+        /* Signal after unlocking, so that the writer does not block on the lock. The node cannot be
+         * freed meanwhile, because closing waits for this caller. */
         (void)pthread_cond_signal(&writer->filled);
     }
     return status;
@@ -123,7 +116,7 @@ bool msy_writer_ended(struct msy_writer *writer)
     if (!atomic_load(&writer->ended)) {
         return false;
     }
-    msy_writer_join(writer); /* The thread is making its last call, so this barely blocks. */
+    msy_writer_join(writer); /* The thread is about to exit, so the join is quick. */
     return true;
 }
 
@@ -197,8 +190,8 @@ static void writer_notify_mesh(struct msy_writer *writer, const struct msy_repli
     }
 }
 
-/* Performs the effects that need not wait for the store's commit: results for MESHSYNC_ACK_QUEUED,
- * and forwarding of verified changes from peers. */
+/* Performs the effects that need not wait for the store's commit. It answers callers that asked for
+ * MESHSYNC_ACK_QUEUED, and forwards verified changes to other peers. */
 static void writer_early(void *user, const struct msy_replica_effects *early)
 {
     struct msy_writer *writer = (struct msy_writer *)user;
@@ -366,7 +359,8 @@ static void writer_drop_machine(struct msy_writer *writer)
     msy_replica_close(writer->replica);
     writer->replica = NULL;
     (void)pthread_mutex_lock(&writer->lock);
-    writer->stats.changes_pending = 0; /* Pending and held changes existed only in memory. */
+    writer->stats.changes_pending = 0; /* Received changes that were waiting to be applied existed
+                                          only in memory, and are now lost. */
     writer->stats.changes_held = 0;
     writer->base = writer->stats;
     (void)pthread_mutex_unlock(&writer->lock);
@@ -377,8 +371,8 @@ static bool writer_is_full(meshsync_status status)
     return status == MESHSYNC_E_STORE_FULL || status == MESHSYNC_E_DISK_FULL;
 }
 
-/* Reruns those events of a failed batch that free space. A full store accepts them, although it
- * refuses the rest. */
+/* After a batch failed because the store is full, reruns the events that free space. A full store
+ * still accepts these events. */
 static void writer_free_space(struct msy_writer *writer)
 {
     meshsync_error error;
@@ -397,8 +391,8 @@ static void writer_free_space(struct msy_writer *writer)
     }
 }
 
-/* Returns true if the failure loses changes received from peers, either in the batch or pending in
- * the replica state machine. */
+/* Returns true if the failure loses changes that came from peers. Such changes may be in the batch,
+ * or waiting in the replica state machine for their dependencies. */
 static bool writer_loses_received(const struct msy_writer *writer)
 {
     /* The statistics date from before the batch. No lock is needed, because only the thread that
@@ -410,12 +404,9 @@ static bool writer_loses_received(const struct msy_writer *writer)
     return loses;
 }
 
-/*
- * Handles a failed step by dropping the replica state machine, which is later reopened from the
+/* Handles a failed step by closing the replica state machine, which is later reopened from the
  * store. Peers may already know of changes that were lost with the step, so all sessions are
- * restarted. The exception is a full store that refused only local commits, which does not concern
- * peers.
- */
+ * restarted. Sessions are kept only if the store was full and no changes from peers were lost. */
 static void writer_failed(struct msy_writer *writer, meshsync_status status, meshsync_error *error)
 {
     const bool loses_received = writer_loses_received(writer);
@@ -487,10 +478,10 @@ static void writer_run(struct msy_writer *writer)
 /* ---- Callers ---- */
 
 /*
- * Returns true if the caller may run its commit itself, which requires that no batch is running and
- * the inbox is empty. Returns false if the last batch had several commits, because more will soon
- * arrive and are better grouped. Also returns false if the commit wants its result before the batch
- * ends. The caller must hold the lock.
+ * Returns true if a caller may lead, that is, run its own commit. No batch may be running, and the
+ * inbox must be empty. The last batch must not have had several commits, because then more will
+ * soon arrive and should be grouped. A commit with MESHSYNC_ACK_QUEUED never leads, because its
+ * caller must return before the batch ends. The caller must hold the lock.
  */
 static bool writer_may_lead(const struct msy_writer *writer, const struct msy_work *work)
 {
@@ -499,8 +490,9 @@ static bool writer_may_lead(const struct msy_writer *writer, const struct msy_wo
            work->event.type == MSY_REPLICA_COMMIT && work->event.early == 0;
 }
 
-/* Lets a caller run its own commit while the writer thread is idle. This saves two wake-ups, which
- * take as long as the commit. Returns false if the item must go through the inbox. */
+/* Lets a caller run its own commit while the writer thread is idle. This saves two thread wake-ups,
+ * which together take as long as the commit itself. Returns false if the item must go through the
+ * inbox. */
 static bool writer_lead(struct msy_writer *writer, struct msy_work *work)
 {
     struct msy_thread_guard guard;
@@ -573,7 +565,8 @@ static void writer_tick(struct msy_writer *writer)
     writer->quiet = true;
     (void)msy_addrfile_save(writer->node->remember, NULL); /* The next tick retries on failure. */
     writer_check_assertions(writer);
-    /* Values must keep expiring when the store is full, because that frees space. */
+    /* Reopen the state machine if a full store closed it. It must keep deleting expired values,
+     * because that frees space. */
     if (writer->replica == NULL && writer->refused_full && writer->frozen == MESHSYNC_OK &&
         msy_store_known_timed(writer->node->store)) {
         (void)writer_open_machine(writer, NULL);
@@ -608,8 +601,8 @@ static void writer_gather(struct msy_writer *writer)
     writer->inbox_goal = 0;
 }
 
-/* Waits until no caller leads, and keeps other callers from starting to lead. The caller must hold
- * the lock. */
+/* Waits until no caller is running a batch, and prevents callers from starting another. The lock
+ * must be held. */
 static void writer_take_turn(struct msy_writer *writer)
 {
     writer->thread_waiting = true;

@@ -25,17 +25,26 @@
 #include "node/work.h"
 #include "replica/replica.h"
 
-/* Maximum bytes and work items in the writer's inbox. Above either limit, asynchronous commits fail
+/* Maximum size of the writer's inbox, in bytes. While the inbox is full, asynchronous commits fail
  * with E_BUSY and blocking commits wait. */
 #define MSY_INBOX_BYTES_MAX (64u << 20)
+/* Maximum number of work items in the writer's inbox. */
 #define MSY_INBOX_COUNT_MAX 65536u
-#define MSY_BATCH_BYTES_MAX (1u << 20)
-#define MSY_GATHER_US_MAX 2000
-#define MSY_WRITER_SWEEP_MS 10000
-
-/* Intervals in ms between ticks of the replica state machine, and between sweeps for the reader
- * slots of dead processes. */
+/* When the inbox holds more bytes than this, the node stops reading from its connections. Reading
+ * resumes when the inbox has drained to half of this size. */
+#define MSY_INBOX_BYTES_HIGH (16u << 20)
+/* Interval between TICK events for the replica state machine, in ms. */
 #define MSY_WRITER_TICK_MS 1000
+/* Interval at which the writer frees the store's reader slots that dead processes left behind, in
+ * ms. */
+#define MSY_WRITER_SWEEP_MS 10000
+/* Maximum number of work items in one batch, that is, in one store transaction. */
+#define MSY_BATCH_COUNT_MAX 4096u
+/* Maximum number of ops in one batch. This limits the number of dirty store pages. */
+#define MSY_BATCH_OPS_MAX 131072
+/* Maximum size of one batch, in bytes. Larger batches would gain little, because writing a megabyte
+ * already takes longer than a disk sync. Much larger ones would also bypass the store's journal. */
+#define MSY_BATCH_BYTES_MAX (1u << 20)
 
 enum { MSY_WRITER_WAKEUPS = 4 };
 
@@ -48,17 +57,18 @@ struct msy_writer {
     bool running;
     atomic_bool ended; /* The thread has finished its work and is exiting. */
     atomic_int
-        receive_refused; /* The "full" status with which changes from peers were last refused. A
-                            sync round resets it. */
-    bool checked; /* The state machine has opened the store before, so skip the content check. */
+        receive_refused; /* E_STORE_FULL or E_DISK_FULL if changes from peers were refused for that
+                            reason. Reset when a sync round starts. */
+    bool checked; /* The store's content was checked at the first open, so reopening the state
+                     machine skips the check. */
     _Atomic(pthread_t) self;         /* The thread that runs the state machine or ran it last, or
                                         0. */
     struct msy_helper_thread helper; /* Hashing thread for the state machine. */
-    /* NULL if the state machine must be reopened. Only the thread that runs the state machine uses
-     * the members from here to lock. */
-    struct msy_replica *replica;
+    /* The fields from here to `lock` belong to the thread that runs the state machine. */
+    struct msy_replica *replica; /* NULL if the state machine must be reopened. */
     struct msy_replica_effects effects;
-    struct msy_replica_event *events; /* Events of the batch. Owned, as is works. */
+    struct msy_replica_event *events; /* The events of the batch. The writer owns this array and
+                                         `works`. */
     struct msy_work **works;
     uint32_t count;
     uint64_t id_first; /* In this batch works[i] has the id id_first + i. */
@@ -66,10 +76,12 @@ struct msy_writer {
     bool quiet;        /* No batch has run since the last tick. */
     bool refused_full; /* The last failure was a batch refused by a full store or disk. */
     struct msy_clock_trust ticking;
-    uint32_t last_count; /* Size and duration of the last batch. */
+    uint32_t last_count; /* Number of work items in the last batch. last_us is that batch's
+                            duration. */
     uint64_t last_us;
     struct msy_replica_stats base; /* Totals from earlier instances of the state machine. */
-    uint32_t wakeups_due;          /* One bit for each wakeup that has a caller with a result. */
+    uint32_t wakeups_due;          /* Bit i is set if a result is ready for a caller that waits on
+                                      wakeups[i]. */
     struct msy_wakeup wakeups[MSY_WRITER_WAKEUPS];
 
     pthread_mutex_t lock; /* Guards the members below. */
@@ -81,11 +93,12 @@ struct msy_writer {
     size_t inbox_bytes;
     uint32_t inbox_goal;    /* If not 0, signal `filled` when the inbox reaches this many items. */
     uint32_t inbox_waiting; /* Number of callers blocked on a full inbox. */
-    bool idle;              /* The thread is waiting, so a caller may lead. */
-    bool led;               /* A caller is running a batch and has exclusive use of the members
-                               above lock. */
-    bool thread_waiting;    /* The thread is waiting for the leading caller, and no other caller may
-                               lead. */
+    bool idle;              /* The writer thread is waiting for work, so a caller may run its own
+                               commit. */
+    bool led;               /* A caller is running a batch. It has exclusive use of the fields above
+                               `lock`. */
+    bool thread_waiting;    /* The writer thread is waiting for a caller's batch to end. No other
+                               caller may start one. */
     bool stopping;
     bool paused;            /* Backpressure: connections are not read (see msy_writer_busy()). */
     uint64_t assertions;    /* The process's count of failed assertions when the node was opened. */
@@ -107,7 +120,8 @@ void msy_writer_fini(struct msy_writer *writer);
 enum msy_writer_put {
     MSY_WRITER_TRY = 0,   /* Fail with E_BUSY if the inbox is full. */
     MSY_WRITER_BLOCK = 1, /* Wait until the inbox has space. */
-    MSY_WRITER_FORCE = 2  /* Ignore the inbox limits. Other limits bound such work. */
+    MSY_WRITER_FORCE = 2  /* Ignore the inbox limits. The caller must limit such work by other
+                             means. */
 };
 /* Puts a work item into the inbox. The writer takes ownership only if this returns OK. */
 meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
@@ -116,13 +130,15 @@ meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
  * ownership of work. */
 meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work,
                                 struct msy_answer *answer);
-/* Returns true while the network must not read from its connections: from when the inbox exceeds
- * MSY_INBOX_BYTES_HIGH until it has drained to half of that. The writer then calls
- * msy_network_wake(). */
+/* Returns true while the network must not read from its connections. This begins when the inbox
+ * exceeds MSY_INBOX_BYTES_HIGH, and ends when the inbox has drained to half of that size. The
+ * writer then calls msy_network_wake(). */
 bool msy_writer_busy(struct msy_writer *writer);
-/* Returns true, and joins the thread, once the thread has ended after msy_writer_stop(). */
+/* Returns true if the thread has ended after msy_writer_stop(). In that case also joins the
+ * thread. */
 bool msy_writer_ended(struct msy_writer *writer);
-/* Returns true on the thread that runs the state machine: the writer thread or a leading caller. */
+/* Returns true if the calling thread is running the state machine. That is the writer thread, or a
+ * caller that is running its own commit. */
 bool msy_writer_is_current(const struct msy_writer *writer);
 void msy_writer_get_stats(struct msy_writer *writer, struct msy_replica_stats *stats);
 

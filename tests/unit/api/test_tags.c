@@ -7,7 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "node/space_admin.h"
+#include "node/control_write.h"
 #include "state/state.h"
 
 /* Two nodes that meet only when the test carries a bundle. */

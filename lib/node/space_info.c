@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Gathers the ids, counts and status flags for meshsync_space_get_info(). */
+#include "node/space_info.h"
+
+#include "state/state.h"
+
+static meshsync_status admin_row(meshsync_space *space, struct msy_store_txn *txn,
+                                 struct msy_space_row_descriptor *row, meshsync_error *error)
+{
+    uint32_t number = space->number - 1;
+    meshsync_status status = msy_history_next_space(txn, &number, row);
+    if (status == MESHSYNC_E_END || (status == MESHSYNC_OK && number != space->number)) {
+        status = MESHSYNC_E_NOT_FOUND;
+    }
+    return status == MESHSYNC_OK ? MESHSYNC_OK
+                                 : msy_fail(error, status, "space \"%s\": %s", space->name,
+                                            meshsync_strerror(status));
+}
+
+/* Counts the devices that are members of the space. */
+static meshsync_status admin_members(meshsync_node *node, struct msy_store_txn *txn, uint32_t space,
+                                     uint64_t *members)
+{
+    uint8_t device[MESHSYNC_NODE_ID_BYTES] = {0};
+    struct msy_access access;
+    *members = 0;
+    for (;;) {
+        meshsync_status status = msy_access_next(txn, space, device);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+        }
+        status = msy_spaces_may(node, txn, space, device, &access);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        /* The recovery key is not a device. */
+        *members += access.member && access.why != MSY_ACCESS_RECOVERY ? 1 : 0;
+    }
+}
+
+static meshsync_status admin_clashes(struct msy_store_txn *txn, uint32_t space, uint64_t *clashes)
+{
+    struct msy_schema schema = {.name = ""};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK) {
+        char after[sizeof schema.name];
+        memcpy(after, schema.name, sizeof after);
+        status = msy_schema_next(txn, space, msy_key_name(after), &schema);
+        *clashes += status == MESHSYNC_OK && msy_schema_clash(&schema) != 0 ? 1 : 0;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status admin_info_read(meshsync_space *space, struct msy_store_txn *txn,
+                                       struct msy_vector *vector, meshsync_space_info *info,
+                                       meshsync_error *error)
+{
+    struct msy_space_row_descriptor row;
+    meshsync_digest digest = {.size = sizeof digest};
+    meshsync_status status = admin_row(space, txn, &row, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memcpy(info->id, row.id, sizeof info->id);
+    memcpy(info->founder, row.founder, sizeof info->founder);
+    memcpy(info->name, row.name, sizeof info->name);
+    info->joined = row.joining ? 0 : 1;
+    info->left = row.left ? 1 : 0;
+    info->space_version = row.version;
+    msy_wipe(&row, sizeof row);
+    status = msy_space_digest(txn, space->number, &digest);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    info->changes = digest.changes;
+    info->entries = digest.entries;
+    status = msy_history_vector(txn, space->number, vector);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    info->tips = vector->count;
+    status = msy_history_heads(txn, space->number, vector);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    info->heads = vector->count;
+    status = admin_members(space->node, txn, space->number, &info->members);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = admin_clashes(txn, space->number, &info->clashes);
+    return status == MESHSYNC_OK ? msy_limit_horizon_ms(txn, space->number, &info->readable_ms)
+                                 : status;
+}
+
+meshsync_status msy_admin_info(meshsync_space *space, meshsync_space_info *info,
+                               meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_vector vector;
+    msy_vector_init(&vector, &space->node->alloc);
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = admin_info_read(space, txn, &vector, info, error);
+    msy_node_end_read(txn);
+    msy_vector_fini(&vector);
+    return status == MESHSYNC_OK ? MESHSYNC_OK
+                                 : msy_fail(error, status, "space \"%s\": %s", space->name,
+                                            meshsync_strerror(status));
+}
