@@ -9,7 +9,8 @@
 /* Number of leading bytes of a long path that are sure to fit in a library message. */
 enum { REMEDY_PATH_BYTES = 150 };
 
-/* Errors are recognized by their text, and tests/e2e/test_remedies.py checks that the library still has each fragment. The first matching row applies. */
+/* Errors are recognized by their text, and the first matching row applies.
+ * tests/e2e/test_remedies.py checks that each fragment still occurs in the library. */
 static const struct {
     const char *command;     /* The only command to which the row applies, or NULL for all. */
     const char *fragment;    /* Text that identifies the library's message. */
