@@ -19,14 +19,16 @@ PUBLIC_HEADERS := $(sort $(wildcard include/meshsync/*.h include/meshsync/*.hpp)
 # Hot files, which are optimized for speed. Each has at least 0.5% of the instructions of a row of
 # bench/profile.py, or reads TTL values, or limits the simulator. The others are optimized for size.
 FAST_SOURCES := $(wildcard lib/clock/*.c) \
-    $(addprefix lib/base/,alloc.c array.c buf.c bytes.c call.c crc32c.c entropy.c owner.c path.c) \
-    $(addprefix lib/api/,check.c read.c txn.c) \
-    lib/leaf/leaf.c lib/leaf/request.c lib/node/handle.c \
-    $(addprefix lib/state/,merge.c scan.c ttl.c view.c) \
+    $(addprefix lib/api/,check_arguments.c read.c txn.c) \
+    $(addprefix lib/base/,alloc.c buf.c bytes.c callback_wrappers.c crc32c.c dynamic_array.c \
+        entropy.c file_owner.c path_encoding.c) \
+    $(addprefix lib/leaf/,commit_request.c counter.c leaf.c) \
+    $(addprefix lib/node/,handle_table.c) \
     $(addprefix lib/replica/,apply.c common.c intent.c step.c supersede.c writeset.c) \
     $(addprefix lib/secure/,blake2b_avx2.c crypto.c lthash.c) \
-    $(addprefix lib/store/,lmdb_guard.c lmdb_page.c lmdb_rows.c lmdb_step.c lmdb_tree.c store.c \
-        store_lmdb.c memtable.c store_memory.c treap.c) \
+    $(addprefix lib/state/,conflict_resolution.c point_read.c scan.c ttl.c) \
+    $(addprefix lib/store/,lmdb_assert_recovery.c lmdb_checked_btree.c lmdb_page.c lmdb_scan.c \
+        lmdb_small_tables.c memtable.c store.c store_lmdb.c store_memory.c treap.c) \
     $(addprefix lib/wire/,change_hash.c change_parse.c msgpack_check.c msgpack_put.c value.c \
         value_ttl.c)
 ifneq ($(filter-out $(LIB_SOURCES),$(FAST_SOURCES)),)
@@ -84,7 +86,7 @@ $(O)/flags: FORCE
 $(O)/obj/lib/%.o: lib/%.c $(O)/flags
 	@mkdir -p $(@D)
 	$(call say,CC)$(if $(filter $<,$(FAST_SOURCES)),$(COMPILE),$(COMPILE_SMALL)) \
-	    $(if $(filter lib/base/call.c,$<),$(CALL_CFLAGS)) \
+	    $(if $(filter lib/base/callback_wrappers.c,$<),$(CALL_CFLAGS)) \
 	    $(LIB_CFLAGS) $(LIB_STACK) -Iinclude -Ilib $(DEP_CFLAGS) $(DEPFLAGS) -c $< -o $@
 
 $(O)/obj/examples/%.o: examples/%.c $(O)/flags

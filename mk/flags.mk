@@ -46,7 +46,7 @@ MSY_CFLAGS += -Wno-null-dereference
 endif
 # These let the linker drop what only tests and the simulator use.
 LIB_CFLAGS := -ffunction-sections -fdata-sections
-# Exceptions end at the calls of the application's functions: see lib/base/call.h.
+# Exceptions end at the calls of the application's functions: see lib/base/callback_wrappers.h.
 CALL_CFLAGS := -fno-exceptions -fno-unwind-tables -fno-asynchronous-unwind-tables \
     -fno-optimize-sibling-calls -fno-lto
 MSY_LDFLAGS = -pthread $(FLAVOUR_LDFLAGS_$(FLAVOUR))

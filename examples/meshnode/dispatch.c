@@ -9,7 +9,7 @@
 
 #include "commands.h"
 #include "daemon/control.h"
-#include "node_creation.h"
+#include "init_rollback.h"
 #include "streams.h"
 
 enum {

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "commands.h"
-#include "node_creation.h"
+#include "init_rollback.h"
 
 /* The command line, with leading global options moved after the command name. */
 struct main_words {

@@ -19,20 +19,9 @@
 #define MESHSYNC_ACCESS_H
 
 #include <meshsync/read.h>
+#include <meshsync/roles.h>
 
 MESHSYNC_BEGIN_DECLS
-
-/**
- * The actions that a device can be allowed to perform. A device's rights are a bitwise OR of these
- * flags. Programs should ignore flags that they do not know.
- */
-typedef enum meshsync_action {
-    MESHSYNC_ACTION_READ = 1,   /**< Receive the data of the space. */
-    MESHSYNC_ACTION_WRITE = 2,  /**< Create collections and write values. */
-    MESHSYNC_ACTION_DELETE = 4, /**< Delete values. */
-    MESHSYNC_ACTION_TAG = 8,    /**< Create, move and delete tags and aliases. */
-    MESHSYNC_ACTION_INVITE = 16 /**< Create tickets with which other devices can join. */
-} meshsync_action;
 
 /** The reason why a device has, or does not have, rights in a space. */
 typedef enum meshsync_access_reason {
@@ -229,13 +218,6 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_upgrade(meshsync_
                                                                        meshsync_error *error);
 
 /* ---- Access decisions ---- */
-
-/** Roles, which are common combinations of enum meshsync_action flags. */
-typedef enum meshsync_role {
-    MESHSYNC_ROLE_READER = 1, /**< Read only. */
-    MESHSYNC_ROLE_WRITER = 7, /**< Read, write and delete. */
-    MESHSYNC_ROLE_MEMBER = 31 /**< All rights: read, write, delete, tag and invite. */
-} meshsync_role;
 
 /** The rights that meshsync_access_grant() gives to a device. */
 typedef struct meshsync_grant {

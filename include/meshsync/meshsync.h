@@ -42,6 +42,7 @@
 #include <meshsync/options.h>
 #include <meshsync/queue.h>
 #include <meshsync/read.h>
+#include <meshsync/roles.h>
 #include <meshsync/space.h>
 #include <meshsync/stats.h>
 #include <meshsync/status.h>

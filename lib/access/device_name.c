@@ -4,8 +4,8 @@
 
 #include <stdio.h>
 
-#include "access/access.h"
-#include "base/path.h"
+#include "access/membership.h"
+#include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "leaf/leaf.h"
 #include "wire/msgpack_check.h"

@@ -3,7 +3,7 @@
  * change. */
 #include "access/permissions_cache.h"
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 
 struct msy_perms_cache_space {
     uint32_t number;

@@ -5,7 +5,7 @@
 #ifndef MSY_ACCESS_PERMISSIONS_CACHE_H
 #define MSY_ACCESS_PERMISSIONS_CACHE_H
 
-#include "access/permissions.h"
+#include "access/permissions_snapshot.h"
 
 struct msy_perms_cache_space;
 

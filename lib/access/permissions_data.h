@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Internal structures of a permission snapshot. Only permissions.c and guests.c include this
- * file. */
+/* Internal structures of a permission snapshot. Only permissions_snapshot.c and dependent_members.c
+ * include this file. */
 #ifndef MSY_ACCESS_PERMISSIONS_DATA_H
 #define MSY_ACCESS_PERMISSIONS_DATA_H
 
-#include "access/guests.h"
-#include "access/records.h"
+#include "access/dependent_members.h"
+#include "access/permissions_input.h"
 
 /* A chain whose id matters, because a decision's cutoff refers to it or to a later chain that
  * continues it. */
@@ -57,7 +57,7 @@ struct msy_perms {
     bool upgraded, lenient;
     struct msy_rules_input input;
     struct msy_rules *rules;
-    /* The sets of access/guests.h are computed on demand and cached here. */
+    /* The sets of access/dependent_members.h are computed on demand and cached here. */
     uint8_t sets_known;                   /* Bit s is set once set s is computed. */
     uint8_t sets_of[MSY_GUESTS_SETS][32]; /* The device that each set was computed for. */
 };

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The permission rules of a version 2 space. They compute each device's permissions as a pure
- * function of a set of control records, whatever order the records arrived in. access/permissions.h
- * builds the input from the log.
+ * function of a set of control records, whatever order the records arrived in.
+ * access/permissions_snapshot.h builds the input from the log.
  *
  * The rules are specified in docs/internals/format.md, section 7, under "Spaces of version 2". An
  * access decision (a grant or revocation) is effective only against a device that its author

@@ -3,7 +3,7 @@
  * admitted device can admit others, so the evaluation repeats until nothing changes. */
 #include "access/rules_invitation.h"
 
-#include "access/access.h"
+#include "access/membership.h"
 #include "access/rules_revocation.h"
 
 static void rules_enqueue(struct msy_rules *rules, uint32_t device)

@@ -4,7 +4,7 @@
  * changes that are concurrent with the decision. */
 #include "access/rules_revocation.h"
 
-#include "access/access.h"
+#include "access/membership.h"
 
 /* True if the history that ends at `tip` contains the change. */
 static bool rules_contains(const struct msy_rules *rules, struct msy_rules_position tip,

@@ -4,7 +4,7 @@
 
 #include <meshsync/array.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 #include "state/state.h"
 
 const char *meshsync_dtype_name(int32_t dtype)

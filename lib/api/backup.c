@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Public functions for backup and restore. They validate their arguments and call node/backup.c. */
-#include "api/check.h"
+/* Public functions for backup and restore. They validate their arguments and call
+ * node/backup_restore.c. */
+#include "api/check_arguments.h"
 #include "system/thread.h"
 
 meshsync_status meshsync_node_backup(meshsync_node *node, const char *file, meshsync_error *error)

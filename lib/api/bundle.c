@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Public functions for bundles. They validate their arguments and call node/bundle.c. */
-#include "api/check.h"
+#include "api/check_arguments.h"
 #include "system/thread.h"
 
 static meshsync_status bundle_write(meshsync_space *space, const char *file, const char *base,

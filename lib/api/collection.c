@@ -2,7 +2,7 @@
 /* Public functions that create, find and list collections, and that set their sync priority. */
 #include <string.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 #include "replica/replica.h"
 
 static meshsync_status collection_check(const struct msy_collection_spec *spec,

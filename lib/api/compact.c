@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 #include "system/thread.h"
 
 _Static_assert(sizeof(meshsync_compact_report) ==

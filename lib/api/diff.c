@@ -4,8 +4,8 @@
 
 #include <string.h>
 
-#include "api/check.h"
-#include "base/path.h"
+#include "api/check_arguments.h"
+#include "base/path_encoding.h"
 
 struct meshsync_diff {
     struct msy_owned owned; /* Must be the first member. */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The public function that erases values permanently. It validates its arguments and calls
- * node/erasure.c. */
+ * node/erasure_driver.c. */
 #include <meshsync/erase.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 
 _Static_assert(sizeof(meshsync_erase_report) == offsetof(meshsync_erase_report, reserved) +
                                                     sizeof(((meshsync_erase_report *)0)->reserved),

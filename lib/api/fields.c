@@ -4,7 +4,7 @@
 
 #include <meshsync/space.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 
 /* Copies a column and validates its name and type. */
 static meshsync_status field_read(const uint8_t *given, size_t index, meshsync_field *field,

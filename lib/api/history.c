@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 
 /* ---- Snapshots ---- */
 

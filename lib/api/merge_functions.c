@@ -4,8 +4,8 @@
 
 #include <string.h>
 
-#include "api/check.h"
-#include "base/call.h"
+#include "api/check_arguments.h"
+#include "base/callback_wrappers.h"
 #include "base/entropy.h"
 
 enum {

@@ -5,9 +5,9 @@
 
 #include <string.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 #include "api/options.h"
-#include "base/inherit.h"
+#include "base/close_on_fork.h"
 #include "system/thread.h"
 
 static void node_warn_of_options(meshsync_node *node)

@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <string.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 #include "base/duration.h"
 
 #define OPTION_KIB ((uint64_t)1 << 10)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Public functions that set and get a collection's policy: retention period, TTL and delete
  * guard. */
-#include "api/check.h"
+#include "api/check_arguments.h"
 
 enum { POLICY_PERCENT_DEFAULT = 50, POLICY_PERCENT_MAX = 99 };
 

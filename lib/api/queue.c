@@ -8,7 +8,7 @@
 #include <poll.h>
 #include <string.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 #include "api/feed.h"
 #include "system/clock.h"
 

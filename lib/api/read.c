@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 
 enum { SCAN_STEPS_PER_CHECK = 64 };
 

@@ -3,7 +3,7 @@
 #ifndef MSY_API_READ_H
 #define MSY_API_READ_H
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 
 /* Resolves a snapshot handle and acquires the snapshot. Returns E_STATE if another call is using
  * it. */

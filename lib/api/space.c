@@ -2,7 +2,7 @@
 /* Public functions that create, join, leave, inspect and verify spaces. */
 #include <string.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 #include "replica/replica.h"
 #include "system/thread.h"
 

@@ -2,7 +2,7 @@
 /* Public functions that return a node's statistics and the library's version. */
 #include <string.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 
 meshsync_status meshsync_node_stats(meshsync_node *node, meshsync_stats *stats)
 {

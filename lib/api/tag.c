@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 
 enum { TAG_TRIES_MAX = 8, TAG_CONTEXT_BYTES_MAX = 1 << 20 };
 /* Maximum size of a tag record: the tips of a cut, plus the other elements. */

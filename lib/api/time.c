@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Public functions that parse times and durations. They validate their arguments and call the
  * parsers in base/. */
-#include "api/check.h"
+#include "api/check_arguments.h"
 #include "base/date.h"
 #include "base/duration.h"
 

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 #include "system/clock.h"
 
 enum { TXN_TIMEOUT_MS = 30000 };

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 #include "undo/undo.h"
 
 /* UNDO_TRIES_MAX limits consecutive retries after conflicts with other writers. UNDO_NOTE_BYTES_MAX

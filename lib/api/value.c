@@ -6,7 +6,7 @@
 #include <meshsync/watch.h>
 #include <meshsync/write.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 #include "base/buf.h"
 
 /* ---- Values ---- */

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "api/check.h"
+#include "api/check_arguments.h"
 #include "base/buf.h"
 #include "system/clock.h"
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/call.h"
+#include "base/callback_wrappers.h"
 
 static void *alloc_libc(void *user, void *ptr, size_t old_size, size_t new_size)
 {

@@ -9,7 +9,7 @@
 #define MSY_LEAF_CLEAR_H
 
 #include "base/buf.h"
-#include "clock/vector.h"
+#include "clock/version_vector.h"
 #include "log/log.h"
 #include "wire/change.h"
 

@@ -2,7 +2,7 @@
 /* Reads control records, collection names, and the log records that hold the values of a leaf. */
 #include "leaf/control.h"
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "log/log.h"
 #include "secure/crypto.h"
 #include "wire/change.h"

@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 
 /* Returns true if reset a replaces reset b of the same actor. The greater reset wins, so the order
  * of arrival does not matter. The sums break ties, because a faulty author can state different sums

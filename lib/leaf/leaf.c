@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "base/error.h"
 
 enum { LEAF_VERSION = 1, LEAF_COUNTER = 0x80, LEAF_VERSION_MASK = 0x0f, LEAF_CRC_BYTES = 4 };

@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "log/log.h"
 #include "secure/crypto.h"
 #include "wire/msgpack_check.h"

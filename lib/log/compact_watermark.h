@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Stores the progress of compaction in a space. The rules for how far compaction may advance are in
- * state/compact_limit.h.
+ * state/compact_retention.h.
  *
  * Compaction replaces a change that has no live values with a stub, which holds only its actor,
  * sequence number and hash (log/compact_stubs.h). With the stub, the node can still recognize a

@@ -27,7 +27,7 @@ meshsync_status msy_history_invalidation(struct msy_store_txn *txn, uint32_t spa
  * current last LSN of the log. */
 meshsync_status msy_excluded_invalidate(struct msy_store_txn *txn, uint32_t space, uint64_t from,
                                         uint64_t last);
-/* Records whether a change is authorized. Only replica/access_exclude.c may call this, because the
+/* Records whether a change is authorized. Only replica/rebuild_leaves.c may call this, because the
  * state must be updated to match. */
 meshsync_status msy_excluded_mark(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                   bool authorized);

@@ -62,7 +62,7 @@ meshsync_status msy_history_tips(struct msy_store_txn *txn, enum msy_table table
 }
 
 /* Reads the tips or heads of a space, and replaces each local index path with its chain id (see
- * forks.c). */
+ * lookup_forks.c). */
 static meshsync_status history_chains(struct msy_store_txn *txn, enum msy_table table,
                                       uint32_t space, struct msy_vector *vector)
 {

@@ -6,12 +6,12 @@
  *
  * A chain is an actor's sequence of changes. Its id is the actor id, unless the actor has forked.
  * Each branch of a fork is a new chain, called a fork line. An index path is the local id under
- * which this node indexes a change. See forks.c for details.
+ * which this node indexes a change. See lookup_forks.c for details.
  */
 #ifndef MSY_LOG_HISTORY_H
 #define MSY_LOG_HISTORY_H
 
-#include "clock/vector.h"
+#include "clock/version_vector.h"
 #include "log/schema.h"
 
 struct msy_change_header; /* wire/change.h */
@@ -85,7 +85,7 @@ meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
                                      const struct msy_vector *vector, const struct msy_actor *actor,
                                      uint64_t seq, bool *includes);
 
-/* Forks (forks.c). In a store without forks, these functions add only one comparison. */
+/* Forks (lookup_forks.c). In a store without forks, these functions add only one comparison. */
 
 /* Finds a fork line by its id. Returns E_NOT_FOUND if the id is an actor's or is unknown. */
 meshsync_status msy_history_fork_line(struct msy_store_txn *txn, uint32_t space,

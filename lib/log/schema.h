@@ -38,7 +38,7 @@ enum {
 #define MSY_META_IDENTITY "identity" /* Public key of the device that owns the store. */
 #define MSY_META_REMOVED                                                                           \
     "removed"                    /* + be32 space, be32 collection -> recent deletions
-                                        (replica/guard.c) */
+                                    (replica/delete_guard.c) */
 #define MSY_META_ERASED "erased" /* + be32 space -> 1, while the space is being erased. */
 
 /* Row types of the SPACES table. The key is be32 space, then the type. */
@@ -51,17 +51,18 @@ enum msy_space_row {
     MSY_SPACE_ROW_DEAD = 4,   /* be64: number of ops marked dead. */
     MSY_SPACE_ROW_ACCESS = 6, /* be64: the log's last LSN at the latest access update. Version 2
                                  spaces only. */
-    MSY_SPACE_ROW_REFUSAL = 7 /* struct msy_refusal_note (access/refusal.h); usually absent. */
+    MSY_SPACE_ROW_REFUSAL =
+        7 /* struct msy_refusal_note (access/refusal_reasons.h); usually absent. */
 };
 
 /* Row types of the NAMES table. The key starts with be32 space, then the type. */
 enum msy_name_row {
-    MSY_NAME_ROW_COLLECTION = 0,   /* name -> be32 number */
-    MSY_NAME_ROW_NUMBER = 1,       /* be32 number -> name */
-    MSY_NAME_ROW_FORK_LINE = 2,    /* fork line id -> struct msy_fork_line */
-    MSY_NAME_ROW_POINT = 3,        /* index path, be64 seq -> id of the fork line starting there */
-    MSY_NAME_ROW_STRAY = 4,        /* actor, be64 seq, hash prefix -> index path (log/forks.c) */
-    MSY_NAME_ROW_EXCLUDED = 5,     /* be64 LSN of an excluded change -> u8 1 */
+    MSY_NAME_ROW_COLLECTION = 0, /* name -> be32 number */
+    MSY_NAME_ROW_NUMBER = 1,     /* be32 number -> name */
+    MSY_NAME_ROW_FORK_LINE = 2,  /* fork line id -> struct msy_fork_line */
+    MSY_NAME_ROW_POINT = 3,      /* index path, be64 seq -> id of the fork line starting there */
+    MSY_NAME_ROW_STRAY = 4,    /* actor, be64 seq, hash prefix -> index path (log/lookup_forks.c) */
+    MSY_NAME_ROW_EXCLUDED = 5, /* be64 LSN of an excluded change -> u8 1 */
     MSY_NAME_ROW_INVALIDATION = 6, /* -> struct msy_invalidation */
     MSY_NAME_ROW_DEAD = 7,         /* be64 LSN, be32 part -> dead marks (log/compact_watermark.h) */
     MSY_NAME_ROW_PENDING = 8,      /* actor -> be64 seq (log/compact_watermark.h) */

@@ -10,7 +10,7 @@
 #include "mesh/handshake.h"
 #include "mesh/heartbeat.h"
 #include "mesh/session.h"
-#include "mesh/spaces.h"
+#include "mesh/space_negotiation.h"
 #include "mesh/subsystems.h"
 #include "mesh/teardown.h"
 #include "peer/peer.h"

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "mesh/heartbeat.h"
-#include "mesh/spaces.h"
+#include "mesh/space_negotiation.h"
 #include "mesh/subsystems.h"
 #include "peer/peer.h"
 #include "presence/presence.h"

@@ -11,7 +11,7 @@
 static const struct msy_subsystem *const subsystems[] = {
     &msy_mesh_subsystem,
     &msy_sync_subsystem,
-    &msy_presence_subject,
+    &msy_presence_subsystem,
 };
 
 enum { SUBSYSTEMS_COUNT = sizeof subsystems / sizeof *subsystems };

@@ -13,7 +13,7 @@
 
 #include "base/buf.h"
 #include "base/error.h"
-#include "base/owner.h"
+#include "base/file_owner.h"
 #include "net/address.h"
 
 #define TEMP_NAME MSY_ADDRFILE_NAME ".new"

@@ -19,7 +19,7 @@
 
 #include "base/alloc.h"
 #include "base/limits.h"
-#include "base/log.h"
+#include "base/logging.h"
 
 /* Maximum number of saved addresses of peers that this node dialled. */
 #define MSY_ADDRFILE_PEERS_MAX 64u

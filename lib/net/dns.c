@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "net/address.h"
-#include "net/gateway.h"
+#include "net/port_mapping_protocols.h"
 #include "system/clock.h"
 #include "system/thread.h"
 

@@ -132,7 +132,7 @@ void msy_network_set_open(struct msy_network *net, bool open, bool awake)
     (void)pthread_mutex_unlock(&net->lock);
 }
 
-/* ---- Accessors for the state that net/requests.c sets ---- */
+/* ---- Accessors for the state that net/listen_dial_requests.c sets ---- */
 
 bool msy_network_listens_at(struct msy_network *net, uint32_t index, struct sockaddr_storage *name)
 {

@@ -8,9 +8,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/close_on_fork.h"
 #include "base/error.h"
-#include "base/inherit.h"
-#include "net/link.h"
+#include "net/link_socket.h"
 #include "net/local_addresses.h"
 #include "system/clock.h"
 

@@ -2,7 +2,7 @@
 /* Port mapping by NAT-PMP (RFC 6886), using libnatpmp. The library sends and receives, but this
  * file does the waiting so that it can be interrupted. Each request has its own socket, because the
  * library would mistake a late reply to the previous request for the current reply. */
-#include "net/gateway.h"
+#include "net/port_mapping_protocols.h"
 
 #ifdef MSY_NATPMP_SONAME
 

@@ -17,8 +17,8 @@
 
 #include "couple/couple.h"
 #include "net/dns.h"
-#include "net/lan.h"
-#include "net/link.h"
+#include "net/lan_multicast.h"
+#include "net/link_socket.h"
 #include "net/listener.h"
 #include "net/local_addresses.h"
 #include "net/port_mapping.h"
@@ -84,8 +84,7 @@ static void net_perform_one(struct msy_network *net, const struct msy_mesh_effec
     case MSY_MESH_SYNCED:
     case MSY_MESH_ALARM:
     case MSY_MESH_MEMBER:
-        return; /* These effects are only notifications, which were delivered
-                                     above. */
+        return; /* These effects are only notifications, which were delivered above. */
     case MSY_MESH_SAVE_ADDRESS:
         if (effect->status == MESHSYNC_OK) {
             msy_addrfile_add_advertised(port->addrfile, effect->device, effect->text);

@@ -140,7 +140,7 @@ bool msy_network_dial_at(struct msy_network *net, uint32_t index, char *text);
 /* Returns the port mapper (borrowed), or NULL if there is none. */
 struct msy_port_mapper *msy_network_ports(struct msy_network *net);
 
-/* --- net/handles.c: for libuv callbacks, on the loop thread --- */
+/* --- net/libuv_handles.c: for libuv callbacks, on the loop thread --- */
 
 /* Flags work for the loop to do after the current poll. Callbacks that run later in the iteration,
  * such as close callbacks, must use msy_network_wake() instead. */
@@ -159,7 +159,7 @@ void msy_network_step(struct msy_network *net, struct msy_mesh_event *event);
  * sent or stored changes. */
 bool msy_network_close_mesh(struct msy_network *net);
 
-/* --- net/restart.c: on the loop thread --- */
+/* --- net/mesh_restart.c: on the loop thread --- */
 
 /* Gives a new mesh state machine the node's listening addresses and the peers to dial. */
 void msy_network_feed(struct msy_network *net);

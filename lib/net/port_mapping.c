@@ -12,8 +12,8 @@
 
 #include "base/error.h"
 #include "net/address.h"
-#include "net/gateway.h"
 #include "net/listener.h"
+#include "net/port_mapping_protocols.h"
 #include "system/clock.h"
 #include "system/thread.h"
 

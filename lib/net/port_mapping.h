@@ -14,9 +14,9 @@
 
 #include <pthread.h>
 
-#include "net/gateway.h"
 #include "net/listener.h"
 #include "net/network.h"
+#include "net/port_mapping_protocols.h"
 
 enum { MSY_PORTS_TEXT_BYTES = 32, MSY_PORTS_AT_BYTES = 256 };
 

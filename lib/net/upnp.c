@@ -2,7 +2,7 @@
 /* Port mapping by UPnP IGD, using miniupnpc. Its calls cannot be interrupted, and block for seconds
  * if a router does not answer. net/port_mapping.c therefore detaches its thread at shutdown if
  * necessary. */
-#include "net/gateway.h"
+#include "net/port_mapping_protocols.h"
 
 #ifdef MSY_UPNP_SONAME
 

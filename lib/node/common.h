@@ -12,17 +12,17 @@
 #include <meshsync/node.h>
 
 #include "base/error.h"
-#include "base/log.h"
+#include "base/logging.h"
 #include "log/log.h"
 #include "net/net.h"
-#include "node/handle.h"
+#include "node/handle_table.h"
 #include "node/notifications.h"
-#include "node/progress.h"
+#include "node/progress_monitor.h"
 #include "node/simulation.h"
 #include "node/space_table.h"
-#include "node/wait.h"
+#include "node/wait_replication.h"
 #include "node/watch.h"
-#include "node/writer.h"
+#include "node/writer_thread.h"
 #include "state/state.h"
 #include "system/thread.h"
 

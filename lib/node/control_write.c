@@ -2,7 +2,7 @@
 /* Encodes and commits control records, including the record with this device's name. */
 #include "node/control_write.h"
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "wire/value.h"
 
 static meshsync_status admin_add(struct msy_request *request, const struct msy_intent *record,

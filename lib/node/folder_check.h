@@ -9,7 +9,7 @@
 #include <meshsync/status.h>
 
 #include "base/alloc.h"
-#include "base/log.h"
+#include "base/logging.h"
 
 /* Opens /dev/null on any closed standard descriptor (0 to 2). Otherwise the store's files could get
  * these numbers, and the host program's output would overwrite the store. */

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "base/array.h"
-#include "node/recovery_change.h"
+#include "base/dynamic_array.h"
+#include "node/recovery_key_commit.h"
 #include "secure/recovery_key.h"
 
 enum {

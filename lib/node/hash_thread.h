@@ -9,7 +9,7 @@
 
 #include <meshsync/status.h>
 
-#include "base/helper.h"
+#include "base/parallel_job.h"
 
 struct msy_helper_thread {
     struct msy_helper port; /* The interface that the replica state machine uses. */

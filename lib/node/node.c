@@ -10,7 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/call.h"
+#include "base/callback_wrappers.h"
 #include "node/folder_check.h"
 #include "node/net_callbacks.h"
 #include "system/clock.h"

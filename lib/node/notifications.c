@@ -11,7 +11,7 @@
 
 #include "base/error.h"
 #include "base/limits.h"
-#include "node/wait.h"
+#include "node/wait_replication.h"
 #include "system/clock.h"
 
 meshsync_status msy_notices_init(struct msy_notices *notices)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The interface through which the simulator replaces a node's threads, clocks and folder. All
- * application calls then run on the simulator's single thread (lib/sim/app.c). */
+ * application calls then run on the simulator's single thread (lib/sim/app_events.c). */
 #ifndef MSY_NODE_SIMULATION_H
 #define MSY_NODE_SIMULATION_H
 

@@ -5,7 +5,7 @@
 #define MSY_NODE_SNAPSHOT_H
 
 #include "node/common.h"
-#include "node/exclusive.h"
+#include "node/concurrent_use.h"
 
 struct meshsync_scan {
     struct meshsync_scan *next, **link; /* Links in the snapshot's list of scans. */

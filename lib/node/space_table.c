@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "log/log.h"
 #include "node/common.h"
 #include "secure/crypto.h"

@@ -2,7 +2,7 @@
 /* Requests a sync round from the mesh state machine and waits for it to finish. */
 #include "node/sync_round.h"
 
-#include "node/wait.h"
+#include "node/wait_replication.h"
 #include "system/clock.h"
 
 /* Interval at which the request for a round is repeated until the round begins, in ms. A request

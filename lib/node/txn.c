@@ -5,7 +5,7 @@
 
 #include <stddef.h>
 
-#include "wire/lineage.h"
+#include "wire/change_lineage.h"
 #include "wire/msgpack_canonicalize.h"
 #include "wire/value.h"
 

@@ -3,7 +3,7 @@
  * callback. */
 #include "node/watch.h"
 
-#include "base/call.h"
+#include "base/callback_wrappers.h"
 #include "node/common.h"
 
 /* Maximum number of events delivered to one watch per iteration of the event loop. */

@@ -14,7 +14,7 @@
 
 #include <string.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "base/error.h"
 #include "peer/machine.h"
 

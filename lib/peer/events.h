@@ -8,7 +8,7 @@
 #include <meshsync/sync.h>
 
 #include "base/entropy.h"
-#include "base/log.h"
+#include "base/logging.h"
 #include "base/metrics.h"
 #include "clock/dot.h"
 #include "log/log.h"

@@ -15,7 +15,7 @@
 #ifndef MSY_PEER_MACHINE_H
 #define MSY_PEER_MACHINE_H
 
-#include "base/sm.h"
+#include "base/state_transitions.h"
 #include "peer/events.h"
 #include "peer/limits.h"
 #include "secure/noise.h"

@@ -5,10 +5,10 @@
 
 #include <string.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "peer/peer.h"
+#include "presence/neighbour_selection.h"
 #include "presence/neighbour_state.h"
-#include "presence/neighbours.h"
 #include "presence/state.h"
 
 /* Soft limit on the number of stored addresses. At the limit, adding an address evicts another one.

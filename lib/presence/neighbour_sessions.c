@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Connects the neighbour views (presence/neighbours.h) to sessions (docs/internals/protocol.md,
- * section 16). This file reports session changes to the views, and sends the views' messages as
- * NEAR messages. If a request is addressed to a device without a session, that device is dialled.
+ * Connects the neighbour views (presence/neighbour_selection.h) to sessions
+ * (docs/internals/protocol.md, section 16). This file reports session changes to the views, and
+ * sends the views' messages as NEAR messages. If a request is addressed to a device without a
+ * session, that device is dialled.
  */
 #include "presence/neighbour_sessions.h"
 
@@ -11,8 +12,8 @@
 #include "peer/peer.h"
 #include "presence/address_book.h"
 #include "presence/address_gossip.h"
+#include "presence/neighbour_selection.h"
 #include "presence/neighbour_state.h"
-#include "presence/neighbours.h"
 #include "presence/state.h"
 #include "presence/swim_table.h"
 #include "presence/unneeded_sessions.h"

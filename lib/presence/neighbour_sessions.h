@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Connects the neighbour views of presence/neighbours.h to sessions (docs/internals/protocol.md,
- * section 16). */
+/* Connects the neighbour views of presence/neighbour_selection.h to sessions
+ * (docs/internals/protocol.md, section 16). */
 #ifndef MSY_PRESENCE_NEIGHBOUR_SESSIONS_H
 #define MSY_PRESENCE_NEIGHBOUR_SESSIONS_H
 

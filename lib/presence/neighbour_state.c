@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "peer/peer.h"
-#include "presence/neighbours.h"
+#include "presence/neighbour_selection.h"
 #include "presence/state.h"
 
 bool msy_neighbour_large_mesh(const struct msy_mesh *mesh)

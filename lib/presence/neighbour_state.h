@@ -5,7 +5,7 @@
 #define MSY_PRESENCE_NEIGHBOUR_STATE_H
 
 #include "log/log.h"
-#include "presence/neighbours.h"
+#include "presence/neighbour_selection.h"
 #include "wire/message.h"
 
 struct msy_mesh;

@@ -15,7 +15,7 @@
 #include "presence/lan_beacon.h"
 #include "presence/neighbour_sessions.h"
 #include "presence/state.h"
-#include "presence/swim.h"
+#include "presence/swim_membership.h"
 #include "presence/swim_table.h"
 #include "presence/unneeded_sessions.h"
 
@@ -351,7 +351,7 @@ static uint64_t presence_next_ms(const struct msy_mesh *mesh)
 
 /* --- Subsystem table --- */
 
-const struct msy_subsystem msy_presence_subject = {
+const struct msy_subsystem msy_presence_subsystem = {
     .open = presence_open,
     .end = presence_end,
     .event =

@@ -11,7 +11,7 @@
 #include "presence/peer_info.h"
 #include "presence/peer_time.h"
 
-extern const struct msy_subsystem msy_presence_subject;
+extern const struct msy_subsystem msy_presence_subsystem;
 
 /* These functions allocate and free the presence state of a link. */
 meshsync_status msy_presence_open_link(struct msy_mesh *mesh, struct msy_mesh_link *link);

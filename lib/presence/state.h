@@ -7,7 +7,7 @@
 #include "peer/peer.h"
 #include "presence/neighbour_state.h"
 #include "presence/peer_time.h"
-#include "presence/swim.h"
+#include "presence/swim_membership.h"
 
 struct msy_mesh_address {
     char text[MSY_ADDRESS_BYTES_MAX];

@@ -2,7 +2,7 @@
 /* Appends outgoing messages and state changes to the effects of a SWIM step. */
 #include "presence/swim_effects.h"
 
-#include "presence/swim.h"
+#include "presence/swim_membership.h"
 
 #include <string.h>
 
@@ -38,7 +38,7 @@ void msy_swim_report(struct msy_swim_run *run, struct msy_swim_member *member)
         return;
     }
     if (member != run->swim->self) {
-        if (effects->transitions_count >= MSY_SWIM_TURNS_MAX) {
+        if (effects->transitions_count >= MSY_SWIM_TRANSITIONS_MAX) {
             run->swim->unreported = true;
             return;
         }

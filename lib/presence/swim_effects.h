@@ -3,7 +3,7 @@
 #ifndef MSY_PRESENCE_SWIM_EFFECTS_H
 #define MSY_PRESENCE_SWIM_EFFECTS_H
 
-#include "presence/swim.h"
+#include "presence/swim_membership.h"
 
 /* One step's inputs and outputs. */
 struct msy_swim_run {

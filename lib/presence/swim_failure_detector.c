@@ -14,11 +14,11 @@
 
 #include <string.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "base/error.h"
 #include "peer/peer.h"
-#include "presence/swim.h"
 #include "presence/swim_effects.h"
+#include "presence/swim_membership.h"
 #include "presence/swim_table.h"
 
 /* The *_QUARTERS times are in quarters of the heartbeat interval. With the default interval of 2 s,
@@ -112,9 +112,9 @@ void msy_swim_check_stall(struct msy_swim *swim)
         peer->heard_ms = peer->heard_ms + late_ms < now_ms ? peer->heard_ms + late_ms : now_ms;
         peer->accused_ms += peer->accused_ms != 0 ? late_ms : 0;
     }
-    patience_s = msy_min_u64(patience_s, MSY_SWIM_PATIENCE_S_MAX);
+    patience_s = msy_min_u64(patience_s, MSY_SWIM_GRACE_S_MAX);
     swim->grace_s = patience_s > swim->grace_s ? (uint32_t)patience_s : swim->grace_s;
-    swim->grace_until_ms = now_ms + MSY_SWIM_PATIENCE_KEPT_MS;
+    swim->grace_until_ms = now_ms + MSY_SWIM_GRACE_KEPT_MS;
     msy_swim_degrade_health(swim);
 }
 

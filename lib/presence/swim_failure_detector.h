@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The SWIM failure detector, which monitors session peers and this node's own health. Only swim.c
- * uses it. */
+/* The SWIM failure detector, which monitors session peers and this node's own health. Only
+ * swim_membership.c uses it. */
 #ifndef MSY_PRESENCE_SWIM_FAILURE_DETECTOR_H
 #define MSY_PRESENCE_SWIM_FAILURE_DETECTOR_H
 

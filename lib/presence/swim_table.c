@@ -4,9 +4,9 @@
 
 #include <string.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "peer/peer.h"
-#include "presence/swim.h"
+#include "presence/swim_membership.h"
 #include "secure/crypto.h"
 
 uint32_t msy_swim_lower(const struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES])

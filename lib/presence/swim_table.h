@@ -3,7 +3,7 @@
 #ifndef MSY_PRESENCE_SWIM_TABLE_H
 #define MSY_PRESENCE_SWIM_TABLE_H
 
-#include "presence/swim.h"
+#include "presence/swim_membership.h"
 
 /* Returns the index of the first member whose key is not less than device. */
 uint32_t msy_swim_lower(const struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES]);

@@ -11,9 +11,9 @@
 
 #include "peer/peer.h"
 #include "presence/address_book.h"
+#include "presence/neighbour_selection.h"
 #include "presence/neighbour_sessions.h"
 #include "presence/neighbour_state.h"
-#include "presence/neighbours.h"
 #include "presence/state.h"
 #include "presence/swim_table.h"
 

@@ -6,13 +6,13 @@
 #include "base/error.h"
 #include "replica/access_track.h"
 #include "replica/access_update.h"
-#include "replica/refusal.h"
+#include "replica/refusal_note.h"
 #include "replica/required_rights.h"
 #include "state/state.h"
 
-/* Applies the stored refusal note (access/refusal.h) to the commit. A revocation with a verified
- * signature blocks writes even while its dependencies are missing. An unsigned report from a peer
- * never blocks a write. */
+/* Applies the stored refusal note (access/refusal_reasons.h) to the commit. A revocation with a
+ * verified signature blocks writes even while its dependencies are missing. An unsigned report from
+ * a peer never blocks a write. */
 static meshsync_status check_refusal_note(struct msy_commit *at)
 {
     struct msy_refusal_note note;

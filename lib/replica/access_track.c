@@ -2,7 +2,7 @@
 /* Records the events of a batch that require permissions to be evaluated again. */
 #include "replica/access_track.h"
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "replica/common.h"
 
 /* Returns true if control records at `path` are an input of the permission snapshot. */

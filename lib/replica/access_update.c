@@ -5,11 +5,11 @@
 
 #include <stdlib.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "base/error.h"
-#include "replica/access_exclude.h"
 #include "replica/access_track.h"
 #include "replica/common.h"
+#include "replica/rebuild_leaves.h"
 #include "replica/required_rights.h"
 
 enum { UPDATE_EDITS = MSY_ACTION_WRITE | MSY_ACTION_DELETE };

@@ -2,7 +2,7 @@
 /*
  * Updates the exclusion marks of a version 2 space (log/excluded.h) at the end of each batch. The
  * marks say which changes are unauthorized, and must agree with the space's permission snapshot
- * (access/permissions.h).
+ * (access/permissions_snapshot.h).
  *
  * Only two kinds of changes need to be evaluated: changes after the cutoff of a new access
  * decision, and new changes from devices with restricted permissions.

@@ -3,13 +3,13 @@
  * vector and heads. */
 #include "replica/apply.h"
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "base/error.h"
 #include "replica/access_track.h"
 #include "replica/common.h"
 #include "replica/counter_reset.h"
-#include "replica/forks.h"
-#include "replica/range.h"
+#include "replica/forks_detect.h"
+#include "replica/leaf_range.h"
 #include "replica/schema_conflict.h"
 #include "replica/ttl_queue.h"
 #include "state/state.h"

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tracks the chains whose changes are held (not applied yet) because their timestamps are too far
- * in the future. The changes themselves stay in the pending queue if they fit (replica/pending.h).
- * A held change and the changes that depend on it should not be requested again before their
- * release time.
+ * in the future. The changes themselves stay in the pending queue if they fit
+ * (replica/pending_queue.h). A held change and the changes that depend on it should not be
+ * requested again before their release time.
  */
 #include "replica/clock_held.h"
 

@@ -4,7 +4,7 @@
  * tells the peers to accept the change earlier (docs/internals/design.md). */
 #include "replica/clock_skew.h"
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "replica/clock_held.h"
 #include "replica/common.h"
 #include "state/state.h"

@@ -3,7 +3,7 @@
  * collections, and caches. */
 #include "replica/common.h"
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "state/state.h"
 
 /* ---- Effects ---- */

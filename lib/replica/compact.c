@@ -13,7 +13,7 @@
 #include "replica/compact.h"
 
 #include "base/error.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "replica/apply.h"
 #include "replica/common.h"
 #include "replica/compact_checkpoint.h"

@@ -3,7 +3,7 @@
  * amounts are read from the history of the counter's path in the log. */
 #include "replica/counter_reset.h"
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "replica/apply.h"
 #include "replica/common.h"
 #include "state/state.h"

@@ -10,9 +10,9 @@
 
 #include <stdlib.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "base/error.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "replica/access_update.h"
 #include "replica/apply.h"
 #include "replica/common.h"

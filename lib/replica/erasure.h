@@ -6,8 +6,8 @@
  * values from its log (replica/compact_trim.h). The values are already deleted, so redaction does
  * not change the state.
  *
- * The only progress that is stored is a flag on each finished erasure (state/erased.h). After a
- * restart, unfinished erasures start over.
+ * The only progress that is stored is a flag on each finished erasure (state/erasure_list.h). After
+ * a restart, unfinished erasures start over.
  */
 #ifndef MSY_REPLICA_ERASURE_H
 #define MSY_REPLICA_ERASURE_H

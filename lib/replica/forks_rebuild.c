@@ -5,8 +5,8 @@
 
 #include "base/limits.h"
 #include "log/log.h"
-#include "replica/access_exclude.h"
 #include "replica/common.h"
+#include "replica/rebuild_leaves.h"
 
 /* Maximum number of changes whose paths are rebuilt after a fork. If more changes are affected, the
  * whole state is checked against the log instead. */

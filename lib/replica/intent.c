@@ -3,15 +3,15 @@
  * determine which dots an op supersedes. */
 #include "replica/intent.h"
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "base/error.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "replica/apply.h"
 #include "replica/clock_skew.h"
 #include "replica/common.h"
 #include "replica/counter_reset.h"
 #include "replica/intent_exact.h"
-#include "replica/range.h"
+#include "replica/leaf_range.h"
 #include "replica/supersede.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"

@@ -4,7 +4,7 @@
 #include "replica/intent_exact.h"
 
 #include "base/error.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "replica/apply.h"
 #include "replica/common.h"
 #include "replica/intent.h"

@@ -5,9 +5,9 @@
 #define MSY_REPLICA_MACHINE_H
 
 #include "clock/hlc.h"
-#include "clock/vector.h"
+#include "clock/version_vector.h"
 #include "log/log.h"
-#include "replica/pending.h"
+#include "replica/pending_queue.h"
 #include "replica/replica.h"
 #include "replica/writeset.h"
 #include "state/state.h"
@@ -78,9 +78,10 @@ struct msy_space_state {
     bool has_epoch;
     bool has_own; /* `own` holds this device's last change, from any epoch. */
     struct msy_own_row own;
-    struct msy_vector heads; /* Sorted by the id under which each is indexed (replica/forks.h). */
-    uint64_t ahead_hlc;      /* Upper bound on the heads' timestamps. It is 0 if no head is
-                                future-dated, and UINT64_MAX if unknown. */
+    struct msy_vector
+        heads;          /* Sorted by the id under which each is indexed (replica/forks_detect.h). */
+    uint64_t ahead_hlc; /* Upper bound on the heads' timestamps. It is 0 if no head is future-dated,
+                           and UINT64_MAX if unknown. */
     struct msy_vector heads_stored; /* The heads as last written to their table. */
     uint64_t changes;
     bool dirty;           /* `own`, `heads` or `changes` must be written. */

@@ -2,21 +2,21 @@
 /*
  * Validates and applies changes received from peers. Each change is checked for its dependencies,
  * its signature, its author's membership and its timestamp. A change that cannot be applied yet
- * waits in the pending queue (replica/pending.h). A malformed or forged change is rejected.
+ * waits in the pending queue (replica/pending_queue.h). A malformed or forged change is rejected.
  */
 #include "replica/receive.h"
 
 #include "base/error.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "replica/access_track.h"
 #include "replica/apply.h"
 #include "replica/clock_held.h"
 #include "replica/clock_skew.h"
 #include "replica/common.h"
 #include "replica/compact_trim.h"
+#include "replica/delete_guard.h"
 #include "replica/dependencies.h"
-#include "replica/guard.h"
-#include "replica/refusal.h"
+#include "replica/refusal_note.h"
 #include "replica/repair_log.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"

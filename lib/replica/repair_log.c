@@ -8,7 +8,7 @@
  */
 #include "replica/repair_log.h"
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "replica/apply.h"
 #include "replica/common.h"
 #include "replica/compact.h"

@@ -15,7 +15,7 @@
  */
 #include "replica/repair_state.h"
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "replica/common.h"
 #include "state/state.h"
 #include "verify/compacted.h"

@@ -11,12 +11,12 @@
 #define MSY_REPLICA_REPLICA_H
 
 #include "base/entropy.h"
-#include "base/helper.h"
-#include "base/log.h"
+#include "base/logging.h"
 #include "base/metrics.h"
+#include "base/parallel_job.h"
 #include "clock/dot.h"
 #include "secure/identity.h"
-#include "secure/ticket.h"
+#include "secure/ticket_format.h"
 #include "state/state.h"
 #include "store/store.h"
 #include "verify/verify.h"
@@ -47,17 +47,17 @@ struct msy_replica_options {
 struct msy_terms;
 
 enum msy_replica_event_type {
-    MSY_REPLICA_COMMIT = 1,    /* Commit `request` to `space`. Answered by DONE. */
-    MSY_REPLICA_CHANGES = 2,   /* Apply the peer's changes in `bytes`. Answered by RECEIVED. */
-    MSY_REPLICA_CREATE = 3,    /* Create a space with the name in `bytes`. Answered by DONE. */
-    MSY_REPLICA_JOIN = 4,      /* Join with `ticket`. `bytes` is the local name, or empty for the
+    MSY_REPLICA_COMMIT = 1,  /* Commit `request` to `space`. Answered by DONE. */
+    MSY_REPLICA_CHANGES = 2, /* Apply the peer's changes in `bytes`. Answered by RECEIVED. */
+    MSY_REPLICA_CREATE = 3,  /* Create a space with the name in `bytes`. Answered by DONE. */
+    MSY_REPLICA_JOIN = 4,    /* Join with `ticket`. `bytes` is the local name, or empty for the
                                 ticket's name. Answered by DONE. */
-    MSY_REPLICA_LEAVE = 5,     /* Leave `space`, erasing it if `erase` is set. Answered by DONE. */
-    MSY_REPLICA_TICK = 6,      /* Run timed work. Send about once per second. */
-    MSY_REPLICA_SAVE_PEER = 7, /* Store a peer's sync state for `space`. `bytes` is the peer's key
-                                followed by the state. The write can be delayed by a minute, and
-                                losing it is harmless. */
-    MSY_REPLICA_SWEEP = 8,     /* Continue deleting the rows of erased spaces, as TICK also does.
+    MSY_REPLICA_LEAVE = 5,   /* Leave `space`, erasing it if `erase` is set. Answered by DONE. */
+    MSY_REPLICA_TICK = 6,    /* Run timed work. Send about once per second. */
+    /* Store a peer's sync state for `space`. `bytes` is the peer's key followed by the state. The
+     * write can be delayed by a minute, and losing it is harmless. */
+    MSY_REPLICA_SAVE_PEER = 7,
+    MSY_REPLICA_SWEEP = 8,   /* Continue deleting the rows of erased spaces, as TICK also does.
                                 Answered by DONE. */
     MSY_REPLICA_COMPACT = 9, /* Compact the changes of `space` before `lsn`, until the work limiter
                                 ends the step. Answered by DONE. */

@@ -4,7 +4,7 @@
 #include "replica/schema_conflict.h"
 
 #include "base/error.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "replica/common.h"
 #include "state/state.h"
 

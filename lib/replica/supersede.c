@@ -5,8 +5,8 @@
 
 #include <stdlib.h>
 
-#include "base/array.h"
-#include "base/path.h"
+#include "base/dynamic_array.h"
+#include "base/path_encoding.h"
 #include "replica/common.h"
 #include "wire/msgpack_check.h"
 

@@ -5,7 +5,7 @@
 #ifndef MSY_REPLICA_WRITESET_H
 #define MSY_REPLICA_WRITESET_H
 
-#include "base/helper.h"
+#include "base/parallel_job.h"
 #include "log/log.h"
 #include "replica/arena.h"
 #include "secure/crypto.h"

@@ -10,7 +10,7 @@
 #include <meshsync/types.h>
 
 #include "base/entropy.h"
-#include "base/short.h"
+#include "base/hash_batch.h"
 
 enum {
     MSY_HASH_BYTES = 32,

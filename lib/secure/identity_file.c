@@ -20,7 +20,7 @@
 
 #include "base/buf.h"
 #include "base/error.h"
-#include "base/owner.h"
+#include "base/file_owner.h"
 #include "secure/identity.h"
 
 enum {

@@ -3,7 +3,7 @@
 #ifndef MSY_SECURE_JOIN_PROOF_H
 #define MSY_SECURE_JOIN_PROOF_H
 
-#include "secure/ticket.h"
+#include "secure/ticket_format.h"
 
 /* Derives the public invite key and the device's join proof from the ticket's secret seed. */
 void msy_join_proof_make(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],

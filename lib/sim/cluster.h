@@ -7,12 +7,12 @@
 
 #include <meshsync/sim.h>
 
-#include "base/log.h"
+#include "base/logging.h"
 #include "mesh/mesh.h"
 #include "node/node.h"
 #include "replica/replica.h"
 #include "secure/crypto.h"
-#include "sim/queue.h"
+#include "sim/event_queue.h"
 #include "state/state.h"
 
 /* Default tolerance for clock skew, in milliseconds. A change whose timestamp is further in the
@@ -220,7 +220,7 @@ uint64_t msy_sim_node_unix_ms(const struct msy_sim_node *node);
 /* read.c */
 void msy_sim_read_end(struct meshsync_sim *sim);
 
-/* app.c: results and events for the application's node. */
+/* app_events.c: results and events for the application's node. */
 /* Frees the application's node if its process has exited and no call is in progress. */
 void msy_sim_app_finish(struct msy_sim_node *node);
 /* Delivers the result of the application's work item, and releases that item. */
@@ -236,7 +236,7 @@ void msy_sim_app_alarm(struct msy_sim_node *node, const struct msy_replica_effec
 void msy_sim_app_guard(struct msy_sim_node *node, const struct msy_replica_effect *effect);
 void msy_sim_app_notice(struct msy_sim_node *node, const struct msy_mesh_effect *effect);
 
-/* work.c: the queue of work items for a node's writer. */
+/* writer_queue.c: the queue of work items for a node's writer. */
 struct msy_sim_work *msy_sim_work_new(struct msy_sim_node *node);
 void msy_sim_work_free(struct msy_sim_node *node, struct msy_sim_work *work);
 /* Queues a work item and takes ownership of it. */
@@ -319,7 +319,7 @@ meshsync_status msy_sim_writer_now(struct msy_sim_node *node, struct msy_replica
 meshsync_status msy_sim_compact(struct meshsync_sim *sim, uint32_t node, uint64_t lsn,
                                 meshsync_error *error);
 
-/* arrive.c: delivery of network events to nodes. */
+/* net_receive.c: delivery of network events to nodes. */
 void msy_sim_arrive_beacon(struct meshsync_sim *sim, const struct msy_sim_event *event);
 void msy_sim_arrive(struct meshsync_sim *sim, const struct msy_sim_event *event);
 

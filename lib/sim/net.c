@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "sim/cluster.h"
 
 enum { NET_RETRY_US_MAX = 400000 };

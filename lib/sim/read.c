@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "replica/replica.h"
 #include "sim/cluster.h"
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "log/log.h"
 #include "sim/cluster.h"
 #include "wire/msgpack_check.h"

@@ -3,8 +3,8 @@
  * longer be excluded by an access decision. */
 #include "state/compact_checkpoint.h"
 
-#include "access/query.h"
-#include "base/path.h"
+#include "access/record_history.h"
+#include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "state/cut.h"
 #include "wire/msgpack_check.h"

@@ -13,8 +13,8 @@
 #ifndef MSY_STATE_COMPACT_CHECKPOINT_H
 #define MSY_STATE_COMPACT_CHECKPOINT_H
 
-#include "access/decision.h"
-#include "access/permissions.h"
+#include "access/permissions_snapshot.h"
+#include "access/record_encoding.h"
 #include "base/buf.h"
 
 /* The transaction and space that the functions below operate on. */

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "access/access.h"
+#include "access/membership.h"
 #include "leaf/control.h"
 #include "leaf/leaf.h"
 #include "log/log.h"

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "log/log.h"
 #include "secure/crypto.h"

@@ -8,7 +8,7 @@
 #ifndef MSY_STATE_CUT_H
 #define MSY_STATE_CUT_H
 
-#include "access/decision.h"
+#include "access/record_encoding.h"
 #include "base/buf.h"
 #include "secure/crypto.h"
 #include "state/rewind.h"

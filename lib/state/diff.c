@@ -2,11 +2,11 @@
 /* Lists the differences between the states at two cuts of the log. Declared in state/state.h. */
 #include <stdlib.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "base/error.h"
 #include "base/limits.h"
-#include "base/path.h"
-#include "state/view.h"
+#include "base/path_encoding.h"
+#include "state/point_read.h"
 
 /* Maximum number of paths that a diff holds in memory, at 24 bytes each. A diff with more paths
  * reads the log in several passes. */

@@ -3,7 +3,7 @@
 #include "state/state.h"
 
 #include "leaf/control.h"
-#include "leaf/sums.h"
+#include "leaf/digest_sums.h"
 #include "log/log.h"
 #include "secure/crypto.h"
 

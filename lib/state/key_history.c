@@ -3,11 +3,11 @@
  * ancestors. */
 #include "state/key_history.h"
 
-#include "access/access.h"
 #include "access/device_name.h"
-#include "base/array.h"
+#include "access/membership.h"
+#include "base/dynamic_array.h"
 #include "base/error.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "log/log.h"
 #include "state/state.h"

@@ -7,7 +7,7 @@
 #include <meshsync/version.h>
 
 #include "leaf/path_history.h"
-#include "wire/lineage.h"
+#include "wire/change_lineage.h"
 
 /* Maximum number of paths at and below the requested path. Each needs 8 bytes. */
 enum { MSY_KEYLOG_PATHS_MAX = 1 << 20 };

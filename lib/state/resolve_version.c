@@ -4,14 +4,14 @@
 
 #include <string.h>
 
-#include "access/access.h"
+#include "access/membership.h"
 #include "base/buf.h"
 #include "base/date.h"
 #include "base/error.h"
 #include "leaf/control.h"
 #include "log/log.h"
 #include "secure/crypto.h"
-#include "state/compact_horizon.h"
+#include "state/history_available.h"
 #include "state/state.h"
 
 enum { RESOLVE_TIPS_MAX = 10, HLC_COUNTER_BITS = 16 };

@@ -5,9 +5,9 @@
 
 #include <stdlib.h>
 
-#include "access/access.h"
-#include "base/array.h"
-#include "base/path.h"
+#include "access/membership.h"
+#include "base/dynamic_array.h"
+#include "base/path_encoding.h"
 #include "leaf/clear.h"
 #include "leaf/control.h"
 #include "log/log.h"

@@ -26,7 +26,7 @@
 #ifndef MSY_STATE_REWIND_H
 #define MSY_STATE_REWIND_H
 
-#include "clock/vector.h"
+#include "clock/version_vector.h"
 #include "leaf/clear.h"
 #include "leaf/leaf.h"
 #include "leaf/path_history.h"

@@ -2,7 +2,7 @@
 /* Recomputes the sums and resets of a counter during a rewind. */
 #include "state/rewind_counter.h"
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "leaf/control.h"
 #include "log/log.h"
 #include "wire/msgpack_check.h"

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Ordered iteration over the state: ascending and descending scans, and the conflict scan. Declared
- * in state/state.h and state/view.h. */
-#include "state/view.h"
+ * in state/state.h and state/point_read.h. */
+#include "state/point_read.h"
 
 #include "base/error.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "leaf/control.h"
 
 bool msy_key_after(uint8_t *key, size_t *len)

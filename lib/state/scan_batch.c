@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "base/path.h"
-#include "state/view.h"
+#include "base/path_encoding.h"
+#include "state/point_read.h"
 
 /* A batch ends early once its keys and values reach BATCH_BYTES_MAX. */
 enum { BATCH_BYTES_MAX = 1 << 20, BATCH_CHUNK_BYTES = 16 << 10 };

@@ -4,10 +4,10 @@
 
 #include "base/error.h"
 #include "base/limits.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
+#include "leaf/commit_request.h"
 #include "leaf/control.h"
 #include "leaf/order.h"
-#include "leaf/request.h"
 #include "wire/msgpack_check.h"
 
 size_t msy_tag_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name)

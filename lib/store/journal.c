@@ -17,8 +17,8 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "base/owner.h"
-#include "store/disk.h"
+#include "base/file_owner.h"
+#include "store/file_preallocation.h"
 
 enum {
     JOURNAL_MAGIC = 0x6d6a6e31,

@@ -9,7 +9,7 @@
 
 #include "base/error.h"
 #include "store/lmdb_page.h"
-#include "store/lmdb_rows.h"
+#include "store/lmdb_small_tables.h"
 
 enum { CHECK_TABLES_MAX = 64, CHECK_CHUNK_WORDS = 128, CHECK_NAME_SHOWN = 16 };
 

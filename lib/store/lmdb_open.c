@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Opens or creates a store on disk. Takes the locks, validates the data file, opens LMDB, upgrades
  * the format, and attaches the journal. */
+#include "store/format_upgrade.h"
 #include "store/lmdb_store.h"
-#include "store/upgrade.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -11,10 +11,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/close_on_fork.h"
 #include "base/error.h"
-#include "base/inherit.h"
-#include "base/owner.h"
-#include "store/disk.h"
+#include "base/file_owner.h"
+#include "store/file_preallocation.h"
 #include "store/journaled.h"
 #include "store/lmdb_check.h"
 

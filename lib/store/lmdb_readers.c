@@ -23,7 +23,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/inherit.h"
+#include "base/close_on_fork.h"
 #include "store/lmdb_store.h"
 
 #define READERS_OPEN_AT (INT64_C(1) << 62)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Counts the pages and entries of an LMDB store. */
-#include "store/lmdb_rows.h"
+#include "store/lmdb_small_tables.h"
 
 enum { STATS_ROOT_PAGES = 2 };
 

@@ -19,13 +19,13 @@
 #define MSY_LMDB_IDLE_MAX 32
 /* Size of the writer's cache of validated pages. */
 #define MSY_LMDB_VALIDATED 1024
-/* The result of a wrapped LMDB call (lmdb_guard.c) in which an assertion failed. */
+/* The result of a wrapped LMDB call (lmdb_assert_recovery.c) in which an assertion failed. */
 #define MSY_LMDB_ASSERTED (-31999)
 /* LMDB's built-in tables: the free list and the main tree. The main tree holds the roots of the
- * other tables and the rows of the small tables (lmdb_rows.h). */
+ * other tables and the rows of the small tables (lmdb_small_tables.h). */
 enum { MSY_LMDB_FREE = 0, MSY_LMDB_MAIN = 1 };
 
-/* A reader's position in a B-tree: one page and index per level. Used by lmdb_tree.c. */
+/* A reader's position in a B-tree: one page and index per level. Used by lmdb_checked_btree.c. */
 struct msy_lmdb_position {
     struct msy_lmdb_txn *txn; /* Borrowed. NULL if the iterator uses an LMDB cursor. */
     uint64_t root;
@@ -144,7 +144,7 @@ static inline bool msy_lmdb_is_row(const struct msy_lmdb_store *store, enum msy_
     return (msy_table_is_small(table) && !store->apart) || table == MSY_TABLE_RECENT;
 }
 
-/* True if the transaction reads pages with lmdb_tree.c, not with LMDB. */
+/* True if the transaction reads pages with lmdb_checked_btree.c, not with LMDB. */
 static inline bool msy_lmdb_walks(const struct msy_lmdb_txn *txn)
 {
     return txn->head.mode == MSY_TXN_READ && txn->store->map != NULL;
@@ -224,7 +224,7 @@ meshsync_status msy_lmdb_used_bytes(struct msy_lmdb_txn *txn, uint64_t *used);
 /* Copies the store and checks each page. */
 meshsync_status msy_lmdb_copy(struct msy_store *store, int fd, meshsync_error *error);
 
-/* lmdb_tree.c: replacements for LMDB's read functions that do not trust the pages. */
+/* lmdb_checked_btree.c: replacements for LMDB's read functions that do not trust the pages. */
 int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op);
 int msy_tree_find(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, MDB_val *value);
 /* Implements msy_store_look(). */
@@ -245,7 +245,7 @@ int msy_tree_validate(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *k
 void msy_tree_map(struct msy_lmdb_store *store);
 /* Reads the root page of a snapshot that just began. */
 int msy_tree_begin(struct msy_lmdb_txn *txn);
-/* Moves an iterator, through either its LMDB cursor or lmdb_tree.c. */
+/* Moves an iterator, through either its LMDB cursor or lmdb_checked_btree.c. */
 int msy_lmdb_iter_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op);
 
 /* lmdb_checksum_cache.c */
@@ -288,7 +288,7 @@ bool msy_lmdb_widen(struct msy_store *store);
 /* Gets the statistics of this snapshot. */
 meshsync_status msy_lmdb_snapshot_stats(struct msy_store_txn *txn, struct msy_store_stats *stats);
 
-/* lmdb_step.c: a reader's pages are aligned in the map and never change. A scan therefore steps
+/* lmdb_scan.c: a reader's pages are aligned in the map and never change. A scan therefore steps
  * through the entries of a page directly, and uses the cursor only to find the next page. */
 /* Steps to the next entry of the page. Returns false if the cursor must find the entry instead. */
 bool msy_lmdb_step(struct msy_lmdb_iter *iter, size_t page_bytes, meshsync_bytes *key,

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "store/disk.h"
+#include "store/file_preallocation.h"
 #include "store/journaled.h"
 #include "store/lmdb_check.h"
 #include "store/lmdb_store.h"

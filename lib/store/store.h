@@ -26,7 +26,7 @@ enum {
 };
 #define MSY_META_FORMAT "format" /* be32 */
 #define MSY_META_NEEDS "needs"   /* be32: enum msy_need, in log/excluded.h. */
-#define MSY_META_FORKS "forks"   /* be64: number of forks found; see log/forks.c. */
+#define MSY_META_FORKS "forks"   /* be64: number of forks found; see log/lookup_forks.c. */
 #define MSY_META_TIMED "timed"   /* u8 1: some values have an expiry time; see log/ttl_queue.h. */
 enum { MSY_META_NEEDS_COMPACTED = 1, MSY_META_NEEDS_EXCLUDED = 2 };
 

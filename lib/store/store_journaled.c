@@ -11,7 +11,7 @@
 #include "base/error.h"
 #include "store/lmdb_size_limit.h"
 #include "store/lmdb_store.h"
-#include "store/write_back.h"
+#include "store/memtable_flush.h"
 
 /* Maximum size of the memtable. */
 enum { JOURNALED_BYTES_MAX = 16 << 20 };

@@ -9,12 +9,12 @@
 #include <unistd.h>
 
 #include "base/buf.h"
+#include "base/close_on_fork.h"
 #include "base/error.h"
-#include "base/inherit.h"
 #include "store/lmdb_check.h"
 #include "store/lmdb_page.h"
-#include "store/lmdb_rows.h"
 #include "store/lmdb_size_limit.h"
+#include "store/lmdb_small_tables.h"
 
 /* The space for a small entry is estimated by adding the size of its header, and doubling the sum
  * because pages may be half empty. */

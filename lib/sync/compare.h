@@ -44,7 +44,7 @@ struct msy_compare_channel {
     struct msy_learning learn;
     struct msy_advertising show;
     uint64_t advertised_ms;    /* When the peer's last VECTOR or NOTE arrived. */
-    struct msy_vector early;   /* Changes exchanged by early push; see compare_early_push.h. */
+    struct msy_vector early;   /* Changes exchanged by early push; see compare_forwarded_tips.h. */
     struct msy_vector pending; /* Tips that we have not yet announced to the peer. */
     uint64_t pending_ms;       /* When the oldest tip in `pending` was queued. */
     uint64_t noted_ms;

@@ -10,9 +10,9 @@
 #include "peer/peer.h"
 #include "sync/compare.h"
 #include "sync/compare_acks.h"
-#include "sync/compare_advertise.h"
-#include "sync/fetch_want.h"
-#include "sync/serve_stream.h"
+#include "sync/compare_vector_advertise.h"
+#include "sync/fetch_missing.h"
+#include "sync/serve_catch_up.h"
 
 #include <string.h>
 

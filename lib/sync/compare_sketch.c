@@ -24,11 +24,11 @@
 #include "peer/peer.h"
 #include "sync/compare.h"
 #include "sync/compare_acks.h"
-#include "sync/compare_advertise.h"
-#include "sync/compare_hash.h"
-#include "sync/compare_receive.h"
 #include "sync/compare_sketch_local.h"
-#include "sync/fetch_want.h"
+#include "sync/compare_vector_advertise.h"
+#include "sync/compare_vector_hash.h"
+#include "sync/compare_vector_receive.h"
+#include "sync/fetch_missing.h"
 
 /* Maximum number of SEEKs before the full vector is requested. Each SEEK costs a pass over the
  * vector. */

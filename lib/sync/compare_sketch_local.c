@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "sync/compare_hash.h"
+#include "sync/compare_vector_hash.h"
 
 /* How long we keep the copy of our version vector during a peer's sketch comparison. */
 #define MSY_SKETCH_KEPT_MS 30000u

@@ -11,12 +11,12 @@
 
 #include "peer/peer.h"
 #include "sync/compare.h"
-#include "sync/compare_advertise.h"
-#include "sync/compare_hash.h"
-#include "sync/compare_receive.h"
-#include "sync/compare_since.h"
 #include "sync/compare_sketch.h"
 #include "sync/compare_sketch_local.h"
+#include "sync/compare_vector_advertise.h"
+#include "sync/compare_vector_delta.h"
+#include "sync/compare_vector_hash.h"
+#include "sync/compare_vector_receive.h"
 #include "sync/serve_push.h"
 
 /* Minimum number of tips for sending a digest. A smaller version vector is sent in full, because it

@@ -34,7 +34,7 @@ struct msy_fetch_channel {
     struct msy_pull pull;
     struct msy_pruned_set pruned; /* Devices whose changes we asked the peer not to push. */
     struct msy_buf tips;          /* Dependencies of stubs, saved from a NAMES message with no new
-                              stubs. */
+                                     stubs. */
     bool rolling;                 /* A live-set request to the peer is outstanding. */
     uint32_t roll_fails;   /* Number of consecutive reconciliations that failed with this peer. */
     uint64_t roll_rest_ms; /* No live-set request is sent to the peer before this time. */

@@ -16,12 +16,12 @@
 #include "sync/fetch_live_set.h"
 
 #include "base/error.h"
-#include "base/sm.h"
+#include "base/state_transitions.h"
 #include "peer/peer.h"
 #include "sync/compare.h"
 #include "sync/fetch.h"
+#include "sync/fetch_missing.h"
 #include "sync/fetch_submit.h"
-#include "sync/fetch_want.h"
 #include "sync/pace_metered.h"
 #include "wire/message_stubs.h"
 

@@ -11,13 +11,13 @@
  */
 #include "sync/fetch_parallel.h"
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "peer/peer.h"
-#include "sync/compare_advertise.h"
+#include "sync/compare_vector_advertise.h"
 #include "sync/fetch.h"
 #include "sync/fetch_flow_control.h"
+#include "sync/fetch_missing.h"
 #include "sync/fetch_submit.h"
-#include "sync/fetch_want.h"
 #include "sync/pace_metered.h"
 
 /* Maximum total size of the requested parts. It bounds the buffer in which parts wait for earlier

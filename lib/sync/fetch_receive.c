@@ -6,19 +6,19 @@
 
 #include <string.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "peer/peer.h"
 #include "secure/crypto.h"
 #include "sync/compare_acks.h"
-#include "sync/compare_early_push.h"
+#include "sync/compare_forwarded_tips.h"
 #include "sync/fetch.h"
 #include "sync/fetch_flow_control.h"
 #include "sync/fetch_live_set.h"
+#include "sync/fetch_missing.h"
 #include "sync/fetch_parallel.h"
 #include "sync/fetch_prune.h"
 #include "sync/fetch_submit.h"
-#include "sync/fetch_want.h"
-#include "sync/serve_introduction.h"
+#include "sync/serve_membership_notices.h"
 #include "wire/message_stubs.h"
 
 /* Maximum number of pushed bytes per session that can be queued for the replica. Further pushes are

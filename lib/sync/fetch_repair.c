@@ -13,8 +13,8 @@
 #include "secure/crypto.h"
 #include "sync/fetch.h"
 #include "sync/fetch_submit.h"
+#include "sync/serve_catch_up.h"
 #include "sync/serve_push.h"
-#include "sync/serve_stream.h"
 
 /* Maximum number of index rows that one step scans to identify a damaged log record. */
 #define MSY_LOG_REPAIR_ROWS_MAX 8192u

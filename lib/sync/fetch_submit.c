@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "peer/peer.h"
 
 bool msy_submit_is_full(const struct msy_mesh *mesh)

@@ -2,7 +2,7 @@
 /* Caches the priorities of a space's collections, and computes the priority of a change. */
 #include "sync/pace_priority.h"
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "peer/peer.h"
 #include "wire/msgpack_check.h"
 

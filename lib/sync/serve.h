@@ -4,12 +4,12 @@
 #define MSY_SYNC_SERVE_H
 
 #include "peer/peer.h"
+#include "sync/pace_daily_quota.h"
 #include "sync/pace_priority.h"
-#include "sync/pace_quota.h"
-#include "sync/pace_rate.h"
+#include "sync/pace_rate_limit.h"
 #include "wire/compress.h"
 
-struct msy_serve_order; /* The priority scan of a stream; defined in serve_priority.c. */
+struct msy_serve_order; /* The priority scan of a stream; defined in serve_priority_scan.c. */
 
 /* Our state as the planner of a peer's parallel fetch. */
 struct msy_serve_parallel {

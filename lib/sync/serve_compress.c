@@ -8,9 +8,9 @@
 #include "sync/serve_compress.h"
 
 #include "peer/peer.h"
+#include "sync/pace_daily_quota.h"
 #include "sync/pace_metered.h"
-#include "sync/pace_quota.h"
-#include "sync/pace_rate.h"
+#include "sync/pace_rate_limit.h"
 #include "sync/serve.h"
 
 /* Default zstd compression level. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Pushes new changes to peers (docs/internals/protocol.md, section 6). commits.c calls this file,
+ * Pushes new changes to peers (docs/internals/protocol.md, section 6). on_commit.c calls this file,
  * and fetch_receive.c is the receiving side.
  *
  * A change is pushed to each peer that lacks it and is known to have the actor's previous change. A
@@ -16,12 +16,12 @@
 #include "peer/peer.h"
 #include "secure/crypto.h"
 #include "sync/compare_acks.h"
-#include "sync/compare_early_push.h"
+#include "sync/compare_forwarded_tips.h"
 #include "sync/pace_metered.h"
 #include "sync/pace_priority.h"
 #include "sync/serve.h"
-#include "sync/serve_priority.h"
-#include "sync/serve_stream.h"
+#include "sync/serve_catch_up.h"
+#include "sync/serve_priority_scan.h"
 
 /* Maximum total size of the changes that are pushed to a reconnecting peer without a request. A new
  * connection carries about this much in its first round trip. */

@@ -13,13 +13,13 @@
 
 #include <stdlib.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "peer/peer.h"
 #include "sync/compare_acks.h"
 #include "sync/pace_metered.h"
 #include "sync/serve.h"
+#include "sync/serve_catch_up.h"
 #include "sync/serve_push.h"
-#include "sync/serve_stream.h"
 #include "wire/message_stubs.h"
 
 /* What reading a name costs of a turn, compared with the bytes of changes. */

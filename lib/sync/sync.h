@@ -7,19 +7,19 @@
 
 #include "peer/peer.h"
 #include "sync/compare_acks.h"
-#include "sync/compare_advertise.h"
-#include "sync/compare_content.h"
-#include "sync/compare_since.h"
+#include "sync/compare_content_digest.h"
+#include "sync/compare_vector_advertise.h"
+#include "sync/compare_vector_delta.h"
 #include "sync/compare_vector_digest.h"
 #include "sync/fetch_live_set.h"
-#include "sync/fetch_want.h"
-#include "sync/pace_batching.h"
+#include "sync/fetch_missing.h"
+#include "sync/pace_announcements.h"
 #include "sync/pace_metered.h"
-#include "sync/pace_round.h"
-#include "sync/progress.h"
+#include "sync/pace_metered_round.h"
+#include "sync/replication_lag.h"
+#include "sync/serve_catch_up.h"
 #include "sync/serve_compress.h"
-#include "sync/serve_introduction.h"
-#include "sync/serve_stream.h"
+#include "sync/serve_membership_notices.h"
 
 extern const struct msy_subsystem msy_sync_subsystem;
 

@@ -2,7 +2,7 @@
 /* Builds the causal graph of a suffix of the log and answers happened-before queries on it. */
 #include "undo/causality.h"
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "leaf/control.h"
 
 enum { CAUSALITY_NONE = -1 };

@@ -23,7 +23,7 @@
 
 #include <stdlib.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "wire/msgpack_check.h"
 
 /* Position of an actor's last op that a reset covers. If the reset is in the same change, it covers

@@ -7,7 +7,7 @@
  * undo also never relies on the sums in an earlier reset, which could come from a revoked device.
  * An undo can itself be reverted, which re-enables the ops that it references.
  */
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "state/rewind_counter.h"
 #include "undo/path.h"
 

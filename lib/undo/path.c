@@ -3,8 +3,8 @@
  * walking the history of a path. */
 #include "undo/path.h"
 
-#include "base/array.h"
-#include "base/path.h"
+#include "base/dynamic_array.h"
+#include "base/path_encoding.h"
 #include "leaf/control.h"
 
 /* Estimated encoded sizes of a reference to a change and of a reference to a dot. */

@@ -4,8 +4,8 @@
 #ifndef MSY_UNDO_PATH_H
 #define MSY_UNDO_PATH_H
 
+#include "state/collection_schema.h"
 #include "state/rewind.h"
-#include "state/schemas.h"
 #include "undo/causality.h"
 #include "undo/undo.h"
 

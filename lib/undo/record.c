@@ -11,9 +11,9 @@
  */
 #include "undo/path.h"
 
-#include "base/array.h"
-#include "base/path.h"
-#include "state/erased.h"
+#include "base/dynamic_array.h"
+#include "base/path_encoding.h"
+#include "state/erasure_list.h"
 #include "state/state.h"
 
 enum { RECORD_TOKEN_TIPS_MAX = 10 };

@@ -2,12 +2,12 @@
 /* Selects the changes that an undo reverts, and lists the paths that they touched. */
 #include <stdlib.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "base/error.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "log/log.h"
-#include "state/compact_horizon.h"
+#include "state/history_available.h"
 #include "undo/path.h"
 
 /* Maximum number of paths that an undo lists individually. If more paths are affected, the undo

@@ -3,7 +3,7 @@
  * writes the differences and counts them for the report. */
 #include "undo/undo.h"
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "undo/path.h"
 

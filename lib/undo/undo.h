@@ -11,7 +11,7 @@
 #ifndef MSY_UNDO_UNDO_H
 #define MSY_UNDO_UNDO_H
 
-#include "leaf/request.h"
+#include "leaf/commit_request.h"
 #include "log/log.h"
 #include "state/cut.h"
 #include "state/undo_note.h"

@@ -14,7 +14,7 @@
 
 #include <stdlib.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "clock/hlc.h"
 #include "leaf/clear.h"
 #include "leaf/control.h"

@@ -8,7 +8,7 @@
  */
 #include "verify/compare.h"
 
-#include "base/call.h"
+#include "base/callback_wrappers.h"
 #include "log/log.h"
 #include "secure/crypto.h"
 #include "state/state.h"

@@ -5,7 +5,7 @@
 
 #include <meshsync/space.h>
 
-#include "clock/vector.h"
+#include "clock/version_vector.h"
 #include "log/log.h"
 #include "secure/crypto.h"
 #include "verify/log_index.h"

@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "log/log.h"
 
 static meshsync_status log_index_add(struct msy_log_index *log_index, struct msy_alloc *alloc,

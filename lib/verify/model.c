@@ -3,7 +3,7 @@
  * state. */
 #include "verify/model.h"
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "log/log.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"

@@ -2,7 +2,7 @@
 /* Encodes and decodes the per-pass lists of op positions. */
 #include "verify/passes.h"
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 
 /* Maximum size of one list. No real pass comes close to it. */
 enum { PASS_LIST_BYTES_MAX = 256 << 20 };

@@ -12,9 +12,9 @@
 #define MSY_WIRE_CHANGE_H
 
 #include "base/buf.h"
-#include "base/helper.h"
+#include "base/hash_batch.h"
 #include "base/limits.h"
-#include "base/short.h"
+#include "base/parallel_job.h"
 #include "clock/dot.h"
 
 enum {

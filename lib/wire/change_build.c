@@ -3,7 +3,7 @@
  * written at the end. */
 #include <string.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "base/error.h"
 #include "wire/change.h"
 #include "wire/msgpack_check.h"

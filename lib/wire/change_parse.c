@@ -2,9 +2,9 @@
 /* Parses and validates a change from untrusted bytes. Every field is checked before it is used. */
 #include <string.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 #include "base/error.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "wire/change.h"
 #include "wire/msgpack_check.h"
 

@@ -98,7 +98,7 @@ enum msy_changes_flag {
     MSY_CHANGES_INTRODUCTION = 4, /* The message holds only the change that records the sender's
                                      joining. */
     MSY_CHANGES_SHORT = 8,   /* Each change omits its first MSY_CHANGE_PREFIX_BYTES. The receiver
-                              derives them from the channel's space. */
+                                derives them from the channel's space. */
     MSY_CHANGES_TRIMMED = 16 /* The changes may have dropped or redacted ops. Requires
                                 MSY_CHANGES_STREAM. */
 };

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "wire/array.h"
+#include "wire/value_array.h"
 #include "wire/value_ttl.h"
 
 enum { EXT_JSON = 1, EXT_MSGPACK = 2, EXT_ARRAY = 5, EXT_ROW = 6 };

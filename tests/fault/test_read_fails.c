@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "access/access.h"
+#include "access/membership.h"
 #include "laws/schedule.h"
 #include "log/history.h"
 #include "tries.h"

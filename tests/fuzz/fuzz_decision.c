@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "access/access.h"
-#include "access/decision.h"
 #include "access/device_name.h"
+#include "access/membership.h"
+#include "access/record_encoding.h"
 #include "fuzz/kit.h"
 #include "state/compact_checkpoint.h"
 #include "wire/msgpack_check.h"

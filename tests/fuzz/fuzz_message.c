@@ -9,9 +9,9 @@
 #include <string.h>
 
 #include "wire/message.h"
-#include "wire/message_member.h"
 #include "wire/message_sketch.h"
 #include "wire/message_stubs.h"
+#include "wire/message_swim.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,9 +9,9 @@
 
 #include <msgpack.h>
 
-#include "wire/array.h"
 #include "wire/msgpack_canonicalize.h"
 #include "wire/value.h"
+#include "wire/value_array.h"
 
 enum {
     /* An element has 24 bytes in memory and at least one in the input; chunks double. */

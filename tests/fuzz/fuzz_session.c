@@ -11,7 +11,7 @@
 #include "base/error.h"
 #include "mesh/mesh.h"
 #include "peer/effect.h"
-#include "peer/link.h"
+#include "peer/link_table.h"
 #include "peer/machine.h"
 #include "replica/replica.h"
 #include "state/state.h"

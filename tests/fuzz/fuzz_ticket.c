@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "secure/ticket.h"
+#include "secure/ticket_format.h"
 
 enum {
     PREFIX_BYTES = 4,

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "wire/msgpack_check.h"
 
 static const char *const small_names[4] = {"things", "counts", "tags", "maps"};

@@ -7,7 +7,7 @@
 #ifndef TESTS_LAWS_DECISIONS_H
 #define TESTS_LAWS_DECISIONS_H
 
-#include "access/access.h"
+#include "access/membership.h"
 #include "access/rules.h"
 #include "base/entropy.h"
 

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "laws/lab.h"
 #include "laws/read_state.h"
 #include "log/history.h"

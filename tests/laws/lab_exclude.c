@@ -8,8 +8,8 @@
 
 #include "laws/lab.h"
 #include "log/history.h"
-#include "replica/access_exclude.h"
 #include "replica/common.h"
+#include "replica/rebuild_leaves.h"
 
 /* What must be marked at a replica so that just these changes do not count; ascending by LSN. */
 static uint32_t lab_marks(const struct lab *lab, const struct lab_replica *replica,

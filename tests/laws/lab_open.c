@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "log/history.h"
 #include "wire/msgpack_check.h"
 

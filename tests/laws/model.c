@@ -9,7 +9,7 @@
 
 #include <meshsync/space.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "secure/crypto.h"
 #include "wire/msgpack_check.h"
 

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "access/refusal.h"
+#include "access/refusal_reasons.h"
 #include "laws/rules.h"
 
 static struct model_set removals[LAB_REPLICAS_MAX]; /* The decisions that remove each device. */

@@ -9,9 +9,9 @@
 
 #include <cmocka.h>
 
-#include "access/access.h"
-#include "access/decision.h"
-#include "base/path.h"
+#include "access/membership.h"
+#include "access/record_encoding.h"
+#include "base/path_encoding.h"
 #include "wire/msgpack_check.h"
 
 enum { RECORDS_MAX = 512, TIPS_MAX = 8192 };

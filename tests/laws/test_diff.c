@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "laws/schedule.h"
 #include "tries.h"
 

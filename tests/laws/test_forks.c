@@ -21,8 +21,8 @@
 
 #include "laws/read_state.h"
 #include "log/history.h"
-#include "replica/access_exclude.h"
 #include "replica/common.h"
+#include "replica/rebuild_leaves.h"
 #include "sim/faulty_member.h"
 #include "state/cut.h"
 #include "tries.h"

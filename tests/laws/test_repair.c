@@ -15,7 +15,7 @@
 #include "laws/naive_compaction.h"
 #include "laws/schedule.h"
 #include "leaf/control.h"
-#include "leaf/sums.h"
+#include "leaf/digest_sums.h"
 #include "replica/machine.h"
 #include "tries.h"
 #include "verify/verify.h"

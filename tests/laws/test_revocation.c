@@ -17,8 +17,8 @@
 
 #include <cmocka.h>
 
-#include "access/access.h"
-#include "access/decision.h"
+#include "access/membership.h"
+#include "access/record_encoding.h"
 #include "laws/revocations.h"
 #include "laws/rules.h"
 #include "log/excluded.h"

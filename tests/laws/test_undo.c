@@ -15,12 +15,12 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "laws/schedule.h"
 #include "replica/machine.h"
 #include "tries.h"
 #include "undo/undo.h"
-#include "wire/lineage.h"
+#include "wire/change_lineage.h"
 #include "wire/msgpack_check.h"
 
 enum {

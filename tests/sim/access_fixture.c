@@ -12,7 +12,7 @@
 
 #include <meshsync/meshsync.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "wire/msgpack_check.h"
 
 const meshsync_sim_collection club_collection = {"reg", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW};

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The overlay simulator: packet delivery, the dissemination model and failures. */
 #include "overlay_sim.h"
-#include "presence/neighbours.h"
-#include "sync/compare_receive.h"
-#include "sync/fetch_want.h"
+#include "presence/neighbour_selection.h"
+#include "sync/compare_vector_receive.h"
+#include "sync/fetch_missing.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -12,8 +12,8 @@
 #include <stdint.h>
 
 #include "base/alloc.h"
-#include "presence/neighbours.h"
-#include "sim/queue.h"
+#include "presence/neighbour_selection.h"
+#include "sim/event_queue.h"
 
 enum {
     CROWD_CHANGES_MAX = 512,

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "sim/faulty_member.h"
 
 enum { SETTLE_MS = 60000, DAY_MS = 86400000 };

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Simulates failure detectors (lib/presence/swim.h) on virtual time, using real wire messages. Each
- * node has sessions with up to 8 others, as with lib/presence/neighbours.h, or with all others in a
- * small mesh. Sessions are ordered and reliable, but a lost segment causes a delay. Idle sessions
- * send heartbeats as in lib/mesh/session.c, and silent sessions are closed and reopened.
+ * Simulates failure detectors (lib/presence/swim_membership.h) on virtual time, using real wire
+ * messages. Each node has sessions with up to 8 others, as with lib/presence/neighbour_selection.h,
+ * or with all others in a small mesh. Sessions are ordered and reliable, but a lost segment causes
+ * a delay. Idle sessions send heartbeats as in lib/mesh/session.c, and silent sessions are closed
+ * and reopened.
  */
 #ifndef MSY_TESTS_SIM_SWIM_SIM_H
 #define MSY_TESTS_SIM_SWIM_SIM_H
 
 #include "base/alloc.h"
 #include "cpu_stalls.h"
-#include "presence/neighbours.h"
-#include "presence/swim.h"
-#include "sim/queue.h"
+#include "presence/neighbour_selection.h"
+#include "presence/swim_membership.h"
+#include "sim/event_queue.h"
 
 enum { WATCHERS_MAX = 1000, WATCHER_SLOTS = MSY_NEIGHBOURS_ACTIVE_MAX };
 

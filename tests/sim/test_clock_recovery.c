@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "log/schema.h"
 #include "sim/faulty_member.h"
 #include "sim/scenario_fixture.h"

@@ -19,7 +19,7 @@
 #include <meshsync/access.h>
 
 #include "leaf/control.h"
-#include "leaf/sums.h"
+#include "leaf/digest_sums.h"
 #include "log/schema.h"
 #include "sim/world.h"
 #include "tries.h"

@@ -16,8 +16,8 @@
 #include "sim/faulty_member.h"
 #include "sync/compare.h"
 #include "sync/compare_acks.h"
-#include "sync/compare_advertise.h"
-#include "sync/compare_early_push.h"
+#include "sync/compare_forwarded_tips.h"
+#include "sync/compare_vector_advertise.h"
 
 enum { SYNC_US_MAX = 2000000, CHAIN = 8, EARLY_MS_MAX = 200, LATE_MS = 10000, LINK_TRIES = 6 };
 

@@ -12,10 +12,10 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "log/history.h"
-#include "replica/access_exclude.h"
 #include "replica/common.h"
+#include "replica/rebuild_leaves.h"
 #include "sim/faulty_member.h"
 
 enum { NODES = 4, FAULTY = 3, STEPS = 4, ORDERS = 24 };

@@ -21,7 +21,7 @@
 #include <meshsync/meshsync.h>
 
 #include "peer/machine.h"
-#include "presence/neighbours.h"
+#include "presence/neighbour_selection.h"
 #include "presence/state.h"
 #include "replica/machine.h"
 #include "sim/cluster.h"

@@ -17,7 +17,7 @@
 
 #include "overlay_sim.h"
 
-#include "presence/neighbours.h"
+#include "presence/neighbour_selection.h"
 
 enum { START_MS = 20, SETTLE_MS = 180000, GAP_MS = 1000, MINUTE_MS = 60000 };
 

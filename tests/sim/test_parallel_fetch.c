@@ -18,8 +18,8 @@
 
 #include "peer/limits.h"
 #include "sim/cluster.h"
+#include "sync/fetch_missing.h"
 #include "sync/fetch_parallel.h"
-#include "sync/fetch_want.h"
 
 enum { SHARED_KB = 6000, VALUE_BYTES = 4000, LINK_BYTES_PER_S = 1000000, STEP_MS = 10 };
 enum { LATE = 3, NODES = 4, MS_MAX = 3600000 };

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "leaf/sums.h"
+#include "leaf/digest_sums.h"
 #include "log/schema.h"
 #include "sim/cluster.h"
 

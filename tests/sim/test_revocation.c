@@ -15,7 +15,7 @@
 
 #include <meshsync/meshsync.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "sim/access_fixture.h"
 #include "sim/faulty_member.h"
 #include "tries.h"

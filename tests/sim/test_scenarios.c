@@ -11,9 +11,9 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "log/history.h"
-#include "replica/pending.h"
+#include "replica/pending_queue.h"
 #include "sim/faulty_member.h"
 #include "sim/scenario_fixture.h"
 

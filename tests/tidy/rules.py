@@ -39,10 +39,10 @@ MAY_INCLUDE = {
 
 # For each subsystem of the mesh state machine, the files that may access its state directly.
 OWNERS = {
-    "compare": ("lib/sync/compare_", "lib/sync/sync.c", "lib/sync/progress.c"),
-    "fetch": ("lib/sync/fetch_", "lib/sync/sync.c", "lib/sync/progress.c"),
-    "serve": ("lib/sync/serve_", "lib/sync/sync.c", "lib/sync/progress.c"),
-    "pace": ("lib/sync/pace_", "lib/sync/sync.c", "lib/sync/progress.c"),
+    "compare": ("lib/sync/compare_", "lib/sync/sync.c", "lib/sync/replication_lag.c"),
+    "fetch": ("lib/sync/fetch_", "lib/sync/sync.c", "lib/sync/replication_lag.c"),
+    "serve": ("lib/sync/serve_", "lib/sync/sync.c", "lib/sync/replication_lag.c"),
+    "pace": ("lib/sync/pace_", "lib/sync/sync.c", "lib/sync/replication_lag.c"),
     "presence": ("lib/presence/",),
 }
 
@@ -55,7 +55,7 @@ FOREIGN = {
     "lmdb.h": "store",
     "msgpack.h": "wire", "msgpack": "wire", "zstd.h": "wire", "zstd_errors.h": "wire",
     "sodium.h": "secure", "sodium": "secure",
-    # Both are loaded, not linked: see net/gateway.h.
+    # Both are loaded, not linked: see net/port_mapping_protocols.h.
     "natpmp.h": "net", "miniupnpc": "net", "dlfcn.h": "net",
     "signal.h": "system",  # To keep the host's signals out of our own threads.
 }
@@ -129,7 +129,7 @@ MAY_CALL = {
 MAY_KEEP = {
     "lib/base/error.c": ("assert_failures",),
     # A forked child has nothing else by which it could find what to close.
-    "lib/base/inherit.c": ("inherit_noted", "inherit_pid"),
+    "lib/base/close_on_fork.c": ("inherit_noted", "inherit_pid"),
 }
 # Names of the implementation that the language or the compilers give us.
 RESERVED_OK = (r"__(atomic|builtin|sync)_\w+", r"__attribute__", r"__FILE__", r"__LINE__",

@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "init_rollback.h"
 #include "lookup.h"
-#include "node_creation.h"
 #include "print.h"
 #include "values/values.h"
 

@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "commands.h"
+#include "init_rollback.h"
 #include "input.h"
 #include "lookup.h"
-#include "node_creation.h"
 #include "print.h"
 #include "values/values.h"
 

@@ -21,7 +21,7 @@
 #include "daemon/systemd_notify.h"
 #include "durations.h"
 #include "escape.h"
-#include "node_creation.h"
+#include "init_rollback.h"
 #include "values/values.h"
 
 enum { RUN_SNAPSHOT_MS_MAX = 600 * 1000 }; /* Long enough for a slow export. */

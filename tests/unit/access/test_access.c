@@ -4,7 +4,7 @@
  * valid ticket and to all others. Also tests that the replica reads a device's rights from the
  * store once, and again only after a control record changes.
  */
-#include "access/access.h"
+#include "access/membership.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,9 +13,9 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "replica/common.h"
-#include "secure/ticket.h"
+#include "secure/ticket_format.h"
 #include "unit/replica/replica_kit.h"
 #include "wire/msgpack_check.h"
 

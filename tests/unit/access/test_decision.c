@@ -4,7 +4,7 @@
  * invalid element must be rejected, and the encoder must produce exactly the bytes that the parser
  * reads.
  */
-#include "access/decision.h"
+#include "access/record_encoding.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-#include "access/access.h"
+#include "access/membership.h"
 #include "base/limits.h"
 
 /* Elements as msgpack, each a text of bytes. */

@@ -4,7 +4,7 @@
  * decisions, invitations of both versions, cutoffs in earlier epochs and the recovery key. Every
  * node must give the same answers, whatever was later written to the records' paths.
  */
-#include "access/permissions.h"
+#include "access/permissions_snapshot.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,9 +13,9 @@
 
 #include <cmocka.h>
 
-#include "access/decision.h"
 #include "access/permissions_cache.h"
-#include "base/path.h"
+#include "access/record_encoding.h"
+#include "base/path_encoding.h"
 #include "unit/replica/replica_kit.h"
 #include "wire/msgpack_check.h"
 

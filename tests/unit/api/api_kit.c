@@ -10,7 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "node/handle.h"
+#include "node/handle_table.h"
 
 void api_check_ok(meshsync_status status, const meshsync_error *error, const char *call,
                   const char *file, int line)

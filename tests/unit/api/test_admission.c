@@ -9,9 +9,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/check.h"
-#include "base/path.h"
-#include "secure/ticket.h"
+#include "api/check_arguments.h"
+#include "base/path_encoding.h"
+#include "secure/ticket_format.h"
 
 /* F is the founder. A and B are members, and the others join in the tests. */
 enum { F, A, B, X, Y, Z, NODES };

@@ -455,7 +455,7 @@ static void test_members_are_shown(void **state)
     assert_memory_equal(event.device, ids[0], sizeof ids[0]);
     API_OK(member_of(&pair, ids[0], &info));
     assert_int_equal(info.state, MESHSYNC_MEMBER_LEFT);
-    assert_string_equal(info.reason, "it said goodbye");
+    assert_string_equal(info.reason, "it announced its shutdown");
     meshsync_queue_close(queue);
     pair_close(&pair);
 }

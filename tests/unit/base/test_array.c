@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "base/array.h"
+#include "base/dynamic_array.h"
 
 struct numbers {
     uint32_t *items;

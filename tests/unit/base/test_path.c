@@ -13,7 +13,7 @@
 
 #include "base/buf.h"
 #include "base/entropy.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 
 enum { PARTS_MAX = 3, PART_BYTES_MAX = 4, SAMPLES_COUNT = 400 };
 

@@ -13,7 +13,7 @@
 
 #include "base/buf.h"
 #include "base/error.h"
-#include "base/log.h"
+#include "base/logging.h"
 
 static void an_error_carries_status_and_words(void **state)
 {

@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "clock/hlc.h"
-#include "clock/vector.h"
+#include "clock/version_vector.h"
 
 static void test_stamps_only_grow(void **state)
 {

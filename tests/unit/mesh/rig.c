@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
-#include "access/access.h"
-#include "base/path.h"
+#include "access/membership.h"
+#include "base/path_encoding.h"
 #include "couple/couple.h"
 #include "log/log.h"
 #include "state/state.h"

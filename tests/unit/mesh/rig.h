@@ -10,7 +10,7 @@
 #include "fault/fail_store.h"
 #include "mesh/mesh.h"
 #include "replica/replica.h"
-#include "secure/ticket.h"
+#include "secure/ticket_format.h"
 
 enum { RIG_NODES_MAX = 12, RIG_LINKS_MAX = 256, RIG_EVENTS_MAX = 65536, RIG_LATE_MAX = 256 };
 

@@ -15,7 +15,7 @@
 #include "mesh/handshake.h"
 #include "mesh/session.h"
 #include "peer/machine.h"
-#include "peer/send.h"
+#include "peer/send_buffer.h"
 #include "sync/compare.h"
 #include "sync/fetch.h"
 #include "sync/serve_push.h"

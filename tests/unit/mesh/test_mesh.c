@@ -15,10 +15,10 @@
 #include "peer/machine.h"
 #include "sync/compare.h"
 #include "sync/compare_acks.h"
-#include "sync/compare_advertise.h"
+#include "sync/compare_vector_advertise.h"
 #include "sync/fetch.h"
+#include "sync/fetch_missing.h"
 #include "sync/fetch_receive.h"
-#include "sync/fetch_want.h"
 #include "unit/mesh/rig.h"
 
 static struct rig rig;

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "node/throttle.h"
+#include "node/maintenance_throttle.h"
 
 /* Lets a writer commit so many ops every so often, until the rest ends. */
 static struct msy_pause rest_beside(uint64_t step_us, uint64_t step_ops, uint64_t every_us,

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Tests the neighbour state machine (presence/neighbours.h) step by step: joins, acceptance, urgent
- * requests, failures and disconnects. Whatever a peer sends, the views must stay within their
- * bounds and agree with the effects.
- */
+/* Tests the neighbour state machine (presence/neighbour_selection.h) step by step: joins,
+ * acceptance, urgent requests, failures and disconnects. Whatever a peer sends, the views must stay
+ * within their bounds and agree with the effects. */
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "presence/neighbours.h"
+#include "presence/neighbour_selection.h"
 
 static struct msy_neighbours view;
 static struct msy_neighbours_effects effects;

@@ -13,8 +13,8 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "presence/swim.h"
 #include "presence/swim_failure_detector.h"
+#include "presence/swim_membership.h"
 #include "presence/swim_table.h"
 
 enum {
@@ -61,7 +61,7 @@ static void keep_effects(void)
 {
     assert_true(effects.sends_count <= MSY_SWIM_SENDS_MAX);
     assert_true(effects.updates_count <= MSY_SWIM_UPDATES_MAX);
-    assert_true(effects.transitions_count <= MSY_SWIM_TURNS_MAX);
+    assert_true(effects.transitions_count <= MSY_SWIM_TRANSITIONS_MAX);
     for (uint32_t i = 0; i < effects.sends_count; i++) {
         const struct msy_swim_send *send = &effects.sends[i];
         const struct msy_swim_member *to = msy_swim_get(&swim, send->device);
@@ -503,17 +503,17 @@ static void test_who_was_late_blames_nobody(void **state)
     (void)give(&tick);
     assert_int_equal(shown(ANN), MSY_SWIM_ALIVE);
     assert_true(swim.health > 0);
-    assert_int_equal(swim.grace_s, MSY_SWIM_PATIENCE_S_MAX);
+    assert_int_equal(swim.grace_s, MSY_SWIM_GRACE_S_MAX);
     (void)give_device(MSY_SWIM_HEARD, ANN, false);
     pass(30000);
     assert_int_equal(shown(ANN), MSY_SWIM_ALIVE);
     assert_int_equal(swim.health, 0);
-    pass(MSY_SWIM_PATIENCE_KEPT_MS);
+    pass(MSY_SWIM_GRACE_KEPT_MS);
     assert_int_equal(swim.grace_s, 0);
     /* And who asks for patience gets it, up to a bound. */
     tell_all(ANN, NULL, 0, UINT32_MAX);
     heard[ANN] = 0;
-    pass((MSY_SWIM_PATIENCE_S_MAX - 1) * 1000 + ACCUSE_MS - BEAT_MS);
+    pass((MSY_SWIM_GRACE_S_MAX - 1) * 1000 + ACCUSE_MS - BEAT_MS);
     assert_int_equal(shown(ANN), MSY_SWIM_ALIVE);
     pass(BEAT_MS + 5000);
     assert_int_equal(shown(ANN), MSY_SWIM_DEAD);

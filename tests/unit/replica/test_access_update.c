@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "unit/replica/replica_kit.h"
 #include "wire/msgpack_check.h"
 

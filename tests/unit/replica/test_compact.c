@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "log/compact_watermark.h"
 #include "log/log.h"
 #include "secure/crypto.h"

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "replica_kit.h"
 #include "verify/verify.h"
 

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "log/history.h"
 
 enum { CHANGES = 3, BYTES_MAX = 1 << 20 };

@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "base/limits.h"
-#include "replica/pending.h"
+#include "replica/pending_queue.h"
 
 enum { ACTORS = 16 };
 

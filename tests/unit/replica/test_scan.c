@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "unit/replica/replica_kit.h"
 
 enum { FIELD_OF = 5 }; /* The key of the map below which there are as many fields. */

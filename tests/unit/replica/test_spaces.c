@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "log/history.h"
 #include "unit/replica/replica_kit.h"
 #include "verify/verify.h"

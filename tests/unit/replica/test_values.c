@@ -15,8 +15,8 @@
 
 #include "leaf/order.h"
 #include "log/schema.h"
-#include "wire/array.h"
 #include "wire/value.h"
+#include "wire/value_array.h"
 
 enum { VALUES_MAX = 64 };
 

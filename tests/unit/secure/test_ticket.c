@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "secure/ticket.h"
+#include "secure/ticket_format.h"
 #include "unit/secure/secure_kit.h"
 
 enum {

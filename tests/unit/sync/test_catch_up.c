@@ -14,7 +14,7 @@
 #include <cmocka.h>
 
 #include "peer/machine.h"
-#include "sync/fetch_want.h"
+#include "sync/fetch_missing.h"
 #include "unit/mesh/rig.h"
 
 enum {

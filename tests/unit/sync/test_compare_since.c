@@ -15,11 +15,11 @@
 #include <cmocka.h>
 
 #include "peer/channel.h"
-#include "peer/space.h"
+#include "peer/space_table.h"
 #include "presence/state.h"
 #include "sync/compare.h"
 #include "sync/compare_acks.h"
-#include "sync/compare_since.h"
+#include "sync/compare_vector_delta.h"
 #include "sync/fetch.h"
 #include "tries.h"
 #include "unit/mesh/rig.h"

@@ -16,7 +16,7 @@
 
 #include "peer/channel.h"
 #include "peer/machine.h"
-#include "peer/space.h"
+#include "peer/space_table.h"
 #include "sync/compare.h"
 #include "tries.h"
 #include "unit/mesh/rig.h"

@@ -11,10 +11,10 @@
 #include <cmocka.h>
 
 #include "peer/channel.h"
-#include "peer/space.h"
+#include "peer/space_table.h"
 #include "sync/compare.h"
-#include "sync/compare_hash.h"
 #include "sync/compare_sketch.h"
+#include "sync/compare_vector_hash.h"
 #include "unit/mesh/rig.h"
 #include "wire/message_sketch.h"
 

@@ -12,10 +12,10 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "leaf/control.h"
+#include "leaf/digest_sums.h"
 #include "leaf/leaf.h"
-#include "leaf/sums.h"
 #include "peer/machine.h"
 #include "replica/machine.h"
 #include "state/state.h"

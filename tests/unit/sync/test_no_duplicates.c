@@ -11,7 +11,7 @@
 
 #include "peer/machine.h"
 #include "sync/compare.h"
-#include "sync/fetch_want.h"
+#include "sync/fetch_missing.h"
 #include "unit/mesh/rig.h"
 
 static struct rig rig;

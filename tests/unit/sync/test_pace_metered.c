@@ -13,11 +13,11 @@
 #include <cmocka.h>
 
 #include "peer/machine.h"
-#include "sync/fetch_want.h"
+#include "sync/fetch_missing.h"
 #include "sync/pace.h"
-#include "sync/pace_batching.h"
+#include "sync/pace_announcements.h"
 #include "sync/pace_metered.h"
-#include "sync/pace_round.h"
+#include "sync/pace_metered_round.h"
 #include "unit/mesh/rig.h"
 
 enum { VALUES = 60, VALUE_BYTES = 10000, SETTLE_MS = 60000, HOUR_MS = 3600 * 1000 };

@@ -15,7 +15,7 @@
 
 #include "base/entropy.h"
 #include "peer/machine.h"
-#include "sync/pace_quota.h"
+#include "sync/pace_daily_quota.h"
 #include "unit/mesh/rig.h"
 
 #define HOUR_MS ((uint64_t)3600 * 1000)

@@ -12,7 +12,7 @@
 
 #include "base/entropy.h"
 #include "peer/machine.h"
-#include "sync/pace_rate.h"
+#include "sync/pace_rate_limit.h"
 #include "unit/mesh/rig.h"
 
 enum {

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "peer/machine.h"
 #include "state/state.h"
 #include "unit/mesh/rig.h"

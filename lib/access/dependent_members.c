@@ -1,0 +1,347 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the members whose membership depends on a given device or ticket. To find them, the
+ * permission rules are evaluated again with selected records left out. A guest of a ticket is a
+ * device that joined with that ticket. */
+#include "access/dependent_members.h"
+
+#include "access/permissions_data.h"
+
+/* Maximum number of log records to search for the causal dependencies of a ticket's withdrawal.
+ * This bounds the time spent on one withdrawal. Any older member record is assumed to be a
+ * dependency. The node that withdrew the ticket needs no search, so its result is always exact. */
+enum { GUESTS_TRACE_MAX = 16384 };
+
+/* State for computing one set of devices. */
+struct guests {
+    struct msy_perms *perms;
+    struct msy_store_txn *txn;
+    uint32_t space;
+    uint8_t bit;   /* The set's bit in perms_device.sets. */
+    uint32_t root; /* Index of the device for which the set is computed. */
+    bool keeps;    /* Leave out of the set any device that was granted a role. */
+    bool *ignored; /* One flag per record; owned. */
+};
+
+static bool guests_in(const struct guests *at, uint32_t device)
+{
+    return (at->perms->answers[device].sets & at->bit) != 0;
+}
+
+static bool guests_granted(struct msy_perms *perms, uint32_t device)
+{
+    return perms->answers[device].now.member &&
+           msy_rules_why(perms->rules, device).decided != MSY_RULES_NONE;
+}
+
+/* Evaluates the rules without the ignored records, and adds to the set each device that then loses
+ * its membership. */
+static meshsync_status guests_add_dropped(struct guests *at, bool *added)
+{
+    struct msy_perms *perms = at->perms;
+    struct msy_rules_input input = perms->input;
+    struct msy_rules *rules = NULL;
+    input.ignored = at->ignored;
+    meshsync_status status = msy_rules_new(perms->alloc, &input, &rules);
+    for (uint32_t i = 0; i < perms->devices_count && status == MESHSYNC_OK; i++) {
+        if (perms->answers[i].now.member && !guests_in(at, i) &&
+            !msy_rules_may(rules, i, NULL).member) {
+            perms->answers[i].sets |= at->bit;
+            *added = true;
+        }
+    }
+    msy_rules_free(rules);
+    return status;
+}
+
+/* ---- Dependent members ---- */
+
+/* Adds each member whose ticket was issued by a device in the set. It does not matter which device
+ * admitted the member. */
+static void guests_add_invited(struct guests *at)
+{
+    struct msy_perms *perms = at->perms;
+    for (bool added = true; added;) {
+        added = false;
+        for (uint32_t i = 0; i < perms->devices_count; i++) {
+            struct perms_device *device = &perms->answers[i];
+            if (!device->now.member || device->joined == 0 || guests_in(at, i) ||
+                i == perms->input.founder) {
+                continue;
+            }
+            const uint32_t made = perms->tickets[perms->records[device->joined - 1].subject].made;
+            if (made != 0 && guests_in(at, msy_perms_author(perms, made - 1)) &&
+                !(at->keeps && guests_granted(perms, i))) {
+                device->sets |= at->bit;
+                added = true;
+            }
+        }
+    }
+}
+
+/* Repeats guests_add_invited() and guests_add_dropped() until the set stops growing, then removes
+ * the non-members. All records written by devices in the set are ignored. That includes
+ * invitations, because a stolen device can sign a new invitation for the key of a used ticket. */
+static meshsync_status guests_close(struct guests *at)
+{
+    struct msy_perms *perms = at->perms;
+    meshsync_status status = MESHSYNC_OK;
+    for (bool added = true; added && status == MESHSYNC_OK;) {
+        guests_add_invited(at);
+        for (uint32_t i = 0; i < perms->source.records_count; i++) {
+            at->ignored[i] = at->ignored[i] || guests_in(at, msy_perms_author(perms, i));
+        }
+        added = false;
+        status = guests_add_dropped(at, &added);
+    }
+    for (uint32_t i = 0; i < perms->devices_count; i++) {
+        if (!perms->answers[i].now.member) {
+            perms->answers[i].sets &= (uint8_t)~at->bit;
+        }
+    }
+    return status;
+}
+
+static meshsync_status guests_find_dependent(struct guests *at)
+{
+    at->perms->answers[at->root].sets |= at->bit;
+    meshsync_status status = guests_close(at);
+    at->perms->answers[at->root].sets &= (uint8_t)~at->bit;
+    return status;
+}
+
+/* ---- Members that joined after their ticket was withdrawn ---- */
+
+/* The causal dependencies of the change at LSN `top`. */
+struct guests_trace {
+    uint64_t top;
+    uint64_t oldest;              /* All records up to this LSN are treated as dependencies. */
+    bool cause[GUESTS_TRACE_MAX]; /* Indexed by distance from `top`. */
+    struct msy_change_header header;
+};
+
+static meshsync_status guests_trace_tip(const struct guests *at, struct guests_trace *trace,
+                                        const struct msy_tip *tip)
+{
+    uint64_t lsn = 0;
+    meshsync_status status =
+        msy_history_find(at->txn, at->space, &tip->actor, tip->seq, tip->hash, &lsn);
+    if (status == MESHSYNC_OK && trace->top - lsn < GUESTS_TRACE_MAX) {
+        trace->cause[trace->top - lsn] = true;
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* Marks the direct dependencies of a change. */
+static meshsync_status guests_trace_change(const struct guests *at, struct guests_trace *trace,
+                                           uint64_t lsn)
+{
+    struct msy_change_header *header = &trace->header;
+    struct msy_record record;
+    meshsync_bytes unused;
+    const uint8_t *signature = NULL;
+    meshsync_status status = msy_history_record_raw(at->txn, lsn, &record);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    /* A local change depends on every earlier record. A stub does not list its dependencies, so it
+     * is also assumed to depend on every earlier record. */
+    if ((record.flags & MSY_RECORD_LOCAL) != 0 || msy_record_is_stub(&record)) {
+        trace->oldest = lsn;
+        return MESHSYNC_OK;
+    }
+    if (msy_change_parse_header(record.change, header, &unused, &signature, &unused) !=
+        MESHSYNC_OK) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    if (header->seq > 1) {
+        header->predecessor = (struct msy_tip){.actor = header->actor, .seq = header->seq - 1};
+        memcpy(header->predecessor.hash, header->prev, sizeof header->prev);
+    }
+    if (header->seq > 1 || header->has_predecessor) {
+        status = guests_trace_tip(at, trace, &header->predecessor);
+    }
+    for (uint32_t i = 0; i < header->heads_count && status == MESHSYNC_OK; i++) {
+        status = guests_trace_tip(at, trace, &header->heads[i]);
+    }
+    return status;
+}
+
+/* Determines whether each member record that uses a ticket causally precedes the ticket's
+ * withdrawal. The result is stored in the record, so later permission snapshots inherit it. */
+static meshsync_status guests_compare(const struct guests *at, uint32_t key)
+{
+    struct msy_perms *perms = at->perms;
+    struct guests_trace *trace = msy_new(perms->alloc, sizeof *trace);
+    if (trace == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    meshsync_status status = MESHSYNC_OK;
+    trace->top = perms->source.records[perms->tickets[key].withdrawn - 1].lsn;
+    trace->oldest = trace->top > GUESTS_TRACE_MAX ? trace->top - GUESTS_TRACE_MAX : 0;
+    trace->cause[0] = true;
+    uint64_t next = trace->top; /* trace->cause is final for this LSN and all higher LSNs. */
+    for (uint32_t i = 0; i < perms->source.records_count && status == MESHSYNC_OK; i++) {
+        struct msy_records_entry *record = &perms->source.records[i];
+        if (record->type != MSY_RULES_MEMBER || perms->records[i].subject != key ||
+            record->compared) {
+            continue;
+        }
+        for (; next > record->lsn && record->lsn > trace->oldest && status == MESHSYNC_OK; next--) {
+            if (trace->cause[trace->top - next]) {
+                status = guests_trace_change(at, trace, next);
+            }
+        }
+        record->compared = status == MESHSYNC_OK;
+        record->late = record->lsn > trace->top ||
+                       (record->lsn > trace->oldest && !trace->cause[trace->top - record->lsn]);
+    }
+    msy_free(perms->alloc, trace, sizeof *trace);
+    return status;
+}
+
+static meshsync_status guests_find_late(struct guests *at, bool own)
+{
+    struct msy_perms *perms = at->perms;
+    meshsync_status status = MESHSYNC_OK;
+    bool any = false;
+    for (uint32_t i = 0; i < perms->source.records_count && status == MESHSYNC_OK; i++) {
+        const struct msy_records_entry *record = &perms->source.records[i];
+        if (record->type != MSY_RULES_MEMBER) {
+            continue;
+        }
+        const uint32_t key = perms->records[i].subject;
+        const uint32_t withdrawn = perms->tickets[key].withdrawn;
+        const uint32_t device = msy_perms_author(perms, i);
+        if (withdrawn == 0 || perms->records[withdrawn - 1].limited ||
+            (own && msy_perms_author(perms, withdrawn - 1) != at->root) ||
+            guests_granted(perms, device)) {
+            continue; /* Also skip a device with a granted role: the grant approves it and its
+                         guests. */
+        }
+        status = record->compared ? MESHSYNC_OK : guests_compare(at, key);
+        at->ignored[i] = record->late;
+        any = any || record->late;
+        /* This late device was revoked as soon as it arrived. Start from it anyway, because other
+         * members may have admitted the devices that it invited. */
+        if (record->late && !perms->answers[device].now.member && perms->answers[device].steady) {
+            perms->answers[device].sets |= at->bit;
+        }
+    }
+    at->keeps = true;
+    return status == MESHSYNC_OK && any ? guests_close(at) : status;
+}
+
+/* ---- Devices invited by a device that is still joining ---- */
+
+/* Evaluates the rules as if the device were the founder. */
+static meshsync_status guests_find_expected(struct guests *at)
+{
+    struct msy_perms *perms = at->perms;
+    struct msy_rules_input input = perms->input;
+    struct msy_rules *rules = NULL;
+    input.founder = at->root;
+    meshsync_status status = msy_rules_new(perms->alloc, &input, &rules);
+    for (uint32_t i = 0; i < perms->devices_count && status == MESHSYNC_OK; i++) {
+        if (msy_rules_may(rules, i, NULL).actions == MSY_ACTIONS_ALL &&
+            msy_rules_why(perms->rules, i).decided == MSY_RULES_NONE) {
+            perms->answers[i].sets |= at->bit;
+        }
+    }
+    msy_rules_free(rules);
+    return status;
+}
+
+/* ---- Queries ---- */
+
+meshsync_status msy_guests_find(struct msy_perms *perms, struct msy_store_txn *txn, uint32_t space,
+                                enum msy_guests_set set, const uint8_t *device)
+{
+    struct guests at = {.perms = perms, .txn = txn, .space = space, .bit = (uint8_t)(1u << set)};
+    const size_t size = perms->source.records_count + 1u;
+    if ((perms->sets_known & at.bit) != 0 &&
+        (device == NULL || memcmp(perms->sets_of[set], device, 32) == 0)) {
+        return MESHSYNC_OK;
+    }
+    perms->sets_known &= (uint8_t)~at.bit;
+    for (uint32_t i = 0; i < perms->devices_count; i++) {
+        perms->answers[i].sets &= (uint8_t)~at.bit;
+    }
+    if (device != NULL) {
+        if (msy_perms_find(perms, device, &at.root) == NULL) {
+            return MESHSYNC_OK;
+        }
+        memcpy(perms->sets_of[set], device, 32);
+    }
+    at.ignored = msy_new(perms->alloc, size);
+    if (at.ignored == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    const meshsync_status status = set == MSY_GUESTS_DEPENDENT ? guests_find_dependent(&at)
+                                   : set == MSY_GUESTS_EXPECTED
+                                       ? guests_find_expected(&at)
+                                       : guests_find_late(&at, device != NULL);
+    msy_free(perms->alloc, at.ignored, size);
+    if (status == MESHSYNC_OK) {
+        perms->sets_known |= at.bit;
+    }
+    return status;
+}
+
+bool msy_guests_has(const struct msy_perms *perms, enum msy_guests_set set,
+                    const uint8_t device[32])
+{
+    uint32_t index = 0;
+    const struct perms_device *found = msy_perms_find(perms, device, &index);
+    return found != NULL && (found->sets >> set & 1) != 0;
+}
+
+const uint8_t *msy_guests_next(const struct msy_perms *perms, enum msy_guests_set set,
+                               const uint8_t *after)
+{
+    uint32_t index = 0;
+    if (after != NULL && msy_perms_find(perms, after, &index) != NULL) {
+        index += 1;
+    }
+    while (index < perms->devices_count && (perms->answers[index].sets >> set & 1) == 0) {
+        index += 1;
+    }
+    return msy_perms_device(perms, index);
+}
+
+bool msy_guests_ticket(const struct msy_perms *perms, const uint8_t device[32],
+                       struct msy_guests_ticket *ticket)
+{
+    uint32_t index = 0;
+    const struct perms_device *found = msy_perms_find(perms, device, &index);
+    if (found == NULL || found->joined == 0) {
+        return false;
+    }
+    const uint32_t key = perms->records[found->joined - 1].subject;
+    const struct perms_ticket *used = &perms->tickets[key];
+    const bool unlimited = used->made != 0 && used->uses == 0 && used->withdrawn == 0;
+    ticket->key = perms->keys[key];
+    ticket->expires_ms = unlimited ? perms->records[used->made - 1].time_ms : 0;
+    return true;
+}
+
+bool msy_guests_authorized(const struct msy_perms *perms, const uint8_t invite[32])
+{
+    const struct perms_ticket *ticket = msy_perms_ticket(perms, invite);
+    return ticket != NULL && ticket->made != 0 && msy_rules_admits(perms->rules, ticket->made - 1);
+}
+
+uint64_t msy_guests_count(const struct msy_perms *perms, const uint8_t invite[32],
+                          uint64_t *last_ms)
+{
+    const struct perms_ticket *ticket = msy_perms_ticket(perms, invite);
+    uint64_t count = 0;
+    *last_ms = 0;
+    for (uint32_t i = 0; i < perms->source.records_count; i++) {
+        const struct msy_rules_record *record = &perms->records[i];
+        if (record->type == MSY_RULES_MEMBER && &perms->tickets[record->subject] == ticket) {
+            count += perms->answers[msy_perms_author(perms, i)].joined == i + 1 ? 1 : 0;
+            *last_ms = record->time_ms > *last_ms ? record->time_ms : *last_ms;
+        }
+    }
+    return count;
+}

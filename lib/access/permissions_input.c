@@ -1,0 +1,409 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Collects the "access", "invite" and "member" records of a space by walking the history of each
+ * control path in the log. */
+#include "access/permissions_input.h"
+
+#include <stdlib.h>
+
+#include "access/membership.h"
+#include "access/record_encoding.h"
+#include "base/dynamic_array.h"
+#include "base/limits.h"
+#include "base/path_encoding.h"
+#include "leaf/control.h"
+#include "leaf/leaf.h"
+#include "leaf/path_history.h"
+#include "secure/ticket_format.h"
+#include "wire/msgpack_check.h"
+
+/* State for reading one control path. */
+struct records_at {
+    struct msy_records *list;
+    const struct msy_records_source *from;
+    struct msy_pathlog back;
+    enum msy_rules_type type;
+    meshsync_bytes path;
+    uint8_t key[32];       /* Second component of the path. */
+    struct msy_actor last; /* The most recently looked-up actor. */
+    uint8_t device[32];    /* Device of the actor `last`. */
+    bool known;
+    uint64_t since;     /* Changes up to this LSN are skipped, as from->earlier contains them. */
+    uint32_t paths_old; /* Number of paths that the skipped changes wrote. */
+};
+
+int msy_records_order(const struct msy_records_dot *a, const struct msy_records_dot *b)
+{
+    int order = msy_actor_compare(&a->ref.actor, &b->ref.actor);
+    if (order != 0) {
+        return order;
+    }
+    if (a->ref.seq != b->ref.seq) {
+        return a->ref.seq < b->ref.seq ? -1 : 1;
+    }
+    if (a->ref.hash_prefix != b->ref.hash_prefix) {
+        return a->ref.hash_prefix < b->ref.hash_prefix ? -1 : 1;
+    }
+    return a->index < b->index ? -1 : a->index > b->index;
+}
+
+static int records_sort(const void *a, const void *b)
+{
+    return msy_records_order(&((const struct msy_records_entry *)a)->dot,
+                             &((const struct msy_records_entry *)b)->dot);
+}
+
+static int records_order_dot(const void *record, const void *dot)
+{
+    return msy_records_order(&((const struct msy_records_entry *)record)->dot,
+                             (const struct msy_records_dot *)dot);
+}
+
+bool msy_records_find(const struct msy_records *list, const struct msy_records_dot *dot,
+                      uint32_t *index)
+{
+    return msy_array_find(list->records, list->records_count, sizeof *list->records, dot,
+                          records_order_dot, index);
+}
+
+void msy_records_init(struct msy_records *list, struct msy_alloc *alloc)
+{
+    memset(list, 0, sizeof *list);
+    list->alloc = alloc;
+}
+
+void msy_records_fini(struct msy_records *list)
+{
+    msy_free(list->alloc, list->records, list->records_cap * sizeof *list->records);
+    msy_free(list->alloc, list->tips, list->tips_cap * sizeof *list->tips);
+    msy_free(list->alloc, list->kills, list->kills_cap * sizeof *list->kills);
+    msy_records_init(list, list->alloc);
+}
+
+/* ---- One record ---- */
+
+static meshsync_status records_tips(struct msy_records *list, struct msy_decision_list tips,
+                                    struct msy_records_entry *record)
+{
+    struct msy_tip tip;
+    record->from_first = list->tips_count;
+    while (msy_decision_next_tip(&tips, &tip)) {
+        if (!msy_array_grow(list->alloc, &list->tips, &list->tips_cap, list->tips_count + 1,
+                            sizeof *list->tips)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        list->tips[list->tips_count++] = tip;
+        record->from_count += 1;
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status records_supersedes(struct msy_records *list,
+                                          const struct msy_pathlog_change *change,
+                                          struct msy_pathlog_decoded *said,
+                                          struct msy_records_entry *record)
+{
+    record->kills_first = list->kills_count;
+    record->kills_count = said->kills_count;
+    if (!msy_array_grow(list->alloc, &list->kills, &list->kills_cap,
+                        list->kills_count + said->kills_count, sizeof *list->kills)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < record->kills_count; i++) {
+        struct msy_records_dot *kill = &list->kills[list->kills_count++];
+        msy_pathlog_next_kill(change, said, &kill->ref, &kill->index);
+    }
+    return MESHSYNC_OK;
+}
+
+static bool records_decision(meshsync_bytes array, struct msy_decision *decision,
+                             struct msy_records_entry *record)
+{
+    if (!msy_decision_read(array, decision)) {
+        return false;
+    }
+    record->revokes = decision->revokes;
+    record->own = decision->own;
+    record->actions = decision->actions;
+    record->level = decision->level;
+    memcpy(record->invite, decision->invite, sizeof record->invite);
+    return true;
+}
+
+/* Parses a version 2 invitation, or the version 1 form [1, role, expires, uses], which grants all
+ * permissions of its issuer. */
+static bool records_invitation(meshsync_bytes array, struct msy_records_entry *record)
+{
+    struct msy_decision_invite invite;
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    uint64_t version = 0;
+    uint64_t role = 0;
+    if (msy_decision_read_invite(array, &invite)) {
+        record->actions = invite.actions;
+        record->own = invite.own;
+        record->uses = invite.uses;
+        record->time_ms = invite.expires_ms;
+        return true;
+    }
+    record->actions = MSY_ACTIONS_ALL;
+    msy_cursor_init(&cursor, array);
+    return msy_mp_array(&cursor, &count) && count >= 4 && msy_mp_uint(&cursor, &version) &&
+           version == 1 && msy_mp_uint(&cursor, &role) && msy_mp_uint(&cursor, &record->time_ms);
+}
+
+/* A member record is valid only if the device wrote it and the proof is correct. */
+static bool records_member(const struct records_at *at, meshsync_bytes array,
+                           struct msy_records_entry *record)
+{
+    uint8_t proof[64];
+    return memcmp(record->author, at->key, sizeof at->key) == 0 &&
+           msy_access_read_member(array, record->subject, proof) &&
+           msy_ticket_check_cached(at->from->verified, at->from->id, record->subject, at->key,
+                                   proof);
+}
+
+static meshsync_status records_author(struct records_at *at,
+                                      const struct msy_pathlog_change *change,
+                                      struct msy_records_entry *record)
+{
+    struct msy_epoch epoch;
+    if (!at->known || !msy_actor_equal(&at->last, &change->actor)) {
+        meshsync_status status =
+            msy_history_epoch(at->from->txn, at->from->space, &change->actor, &epoch);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
+        at->known = true;
+        at->last = change->actor;
+        memcpy(at->device, epoch.device, sizeof at->device);
+    }
+    memcpy(record->author, at->device, sizeof record->author);
+    return MESHSYNC_OK;
+}
+
+static meshsync_status records_add(struct msy_records *list, const struct msy_records_entry *record)
+{
+    if (!msy_array_grow(list->alloc, &list->records, &list->records_cap, list->records_count + 1,
+                        sizeof *list->records)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    list->records[list->records_count++] = *record;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status records_value(struct records_at *at, const struct msy_pathlog_change *change,
+                                     const struct msy_pathlog_op *op,
+                                     struct msy_pathlog_decoded *said)
+{
+    struct msy_records *list = at->list;
+    struct msy_records_entry record = {.type = at->type,
+                                       .dot = {msy_pathlog_ref(change), op->index},
+                                       .level = MSY_RULES_LEVEL_OTHERS,
+                                       .lsn = change->lsn};
+    struct msy_decision decision = {0};
+    meshsync_bytes array;
+    uint64_t hlc = 0;
+    bool good = false;
+    if (said->kind != MSY_OP_VALUE || !msy_control_array(said->payload, &array)) {
+        return MESHSYNC_OK;
+    }
+    /* Reuse the member record from the earlier result, which saves a signature check. The record's
+     * validity depends only on its own op. */
+    const struct msy_records *earlier = at->type == MSY_RULES_MEMBER ? at->from->earlier : NULL;
+    uint32_t index = 0;
+    if (earlier != NULL && msy_records_find(earlier, &record.dot, &index)) {
+        return records_add(list, &earlier->records[index]);
+    }
+    memcpy(record.subject, at->key, sizeof record.subject);
+    meshsync_status status = records_author(at, change, &record);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    switch (at->type) {
+    case MSY_RULES_DECISION: good = records_decision(array, &decision, &record); break;
+    case MSY_RULES_INVITATION: good = records_invitation(array, &record); break;
+    case MSY_RULES_MEMBER:
+        good = records_member(at, array, &record);
+        status = msy_control_timestamp(at->from->txn, change->lsn, &hlc);
+        record.time_ms = hlc >> 16;
+        break;
+    }
+    if (!good || status != MESHSYNC_OK) {
+        return status;
+    }
+    if (at->type == MSY_RULES_DECISION) {
+        status = records_tips(list, decision.from, &record);
+        status = status == MESHSYNC_OK ? records_supersedes(list, change, said, &record) : status;
+    }
+    return status == MESHSYNC_OK ? records_add(list, &record) : status;
+}
+
+/* ---- All records ---- */
+
+/* Sets open_ms in the records of the current invitation, starting at index `first`. The issuer can
+ * shorten an invitation's lifetime by writing another record. */
+static void records_expiry(const struct records_at *at, uint32_t first)
+{
+    struct msy_records *list = at->list;
+    for (uint32_t i = first; i < list->records_count; i++) {
+        struct msy_records_entry *record = &list->records[i];
+        const bool ours = record->type == MSY_RULES_INVITATION &&
+                          memcmp(record->subject, at->key, sizeof at->key) == 0;
+        for (uint32_t k = first; k < list->records_count && ours; k++) {
+            const struct msy_records_entry *other = &list->records[k];
+            if (other->type == MSY_RULES_INVITATION && other->time_ms != 0 &&
+                (record->open_ms == 0 || other->time_ms < record->open_ms) &&
+                memcmp(other->subject, at->key, sizeof at->key) == 0 &&
+                memcmp(other->author, record->author, sizeof record->author) == 0) {
+                record->open_ms = other->time_ms;
+            }
+        }
+    }
+}
+
+/* Reads the history of the current path. Each change links to the previous change that wrote the
+ * path. */
+static meshsync_status records_path(struct records_at *at, uint64_t lsn)
+{
+    struct msy_records *list = at->list;
+    const uint32_t first = list->records_count;
+    meshsync_status status = MESHSYNC_OK;
+    list->lsn = lsn > list->lsn ? lsn : list->lsn;
+    list->paths_count += 1;
+    while (lsn > at->since && status == MESHSYNC_OK) {
+        struct msy_pathlog_change *change = NULL;
+        const struct msy_pathlog_op *ops = NULL;
+        uint32_t count = 0;
+        status = msy_pathlog_change(&at->back, lsn, &change);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        lsn = 0;
+        msy_pathlog_ops(change, msy_bytes(NULL, 0), at->path, &ops, &count);
+        for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+            struct msy_pathlog_decoded said;
+            msy_pathlog_read(change, &ops[i], &said);
+            lsn = ops[i].before != 0 ? ops[i].before : lsn;
+            status = records_value(at, change, &ops[i], &said);
+        }
+    }
+    at->paths_old += lsn != 0 ? 1 : 0;
+    if (at->type == MSY_RULES_INVITATION && list->records_count > first) {
+        records_expiry(at, lsn != 0 ? 0 : first);
+    }
+    return status;
+}
+
+/* Reads all paths that consist of the given record type and a public key. */
+static meshsync_status records_of_type(struct records_at *at, uint32_t number, const char *word)
+{
+    uint8_t prefix[MSY_KEY_BYTES_MAX];
+    uint8_t scratch[MSY_KEY_BYTES_MAX];
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    struct msy_leaf leaf;
+    struct msy_store_each row = {.txn = at->from->txn, .table = MSY_TABLE_STATE};
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(word)); /* The path always fits. */
+    row.prefix = msy_key_state(prefix, at->from->space, number, msy_bytes(path, len));
+    msy_leaf_init(&leaf, at->list->alloc);
+    while (msy_store_each(&row)) {
+        meshsync_bytes rest =
+            msy_bytes(row.key.data + row.prefix.len, row.key.len - row.prefix.len);
+        meshsync_bytes part;
+        if (!msy_path_next(&rest, scratch, &part) || rest.len != 0 || part.len != sizeof at->key) {
+            continue;
+        }
+        memcpy(at->key, part.data, sizeof at->key);
+        at->path = msy_bytes(path, row.key.len - MSY_STATE_PREFIX_BYTES);
+        memcpy(path, row.key.data + MSY_STATE_PREFIX_BYTES, at->path.len);
+        row.status = msy_leaf_read(&leaf, row.key, row.value);
+        if (row.status == MESHSYNC_OK) {
+            row.status = records_path(at, leaf.last_lsn);
+        }
+    }
+    at->path = msy_bytes(NULL, 0); /* Do not keep a pointer into this stack frame. */
+    msy_leaf_fini(&leaf);
+    return row.status;
+}
+
+static meshsync_status records_of_all_types(struct records_at *at, uint32_t number)
+{
+    static const struct {
+        const char *word;
+        enum msy_rules_type type;
+    } types[] = {{"access", MSY_RULES_DECISION},
+                 {"invite", MSY_RULES_INVITATION},
+                 {"member", MSY_RULES_MEMBER}};
+    meshsync_status status = MESHSYNC_OK;
+    msy_pathlog_init(&at->back, at->list->alloc, at->from->txn, at->from->space);
+    for (uint32_t i = 0; i < sizeof types / sizeof *types && status == MESHSYNC_OK; i++) {
+        at->type = types[i].type;
+        status = records_of_type(at, number, types[i].word);
+    }
+    msy_pathlog_fini(&at->back);
+    return status;
+}
+
+static meshsync_status records_copy(struct msy_records *to, const struct msy_records *from)
+{
+    struct msy_alloc *alloc = to->alloc;
+    if (!msy_array_grow(alloc, &to->records, &to->records_cap, from->records_count + 1,
+                        sizeof *to->records) ||
+        !msy_array_grow(alloc, &to->tips, &to->tips_cap, from->tips_count + 1, sizeof *to->tips) ||
+        !msy_array_grow(alloc, &to->kills, &to->kills_cap, from->kills_count + 1,
+                        sizeof *to->kills)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (; to->records_count < from->records_count; to->records_count++) {
+        to->records[to->records_count] = from->records[to->records_count];
+    }
+    for (; to->tips_count < from->tips_count; to->tips_count++) {
+        to->tips[to->tips_count] = from->tips[to->tips_count];
+    }
+    for (; to->kills_count < from->kills_count; to->kills_count++) {
+        to->kills[to->kills_count] = from->kills[to->kills_count];
+    }
+    return MESHSYNC_OK;
+}
+
+/*
+ * Adds the new records to a copy of an earlier result. The earlier result stays valid because
+ * records are never removed. Sets *fits to false if the store contradicts the earlier result. That
+ * happens if this transaction is older than that result, or if a lost leaf has since been repaired.
+ */
+static meshsync_status records_extend(struct msy_records *list,
+                                      const struct msy_records_source *from, uint32_t number,
+                                      bool *fits)
+{
+    const struct msy_records *earlier = from->earlier;
+    struct records_at at = {.list = list, .from = from, .since = earlier->lsn};
+    meshsync_status status = records_copy(list, earlier);
+    if (status == MESHSYNC_OK) {
+        status = records_of_all_types(&at, number);
+    }
+    *fits = list->lsn >= earlier->lsn && at.paths_old == earlier->paths_count;
+    return status;
+}
+
+meshsync_status msy_records_collect(struct msy_records *list, const struct msy_records_source *from)
+{
+    struct records_at at = {.list = list, .from = from};
+    uint32_t number = 0;
+    bool done = false;
+    meshsync_status status =
+        msy_control_number(from->txn, from->space, msy_bytes(NULL, 0), &number);
+    if (status != MESHSYNC_OK) { /* Nothing was written yet. */
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    if (from->earlier != NULL) {
+        status = records_extend(list, from, number, &done);
+    }
+    if (status == MESHSYNC_OK && !done) {
+        msy_records_fini(list);
+        status = records_of_all_types(&at, number);
+    }
+    if (list->records_count > 1) {
+        qsort(list->records, list->records_count, sizeof *list->records, records_sort);
+    }
+    return status;
+}

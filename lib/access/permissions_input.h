@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Collects from the log all access records of a version 2 space, including records that were later
+ * overwritten or deleted. */
+#ifndef MSY_ACCESS_PERMISSIONS_INPUT_H
+#define MSY_ACCESS_PERMISSIONS_INPUT_H
+
+#include "access/rules.h"
+#include "log/log.h"
+#include "secure/signature_cache.h"
+#include "wire/change.h"
+
+/* Identifies an op by its change and its index in that change. */
+struct msy_records_dot {
+    struct msy_ref ref;
+    uint32_t index;
+};
+
+struct msy_records_entry {
+    struct msy_records_dot dot;
+    enum msy_rules_type type;
+    bool revokes;
+    bool own;
+    bool compared; /* `late` has been computed for this member record
+                      (access/dependent_members.c). */
+    bool late;     /* The member record does not causally precede its ticket's withdrawal. */
+    uint32_t actions;
+    uint32_t level;
+    uint8_t author[32];
+    uint8_t subject[32]; /* The device that a decision is about, or the invitation's key. */
+    uint8_t invite[32];  /* For a decision: key of the invitation that the device used, or zeros. */
+    uint64_t uses;       /* Use limit of an invitation, or 0 for no limit. */
+    uint64_t lsn;
+    uint64_t time_ms;    /* As in struct msy_rules_record. */
+    uint64_t open_ms;    /* Earliest expiry time that the issuer has set for the invitation, or
+                            0. */
+    uint32_t from_first; /* Index in `tips` of the first tip of the record's cutoff. */
+    uint32_t from_count;
+    uint32_t kills_first; /* Index in `kills` of the first op that the record supersedes. */
+    uint32_t kills_count;
+};
+
+struct msy_records {
+    struct msy_alloc *alloc;
+    struct msy_records_entry *records; /* Sorted by dot. All arrays here are owned. */
+    uint32_t records_count, records_cap;
+    struct msy_tip *tips; /* Only the first 8 bytes of each hash are set. */
+    uint32_t tips_count, tips_cap;
+    struct msy_records_dot *kills;
+    uint32_t kills_count, kills_cap;
+    uint64_t lsn;         /* LSN of the last change that wrote one of these records. */
+    uint32_t paths_count; /* Number of control paths that hold these records. */
+};
+
+struct msy_records_source {
+    struct msy_store_txn *txn;
+    uint32_t space;
+    const uint8_t *id; /* The space id. */
+    struct msy_sig_cache *verified;
+    const struct msy_records *earlier; /* An earlier result for the same space and store, or NULL.
+                                          Its records are not read again. */
+};
+
+int msy_records_order(const struct msy_records_dot *a, const struct msy_records_dot *b);
+/* Finds the index of a record by its op. */
+bool msy_records_find(const struct msy_records *list, const struct msy_records_dot *dot,
+                      uint32_t *index);
+void msy_records_init(struct msy_records *list, struct msy_alloc *alloc);
+void msy_records_fini(struct msy_records *list);
+/* Collects all records. Call it once per list. Returns E_STORE_CORRUPT if a record is corrupt. */
+meshsync_status msy_records_collect(struct msy_records *list,
+                                    const struct msy_records_source *from);
+
+#endif

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A permission snapshot of a version 2 space says what each device may do now, and what it was
+ * allowed to do at each of its changes. The snapshot is the result of applying the permission rules
+ * (access/rules.h) to the control records in the log at one moment. A snapshot never changes and
+ * keeps no transaction open.
+ */
+#ifndef MSY_ACCESS_PERMISSIONS_SNAPSHOT_H
+#define MSY_ACCESS_PERMISSIONS_SNAPSHOT_H
+
+#include "access/membership.h"
+#include "access/rules.h"
+
+struct msy_perms; /* Opaque; used by one thread. */
+
+/* Builds a snapshot from the records of a space. `earlier` is NULL or an older snapshot of the same
+ * space and store. Membership proofs that `earlier` has verified are not verified again. Returns
+ * E_STORE_CORRUPT if a record is corrupt. */
+meshsync_status msy_perms_new(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
+                              struct msy_sig_cache *verified, const struct msy_perms *earlier,
+                              struct msy_perms **perms);
+/* Accepts NULL. */
+void msy_perms_free(struct msy_perms *perms);
+
+/* True if the space was created with version 1. */
+bool msy_perms_upgraded(const struct msy_perms *perms);
+/* True if any member with all permissions, not only an administrator, may change policies. */
+bool msy_perms_lenient(const struct msy_perms *perms);
+/* Returns a device's current permissions. */
+struct msy_rules_answer msy_perms_now(const struct msy_perms *perms, const uint8_t device[32]);
+/* Gets a device's current permissions and the reason for them. access->why is MSY_ACCESS_STRANGER
+ * if no effective record applies to the device. */
+void msy_perms_why(struct msy_perms *perms, const uint8_t device[32], struct msy_access *access);
+/* True if the device has the same permissions at all of its changes, because no decision about it
+ * has a cutoff. */
+bool msy_perms_steady(const struct msy_perms *perms, const uint8_t device[32]);
+/* Returns a device's permissions at one of its changes, identified by chain and seq. */
+struct msy_rules_answer msy_perms_at(struct msy_perms *perms, const uint8_t device[32],
+                                     const struct msy_actor *chain, uint64_t seq);
+/* Finds the nearest cutoff before change `seq` of a chain, and returns its sequence number, or 0 if
+ * there is none. The device's permissions can differ before and after a cutoff. */
+uint64_t msy_perms_cutoff(const struct msy_perms *perms, const uint8_t device[32],
+                          const struct msy_actor *chain, uint64_t seq);
+/* True if both snapshots give the same permissions for every change of a device. */
+bool msy_perms_same(const struct msy_perms *a, const struct msy_perms *b, const uint8_t device[32]);
+/* Returns the device at an index, or NULL past the end. The snapshot lists every device that the
+ * records mention, in ascending order. */
+const uint8_t *msy_perms_device(const struct msy_perms *perms, uint32_t index);
+/* True if an invitation would admit the device at the time at_ms. */
+bool msy_perms_admits(const struct msy_perms *perms, const uint8_t device[32],
+                      const uint8_t invite[32], uint64_t at_ms);
+/* Counts the devices that joined with an invitation, according to the decisions about them. */
+uint64_t msy_perms_used(const struct msy_perms *perms, const uint8_t invite[32]);
+
+struct msy_perms_overuse {
+    const uint8_t *admitter; /* The member that admitted the device; borrowed from the snapshot. */
+    uint64_t uses, used;     /* The invitation's use limit, and its actual number of uses. */
+};
+/* True if a device joined with an invitation that has exceeded its use limit. Returns false once an
+ * administrator has made another decision about the device. */
+bool msy_perms_overuse(const struct msy_perms *perms, const uint8_t device[32],
+                       struct msy_perms_overuse *over);
+
+/*
+ * Lookups for access/dependent_members.c, which return the structures of access/permissions_data.h.
+ * Both return NULL if no record mentions the device or invitation. *index receives the index of the
+ * device, or of the next device if the given device was not found.
+ */
+const struct perms_device *msy_perms_find(const struct msy_perms *perms, const uint8_t device[32],
+                                          uint32_t *index);
+struct perms_ticket *msy_perms_ticket(const struct msy_perms *perms, const uint8_t key[32]);
+
+#endif

@@ -1,0 +1,572 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the history of the "access", "invite" and "member" records, and builds new access
+ * decisions. */
+#include "access/record_history.h"
+
+#include "access/membership.h"
+#include "base/dynamic_array.h"
+#include "base/path_encoding.h"
+#include "clock/version_vector.h"
+#include "leaf/control.h"
+#include "leaf/leaf.h"
+#include "leaf/path_history.h"
+#include "secure/ticket_format.h"
+#include "wire/msgpack_check.h"
+#include "wire/value.h"
+
+enum {
+    QUERY_RECORD_BYTES_MAX = 1 << 22
+}; /* Large enough for a decision with the longest cutoff list. */
+
+void msy_query_init(struct msy_query *query, struct msy_alloc *alloc)
+{
+    memset(query, 0, sizeof *query);
+    query->alloc = alloc;
+}
+
+void msy_query_fini(struct msy_query *query)
+{
+    msy_free(query->alloc, query->from, query->from_cap * sizeof *query->from);
+    msy_query_init(query, query->alloc);
+}
+
+static meshsync_status query_add(struct msy_query *query, const struct msy_tip *tip)
+{
+    if (!msy_array_grow(query->alloc, &query->from, &query->from_cap, query->from_count + 1,
+                        sizeof *query->from)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    query->from[query->from_count] = *tip;
+    query->from_count += 1;
+    return MESHSYNC_OK;
+}
+
+/* ---- The last changes of a device ---- */
+
+/* Gets the tip and timestamp of an actor's change with this sequence number. */
+static meshsync_status query_tip(struct msy_store_txn *txn, uint32_t space,
+                                 const struct msy_actor *actor, uint64_t seq, struct msy_tip *tip,
+                                 uint64_t *hlc)
+{
+    struct msy_record record;
+    uint64_t lsn = 0;
+    *tip = (struct msy_tip){.actor = *actor, .seq = seq};
+    meshsync_status status = msy_history_find(txn, space, actor, seq, NULL, &lsn);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_record(txn, lsn, &record);
+    }
+    if (status == MESHSYNC_OK) {
+        memcpy(tip->hash, record.hash, sizeof tip->hash);
+        status = msy_control_timestamp(txn, lsn, hlc);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+/* Moves `tip` back to the last change with a timestamp of at most hlc_max, or sets tip->seq to 0 if
+ * there is none. Uses binary search, since timestamps increase along a chain. */
+static meshsync_status query_before(struct msy_store_txn *txn, uint32_t space, uint64_t hlc_max,
+                                    struct msy_tip *tip)
+{
+    for (;;) {
+        struct msy_epoch epoch;
+        struct msy_tip middle;
+        uint64_t hlc = 0;
+        uint64_t good = 0;
+        uint64_t far = tip->seq;
+        meshsync_status status = query_tip(txn, space, &tip->actor, far, tip, &hlc);
+        if (status != MESHSYNC_OK || hlc <= hlc_max) {
+            return status;
+        }
+        while (far - good > 1 && status == MESHSYNC_OK) {
+            status = query_tip(txn, space, &tip->actor, good + (far - good) / 2, &middle, &hlc);
+            good = hlc <= hlc_max ? middle.seq : good;
+            far = hlc <= hlc_max ? far : middle.seq;
+        }
+        if (status == MESHSYNC_OK && good > 0) {
+            return query_tip(txn, space, &tip->actor, good, tip, &hlc);
+        }
+        status =
+            status == MESHSYNC_OK ? msy_history_epoch(txn, space, &tip->actor, &epoch) : status;
+        if (status != MESHSYNC_OK || !epoch.has_predecessor) {
+            tip->seq = 0;
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
+        *tip = epoch.predecessor;
+    }
+}
+
+/* Moves `tip` back to the last change at which the device was a member, or sets tip->seq to 0 if
+ * there is none. */
+static meshsync_status query_last_as_member(struct msy_store_txn *txn, uint32_t space,
+                                            struct msy_perms *perms, const uint8_t device[32],
+                                            struct msy_tip *tip)
+{
+    while (tip->seq > 0 && !msy_perms_at(perms, device, &tip->actor, tip->seq).member) {
+        struct msy_epoch epoch;
+        meshsync_status status = msy_history_epoch(txn, space, &tip->actor, &epoch);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
+        tip->seq = msy_perms_cutoff(perms, device, &tip->actor, tip->seq);
+        if (tip->seq < epoch.first_seq) {
+            *tip = epoch.has_predecessor ? epoch.predecessor : (struct msy_tip){.seq = 0};
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+/* The cutoff ends before any change whose timestamp is ahead of this node's clock, because the next
+ * local change will not depend on such a change. */
+meshsync_status msy_query_cutoff(struct msy_query *query, struct msy_store_txn *txn, uint32_t space,
+                                 struct msy_perms *perms, const uint8_t device[32])
+{
+    struct msy_access now = {.why = MSY_ACCESS_STRANGER};
+    struct msy_vector chains;
+    meshsync_bytes value;
+    uint64_t hlc_max = 0;
+    meshsync_status status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_HLC), &value);
+    if (status != MESHSYNC_OK || value.len != 8) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    hlc_max = msy_get_be64(value.data);
+    if (perms != NULL) {
+        msy_perms_why(perms, device, &now);
+    }
+    query->from_count = 0;
+    msy_vector_init(&chains, query->alloc);
+    status = msy_history_tips(txn, MSY_TABLE_CLOCK, space, &chains);
+    for (uint32_t i = 0; i < chains.count && status == MESHSYNC_OK; i++) {
+        struct msy_tip tip = chains.tips[i];
+        struct msy_epoch epoch;
+        status = msy_history_epoch(txn, space, &tip.actor, &epoch);
+        if (status != MESHSYNC_OK || memcmp(epoch.device, device, sizeof epoch.device) != 0) {
+            continue;
+        }
+        if (now.why == MSY_ACCESS_REMOVED) {
+            status = query_last_as_member(txn, space, perms, device, &tip);
+        }
+        if (status == MESHSYNC_OK && tip.seq > 0) {
+            status = query_before(txn, space, hlc_max, &tip);
+        }
+        if (status == MESHSYNC_OK && tip.seq > 0) { /* A stored cutoff must use the actor id, not
+                                                       the local chain id. */
+            status = msy_history_actor(txn, space, &tip.actor, &tip.actor);
+        }
+        if (status == MESHSYNC_OK && tip.seq > 0) {
+            status = query_add(query, &tip);
+        }
+    }
+    msy_vector_fini(&chains);
+    return status;
+}
+
+/* ---- The history of a control path ---- */
+
+/* The path of a control record: a record type and a public key. */
+struct query_path {
+    uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
+    size_t len;
+};
+
+static meshsync_bytes query_path(struct query_path *path, const char *type, const uint8_t key[32])
+{
+    path->len = 0; /* The path always fits. */
+    (void)msy_path_append(path->bytes, &path->len, sizeof path->bytes, msy_key_name(type));
+    (void)msy_path_append(path->bytes, &path->len, sizeof path->bytes, msy_bytes(key, 32));
+    return msy_bytes(path->bytes, path->len);
+}
+
+/* Callback for each op that wrote a value, newest first. */
+typedef meshsync_status (*query_fn)(void *user, const struct msy_pathlog_change *change,
+                                    const struct msy_pathlog_op *op, meshsync_bytes payload);
+
+static meshsync_status query_history(struct msy_pathlog *back, meshsync_bytes path, uint64_t lsn,
+                                     query_fn visit, void *user)
+{
+    meshsync_status status = MESHSYNC_OK;
+    while (lsn != 0 && status == MESHSYNC_OK) { /* Each change links to the previous one. */
+        struct msy_pathlog_change *change = NULL;
+        const struct msy_pathlog_op *ops = NULL;
+        uint32_t count = 0;
+        status = msy_pathlog_change(back, lsn, &change);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        lsn = 0;
+        msy_pathlog_ops(change, msy_bytes(NULL, 0), path, &ops, &count);
+        for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+            struct msy_pathlog_decoded said;
+            msy_pathlog_read(change, &ops[i], &said);
+            lsn = ops[i].before != 0 ? ops[i].before : lsn;
+            if (said.kind == MSY_OP_VALUE) {
+                status = visit(user, change, &ops[i], said.payload);
+            }
+        }
+    }
+    return status;
+}
+
+static meshsync_status query_each(struct msy_store_txn *txn, uint32_t space, meshsync_bytes path,
+                                  query_fn visit, void *user)
+{
+    struct msy_alloc alloc;
+    struct msy_pathlog back;
+    struct msy_leaf leaf;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_leaf_init(&leaf, &alloc);
+    msy_pathlog_init(&back, &alloc, txn, space);
+    meshsync_status status = msy_control_leaf(txn, space, path, &leaf);
+    if (status == MESHSYNC_OK) {
+        status = query_history(&back, path, leaf.last_lsn, visit, user);
+    }
+    msy_pathlog_fini(&back);
+    msy_leaf_fini(&leaf);
+    return status;
+}
+
+static meshsync_status query_supersede(void *user, const struct msy_pathlog_change *change,
+                                       const struct msy_pathlog_op *op, meshsync_bytes payload)
+{
+    const struct msy_ref ref = msy_pathlog_ref(change);
+    (void)payload;
+    msy_builder_kill((struct msy_change_builder *)user, &ref, op->index);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_query_supersede(struct msy_store_txn *txn, uint32_t space,
+                                    const uint8_t device[32], struct msy_change_builder *builder)
+{
+    struct query_path path;
+    meshsync_status status =
+        query_each(txn, space, query_path(&path, "access", device), query_supersede, builder);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+struct query_past_search {
+    uint64_t lsn;
+    struct msy_query_past *found; /* found->lsn is 0 until a decision is found. */
+};
+
+static meshsync_status query_visit_past(void *user, const struct msy_pathlog_change *change,
+                                        const struct msy_pathlog_op *op, meshsync_bytes payload)
+{
+    const struct query_past_search *search = (const struct query_past_search *)user;
+    struct msy_decision decision;
+    meshsync_bytes array;
+    (void)op;
+    if (search->found->lsn == 0 && (search->lsn == 0 || change->lsn < search->lsn) &&
+        msy_control_array(payload, &array) && msy_decision_read(array, &decision)) {
+        *search->found = (struct msy_query_past){.lsn = change->lsn,
+                                                 .revokes = decision.revokes,
+                                                 .actions = decision.actions,
+                                                 .level = decision.level};
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_query_before(struct msy_store_txn *txn, uint32_t space,
+                                 const uint8_t device[32], uint64_t lsn,
+                                 struct msy_query_past *past)
+{
+    struct query_path path;
+    struct query_past_search search = {.lsn = lsn, .found = past};
+    memset(past, 0, sizeof *past);
+    meshsync_status status =
+        query_each(txn, space, query_path(&path, "access", device), query_visit_past, &search);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return past->lsn != 0 ? msy_access_author(txn, space, past->lsn, past->author, &past->at_ms)
+                          : MESHSYNC_E_NOT_FOUND;
+}
+
+struct query_invite_search {
+    struct msy_store_txn *txn;
+    uint32_t space;
+    struct msy_query_invite *found;
+};
+
+/* Parses an invitation. The version 1 form, [1, role, expires, uses], grants all permissions of its
+ * issuer. */
+static bool query_read_invite(meshsync_bytes payload, struct msy_decision_invite *invite)
+{
+    struct msy_cursor cursor;
+    meshsync_bytes array;
+    uint32_t count = 0;
+    uint64_t version = 0;
+    uint64_t role = 0;
+    if (!msy_control_array(payload, &array)) {
+        return false;
+    }
+    if (msy_decision_read_invite(array, invite)) {
+        return true;
+    }
+    *invite = (struct msy_decision_invite){.actions = MSY_ACTIONS_ALL};
+    msy_cursor_init(&cursor, array);
+    return msy_mp_array(&cursor, &count) && count >= 4 && msy_mp_uint(&cursor, &version) &&
+           version == 1 && msy_mp_uint(&cursor, &role) && msy_mp_uint(&cursor, &invite->expires_ms);
+}
+
+/* Visits one record of an invitation. The oldest record is visited last and determines the
+ * issuer. */
+static meshsync_status query_visit_invite(void *user, const struct msy_pathlog_change *change,
+                                          const struct msy_pathlog_op *op, meshsync_bytes payload)
+{
+    const struct query_invite_search *search = (const struct query_invite_search *)user;
+    struct msy_query_invite *found = search->found;
+    struct msy_decision_invite invite;
+    uint8_t author[32];
+    uint64_t at_ms = 0;
+    (void)op;
+    if (!query_read_invite(payload, &invite)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_access_author(search->txn, search->space, change->lsn, author, &at_ms);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const bool same = found->lsn != 0 && memcmp(author, found->author, sizeof author) == 0;
+    const uint64_t later_ms = same ? found->expires_ms : 0;
+    *found = (struct msy_query_invite){.made_ms = at_ms,
+                                       .expires_ms = invite.expires_ms,
+                                       .uses = invite.uses,
+                                       .actions = invite.actions,
+                                       .own = invite.own,
+                                       .withdrawn = later_ms != 0,
+                                       .lsn = change->lsn};
+    memcpy(found->author, author, sizeof found->author);
+    if (later_ms != 0 && (found->expires_ms == 0 || later_ms < found->expires_ms)) {
+        found->expires_ms = later_ms;
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_query_invite(struct msy_store_txn *txn, uint32_t space, const uint8_t key[32],
+                                 struct msy_query_invite *invite)
+{
+    struct query_path path;
+    struct query_invite_search search = {.txn = txn, .space = space, .found = invite};
+    memset(invite, 0, sizeof *invite);
+    meshsync_status status =
+        query_each(txn, space, query_path(&path, "invite", key), query_visit_invite, &search);
+    return status == MESHSYNC_OK && invite->lsn == 0 ? MESHSYNC_E_NOT_FOUND : status;
+}
+
+/* ---- How a device joined ---- */
+
+/* Any member can overwrite or delete the "access" and "member" records, so the functions below
+ * consider every record ever written. */
+
+/* Visits one decision about a device. The oldest decision is visited last and determines which
+ * invitation the device used. */
+static meshsync_status query_visit_decision(void *user, const struct msy_pathlog_change *change,
+                                            const struct msy_pathlog_op *op, meshsync_bytes payload)
+{
+    struct msy_query *query = (struct msy_query *)user;
+    struct msy_decision decision;
+    meshsync_bytes array;
+    (void)change;
+    (void)op;
+    if (!msy_control_array(payload, &array) || !msy_decision_read(array, &decision)) {
+        return MESHSYNC_OK;
+    }
+    query->decisions_count += 1;
+    if (decision.has_invite) {
+        query->has_invite = true;
+        query->own = decision.own;
+        memcpy(query->invite, decision.invite, sizeof query->invite);
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status query_decisions(struct msy_query *query, struct msy_store_txn *txn,
+                                       uint32_t space, const uint8_t device[32])
+{
+    struct query_path path;
+    msy_query_fini(query);
+    meshsync_status status =
+        query_each(txn, space, query_path(&path, "access", device), query_visit_decision, query);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* State of the search for a device's latest valid member record. A record is valid if the device
+ * wrote it and its proof is correct. */
+struct query_member {
+    struct msy_store_txn *txn;
+    uint32_t space;
+    const uint8_t *device;
+    const uint8_t *wanted; /* If not NULL, a record that uses this invitation is preferred. */
+    uint8_t id[MESHSYNC_SPACE_ID_BYTES];
+    uint8_t invite[32];
+    uint64_t at_ms;
+    bool found;
+};
+
+static meshsync_status query_visit_member(void *user, const struct msy_pathlog_change *change,
+                                          const struct msy_pathlog_op *op, meshsync_bytes payload)
+{
+    struct query_member *member = (struct query_member *)user;
+    uint8_t invite[32];
+    uint8_t author[32];
+    uint8_t proof[64];
+    uint64_t at_ms = 0;
+    meshsync_bytes array;
+    (void)op;
+    if (!msy_control_array(payload, &array) || !msy_access_read_member(array, invite, proof) ||
+        (member->found &&
+         (member->wanted == NULL || memcmp(invite, member->wanted, sizeof invite) != 0))) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_access_author(member->txn, member->space, change->lsn, author, &at_ms);
+    if (status == MESHSYNC_OK && memcmp(author, member->device, sizeof author) == 0 &&
+        msy_ticket_check(member->id, invite, author, proof)) {
+        memcpy(member->invite, invite, sizeof member->invite);
+        member->at_ms = at_ms;
+        member->found = true;
+    }
+    return status;
+}
+
+static meshsync_status query_member(struct query_member *member)
+{
+    struct query_path path;
+    struct msy_space_row_descriptor row;
+    meshsync_status status = msy_access_row(member->txn, member->space, &row);
+    if (status == MESHSYNC_OK) {
+        memcpy(member->id, row.id, sizeof member->id);
+        status = query_each(member->txn, member->space, query_path(&path, "member", member->device),
+                            query_visit_member, member);
+    }
+    msy_wipe(&row, sizeof row);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* A decision states which invitation the device used. That statement is trusted only if the
+ * device's member record proves it. */
+meshsync_status msy_query_read(struct msy_query *query, struct msy_store_txn *txn, uint32_t space,
+                               const uint8_t device[32])
+{
+    struct query_member member = {.txn = txn, .space = space, .device = device};
+    meshsync_status status = query_decisions(query, txn, space, device);
+    member.wanted = query->has_invite ? query->invite : NULL;
+    if (status == MESHSYNC_OK) {
+        status = query_member(&member);
+    }
+    query->own = query->own && memcmp(query->invite, member.invite, sizeof member.invite) == 0;
+    query->has_invite = status == MESHSYNC_OK && member.found;
+    query->joined_ms = member.at_ms;
+    memcpy(query->invite, member.invite, sizeof query->invite);
+    return status;
+}
+
+meshsync_status msy_query_origin(struct msy_store_txn *txn, uint32_t space,
+                                 const uint8_t device[32], struct msy_query_origin *origin)
+{
+    struct msy_alloc alloc;
+    struct msy_query query;
+    struct msy_query_invite invite;
+    memset(origin, 0, sizeof *origin);
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_query_init(&query, &alloc);
+    meshsync_status status = msy_query_read(&query, txn, space, device);
+    origin->joined_ms = query.joined_ms;
+    if (query.has_invite) {
+        status = msy_query_invite(txn, space, query.invite, &invite);
+    }
+    if (query.has_invite && status == MESHSYNC_OK) {
+        memcpy(origin->inviter, invite.author, sizeof origin->inviter);
+        origin->invited_ms = invite.made_ms;
+    }
+    msy_query_fini(&query);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static meshsync_status query_visit_lsn(void *user, const struct msy_pathlog_change *change,
+                                       const struct msy_pathlog_op *op, meshsync_bytes payload)
+{
+    (void)op;
+    (void)payload;
+    *(uint64_t *)user = change->lsn;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_query_first_seen(struct msy_store_txn *txn, uint32_t space,
+                                     const uint8_t device[32], uint64_t *lsn)
+{
+    struct query_path path;
+    *lsn = 0;
+    meshsync_status status =
+        query_each(txn, space, query_path(&path, "member", device), query_visit_lsn, lsn);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_query_next(struct msy_store_txn *txn, uint32_t space, const char *type,
+                               uint8_t key[32])
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    uint8_t prefix[MSY_KEY_BYTES_MAX];
+    uint8_t from[MSY_KEY_BYTES_MAX];
+    uint8_t scratch[MSY_KEY_BYTES_MAX];
+    size_t len = 0;
+    uint32_t number = 0;
+    bool found = false;
+    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE};
+    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &number);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+    }
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(type)); /* The path always fits. */
+    row.prefix = msy_key_state(prefix, space, number, msy_bytes(path, len));
+    (void)msy_path_append(path, &len, sizeof path, msy_bytes(key, 32));
+    row.from = msy_key_state(from, space, number, msy_bytes(path, len));
+    while (msy_store_each(&row)) {
+        meshsync_bytes rest =
+            msy_bytes(row.key.data + row.prefix.len, row.key.len - row.prefix.len);
+        meshsync_bytes part;
+        found = msy_path_next(&rest, scratch, &part) && rest.len == 0 && part.len == 32 &&
+                memcmp(part.data, key, 32) != 0;
+        if (found) {
+            memcpy(key, part.data, 32);
+            row.status = MESHSYNC_E_END;
+        }
+    }
+    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+}
+
+/* ---- Writing a decision ---- */
+
+meshsync_status msy_query_put(struct msy_query *query, const uint8_t device[32],
+                              struct msy_decision decision, struct msy_request *request)
+{
+    struct query_path path;
+    struct msy_buf items;
+    struct msy_buf array;
+    decision.own = query->own;
+    decision.has_invite = query->has_invite;
+    memcpy(decision.invite, query->invite, sizeof decision.invite);
+    msy_buf_init(&items, query->alloc, QUERY_RECORD_BYTES_MAX);
+    msy_buf_init(&array, query->alloc, QUERY_RECORD_BYTES_MAX);
+    meshsync_status status =
+        msy_decision_tips(query->from, query->from_count, &items, &decision.from);
+    if (status == MESHSYNC_OK) {
+        status = msy_decision_write(&decision, &array);
+    }
+    if (status == MESHSYNC_OK) {
+        const meshsync_value value = {.bytes = msy_buf_bytes(&array),
+                                      .type = MESHSYNC_VALUE_MSGPACK};
+        msy_buf_reset(&items);
+        status = msy_value_encode(&value, &items, NULL);
+    }
+    if (status == MESHSYNC_OK) {
+        const struct msy_intent intent = {.type = MSY_INTENT_PUT,
+                                          .condition = MESHSYNC_IF_ANY,
+                                          .path = query_path(&path, "access", device),
+                                          .payload = msy_buf_bytes(&items)};
+        status = msy_request_add(request, &intent);
+    }
+    msy_buf_fini(&array);
+    msy_buf_fini(&items);
+    return status;
+}

@@ -1,0 +1,377 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Public functions that change access: creating and upgrading version 2 spaces, grants, revocations
+ * and invitations. They validate their arguments and call node/grant_revoke.c and
+ * node/invite_create_withdraw.c. */
+#include <meshsync/access.h>
+
+#include <string.h>
+
+#include "api/check_arguments.h"
+
+_Static_assert(MESHSYNC_LEVEL_MAX == MSY_RULES_LEVELS - 1,
+               "all levels except the one for non-administrators");
+
+/* Begins a blocking write call on a space. Replaces the handle in *space with the object. */
+static meshsync_status decide_enter(meshsync_space **space, meshsync_error *error)
+{
+    meshsync_status status = msy_check_space(*space, space, error);
+    return status == MESHSYNC_OK ? msy_check_enter((*space)->node, error) : status;
+}
+
+static meshsync_status decide_leave(meshsync_node *node, meshsync_status status,
+                                    const meshsync_error *inner, meshsync_error *error)
+{
+    status = msy_check_forward(status, inner, "changing access", error);
+    msy_progress_leave(&node->progress);
+    return status;
+}
+
+/* ---- Spaces ---- */
+
+meshsync_status meshsync_space_create_with(meshsync_node *node, const char *name,
+                                           const meshsync_space_plan *plan, char *key,
+                                           meshsync_space **space, meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_space_plan full = {.size = sizeof full};
+    meshsync_space *made = NULL;
+    meshsync_status status = msy_check_given(space, "space", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *space = NULL;
+    if (key != NULL) {
+        key[0] = '\0';
+    }
+    status = msy_check_node(node, &node, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_name(name, "space name", error);
+    }
+    if (status == MESHSYNC_OK && plan != NULL) {
+        status = msy_check_read_sized(plan, &full, sizeof full, "plan", error);
+    }
+    if (status == MESHSYNC_OK && full.version > 2) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "plan: version %llu is not 1 or 2",
+                          (unsigned long long)full.version);
+    }
+    if (status == MESHSYNC_OK && full.compactable > 1) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "plan: compactable is neither 0 nor 1");
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_enter(node, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (full.compactable != 0 && full.version != 2) {
+        msy_check_warn(node, MSY_WARN_COMPACTABLE);
+    }
+    status = msy_admin_create(node, name, &full, key, &made, msy_check_inner(&inner));
+    *space = made != NULL ? (meshsync_space *)made->handle : NULL;
+    return decide_leave(node, status, &inner, error);
+}
+
+meshsync_status meshsync_space_upgrade(meshsync_space *space, meshsync_upgrade when,
+                                       meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_space *own = NULL;
+    meshsync_status status = msy_check_space(space, &own, error); /* Report a bad handle first. */
+    if (status == MESHSYNC_OK && when != MESHSYNC_UPGRADE_IF_READY &&
+        when != MESHSYNC_UPGRADE_ANYWAY) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "when: %d is neither IF_READY nor ANYWAY",
+                          (int)when);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_enter(&space, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_upgrade_space(space, when == MESHSYNC_UPGRADE_ANYWAY, msy_check_inner(&inner));
+    return decide_leave(space->node, status, &inner, error);
+}
+
+/* ---- Device names ---- */
+
+meshsync_status meshsync_access_set_name(meshsync_space *space, const char *name,
+                                         meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_space *own = NULL;
+    meshsync_status status = msy_check_space(space, &own, error); /* Report a bad handle first. */
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(name, "name", error);
+    }
+    if (status == MESHSYNC_OK && !msy_device_name_valid(msy_key_name(name))) {
+        status =
+            msy_fail(error, MESHSYNC_E_INVALID,
+                     "a device name must be at most %d bytes of UTF-8 without control characters",
+                     MESHSYNC_NAME_BYTES_MAX);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_enter(&space, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_admin_name(space, name, msy_check_inner(&inner));
+    return decide_leave(space->node, status, &inner, error);
+}
+
+/* ---- Access decisions ---- */
+
+static meshsync_status decide_check_rights(uint64_t rights, const char *what, meshsync_error *error)
+{
+    return (rights & MESHSYNC_ACTION_READ) != 0 && (rights & MSY_ACTIONS_ALL) == rights
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_INVALID,
+                          "%s: %llu is not a set of rights that includes read", what,
+                          (unsigned long long)rights);
+}
+
+meshsync_status meshsync_access_grant(meshsync_space *space, const meshsync_grant *grant,
+                                      meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_grant full = {.size = sizeof full};
+    meshsync_space *own = NULL;
+    meshsync_status status = msy_check_space(space, &own, error); /* Report a bad handle first. */
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(grant, "grant", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_read_sized(grant, &full, sizeof full, "grant", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(full.device, "grant: device", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_check_rights(full.rights, "grant: rights", error);
+    }
+    if (status == MESHSYNC_OK && (full.level == 1 || full.level > MESHSYNC_LEVEL_MAX)) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "grant: level %llu is not 0, or 2 to %d",
+                          (unsigned long long)full.level, MESHSYNC_LEVEL_MAX);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_enter(&space, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_decide_grant(space, full.device, (uint32_t)full.rights, (uint32_t)full.level,
+                              msy_check_inner(&inner));
+    return decide_leave(space->node, status, &inner, error);
+}
+
+meshsync_status meshsync_access_revoke(meshsync_space *space, const uint8_t *device,
+                                       meshsync_revoke what, meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_status status = msy_check_given(device, "device", error);
+    if (status == MESHSYNC_OK && what != MESHSYNC_REVOKE_DEVICE &&
+        what != MESHSYNC_REVOKE_INVITED) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "what: %d is neither DEVICE nor INVITED",
+                          (int)what);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_enter(&space, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status =
+        msy_decide_revoke(space, device, what == MESHSYNC_REVOKE_INVITED, msy_check_inner(&inner));
+    return decide_leave(space->node, status, &inner, error);
+}
+
+meshsync_status meshsync_access_replace(meshsync_space *space, const uint8_t *old_device,
+                                        const uint8_t *new_device, meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_status status = msy_check_given(old_device, "old_device", error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(new_device, "new_device", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_enter(&space, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_decide_replace(space, old_device, new_device, msy_check_inner(&inner));
+    return decide_leave(space->node, status, &inner, error);
+}
+
+meshsync_status meshsync_access_recover(meshsync_space *space, const char *key,
+                                        const uint8_t *instead, meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_status status = msy_check_given(key, "key", error);
+    if (status == MESHSYNC_OK) {
+        status = decide_enter(&space, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_decide_recover(space, key, instead, msy_check_inner(&inner));
+    return decide_leave(space->node, status, &inner, error);
+}
+
+meshsync_status meshsync_access_invited(meshsync_space *space, const uint8_t *device,
+                                        meshsync_access *access, meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_access full = {.size = sizeof full};
+    meshsync_space *own = NULL;
+    meshsync_status status = msy_check_space(space, &own, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(device, "device", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(access, "access", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_read_sized(access, &full, sizeof full, "access", error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_decide_next_dependent(own, device, full.device, msy_check_inner(&inner));
+    if (status != MESHSYNC_OK) {
+        return msy_check_forward(status, &inner, "the devices", error);
+    }
+    uint8_t found[MESHSYNC_NODE_ID_BYTES];
+    memcpy(found, full.device, sizeof found);
+    const meshsync_access_question question = {
+        .size = sizeof question, .device = found, .action = MESHSYNC_ACTION_READ};
+    return meshsync_access_explain(space, &question, access, error);
+}
+
+/* Advances to the next older decision about the same device. If there is none, advances to the
+ * newest decision about the next device. */
+static meshsync_status decide_next(struct msy_store_txn *txn, uint32_t space,
+                                   meshsync_decision *decision, struct msy_query_past *past)
+{
+    static const uint8_t none[MESHSYNC_NODE_ID_BYTES];
+    meshsync_status status = MESHSYNC_E_NOT_FOUND;
+    if (memcmp(decision->device, none, sizeof none) != 0) {
+        status = msy_query_before(txn, space, decision->device, decision->place, past);
+    }
+    while (status == MESHSYNC_E_NOT_FOUND) {
+        status = msy_query_next(txn, space, "access", decision->device);
+        if (status == MESHSYNC_OK) {
+            status = msy_query_before(txn, space, decision->device, 0, past);
+        }
+    }
+    return status;
+}
+
+meshsync_status meshsync_decision_next(meshsync_space *space, meshsync_decision *decision,
+                                       meshsync_error *error)
+{
+    meshsync_decision full = {.size = sizeof full};
+    struct msy_query_past past = {.lsn = 0};
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(decision, "decision", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_read_sized(decision, &full, sizeof full, "decision", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_begin_read(space->node, &txn, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = decide_next(txn, space->number, &full, &past);
+    msy_node_end_read(txn);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "listing the decisions in \"%s\": %s", space->name,
+                        status == MESHSYNC_E_END ? "end of list" : meshsync_strerror(status));
+    }
+    memcpy(full.author, past.author, sizeof full.author);
+    full.place = past.lsn;
+    full.decided_ms = past.at_ms;
+    full.rights = past.revokes ? 0 : past.actions;
+    full.level = past.revokes || past.level > MESHSYNC_LEVEL_MAX ? 0 : past.level;
+    return msy_check_write_sized(decision, &full, sizeof full, "decision", error);
+}
+
+/* ---- Invitations ---- */
+
+meshsync_status meshsync_invite_create(meshsync_space *space, const meshsync_invite *wish,
+                                       char *text, meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_invite full = {.size = sizeof full};
+    meshsync_status status = msy_check_given(wish, "wish", error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(text, "text", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_read_sized(wish, &full, sizeof full, "wish", error);
+    }
+    full.rights = full.rights == 0 ? MESHSYNC_ROLE_MEMBER : full.rights;
+    if (status == MESHSYNC_OK) {
+        status = decide_check_rights(full.rights, "wish: rights", error);
+    }
+    if (status == MESHSYNC_OK && full.own > 1) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "wish: own %llu is neither 0 nor 1",
+                          (unsigned long long)full.own);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_enter(&space, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (full.expires_ms != 0 && full.expires_ms < msy_node_unix_ms(space->node)) {
+        msy_check_warn(space->node, MSY_WARN_EXPIRED_TICKET);
+    }
+    const struct msy_invite_spec spec = {.expires_ms = full.expires_ms,
+                                         .uses = full.uses,
+                                         .actions = (uint32_t)full.rights,
+                                         .own = full.own == 1};
+    status = msy_invites_create(space, &spec, text, msy_check_inner(&inner));
+    return decide_leave(space->node, status, &inner, error);
+}
+
+meshsync_status meshsync_invite_next(meshsync_space *space, meshsync_invite *invite,
+                                     meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_invite full = {.size = sizeof full};
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(invite, "invite", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_read_sized(invite, &full, sizeof full, "invite", error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_invites_next(space, &full, msy_check_inner(&inner));
+    status = msy_check_forward(status, &inner, "the invitations", error);
+    return status == MESHSYNC_OK
+               ? msy_check_write_sized(invite, &full, sizeof full, "invite", error)
+               : status;
+}
+
+meshsync_status meshsync_invite_withdraw(meshsync_space *space, const uint8_t *id,
+                                         meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_status status = msy_check_given(id, "id", error);
+    if (status == MESHSYNC_OK) {
+        status = decide_enter(&space, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_invites_withdraw(space, id, msy_check_inner(&inner));
+    return decide_leave(space->node, status, &inner, error);
+}

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Argument validation and error helpers shared by all public functions. */
+#ifndef MSY_API_CHECK_ARGUMENTS_H
+#define MSY_API_CHECK_ARGUMENTS_H
+
+#include "base/error.h"
+#include "node/node.h"
+
+/* Maximum number of tips in a version token. */
+enum { MSY_TOKEN_TIPS_MAX = 10 };
+
+/* Copies a struct from the application into `full`, which holds the defaults. Both structs begin
+ * with a size_t field that gives their size. Returns E_INVALID if the application did not set the
+ * size. Returns E_UNSUPPORTED if it set a field that exists only in later releases. */
+meshsync_status msy_check_read_sized(const void *given, void *full, size_t full_size,
+                                     const char *what, meshsync_error *error);
+/* Copies `full` into the application's struct, up to the size given in that struct's first field.
+ * Returns E_INVALID if the size is not set. */
+meshsync_status msy_check_write_sized(void *given, const void *full, size_t full_size,
+                                      const char *what, meshsync_error *error);
+/* Fails with E_INVALID if pointer is NULL. */
+static inline meshsync_status msy_check_given(const void *pointer, const char *what,
+                                              meshsync_error *error)
+{
+    return pointer != NULL ? MESHSYNC_OK : msy_fail(error, MESHSYNC_E_INVALID, "%s is NULL", what);
+}
+/* Checks that a name has 1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8, and returns E_INVALID
+ * otherwise. */
+meshsync_status msy_check_name(const char *name, const char *what, meshsync_error *error);
+/* Resolves a node handle, and checks that the node is open and that this process opened it. Fails
+ * with E_INVALID, E_CANCELLED or E_FORKED. */
+meshsync_status msy_check_node(const meshsync_node *handle, meshsync_node **node,
+                               meshsync_error *error);
+/* Like msy_check_node(), for a space handle. Also returns E_NOT_FOUND if the space was erased. */
+meshsync_status msy_check_space(const meshsync_space *handle, meshsync_space **space,
+                                meshsync_error *error);
+/* Checks only that this process opened the node, and that the space was not erased. */
+meshsync_status msy_check_space_here(const meshsync_space *space, meshsync_error *error);
+/* Encodes a path into `encoded`, which must hold MESHSYNC_PATH_BYTES_MAX bytes. Fails with
+ * E_INVALID or E_LIMIT. */
+meshsync_status msy_check_path(const meshsync_path *path, uint8_t *encoded, meshsync_bytes *out,
+                               meshsync_error *error);
+/* Reads the tips of a token into tips, which must hold MSY_TOKEN_TIPS_MAX entries. A NULL or empty
+ * token has no tips. Returns E_INVALID for a malformed token. */
+meshsync_status msy_check_token(const meshsync_token *token, struct msy_tip *tips, uint32_t *count,
+                                meshsync_error *error);
+/* Some internal functions fail without setting an error message. msy_check_inner() prepares a
+ * temporary error for such a function. msy_check_forward() then passes its message on to the
+ * application, or builds a generic message from `what` and the status. */
+static inline meshsync_error *msy_check_inner(meshsync_error *inner)
+{
+    inner->status = MESHSYNC_OK;
+    return inner;
+}
+meshsync_status msy_check_failed(meshsync_status status, const meshsync_error *inner,
+                                 const char *what, meshsync_error *error);
+static inline meshsync_status msy_check_forward(meshsync_status status, const meshsync_error *inner,
+                                                const char *what, meshsync_error *error)
+{
+    return status == MESHSYNC_OK ? status : msy_check_failed(status, inner, what, error);
+}
+/* Begins a blocking write call. Checks that the call is allowed, and keeps the node from being
+ * freed until msy_progress_leave(). */
+meshsync_status msy_check_enter(meshsync_node *node, meshsync_error *error);
+/* Returns E_INVALID if bytes has a length but no data. */
+meshsync_status msy_check_bytes(meshsync_bytes bytes, const char *what, meshsync_error *error);
+/* Returns E_INVALID if the application passed a result struct without setting its size. Call this
+ * before the operation, so that the error is not reported after the operation has taken effect. */
+meshsync_status msy_check_result(const void *given, const char *what, meshsync_error *error);
+
+/* Warnings for harmless arguments that have no effect. They are not errors because earlier releases
+ * accepted them. */
+enum msy_warning {
+    MSY_WARN_READ_ONLY,
+    MSY_WARN_BURST,
+    MSY_WARN_COMPACTABLE,
+    MSY_WARN_MERGE_VERSION,
+    MSY_WARN_EXPIRED_TICKET,
+    MSY_WARN_CONTEXT,
+    MSY_WARN_NIL,
+    MSY_WARN_TTL,
+    MSY_WARN_EXPIRY,
+    MSY_WARN_TIMEOUT,
+    MSY_WARN_FROM_NOW,
+    MSY_WARN_FEED_LOG,
+    MSY_WARN_NO_SPACE
+};
+/* Logs a warning once per node, so that a loop of such calls does not flood the log. */
+void msy_check_warn(meshsync_node *node, enum msy_warning warning);
+
+#endif

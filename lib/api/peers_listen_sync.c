@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Public functions for networking: listening, LAN discovery, adding and listing peers, and sync
+ * rounds on metered links. */
+#include <meshsync/sync.h>
+
+#include <string.h>
+
+#include "api/check_arguments.h"
+
+enum { SYNC_ROUND_MS_MAX = 24 * 3600 * 1000 };
+
+meshsync_status meshsync_node_listen(meshsync_node *node, const char *address, char *bound,
+                                     meshsync_error *error)
+{
+    meshsync_status status = msy_check_node(node, &node, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(address, "address", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_simulated(node, "meshsync_sim_dial()", error);
+    }
+    return status == MESHSYNC_OK ? msy_network_listen(node->network, address, bound, error)
+                                 : status;
+}
+
+meshsync_status meshsync_node_lan(meshsync_node *node, const char *group, const char *interface,
+                                  meshsync_error *error)
+{
+    meshsync_status status = msy_check_node(node, &node, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_simulated(node, "meshsync_sim_lan()", error);
+    }
+    return status == MESHSYNC_OK ? msy_network_lan(node->network, group, interface, error) : status;
+}
+
+meshsync_status meshsync_node_map_ports(meshsync_node *node, const char *gateway,
+                                        meshsync_error *error)
+{
+    meshsync_status status = msy_check_node(node, &node, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_simulated(node, "meshsync_sim_dial()", error);
+    }
+    return status == MESHSYNC_OK ? msy_network_map_ports(node->network, gateway, error) : status;
+}
+
+static meshsync_status peer_check(meshsync_node **node, const char *address, meshsync_error *error)
+{
+    meshsync_status status = msy_check_node(*node, node, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(address, "address", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_simulated(*node, "meshsync_sim_dial()", error);
+    }
+    return status == MESHSYNC_OK ? msy_node_may_write(*node, error) : status;
+}
+
+meshsync_status meshsync_peer_add(meshsync_node *node, const char *address, meshsync_error *error)
+{
+    meshsync_status status = peer_check(&node, address, error);
+    return status == MESHSYNC_OK ? msy_network_dial(node->network, address, error) : status;
+}
+
+meshsync_status meshsync_peer_remove(meshsync_node *node, const char *address,
+                                     meshsync_error *error)
+{
+    meshsync_status status = peer_check(&node, address, error);
+    return status == MESHSYNC_OK ? msy_network_undial(node->network, address, error) : status;
+}
+
+static meshsync_status sync_check_info(meshsync_node **node, const void *info)
+{
+    meshsync_status status = msy_check_node(*node, node, NULL);
+    return status == MESHSYNC_OK ? msy_check_given(info, "info", NULL) : status;
+}
+
+static meshsync_status sync_refusal_at(meshsync_node *node, const uint8_t *peer, uint32_t index,
+                                       meshsync_refusal *refusal)
+{
+    meshsync_space *space = NULL;
+    meshsync_error text = {.status = MESHSYNC_OK};
+    uint32_t number = 0;
+    memcpy(refusal->peer, peer, sizeof refusal->peer);
+    meshsync_status status = msy_network_refusal_at(node->network, index, &number, refusal);
+    if (status == MESHSYNC_OK) {
+        status = msy_spaces_by_number(node, number, &space, NULL);
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status; /* The space was erased. */
+    }
+    (void)msy_fail(&text, MESHSYNC_E_REFUSED, "%s in \"%s\": %s",
+                   refusal->direction == MESHSYNC_REFUSED_HERE ? "this device refuses the peer"
+                                                               : "the peer refuses this device",
+                   space->name, msy_refusal_text(refusal->reason));
+    memcpy(refusal->space, space->name, sizeof refusal->space);
+    memcpy(refusal->message, text.message, sizeof refusal->message);
+    return MESHSYNC_OK;
+}
+
+meshsync_status meshsync_peer_at(meshsync_node *node, uint32_t index, meshsync_peer_info *info)
+{
+    meshsync_peer_info full;
+    meshsync_status status = sync_check_info(&node, info);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memset(&full, 0, sizeof full);
+    full.size = sizeof full;
+    status = msy_network_peer_at(node->network, index, &full);
+    if (status == MESHSYNC_OK && full.state >= MESHSYNC_PEER_LIVE && full.spaces == 0) {
+        meshsync_refusal first = {.message = "no space in common"};
+        (void)sync_refusal_at(node, full.id, 0, &first); /* If there is no refusal, the default
+                                                            message stays. */
+        full.last_error = MESHSYNC_E_REFUSED;
+        memcpy(full.last_error_text, first.message, sizeof full.last_error_text);
+        if (full.state == MESHSYNC_PEER_REFUSED &&
+            info->size <= offsetof(meshsync_peer_info, refusals)) {
+            /* Hide the REFUSED state from callers built before it existed. They may use the state
+             * as an array index. */
+            full.state = MESHSYNC_PEER_SYNCING;
+        }
+    }
+    return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", NULL)
+                                 : status;
+}
+
+meshsync_status meshsync_peer_refusal_at(meshsync_node *node,
+                                         const uint8_t peer[MESHSYNC_NODE_ID_BYTES], uint32_t index,
+                                         meshsync_refusal *refusal)
+{
+    meshsync_refusal full = {.size = sizeof full};
+    meshsync_status status = sync_check_info(&node, refusal);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(peer, "peer", NULL);
+    }
+    if (status == MESHSYNC_OK) {
+        status = sync_refusal_at(node, peer, index, &full);
+    }
+    return status == MESHSYNC_OK
+               ? msy_check_write_sized(refusal, &full, sizeof full, "refusal", NULL)
+               : status;
+}
+
+meshsync_status meshsync_space_refusal(meshsync_space *space, meshsync_refusal *refusal,
+                                       meshsync_error *error)
+{
+    meshsync_refusal full = {.size = sizeof full};
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(refusal, "refusal", error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_wait_refusal(space->node, space->number, &full);
+    return status == MESHSYNC_OK
+               ? msy_check_write_sized(refusal, &full, sizeof full, "refusal", error)
+               : msy_fail(error, status, "cannot read the members of \"%s\": %s", space->name,
+                          meshsync_strerror(status));
+}
+
+const char *meshsync_refusal_name(int32_t reason)
+{
+    static const char names[][17] = {"none",
+                                     "not-synced",
+                                     "unspecified",
+                                     "still-joining",
+                                     "unknown-device",
+                                     "outdated",
+                                     "ticket-unknown",
+                                     "pending",
+                                     "ticket-used-up",
+                                     "ticket-expired",
+                                     "ticket-withdrawn",
+                                     "inviter",
+                                     "removed",
+                                     "left"};
+    const bool known = reason >= 0 && reason <= MESHSYNC_REFUSAL_LEFT;
+    return names[known ? reason : MESHSYNC_REFUSAL_UNSPECIFIED];
+}
+
+meshsync_status meshsync_node_meter(meshsync_node *node, meshsync_metered metered,
+                                    meshsync_error *error)
+{
+    meshsync_status status = msy_check_node(node, &node, error);
+    if (status == MESHSYNC_OK && (unsigned)metered > MESHSYNC_METERED_NOTES) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "metered: %d is outside the range %d to %d",
+                          (int)metered, (int)MESHSYNC_METERED_NOT, (int)MESHSYNC_METERED_NOTES);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_simulated(node, "meshsync_sim_meter()", error);
+    }
+    if (status == MESHSYNC_OK && node->read_only) {
+        msy_check_warn(node, MSY_WARN_READ_ONLY);
+    }
+    if (status == MESHSYNC_OK) {
+        msy_network_meter(node->network, metered);
+    }
+    return status;
+}
+
+meshsync_status meshsync_node_sync(meshsync_node *node, uint64_t bytes_max, uint64_t timeout_ms,
+                                   meshsync_sync_report *report, meshsync_error *error)
+{
+    meshsync_sync_report full = {.size = sizeof full};
+    meshsync_status status = msy_check_node(node, &node, error);
+    if (status == MESHSYNC_OK &&
+        (bytes_max > MSY_PACE_ROUND_ALL || timeout_ms > SYNC_ROUND_MS_MAX)) {
+        status = msy_fail(error, MESHSYNC_E_INVALID,
+                          bytes_max > MSY_PACE_ROUND_ALL ? "bytes_max exceeds 1 TiB"
+                                                         : "timeout_ms exceeds one day");
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_result(report, "report", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_may_wait(node, true, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_sync_round_run(node, bytes_max, timeout_ms, &full, error);
+    }
+    return status == MESHSYNC_OK && report != NULL
+               ? msy_check_write_sized(report, &full, sizeof full, "report", error)
+               : status;
+}
+
+meshsync_status meshsync_member_at(meshsync_node *node, uint32_t index, meshsync_member_info *info)
+{
+    meshsync_member_info full;
+    meshsync_status status = sync_check_info(&node, info);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memset(&full, 0, sizeof full);
+    full.size = sizeof full;
+    status = msy_network_member_at(node->network, index, &full);
+    return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", NULL)
+                                 : status;
+}

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Calls the application's callbacks. This file is compiled with CALL_CFLAGS (mk/flags.mk), which
+ * omits unwind tables; callback_wrappers.h explains why. */
+#include "base/callback_wrappers.h"
+
+void *msy_call_realloc(meshsync_realloc_fn fn, void *user, void *ptr, size_t old_size,
+                       size_t new_size)
+{
+    return fn(user, ptr, old_size, new_size);
+}
+
+void msy_call_log(meshsync_log_fn fn, void *user, int32_t level, const char *component,
+                  const char *message)
+{
+    fn(user, level, component, message);
+}
+
+int32_t msy_call_merge(meshsync_merge_fn fn, void *user, const meshsync_sibling *siblings,
+                       uint32_t count, meshsync_merge_out *out)
+{
+    return fn(user, siblings, count, out);
+}
+
+void msy_call_event(meshsync_event_fn fn, void *user, meshsync_node *node,
+                    const meshsync_event *event)
+{
+    fn(user, node, event);
+}
+
+void msy_call_commit(meshsync_commit_fn fn, void *user, meshsync_status status,
+                     const meshsync_token *token, const meshsync_error *error)
+{
+    fn(user, status, token, error);
+}
+
+int32_t msy_call_progress(meshsync_progress_fn fn, void *user, uint32_t permille)
+{
+    return fn(user, permille);
+}
+
+void msy_call_close(meshsync_close_fn fn, void *user)
+{
+    fn(user);
+}

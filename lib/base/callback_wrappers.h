@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Wrappers through which the library calls the application's callbacks. A C++ exception must not
+ * unwind through C code, because it would leave locks held and corrupt the event loop. These
+ * wrappers are therefore compiled without unwind tables. If an exception reaches a wrapper, the C++
+ * runtime calls std::terminate(), as for a noexcept function.
+ */
+#ifndef MSY_BASE_CALLBACK_WRAPPERS_H
+#define MSY_BASE_CALLBACK_WRAPPERS_H
+
+#include <meshsync/merge.h>
+#include <meshsync/node.h>
+#include <meshsync/space.h>
+#include <meshsync/watch.h>
+
+void *msy_call_realloc(meshsync_realloc_fn fn, void *user, void *ptr, size_t old_size,
+                       size_t new_size);
+void msy_call_log(meshsync_log_fn fn, void *user, int32_t level, const char *component,
+                  const char *message);
+int32_t msy_call_merge(meshsync_merge_fn fn, void *user, const meshsync_sibling *siblings,
+                       uint32_t count, meshsync_merge_out *out);
+void msy_call_event(meshsync_event_fn fn, void *user, meshsync_node *node,
+                    const meshsync_event *event);
+void msy_call_commit(meshsync_commit_fn fn, void *user, meshsync_status status,
+                     const meshsync_token *token, const meshsync_error *error);
+int32_t msy_call_progress(meshsync_progress_fn fn, void *user, uint32_t permille);
+void msy_call_close(meshsync_close_fn fn, void *user);
+
+#endif

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Transfers a file that root created to the owner of the node's folder. */
+#include "base/file_owner.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+void msy_owner_match_folder(int folder_fd, const char *name)
+{
+    struct stat folder;
+    struct stat file;
+    if (geteuid() != 0 || fstat(folder_fd, &folder) != 0 || folder.st_uid == 0) {
+        return;
+    }
+    int fd = openat(folder_fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0) {
+        return;
+    }
+    /* Skip hard links, because another user may have linked one of root's files into this
+     * folder. */
+    if (fstat(fd, &file) == 0 && S_ISREG(file.st_mode) && file.st_uid == 0 && file.st_nlink == 1) {
+        /* If this fails, the folder's owner gets an error when opening the file. */
+        (void)fchownat(fd, "", folder.st_uid, folder.st_gid, AT_EMPTY_PATH);
+    }
+    (void)close(fd);
+}

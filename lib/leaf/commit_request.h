@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A commit request holds all intents (requested writes) of a transaction in one buffer. The
+ * caller's thread fills the buffer and the writer thread reads it. The writer decides which dots
+ * each intent supersedes. */
+#ifndef MSY_LEAF_COMMIT_REQUEST_H
+#define MSY_LEAF_COMMIT_REQUEST_H
+
+#include <meshsync/write.h>
+
+#include "base/buf.h"
+
+enum msy_intent_type {
+    MSY_INTENT_PUT = 1,        /* payload is a msgpack-encoded value. */
+    MSY_INTENT_DELETE = 2,     /* Removes the data at the path and its descendants. With a context,
+                                  removes only the dots in that context. */
+    MSY_INTENT_ADD = 3,        /* payload is a msgpack integer. */
+    MSY_INTENT_SET_ADD = 4,    /* path is the key and the element. */
+    MSY_INTENT_SET_REMOVE = 5, /* path is the key and the element. */
+    MSY_INTENT_TOUCH = 6,
+    MSY_INTENT_EXACT = 7, /* Writes exactly one op. The context (struct msy_exact) gives the op's
+                             kind, its precondition, and the dots to supersede. */
+    MSY_INTENT_CLEAR = 8  /* Like DELETE, but always writes a CLEAR op, even if the path has no live
+                             data. An erasure needs this to cover the path's old values too. */
+};
+
+struct msy_intent {
+    enum msy_intent_type type;
+    enum meshsync_condition_kind condition;
+    /* If set, the op lists only the dots that it removes, as undo requires. An ordinary write also
+     * lists the dots at the path that other devices have already superseded. */
+    bool exact;
+    meshsync_bytes collection; /* Collection name; "" for control records. */
+    meshsync_bytes path;       /* Encoded path. */
+    meshsync_bytes payload;
+    meshsync_bytes context;
+};
+
+/* The number of keys, elements or fields that an undo removes from a collection, over all its
+ * commits. */
+struct msy_removal {
+    char collection[MESHSYNC_NAME_BYTES_MAX + 1];
+    uint64_t count;
+};
+
+struct msy_request {
+    struct msy_buf bytes;
+    uint32_t intents_count;
+    bool explicit_txn;       /* The transaction is never merged with others into one change. */
+    bool mass;               /* A mass deletion is intended; the deletion guard allows it. */
+    bool dry_run;            /* The deletion guard checks the removals but does not record them. */
+    meshsync_bytes removals; /* Array of struct msy_removal for the guard; owned by the caller. */
+    meshsync_bytes meta;     /* Raw msgpack map or empty; owned by the caller. */
+};
+
+void msy_request_init(struct msy_request *request, struct msy_alloc *alloc);
+void msy_request_fini(struct msy_request *request);
+void msy_request_reset(struct msy_request *request);
+/* Appends an intent, or leaves the request unchanged on failure. Returns E_LIMIT if the request
+ * would exceed MESHSYNC_TXN_OPS_MAX or MESHSYNC_TXN_BYTES_MAX. */
+meshsync_status msy_request_add(struct msy_request *request, const struct msy_intent *intent);
+/* Reads the next intent. Start with *at = 0. Returns false at the end. */
+bool msy_request_next(const struct msy_request *request, size_t *at, struct msy_intent *intent);
+/* Format of a context: u8 1, the first bytes of the store id, then a varint LSN and a varint index
+ * for each dot. */
+enum { MSY_CONTEXT_STORE_BYTES = 8, MSY_CONTEXT_HEAD_BYTES = 1 + MSY_CONTEXT_STORE_BYTES };
+/* The context of an EXACT intent. It is encoded as varints: the op kind, read_lsn, and then an LSN
+ * and an index for each dot. The intent fails with E_CONFLICT if its path or an ancestor path was
+ * written after read_lsn. */
+struct msy_exact {
+    uint32_t kind; /* enum msy_op_kind. */
+    uint64_t read_lsn;
+    struct msy_cursor dots; /* For msy_exact_dot(). */
+};
+bool msy_exact_read(meshsync_bytes context, struct msy_exact *exact);
+/* Reads the next dot. Returns false at the end. */
+bool msy_exact_dot(struct msy_exact *exact, uint64_t *lsn, uint32_t *index);
+/* Returns true if the context of a meshsync_entry contains the dot with this LSN and index. */
+bool msy_context_has(meshsync_bytes context, uint64_t lsn, uint32_t index);
+
+#endif

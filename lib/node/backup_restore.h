@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Backups, which store a whole node in one file (docs/internals/backup-format.md). The file
+ * consists of a 4,096-byte header with the identity's secret seed, a consistent copy of the store,
+ * and a chained hash over both. */
+#ifndef MSY_NODE_BACKUP_RESTORE_H
+#define MSY_NODE_BACKUP_RESTORE_H
+
+#include "node/common.h"
+
+meshsync_status msy_backup_write(meshsync_node *node, const char *file, meshsync_error *error);
+/* Restores a backup into folder, which must be empty or not exist. */
+meshsync_status msy_backup_restore(const char *file, const char *folder, meshsync_error *error);
+/* Renames the files of a damaged store within their folder, so that a new store can be created. */
+meshsync_status msy_backup_set_aside(const char *folder, meshsync_error *error);
+
+#endif

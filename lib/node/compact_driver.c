@@ -1,0 +1,526 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Runs compaction, either on request or from a background thread. A watermark is the log position
+ * up to which history has been compacted. Each collection with a retention policy has its own
+ * watermark, and the other collections share one. This file computes a target for each watermark
+ * with msy_limit_compute(), and has the writer compact up to that target in short steps.
+ */
+#include "node/compact_driver.h"
+
+#include <string.h>
+
+#include "node/maintenance_throttle.h"
+#include "system/clock.h"
+
+/* The background thread pauses between rounds for a tenth of the shortest retention period, clamped
+ * to this range. */
+enum { COMPACT_ROUNDS = 10, COMPACT_ROUND_MS_MIN = 1000, COMPACT_ROUND_MS_MAX = 3600000 };
+enum {
+    COMPACT_LIVE_ROUND_MS = 10000
+}; /* Pause between rounds, in ms, if some collection retains no history. */
+
+/* The background thread requests a checkpoint only if at least this many bytes are waiting to be
+ * compacted. Checkpoints have a cost, because they and their acknowledgements are kept forever. */
+enum { COMPACT_ASK_BYTES = 65536 };
+/* Maximum time that a call by the application waits for administrators to acknowledge a checkpoint,
+ * in ms. */
+enum { COMPACT_ANSWERS_MS = 3000 };
+
+/* ---- One watermark ---- */
+
+/* How far a compaction watermark can advance now. */
+struct compact_plan {
+    uint32_t collection; /* Selects the watermark (log/compact_collections.h). */
+    uint64_t keep_ms;
+    struct msy_limit keep;
+    uint64_t from;      /* The watermark before this run. */
+    uint64_t wanted;    /* The value that keep.lsn would have if the administrators had acknowledged
+                           all changes. */
+    uint64_t looked_at; /* Number of changes between the watermark and keep.lsn. */
+    bool trims;         /* An earlier run stopped before it had trimmed all changes, that is,
+                           removed their superseded ops. */
+};
+
+meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
+                                    struct msy_perms **perms, meshsync_error *error)
+{
+    struct msy_space_row_descriptor row;
+    bool known = true;
+    bool allowed = true;
+    meshsync_status status = msy_access_row(txn, space->number, &row);
+    const bool version2 = status == MESHSYNC_OK && row.version == 2;
+    msy_wipe(&row, sizeof row); /* The row may hold the secret of an invitation. */
+    if (version2) {
+        status = msy_checkpoint_allowed(txn, space->number, &known, &allowed);
+    }
+    if (status == MESHSYNC_OK && version2 && allowed && perms != NULL) {
+        status = msy_spaces_copy_perms(space->node, txn, space->number, perms);
+    }
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "space \"%s\": %s", space->name, meshsync_strerror(status));
+    }
+    return allowed ? MESHSYNC_OK
+                   : msy_fail(error, MESHSYNC_E_UNSUPPORTED,
+                              "nothing can be erased or compacted in \"%s\", which was created to "
+                              "keep all history forever: export its data and import it into a "
+                              "space created with the compactable option",
+                              space->name);
+}
+
+/* Callback for msy_limit_compute(). Returns the number of changes that a device lacks, or
+ * UINT64_MAX if the device is not a known peer. */
+static uint64_t compact_lag(void *user, const uint8_t device[MESHSYNC_NODE_ID_BYTES])
+{
+    meshsync_node *node = (meshsync_node *)user;
+    meshsync_peer_info info = {.size = sizeof info};
+    for (uint32_t i = 0; msy_network_peer_at(node->network, i, &info) == MESHSYNC_OK; i++) {
+        if (info.has_id != 0 && memcmp(info.id, device, sizeof info.id) == 0) {
+            return info.lag_changes;
+        }
+    }
+    return UINT64_MAX;
+}
+
+static meshsync_status compact_limit(meshsync_space *space, struct msy_store_txn *txn,
+                                     const struct msy_limit_params *spec, struct compact_plan *plan,
+                                     meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    const struct msy_checkpoints in = {txn, &node->alloc, space->number};
+    struct msy_watermark watermark;
+    meshsync_status status =
+        msy_limit_compute(txn, &node->alloc, space->number, spec, &plan->keep, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    uint64_t listed = 0;
+    plan->wanted = plan->keep.lsn;
+    plan->trims = msy_history_next_trim(txn, space->number, &listed) == MESHSYNC_OK;
+    status = msy_watermarks_read(txn, space->number, plan->collection, &watermark);
+    if (status == MESHSYNC_OK && spec->perms != NULL) {
+        status = msy_limit_to_stable(&in, spec->perms, node->id, &plan->keep);
+    }
+    if (status == MESHSYNC_OK) {
+        plan->from = watermark.lsn;
+        status = msy_limit_count_changes(txn, space->number, watermark.lsn, plan->keep.lsn,
+                                         &plan->looked_at);
+    }
+    return status == MESHSYNC_OK
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "the log cannot be read: %s", meshsync_strerror(status));
+}
+
+/* Determines how far the watermark may advance, and what blocks further compaction. */
+static meshsync_status compact_plan(meshsync_space *space, struct compact_plan *plan,
+                                    meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    struct msy_store_txn *txn = NULL;
+    struct msy_perms *perms = NULL;
+    meshsync_status status = msy_node_begin_read(node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_compact_allowed(space, txn, &perms, error);
+    if (status == MESHSYNC_OK) {
+        const struct msy_limit_params spec = {.now_ms = msy_node_unix_ms(node),
+                                              .keep_ms = plan->keep_ms,
+                                              .collection = plan->collection,
+                                              .lag = compact_lag,
+                                              .user = node,
+                                              .perms = perms};
+        status = compact_limit(space, txn, &spec, plan, error);
+    }
+    msy_perms_free(perms);
+    msy_node_end_read(txn);
+    return status;
+}
+
+meshsync_status msy_compact_step(meshsync_node *node, const struct msy_replica_event *event,
+                                 struct msy_answer *answer, meshsync_error *error)
+{
+    struct msy_work *work = msy_work_new(node);
+    if (work == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    work->event = *event;
+    meshsync_status status = msy_writer_call(&node->writer, work, answer);
+    if (status != MESHSYNC_OK && error != NULL) {
+        *error = answer->error;
+    }
+    return status;
+}
+
+static meshsync_status compact_run(meshsync_space *space, const struct compact_plan *plan,
+                                   uint32_t ask_bytes, meshsync_compact_report *report,
+                                   meshsync_error *error)
+{
+    struct msy_throttle steps;
+    struct msy_answer answer = {.space = space->number};
+    msy_throttle_init(&steps, space->node);
+    const struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
+                                            .space = space->number,
+                                            .lsn = plan->wanted,
+                                            .collection = plan->collection,
+                                            .ask_bytes = ask_bytes,
+                                            .limiter = &steps.brake};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && answer.space != 0) {
+        msy_throttle_begin(&steps);
+        status = msy_compact_step(space->node, &event, &answer, error);
+        report->changes += status == MESHSYNC_OK ? answer.received.accepted : 0;
+        report->trimmed += status == MESHSYNC_OK ? answer.received.duplicate : 0;
+        msy_throttle_end(&steps, status == MESHSYNC_OK ? answer.received.pending : 0);
+    }
+    return status;
+}
+
+/* Returns the bytes that the store uses. Flushes first, because data that is still buffered in
+ * memory would be counted twice. */
+static uint64_t compact_used(meshsync_node *node)
+{
+    struct msy_store_stats stats;
+    (void)msy_store_flush(node->store); /* The next commit reports any error. */
+    return msy_store_get_usage(node->store, &stats) == MESHSYNC_OK ? stats.used_bytes : 0;
+}
+
+static meshsync_status compact_horizon(meshsync_space *space, uint64_t *ms, meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_limit_horizon_ms(txn, space->number, ms);
+        msy_node_end_read(txn);
+        if (status != MESHSYNC_OK) {
+            (void)msy_fail(error, status, "the log cannot be read: %s", meshsync_strerror(status));
+        }
+    }
+    return status;
+}
+
+static bool compact_has_peer(meshsync_node *node)
+{
+    meshsync_peer_info info = {.size = sizeof info};
+    for (uint32_t i = 0; msy_network_peer_at(node->network, i, &info) == MESHSYNC_OK; i++) {
+        if (info.state == MESHSYNC_PEER_LIVE || info.state == MESHSYNC_PEER_SYNCING) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* This function never waits in a simulation, because simulated time does not advance during a
+ * call. */
+bool msy_compact_wait(meshsync_node *node, uint32_t *waited_ms)
+{
+    enum { POLL_MS = 50 };
+    *waited_ms += POLL_MS;
+    return *waited_ms <= COMPACT_ANSWERS_MS && node->simulation == NULL && compact_has_peer(node) &&
+           msy_progress_sleep(&node->progress, POLL_MS);
+}
+
+/* Recomputes the plan for as long as acknowledgements of a checkpoint may still arrive. */
+static meshsync_status compact_await(meshsync_space *space, struct compact_plan *plan,
+                                     meshsync_error *error)
+{
+    uint32_t waited_ms = 0;
+    meshsync_status status = MESHSYNC_OK;
+    const uint64_t wanted = plan->wanted; /* Ignore changes that are written during the wait. */
+    while (status == MESHSYNC_OK && plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR &&
+           plan->keep.lsn < wanted && msy_compact_wait(space->node, &waited_ms)) {
+        status = compact_plan(space, plan, error);
+    }
+    return status;
+}
+
+/* Compacts as far as the plan allows. Then requests a checkpoint if at least ask_bytes cannot be
+ * compacted without the administrators' acknowledgement. */
+static meshsync_status compact_round(meshsync_space *space, const struct compact_plan *plan,
+                                     uint32_t ask_bytes, meshsync_compact_report *report,
+                                     meshsync_error *error)
+{
+    report->looked_at += plan->looked_at;
+    if (plan->looked_at == 0 && !plan->trims &&
+        plan->keep.held_by != MESHSYNC_HELD_BY_ADMINISTRATOR) {
+        return MESHSYNC_OK;
+    }
+    const uint64_t changes = report->changes + report->trimmed;
+    const uint64_t before = compact_used(space->node);
+    meshsync_status status = compact_run(space, plan, ask_bytes, report, error);
+    const uint64_t after =
+        report->changes + report->trimmed > changes ? compact_used(space->node) : before;
+    report->bytes += after < before ? before - after : 0;
+    return status;
+}
+
+/* One compaction of one space, started by the application or by the background thread. */
+struct compact_job {
+    meshsync_space *space;
+    meshsync_compact_options options;
+    bool requested;       /* The application requested the compaction. */
+    bool others;          /* Also compact collections that have no retention policy. */
+    bool waited;          /* The job has already waited for administrators. It waits only once. */
+    uint64_t shortest_ms; /* Shortest retention period seen so far. */
+    uint64_t from, until; /* The longest range of LSNs over which this job advanced a watermark. */
+    meshsync_compact_report *report;
+};
+
+static meshsync_status compact_to_watermark(struct compact_job *job, struct compact_plan *plan,
+                                            meshsync_error *error)
+{
+    meshsync_compact_report *report = job->report;
+    const uint64_t looked_at = report->looked_at; /* All watermarks advance over the same log, so
+                                                     report the largest count, not the sum. */
+    meshsync_status status = compact_plan(job->space, plan, error);
+    const uint64_t from = plan->from;
+    report->looked_at = status == MESHSYNC_OK && job->options.dry_run != 0 ? plan->looked_at : 0;
+    if (status == MESHSYNC_OK && job->options.dry_run == 0) {
+        status =
+            compact_round(job->space, plan, job->requested ? 1 : COMPACT_ASK_BYTES, report, error);
+        if (status == MESHSYNC_OK && job->requested && !job->waited &&
+            plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR) {
+            job->waited = true;
+            plan->looked_at = 0;
+            status = compact_await(job->space, plan, error);
+            if (status == MESHSYNC_OK && plan->looked_at > 0) {
+                status = compact_round(job->space, plan, 0, report, error);
+            }
+        }
+    }
+    if (report->looked_at > looked_at) {
+        job->from = from;
+        job->until = plan->keep.lsn;
+    } else {
+        report->looked_at = looked_at;
+    }
+    return status;
+}
+
+/*
+ * Corrects report->looked_at, the number of changes examined. So far the count covers only the
+ * changes between the old and the new watermark. But a run also discards older changes whose values
+ * were superseded after the previous run. The corrected count is the number of discarded changes
+ * plus the number of changes that were examined and kept.
+ */
+static meshsync_status compact_recount(const struct compact_job *job, meshsync_error *error)
+{
+    meshsync_compact_report *report = job->report;
+    struct msy_store_txn *txn = NULL;
+    uint64_t kept = 0;
+    meshsync_status status = msy_node_begin_read(job->space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    /* Compaction has already succeeded, so a damaged record only cuts the count short. */
+    (void)msy_limit_count_changes(txn, job->space->number, job->from, job->until, &kept);
+    msy_node_end_read(txn);
+    report->looked_at = report->changes + (kept > report->trimmed ? kept : report->trimmed);
+    return MESHSYNC_OK;
+}
+
+/* ---- One space ---- */
+
+/* Advances schema to the next collection that has its own watermark or a retention policy. Returns
+ * E_END after the last one. */
+static meshsync_status compact_next(meshsync_space *space, struct msy_schema *schema,
+                                    uint64_t *history_ms)
+{
+    struct msy_store_txn *txn = NULL;
+    bool has = false;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, NULL);
+    while (status == MESHSYNC_OK && !has) {
+        struct msy_policy policy = {.history_ms = 0};
+        char after[sizeof schema->name];
+        memcpy(after, schema->name, sizeof after);
+        status = msy_schema_next(txn, space->number, msy_key_name(after), schema);
+        if (status == MESHSYNC_OK) {
+            status = msy_policy_find(txn, space->number, msy_key_name(schema->name), &policy);
+            *history_ms = status == MESHSYNC_OK ? policy.history_ms : 0;
+            has = *history_ms != 0;
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+            if (status == MESHSYNC_OK && !has && schema->collection != 0) {
+                status = msy_watermarks_has(txn, space->number, schema->collection, &has);
+            }
+        }
+    }
+    msy_node_end_read(txn);
+    return status;
+}
+
+/* Records in the report what blocks compaction, unless the report already names a cause. If the
+ * retention period comes from a collection's policy, `collection` is that collection's name.
+ * Otherwise it is NULL. */
+static void compact_report_blocker(meshsync_compact_report *report, const struct msy_limit *keep,
+                                   const char *collection)
+{
+    if (report->held_by != MESHSYNC_HELD_BY_NOTHING) {
+        return;
+    }
+    const bool by_policy = keep->held_by == MESHSYNC_HELD_BY_HISTORY && collection != NULL;
+    report->held_by = keep->held_by;
+    report->held_ms = keep->held_ms;
+    memcpy(report->device, keep->device, sizeof report->device);
+    memcpy(report->name, by_policy ? collection : keep->name, sizeof report->name);
+}
+
+static meshsync_status compact_collection(struct compact_job *job, const struct msy_schema *schema,
+                                          uint64_t history_ms, meshsync_error *error)
+{
+    const bool longer = history_ms > MESHSYNC_HISTORY_LIVE && history_ms > job->options.keep_ms;
+    struct compact_plan plan = {.collection = schema->collection,
+                                .keep_ms = longer ? history_ms : job->options.keep_ms,
+                                .keep = {.held_by = MESHSYNC_HELD_BY_HISTORY}};
+    if (history_ms == 0 && !job->others) {
+        return MESHSYNC_OK;
+    }
+    const uint64_t span_ms =
+        plan.keep_ms > 0 ? plan.keep_ms : (uint64_t)COMPACT_ROUNDS * COMPACT_LIVE_ROUND_MS;
+    job->shortest_ms = span_ms < job->shortest_ms ? span_ms : job->shortest_ms;
+    if (schema->collection == 0) {
+        return MESHSYNC_OK; /* The collection has never been written to. */
+    }
+    meshsync_status status =
+        history_ms == MESHSYNC_HISTORY_ALL ? MESHSYNC_OK : compact_to_watermark(job, &plan, error);
+    compact_report_blocker(job->report, &plan.keep, longer ? schema->name : NULL);
+    return status;
+}
+
+static meshsync_status compact_space(struct compact_job *job, meshsync_error *error)
+{
+    struct compact_plan plan = {.collection = MSY_WATERMARKS_SHARED,
+                                .keep_ms = job->options.keep_ms};
+    struct msy_schema schema = {.name = ""};
+    meshsync_status status = job->others ? compact_to_watermark(job, &plan, error) : MESHSYNC_OK;
+    compact_report_blocker(job->report, &plan.keep, NULL);
+    while (status == MESHSYNC_OK) {
+        uint64_t history_ms = 0;
+        status = compact_next(job->space, &schema, &history_ms);
+        if (status == MESHSYNC_OK) {
+            status = compact_collection(job, &schema, history_ms, error);
+        } else if (status != MESHSYNC_E_END) {
+            (void)msy_fail(error, status, "the policies cannot be read: %s",
+                           meshsync_strerror(status));
+        }
+    }
+    return status == MESHSYNC_E_END ? compact_horizon(job->space, &job->report->readable_ms, error)
+                                    : status;
+}
+
+meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_options *options,
+                                  meshsync_compact_report *report, meshsync_error *error)
+{
+    struct compact_job job = {
+        .space = space, .options = *options, .requested = true, .others = true, .report = report};
+    meshsync_status status = compact_space(&job, error);
+    return status == MESHSYNC_OK && report->changes + report->trimmed > 0
+               ? compact_recount(&job, error)
+               : status;
+}
+
+/* ---- Background compaction ---- */
+
+/* Compacts all spaces and returns the shortest retention period. Failures are logged, and the next
+ * round retries. */
+static uint64_t compact_all(meshsync_node *node)
+{
+    const uint64_t history_ms = node->options.history_ms;
+    uint64_t shortest_ms = history_ms != 0 ? history_ms : UINT64_MAX;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status != MESHSYNC_E_END && !msy_progress_closing(&node->progress); i++) {
+        meshsync_compact_report report = {.changes = 0};
+        struct compact_job job = {.options = {.keep_ms = history_ms},
+                                  .others = history_ms != 0,
+                                  .shortest_ms = shortest_ms,
+                                  .report = &report};
+        meshsync_error error;
+        status = msy_spaces_at(node, i, &job.space, &error);
+        if (status != MESHSYNC_OK) {
+            continue;
+        }
+        status = compact_space(&job, &error);
+        shortest_ms = job.shortest_ms;
+        if (status != MESHSYNC_OK && status != MESHSYNC_E_UNSUPPORTED &&
+            status != MESHSYNC_E_CANCELLED) {
+            msy_log_write(&node->log, MSY_LOG_WARN, "forget", "space %u: %s, will retry",
+                          (unsigned)job.space->number, meshsync_strerror(status));
+        } else if (report.changes + report.trimmed > 0) {
+            msy_log_write(
+                &node->log, MSY_LOG_INFO, "forget",
+                "space %u compacted: changes discarded: %llu, trimmed: %llu, bytes freed: %llu",
+                (unsigned)job.space->number, (unsigned long long)report.changes,
+                (unsigned long long)report.trimmed, (unsigned long long)report.bytes);
+        }
+    }
+    return shortest_ms;
+}
+
+static void *compact_main(void *user)
+{
+    meshsync_node *node = (meshsync_node *)user;
+    uint64_t pause_ms = node->options.history_ms / COMPACT_ROUNDS;
+    for (;;) {
+        pause_ms = pause_ms < COMPACT_ROUND_MS_MAX ? pause_ms : COMPACT_ROUND_MS_MAX;
+        pause_ms = pause_ms > COMPACT_ROUND_MS_MIN ? pause_ms : COMPACT_ROUND_MS_MIN;
+        if (!msy_progress_sleep(&node->progress, pause_ms)) {
+            return NULL;
+        }
+        pause_ms = compact_all(node) / COMPACT_ROUNDS;
+    }
+}
+
+/* Returns true if a policy in the space limits history. A read error counts as false. */
+static bool compact_is_wanted(meshsync_node *node, uint32_t space)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_policy policy = {.name = ""};
+    meshsync_status status = msy_node_begin_read(node, &txn, NULL);
+    while (status == MESHSYNC_OK &&
+           (policy.history_ms == 0 || policy.history_ms == MESHSYNC_HISTORY_ALL)) {
+        char after[sizeof policy.name];
+        memcpy(after, policy.name, sizeof after);
+        status = msy_policy_next(txn, space, msy_key_name(after), &policy);
+    }
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK;
+}
+
+/* Starts the background thread unless it is already running. The writer and the thread that starts
+ * the node may call this concurrently. */
+static meshsync_status compact_begin(meshsync_node *node, meshsync_error *error)
+{
+    if (atomic_exchange(&node->compacts, true)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_thread_start(&node->compactor, "meshsync-forget", false, compact_main, node, error);
+    atomic_store(&node->compacts, status == MESHSYNC_OK);
+    return status;
+}
+
+meshsync_status msy_compact_start(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_space *space = NULL;
+    bool wanted = node->options.history_ms != 0;
+    atomic_store(&node->may_compact, true);
+    for (uint32_t i = 0; !wanted && msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        wanted = compact_is_wanted(node, space->number);
+    }
+    return wanted ? compact_begin(node, error) : MESHSYNC_OK;
+}
+
+void msy_compact_recheck(meshsync_node *node, uint32_t space)
+{
+    meshsync_error error;
+    if (space != 0 && atomic_load(&node->may_compact) && !atomic_load(&node->compacts) &&
+        compact_is_wanted(node, space) && compact_begin(node, &error) != MESHSYNC_OK) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "forget", "cannot start compaction: %s",
+                      error.message);
+    }
+}
+
+void msy_compact_join(meshsync_node *node)
+{
+    if (atomic_load(&node->compacts)) {
+        (void)pthread_join(node->compactor, NULL);
+    }
+}

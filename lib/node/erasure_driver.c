@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Erases values permanently. First commits CLEAR ops that delete the keys, then has the writer
+ * remove (redact) the old values from the log. */
+#include "node/erasure_driver.h"
+
+#include "node/compact_driver.h"
+#include "node/maintenance_throttle.h"
+
+/* Maximum number of keys erased by one change. The number is small because each CLEAR op is large:
+ * it lists all devices that have written. */
+enum { ERASURE_CHANGE_KEYS = 32 };
+
+meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, int32_t *type,
+                                 meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_schema schema = {.type = 0};
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_compact_allowed(space, txn, NULL, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_schema_find(txn, space->number, msy_key_name(collection), &schema);
+        if (status != MESHSYNC_OK) {
+            (void)msy_node_collection_failed(status, collection, error);
+        }
+    }
+    msy_node_end_read(txn);
+    *type = schema.type;
+    return status != MESHSYNC_OK || *type == MESHSYNC_REGISTER || *type == MESHSYNC_MAP
+               ? status
+               : msy_fail(
+                     error, MESHSYNC_E_TYPE,
+                     "only registers and maps can be erased: delete the keys of \"%s\" instead",
+                     collection);
+}
+
+/* Adds the next keys to a commit request, up to ERASURE_CHANGE_KEYS of them. */
+static meshsync_status erasure_fill(struct msy_work *work, const meshsync_erasure *erasure,
+                                    struct msy_cursor *keys, meshsync_error *error)
+{
+    const meshsync_lineage lineage = {.size = sizeof lineage, .why = erasure->why};
+    struct msy_intent intent = {.type = MSY_INTENT_CLEAR,
+                                .collection = msy_key_name(erasure->collection)};
+    uint16_t len = 0;
+    meshsync_status status = msy_lineage_write(&lineage, &work->bytes, error);
+    for (uint32_t i = 0;
+         i < ERASURE_CHANGE_KEYS && status == MESHSYNC_OK && msy_cursor_left(keys) > 0 &&
+         msy_cursor_be16(keys, &len) && msy_cursor_bytes(keys, len, &intent.path);
+         i++) {
+        status = msy_request_add(&work->request, &intent);
+    }
+    work->request.meta = msy_buf_bytes(&work->bytes);
+    return status == MESHSYNC_OK ? msy_erased_add(&work->request) : status;
+}
+
+static meshsync_status erasure_commit(meshsync_space *space, const meshsync_erasure *erasure,
+                                      struct msy_cursor *keys, meshsync_token *version,
+                                      meshsync_error *error)
+{
+    struct msy_answer answer;
+    struct msy_work *work = msy_work_new(space->node);
+    meshsync_status status =
+        work == NULL ? MESHSYNC_E_NO_MEMORY : erasure_fill(work, erasure, keys, error);
+    if (status != MESHSYNC_OK) {
+        if (work != NULL) {
+            work->release(work);
+        }
+        return status;
+    }
+    work->event.type = MSY_REPLICA_COMMIT;
+    work->event.space = space->number;
+    work->event.request = &work->request;
+    status = msy_writer_call(&space->node->writer, work, &answer);
+    if (status != MESHSYNC_OK) {
+        *error = answer.error;
+        return status;
+    }
+    return msy_token_make(&answer.tip, 1, version);
+}
+
+/* Runs erasure steps on the writer until no further progress is possible now. */
+static meshsync_status erasure_steps(meshsync_space *space, struct msy_answer *answer,
+                                     meshsync_error *error)
+{
+    const struct msy_replica_event event = {.type = MSY_REPLICA_ERASURE, .space = space->number};
+    struct msy_throttle steps;
+    meshsync_status status = MESHSYNC_OK;
+    msy_throttle_init(&steps, space->node);
+    answer->space = space->number;
+    while (status == MESHSYNC_OK && answer->space != 0) {
+        msy_throttle_begin(&steps);
+        status = msy_compact_step(space->node, &event, answer, error);
+        msy_throttle_end(&steps, 0);
+    }
+    return status;
+}
+
+/* Reports which administrator blocks the erasure. That is the administrator who is furthest behind
+ * in acknowledging checkpoints. */
+static meshsync_status erasure_report_blocker(meshsync_space *space, meshsync_erase_report *report,
+                                              meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_perms *perms = NULL;
+    struct msy_stable final = {.until = 0};
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const struct msy_checkpoints in = {txn, &space->node->alloc, space->number};
+    status = msy_compact_allowed(space, txn, &perms, error);
+    if (status == MESHSYNC_OK && perms != NULL) {
+        status = msy_checkpoint_stable(&in, perms, NULL, &final);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_device_name(txn, space->number, final.device, report->name);
+    }
+    report->held_by = MESHSYNC_HELD_BY_ADMINISTRATOR;
+    memcpy(report->device, final.device, sizeof report->device);
+    msy_perms_free(perms);
+    msy_node_end_read(txn);
+    return status;
+}
+
+meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *erasure,
+                                meshsync_bytes keys, meshsync_erase_report *report,
+                                meshsync_error *error)
+{
+    struct msy_answer answer = {.space = 0};
+    struct msy_cursor cursor;
+    uint32_t waited_ms = 0;
+    msy_cursor_init(&cursor, keys);
+    /* Finish earlier erasures first. Ignore their errors, which must not prevent deleting these
+     * keys. */
+    (void)erasure_steps(space, &answer, NULL);
+    const uint32_t before = answer.received.accepted;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0) {
+        status = erasure_commit(space, erasure, &cursor, &report->version, error);
+    }
+    for (bool again = true; again && status == MESHSYNC_OK;) {
+        status = erasure_steps(space, &answer, error);
+        again = status == MESHSYNC_OK && answer.received.pending != 0 &&
+                msy_compact_wait(space->node, &waited_ms);
+    }
+    report->values = answer.received.accepted - before;
+    return status == MESHSYNC_OK && answer.received.pending != 0
+               ? erasure_report_blocker(space, report, error)
+               : status;
+}

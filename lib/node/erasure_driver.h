@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Commits erasures and waits while the writer carries them out (replica/erasure.h). */
+#ifndef MSY_NODE_ERASURE_DRIVER_H
+#define MSY_NODE_ERASURE_DRIVER_H
+
+#include <meshsync/erase.h>
+
+#include "node/common.h"
+
+/* Gets a collection's type and checks that its values can be erased. Fails with E_NOT_FOUND,
+ * E_TYPE, or E_UNSUPPORTED if the space keeps all history. */
+meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, int32_t *type,
+                                 meshsync_error *error);
+/* Erases the given keys and waits for the result. `keys` holds the encoded form of erasure->paths.
+ * Each path is preceded by its length as a 16-bit big-endian number. */
+meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *erasure,
+                                meshsync_bytes keys, meshsync_erase_report *report,
+                                meshsync_error *error);
+
+#endif

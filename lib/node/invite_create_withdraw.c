@@ -1,0 +1,358 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Creates tickets and their invite records, lists invitations, and withdraws them. */
+#include "node/invite_create_withdraw.h"
+
+#include "base/path_encoding.h"
+#include "node/control_write.h"
+#include "state/state.h"
+#include "wire/msgpack_check.h"
+
+enum {
+    INVITES_RECORD_BYTES_MAX = 512,
+    INVITES_OWN_MS = 10 * 60 * 1000 /* Default lifetime of a ticket for the user's own device. */
+};
+
+/* The state that is read before an invitation is created or withdrawn. */
+struct invites_facts {
+    struct msy_space_row_descriptor row; /* May hold a secret. */
+    struct msy_rules_answer now;         /* This device's permissions. Set only for space version
+                                            2. */
+};
+
+static uint64_t invites_now_ms(const meshsync_node *node)
+{
+    return msy_clock_unix_of(node->simulation != NULL ? &node->simulation->clock : NULL);
+}
+
+static meshsync_status invites_read_facts(meshsync_space *space, struct msy_store_txn *txn,
+                                          struct invites_facts *facts)
+{
+    struct msy_access access;
+    memset(facts, 0, sizeof *facts);
+    meshsync_status status = msy_access_row(txn, space->number, &facts->row);
+    if (status == MESHSYNC_OK && facts->row.version == 2) {
+        status = msy_spaces_may(space->node, txn, space->number, space->node->id, &access);
+        facts->now = (struct msy_rules_answer){
+            .member = access.member, .actions = access.actions, .level = access.level};
+    }
+    return status;
+}
+
+static meshsync_status invites_read(meshsync_space *space, struct invites_facts *facts,
+                                    meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = invites_read_facts(space, txn, facts);
+    msy_node_end_read(txn);
+    if (status == MESHSYNC_OK && facts->row.left) {
+        return msy_fail(error, MESHSYNC_E_STATE, "this node has left space \"%s\"", space->name);
+    }
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(error, status, "space \"%s\": %s", space->name,
+                                            meshsync_strerror(status));
+}
+
+/* ---- Creating a ticket ---- */
+
+static meshsync_status invites_check(const meshsync_space *space, const struct invites_facts *facts,
+                                     const struct msy_invite_spec *spec, meshsync_error *error)
+{
+    if (facts->row.version != 2) {
+        return spec->uses == 0 && spec->actions == MSY_ACTIONS_ALL && !spec->own
+                   ? MESHSYNC_OK
+                   : msy_fail(error, MESHSYNC_E_REFUSED,
+                              "\"%s\" has space version 1, where tickets cannot limit uses or "
+                              "rights: its founder must first do a space upgrade",
+                              space->name);
+    }
+    /* A device that is still joining does not know its rights yet, so it may create a ticket. If
+     * the device turns out to lack the invite right, the ticket admits nobody. */
+    if (!facts->row.joining &&
+        (!facts->now.member || (!spec->own && (facts->now.actions & MSY_ACTION_INVITE) == 0))) {
+        meshsync_refusal refusal = {.size = sizeof refusal};
+        const bool out = !facts->now.member &&
+                         msy_wait_refusal(space->node, space->number, &refusal) == MESHSYNC_OK;
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "this device may not invite others to \"%s\": %s", space->name,
+                        out ? refusal.message : "ask an administrator for that right");
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status invites_array(uint32_t version, const struct msy_invite_spec *spec,
+                                     struct msy_buf *array)
+{
+    const struct msy_decision_invite invite = {.expires_ms = spec->expires_ms,
+                                               .uses = spec->uses,
+                                               .actions = spec->actions,
+                                               .own = spec->own};
+    const uint64_t fields[] = {1, 0, spec->expires_ms, 0}; /* Version, role, expiry, uses. */
+    if (version == 2) {
+        return msy_decision_write_invite(&invite, array);
+    }
+    meshsync_status status = msy_mp_put_array(array, 4);
+    for (size_t i = 0; i < 4 && status == MESHSYNC_OK; i++) {
+        status = msy_mp_put_uint(array, fields[i]);
+    }
+    return status;
+}
+
+static meshsync_status invites_record(meshsync_space *space, const uint8_t id[32], uint32_t version,
+                                      const struct msy_invite_spec *spec, meshsync_error *error)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    struct msy_buf array;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("invite")); /* Both parts fit. */
+    (void)msy_path_append(path, &len, sizeof path, msy_bytes(id, 32));
+    msy_buf_init(&array, &space->node->alloc, INVITES_RECORD_BYTES_MAX);
+    meshsync_status status = invites_array(version, spec, &array);
+    const struct msy_intent intent = {.type = MSY_INTENT_PUT,
+                                      .condition = MESHSYNC_IF_ANY,
+                                      .path = {path, len},
+                                      .payload = msy_buf_bytes(&array)};
+    if (status == MESHSYNC_OK) {
+        status = msy_admin_write(space, &intent, NULL, error);
+    } else {
+        (void)msy_fail(error, status, "invitation: %s", meshsync_strerror(status));
+    }
+    msy_buf_fini(&array);
+    return status;
+}
+
+static void invites_addresses(meshsync_node *node, struct msy_ticket *ticket)
+{
+    while (node->remember != NULL && ticket->addresses_count < MSY_TICKET_ADDRESSES_MAX &&
+           msy_addrfile_listen_at(node->remember, ticket->addresses_count,
+                                  ticket->addresses[ticket->addresses_count])) {
+        ticket->addresses_count += 1;
+    }
+}
+
+static void invites_ticket(meshsync_node *node, const struct msy_space_row_descriptor *row,
+                           uint64_t expires_ms, struct msy_ticket *ticket)
+{
+    memset(ticket, 0, sizeof *ticket);
+    ticket->version = row->version;
+    memcpy(ticket->space, row->id, sizeof ticket->space);
+    memcpy(ticket->founder, row->founder, sizeof ticket->founder);
+    memcpy(ticket->nonce, row->nonce, sizeof ticket->nonce);
+    memcpy(ticket->discovery, row->discovery, sizeof ticket->discovery);
+    memcpy(ticket->name, row->name, sizeof ticket->name);
+    ticket->expires_ms = expires_ms;
+    node->entropy.fill(node->entropy.user, ticket->invite_seed, sizeof ticket->invite_seed);
+    msy_ticket_bind(ticket->invite_seed, node->id);
+    invites_addresses(node, ticket);
+}
+
+meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invite_spec *requested,
+                                   char *text, meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    struct msy_invite_spec spec = *requested;
+    struct invites_facts facts;
+    struct msy_ticket ticket;
+    uint8_t id[MSY_SIGN_PUBLIC_BYTES];
+    if (spec.own) {
+        spec.uses = spec.uses == 0 ? 1 : spec.uses;
+        spec.expires_ms =
+            spec.expires_ms == 0 ? invites_now_ms(node) + INVITES_OWN_MS : spec.expires_ms;
+    }
+    meshsync_status status = invites_read(space, &facts, error);
+    if (status == MESHSYNC_OK) {
+        status = invites_check(space, &facts, &spec, error);
+    }
+    if (status == MESHSYNC_OK) {
+        invites_ticket(node, &facts.row, spec.expires_ms, &ticket);
+        msy_sign_public(id, ticket.invite_seed);
+        status = invites_record(space, id, facts.row.version, &spec, error);
+        if (status == MESHSYNC_OK) {
+            status = msy_ticket_encode(&ticket, text, error);
+        }
+        msy_ticket_wipe(&ticket);
+    }
+    msy_wipe(&facts, sizeof facts);
+    return status;
+}
+
+/* ---- Listing invitations ---- */
+
+/*
+ * Sets invite->used to the number of devices that the invitation admitted. Sets invite->open to 1
+ * if the inviter had the invite right when it created the ticket and still has it, and to 0
+ * otherwise.
+ *
+ * *last_ms receives the latest time at which a device joined with the ticket. For a limited-use
+ * ticket it receives 0, because changing that ticket's expiry time does not affect devices that
+ * were already admitted.
+ */
+static meshsync_status invites_used(meshsync_space *space, struct msy_store_txn *txn,
+                                    meshsync_invite *invite, uint64_t *last_ms)
+{
+    meshsync_node *node = space->node;
+    struct msy_perms *perms = NULL;
+    struct msy_perms *made = NULL;
+    meshsync_status status = msy_spaces_borrow_perms(node, txn, space->number, &perms);
+    invite->open = perms == NULL || msy_guests_authorized(perms, invite->id);
+    if (status == MESHSYNC_OK && perms == NULL) { /* Version 1 has no cached permissions. */
+        status = msy_perms_new(&node->alloc, txn, space->number, NULL, NULL, &made);
+        perms = made;
+    }
+    *last_ms = 0;
+    if (status == MESHSYNC_OK) {
+        invite->used = invite->uses == 0 ? msy_guests_count(perms, invite->id, last_ms)
+                                         : msy_perms_used(perms, invite->id);
+    }
+    msy_spaces_return_perms(node);
+    msy_perms_free(made);
+    return status;
+}
+
+/* Fills in the invitation whose id is invite->id. *last_ms is set as by invites_used(). Returns
+ * E_NOT_FOUND if there is no such invitation. */
+static meshsync_status invites_describe(meshsync_space *space, struct msy_store_txn *txn,
+                                        meshsync_invite *invite, uint64_t *last_ms)
+{
+    meshsync_node *node = space->node;
+    struct msy_space_row_descriptor row;
+    struct msy_query_invite found;
+    struct msy_access inviter;
+    meshsync_status status = msy_query_invite(txn, space->number, invite->id, &found);
+    invite->uses = found.uses;
+    if (status == MESHSYNC_OK) {
+        status = invites_used(space, txn, invite, last_ms);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_spaces_may(node, txn, space->number, found.author, &inviter);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_access_row(txn, space->number, &row);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (row.joining && inviter.why != MSY_ACCESS_REMOVED &&
+        memcmp(found.author, node->id, sizeof found.author) == 0) {
+        inviter.actions =
+            MSY_ACTIONS_ALL; /* This device is still joining and does not know its rights, so assume
+                                that its ticket works. */
+        invite->open = 1;
+    }
+    msy_wipe(&row, sizeof row);
+    invite->made_ms = found.made_ms;
+    invite->expires_ms = found.expires_ms;
+    invite->rights = found.actions & inviter.actions;
+    invite->own = found.own ? 1 : 0;
+    invite->open = invite->open != 0 && !found.withdrawn &&
+                   (found.expires_ms == 0 || invites_now_ms(node) <= found.expires_ms) &&
+                   (found.uses == 0 || invite->used < found.uses) && inviter.actions != 0;
+    memcpy(invite->inviter, found.author, sizeof invite->inviter);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
+                                 meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    uint64_t last_ms = 0;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    do { /* Skip records that are not valid invitations. */
+        status = msy_query_next(txn, space->number, "invite", invite->id);
+        if (status == MESHSYNC_OK) {
+            status = invites_describe(space, txn, invite, &last_ms);
+        }
+    } while (status == MESHSYNC_E_NOT_FOUND);
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status, "listing the invitations of \"%s\": %s", space->name,
+                          status == MESHSYNC_E_END ? "end of list" : meshsync_strerror(status));
+}
+
+const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_space *space,
+                                   const uint8_t ticket[32])
+{
+    struct msy_perms *perms = NULL;
+    struct msy_query_invite invite;
+    int32_t reason = MESHSYNC_REFUSAL_PENDING;
+    if (msy_spaces_borrow_perms(space->node, txn, space->number, &perms) != MESHSYNC_OK ||
+        perms == NULL || msy_query_invite(txn, space->number, ticket, &invite) != MESHSYNC_OK) {
+        reason = MESHSYNC_REFUSAL_TICKET_UNKNOWN;
+    } else if (invite.withdrawn) {
+        reason = MESHSYNC_REFUSAL_TICKET_WITHDRAWN;
+    } else if (!msy_guests_authorized(perms, ticket)) {
+        reason = MESHSYNC_REFUSAL_INVITER;
+    } else if (invite.expires_ms != 0 && invites_now_ms(space->node) > invite.expires_ms) {
+        reason = MESHSYNC_REFUSAL_TICKET_EXPIRED;
+    } else if (msy_perms_used(perms, ticket) >= invite.uses) {
+        reason = MESHSYNC_REFUSAL_TICKET_USED_UP;
+    }
+    msy_spaces_return_perms(space->node);
+    return msy_refusal_text(reason);
+}
+
+/* ---- Withdrawing an invitation ---- */
+
+meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32],
+                                     meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    struct msy_store_txn *txn = NULL;
+    struct invites_facts facts;
+    struct msy_query_invite found;
+    char text[17];
+    meshsync_status status = invites_read(space, &facts, error);
+    msy_wipe(&facts.row.invite_seed, sizeof facts.row.invite_seed);
+    if (status == MESHSYNC_OK) {
+        status = msy_node_begin_read(node, &txn, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (facts.row.version != 2) {
+        msy_node_end_read(txn);
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "\"%s\" has space version 1, where tickets cannot be withdrawn: its "
+                        "founder must first do a space upgrade",
+                        space->name);
+    }
+    meshsync_invite invite = {.uses = 0};
+    uint64_t last_ms = 0;
+    memcpy(invite.id, id, sizeof invite.id);
+    status = msy_query_invite(txn, space->number, id, &found);
+    if (status == MESHSYNC_OK) {
+        invite.uses = found.uses;
+        status = invites_used(space, txn, &invite, &last_ms);
+    }
+    msy_node_end_read(txn);
+    meshsync_hex_format(id, 8, text);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "invitation %s: %s", text, meshsync_strerror(status));
+    }
+    if (memcmp(found.author, node->id, sizeof found.author) != 0) {
+        meshsync_hex_format(found.author, 8, text);
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "%s made this ticket, and only that device can withdraw it", text);
+    }
+    /* A ticket is withdrawn by moving its expiry time into the past. Subtract 1 ms, because a
+     * ticket is still valid at its expiry time. A device with a fast clock may have a later join
+     * time; end_ms is raised to that time so that the device stays a member. */
+    const uint64_t ago_ms = invites_now_ms(node) - 1;
+    /* The withdrawal is a new invite record. Suppose that this device lacked the invite right when
+     * it created the ticket, but has the right now. The new record would then make the ticket
+     * valid, so its expiry time is set to before the ticket was created. */
+    const bool unauthorized = invite.open == 0 && (facts.now.actions & MSY_ACTION_INVITE) != 0;
+    const uint64_t end_ms = last_ms > ago_ms ? last_ms : ago_ms;
+    const struct msy_invite_spec spec = {.expires_ms = unauthorized ? found.made_ms - 1 : end_ms,
+                                         .uses = found.uses,
+                                         .actions = found.actions,
+                                         .own = found.own};
+    return invites_record(space, id, 2, &spec, error);
+}

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Invitations: creating tickets, listing their invite records, and withdrawing them. All functions
+ * block. */
+#ifndef MSY_NODE_INVITE_CREATE_WITHDRAW_H
+#define MSY_NODE_INVITE_CREATE_WITHDRAW_H
+
+#include <meshsync/access.h>
+
+#include "node/common.h"
+
+/* The properties of a new ticket. In a version 1 space only the expiry time can be chosen. */
+struct msy_invite_spec {
+    uint64_t expires_ms; /* Unix time in ms, or 0 for no expiry. */
+    uint64_t uses;       /* Number of devices to admit, or 0 for any number. */
+    uint32_t actions;    /* Bit mask of enum msy_action. */
+    bool own;            /* The ticket is for the inviter's own devices. */
+};
+
+/* Creates a ticket in text, which must hold MESHSYNC_TICKET_TEXT_BYTES_MAX bytes. Returns E_REFUSED
+ * if this device may not invite, or if a version 1 space does not support the requested
+ * properties. */
+meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invite_spec *spec,
+                                   char *text, meshsync_error *error);
+/* Iterates over the invitations in order of id. Start with an id of zeros; each call replaces
+ * *invite with the next one. Returns E_END after the last one. */
+meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
+                                 meshsync_error *error);
+/* Makes an invitation expire now. Returns E_NOT_FOUND for an unknown id, and E_REFUSED if another
+ * device created the invitation or the space has version 1. */
+meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32],
+                                     meshsync_error *error);
+/* Returns a static string that explains why a ticket did not admit a device. Call this for a device
+ * whose access reason is MSY_ACCESS_CLOSED. */
+const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_space *space,
+                                   const uint8_t ticket[32]);
+
+#endif

@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Chooses the length of each step of a long-running operation, and of the pause after it.
+ * maintenance_throttle.h describes the policy. */
+#include "node/maintenance_throttle.h"
+
+#include <time.h>
+
+#include "system/clock.h"
+
+enum { THROTTLE_ROWS_SHARE = 2, THROTTLE_PAUSE_TIMES = 12, THROTTLE_PAUSE_US_MAX = 100000 };
+/* Other commits count as frequent if at least one arrives per THROTTLE_POLL_US. In that case a
+ * pause lasts until THROTTLE_PAUSE_CHANGES commits have been made. */
+enum { THROTTLE_PAUSE_CHANGES = 400, THROTTLE_POLL_US = 1000 };
+enum { THROTTLE_IDLE_US = 1000000, THROTTLE_IDLE_TIMES = 8 };
+enum { THROTTLE_ROWS_US_MIN = 100, THROTTLE_ROWS_US_MAX = 10000, THROTTLE_SHORTER_SHARE = 4 };
+
+/* Simulated time does not advance during a call, so in a simulation a single step does all the
+ * work. */
+static uint64_t throttle_now_us(const meshsync_node *node)
+{
+    return node->simulation != NULL ? msy_node_mono_ms(node) * 1000 : msy_clock_mono_us();
+}
+
+static bool throttle_enough(struct msy_replica_limiter *brake)
+{
+    struct msy_throttle *steps = (struct msy_throttle *)brake;
+    uint64_t now_us = throttle_now_us(steps->node);
+    steps->from_us = steps->from_us == 0 ? now_us : steps->from_us;
+    return now_us - steps->from_us >= steps->rows_us;
+}
+
+static uint64_t throttle_changes(meshsync_node *node)
+{
+    struct msy_replica_stats stats;
+    msy_writer_get_stats(&node->writer, &stats);
+    return stats.changes_local + stats.changes_in;
+}
+
+void msy_throttle_init(struct msy_throttle *steps, meshsync_node *node)
+{
+    *steps = (struct msy_throttle){.brake = {throttle_enough},
+                                   .node = node,
+                                   .rows_us = THROTTLE_ROWS_US_MIN,
+                                   .changes = throttle_changes(node)};
+}
+
+void msy_throttle_begin(struct msy_throttle *steps)
+{
+    steps->start_us = throttle_now_us(steps->node);
+    steps->from_us = 0;
+}
+
+enum msy_pause_state msy_pause_state(const struct msy_pause *rest)
+{
+    const bool frequent = rest->changes >= rest->us / THROTTLE_POLL_US;
+    if (rest->us >= THROTTLE_PAUSE_US_MAX ||
+        (rest->us >= rest->step_us * THROTTLE_PAUSE_TIMES &&
+         (!frequent || rest->changes >= THROTTLE_PAUSE_CHANGES))) {
+        return MSY_PAUSE_OVER;
+    }
+    return rest->step_ops > 0 && 2 * rest->ops >= rest->step_ops ? MSY_PAUSE_BEHIND
+                                                                 : MSY_PAUSE_CONTINUE;
+}
+
+/* Pauses after a step. In a simulation a step takes no time, so there is no pause. */
+static void throttle_pause(const struct msy_throttle *steps, struct msy_pause *rest)
+{
+    const struct timespec interval = msy_clock_timespec_us(THROTTLE_POLL_US);
+    const uint64_t from_us = msy_clock_mono_us();
+    struct msy_replica_stats from;
+    struct msy_replica_stats now;
+    msy_writer_get_stats(&steps->node->writer, &from);
+    while (msy_pause_state(rest) == MSY_PAUSE_CONTINUE) {
+        (void)nanosleep(&interval, NULL); /* An interrupted sleep does no harm. */
+        msy_writer_get_stats(&steps->node->writer, &now);
+        rest->us = msy_clock_mono_us() - from_us;
+        rest->changes = now.changes_local + now.changes_in - from.changes_local - from.changes_in;
+        rest->ops = now.ops_local + now.ops_in - from.ops_local - from.ops_in;
+    }
+}
+
+/* Returns the minimum duration of the step that follows a pause. If the operation is not keeping up
+ * with other writes, the step may last as long as an average commit during the pause. */
+static uint64_t throttle_min_us(const struct msy_throttle *steps, const struct msy_pause *rest)
+{
+    if (msy_pause_state(rest) !=
+        MSY_PAUSE_BEHIND) { /* Shorten steps gradually. Otherwise the operation would fall behind
+                               after every second step. */
+        return steps->rows_us - steps->rows_us / THROTTLE_SHORTER_SHARE;
+    }
+    const uint64_t commit_us = rest->changes > 0 ? rest->us / rest->changes : 0;
+    return commit_us > THROTTLE_ROWS_US_MAX ? commit_us : THROTTLE_ROWS_US_MAX;
+}
+
+void msy_throttle_end(struct msy_throttle *steps, uint64_t ops)
+{
+    uint64_t now_us = throttle_now_us(steps->node);
+    uint64_t took_us = now_us - steps->start_us;
+    uint64_t changes = throttle_changes(steps->node);
+    uint64_t rows_us =
+        (took_us > steps->rows_us ? took_us - steps->rows_us : 0) / THROTTLE_ROWS_SHARE;
+    uint64_t min_us = 0;
+    if (changes != steps->changes) {
+        struct msy_pause rest = {.step_us = took_us, .step_ops = ops};
+        throttle_pause(steps, &rest);
+        min_us = throttle_min_us(steps, &rest);
+        steps->changes = changes;
+        steps->idle_since_us = now_us;
+    } else if (now_us - steps->idle_since_us >= THROTTLE_IDLE_US) {
+        rows_us *= THROTTLE_IDLE_TIMES;
+    }
+    rows_us = rows_us < THROTTLE_ROWS_US_MAX ? rows_us : THROTTLE_ROWS_US_MAX;
+    rows_us = rows_us > min_us ? rows_us : min_us;
+    /* Lengthen steps gradually, because on a full disk each step needs the space that earlier steps
+     * freed. */
+    rows_us = rows_us < 2 * steps->rows_us ? rows_us : 2 * steps->rows_us;
+    steps->rows_us = rows_us > THROTTLE_ROWS_US_MIN ? rows_us : THROTTLE_ROWS_US_MIN;
+}

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Throttles long-running operations, such as compaction or deleting a space, by splitting them into
+ * short steps on the writer.
+ *
+ * Other commits must wait while a step runs. Each step has a fixed overhead, which is mostly its
+ * own commit, and it spends only half of that time again on processing rows. While other commits
+ * are arriving, each step is followed by a pause that is many times as long as the step. If commits
+ * are frequent, the pause is long enough that fewer than 1% of them wait for a step. When there
+ * have been no commits for a while, steps get longer to amortize the overhead.
+ *
+ * Compaction must be faster than the writes, or the store keeps growing. A pause therefore ends
+ * early once other writers have added half as many ops as the last step processed. The next step is
+ * then longer.
+ */
+#ifndef MSY_NODE_MAINTENANCE_THROTTLE_H
+#define MSY_NODE_MAINTENANCE_THROTTLE_H
+
+#include "node/common.h"
+
+struct msy_throttle {
+    struct msy_replica_limiter brake; /* Passed in each step's event. Must be the first member. */
+    meshsync_node *node;              /* Borrowed. */
+    uint64_t rows_us;                 /* How long the next step may process rows. */
+    uint64_t from_us;                 /* When the step began to process rows, or 0 if it has not
+                                         yet. */
+    uint64_t start_us;                /* When the step was submitted. */
+    uint64_t changes;                 /* Number of changes that the writer had committed at the last
+                                         step. */
+    uint64_t idle_since_us;           /* When `changes` last increased. */
+};
+
+/* Measurements of the current pause and of the step before it. */
+struct msy_pause {
+    uint64_t step_us;
+    uint64_t step_ops; /* Number of ops that the step processed, or 0 if the operation need not keep
+                          up with other writes. */
+    uint64_t us;
+    uint64_t changes, ops; /* Numbers of changes and ops that other writers committed during the
+                              pause. */
+};
+
+enum msy_pause_state { MSY_PAUSE_CONTINUE, MSY_PAUSE_OVER, MSY_PAUSE_BEHIND };
+
+enum msy_pause_state msy_pause_state(const struct msy_pause *rest);
+
+void msy_throttle_init(struct msy_throttle *steps, meshsync_node *node);
+void msy_throttle_begin(struct msy_throttle *steps);
+/* Plans the next step, and pauses if other writers are committing. For the meaning of `ops`, see
+ * msy_pause.step_ops. */
+void msy_throttle_end(struct msy_throttle *steps, uint64_t ops);
+
+#endif

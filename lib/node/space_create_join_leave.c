@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Creates, joins and leaves spaces by submitting events to the writer. */
+#include "node/space_create_join_leave.h"
+
+#include "node/maintenance_throttle.h"
+#include "secure/recovery_key.h"
+
+/* Submits a space event to the writer and waits for the result. name becomes the event's bytes. */
+static meshsync_status admin_call(meshsync_node *node, const struct msy_replica_event *event,
+                                  const char *name, struct msy_answer *answer,
+                                  meshsync_error *error)
+{
+    struct msy_work *work = msy_work_new(node);
+    if (work == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    work->event = *event;
+    meshsync_status status = msy_buf_append(&work->bytes, name, strlen(name));
+    if (status != MESHSYNC_OK) {
+        work->release(work);
+        return msy_fail(error, status, "out of memory");
+    }
+    work->event.bytes = msy_buf_bytes(&work->bytes);
+    status = msy_writer_call(&node->writer, work, answer);
+    if (status != MESHSYNC_OK && error != NULL) {
+        *error = answer->error;
+    }
+    return status;
+}
+
+meshsync_status msy_admin_create(meshsync_node *node, const char *name,
+                                 const meshsync_space_plan *plan, char *key, meshsync_space **space,
+                                 meshsync_error *error)
+{
+    /* In a default space, members have all the rights that they would have in a version 1 space. */
+    const bool is_default = plan == NULL || plan->version == 0;
+    const bool version2 = is_default || plan->version == 2;
+    const bool keyed = version2 && key != NULL;
+    struct msy_terms terms = {.has_recovery = keyed,
+                              .compactable = is_default || plan->compactable != 0,
+                              .totals = true,
+                              .lenient = is_default};
+    struct msy_replica_event event = {
+        .type = MSY_REPLICA_CREATE, .version = version2 ? 2 : 1, .terms = &terms};
+    struct msy_answer answer = {.space = 0};
+    uint8_t seed[MSY_SIGN_SEED_BYTES];
+    if (keyed) {
+        node->entropy.fill(node->entropy.user, seed, sizeof seed);
+        msy_sign_public(terms.recovery, seed);
+    }
+    meshsync_status status = admin_call(node, &event, name, &answer, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_spaces_by_number(node, answer.space, space, error);
+    }
+    if (key != NULL) {
+        key[0] = '\0';
+    }
+    if (keyed) {
+        if (status == MESHSYNC_OK) {
+            msy_recovery_write(seed, key);
+        }
+        msy_wipe(seed, sizeof seed);
+    }
+    return status;
+}
+
+static void admin_dial_ticket(meshsync_node *node, const struct msy_ticket *ticket)
+{
+    for (uint32_t i = 0; i < ticket->addresses_count; i++) {
+        meshsync_error error;
+        /* An address that cannot be dialled is ignored. */
+        (void)msy_network_dial(node->network, ticket->addresses[i], &error);
+    }
+}
+
+static bool admin_knows_peer(struct msy_addrfile *remember, const char *address)
+{
+    char known[MESHSYNC_ADDRESS_BYTES_MAX];
+    for (uint32_t i = 0; msy_addrfile_peer_at(remember, i, known); i++) {
+        if (strcmp(known, address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Saves the ticket's addresses before joining, so that a node that crashes after the join still
+ * knows its peers. If the join fails, the addresses are removed again. */
+static meshsync_status admin_join_ticket(meshsync_node *node, const struct msy_ticket *ticket,
+                                         const char *name, struct msy_answer *answer,
+                                         meshsync_error *error)
+{
+    const struct msy_replica_event event = {.type = MSY_REPLICA_JOIN, .ticket = ticket};
+    const uint32_t count = node->remember != NULL ? ticket->addresses_count : 0;
+    bool added[MSY_TICKET_ADDRESSES_MAX];
+    for (uint32_t i = 0; i < count; i++) {
+        added[i] = !admin_knows_peer(node->remember, ticket->addresses[i]);
+        msy_addrfile_add_peer(node->remember, ticket->addresses[i]);
+    }
+    meshsync_status status =
+        node->remember != NULL ? msy_addrfile_save(node->remember, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = admin_call(node, &event, name, answer, error);
+    }
+    if (status != MESHSYNC_OK && count > 0) {
+        meshsync_error logged;
+        for (uint32_t i = 0; i < count; i++) {
+            if (added[i]) {
+                msy_addrfile_remove_peer(node->remember, ticket->addresses[i]);
+            }
+        }
+        (void)msy_addrfile_save(node->remember, &logged); /* If saving fails, it is retried when the
+                                                             node closes. */
+    }
+    return status;
+}
+
+meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char *name,
+                               meshsync_space **space, meshsync_error *error)
+{
+    struct msy_answer answer = {.space = 0};
+    struct msy_ticket ticket;
+    meshsync_status status = msy_ticket_decode(text, strlen(text), &ticket, error);
+    if (status == MESHSYNC_OK) {
+        status = admin_join_ticket(node, &ticket, name, &answer, error);
+    }
+    if (status == MESHSYNC_OK) {
+        admin_dial_ticket(node, &ticket);
+        status = msy_spaces_by_number(node, answer.space, space, error);
+    }
+    msy_ticket_wipe(&ticket);
+    return status;
+}
+
+/* Deletes the remaining data of erased spaces. */
+static meshsync_status admin_sweep(meshsync_node *node, struct msy_answer *answer,
+                                   meshsync_error *error)
+{
+    struct msy_throttle steps;
+    msy_throttle_init(&steps, node);
+    const struct msy_replica_event event = {.type = MSY_REPLICA_SWEEP, .limiter = &steps.brake};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && answer->space != 0) {
+        msy_throttle_begin(&steps);
+        status = admin_call(node, &event, "", answer, error);
+        msy_throttle_end(&steps, 0);
+    }
+    return status;
+}
+
+meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_error *error)
+{
+    const struct msy_replica_event event = {
+        .type = MSY_REPLICA_LEAVE, .space = space->number, .erase = erase ? 1 : 0};
+    struct msy_answer answer = {.space = 0};
+    meshsync_status status = admin_call(space->node, &event, "", &answer, error);
+    if (status != MESHSYNC_OK || !erase) {
+        return status;
+    }
+    atomic_store(&space->erased, true);
+    return admin_sweep(space->node, &answer, error);
+}

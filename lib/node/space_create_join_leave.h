@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Creates, joins and leaves spaces. All functions block. */
+#ifndef MSY_NODE_SPACE_CREATE_JOIN_LEAVE_H
+#define MSY_NODE_SPACE_CREATE_JOIN_LEAVE_H
+
+#include <meshsync/access.h>
+
+#include "node/common.h"
+
+/* Creates a space. plan may be NULL for the default space. If key is NULL, the space has no
+ * recovery key. Otherwise key must hold MESHSYNC_RECOVERY_KEY_BYTES bytes, and receives the text of
+ * a new recovery key. It receives "" on failure, and for a version 1 space. */
+meshsync_status msy_admin_create(meshsync_node *node, const char *name,
+                                 const meshsync_space_plan *plan, char *key, meshsync_space **space,
+                                 meshsync_error *error);
+meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char *name,
+                               meshsync_space **space, meshsync_error *error);
+meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_error *error);
+
+#endif

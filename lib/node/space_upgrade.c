@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks that a space can be upgraded to version 2, and commits the upgrade record. */
+#include "node/space_upgrade.h"
+
+#include "base/path_encoding.h"
+#include "node/control_write.h"
+#include "node/space_table.h"
+
+/* The state that is read before the upgrade record is written. */
+struct upgrade_facts {
+    bool done, left, founder;
+    uint32_t old_count;               /* Number of connected members that do not support version
+                                         2. */
+    char old[MSY_DEVICE_LABEL_BYTES]; /* Name of one of these members. */
+};
+
+static meshsync_status upgrade_find_old(meshsync_space *space, struct msy_store_txn *txn,
+                                        struct upgrade_facts *facts)
+{
+    meshsync_peer_info peer = {.size = sizeof peer};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK &&
+                         msy_network_peer_at(space->node->network, i, &peer) == MESHSYNC_OK;
+         i++) {
+        struct msy_access access = {.member = false};
+        if (peer.space_version == 1) {
+            status = msy_spaces_may(space->node, txn, space->number, peer.id, &access);
+        }
+        if (access.member) {
+            facts->old_count += 1;
+            msy_device_label(txn, space->number, peer.id, facts->old);
+        }
+    }
+    return status;
+}
+
+static meshsync_status upgrade_read_facts(meshsync_space *space, struct upgrade_facts *facts,
+                                          meshsync_error *error)
+{
+    struct msy_space_row_descriptor row;
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_access_row(txn, space->number, &row);
+    if (status == MESHSYNC_OK) {
+        facts->done = row.version == 2;
+        facts->left = row.left;
+        facts->founder = memcmp(row.founder, space->node->id, sizeof row.founder) == 0;
+        status = upgrade_find_old(space, txn, facts);
+    }
+    msy_wipe(&row, sizeof row);
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(error, status, "space \"%s\": %s", space->name,
+                                            meshsync_strerror(status));
+}
+
+meshsync_status msy_upgrade_space(meshsync_space *space, bool anyway, meshsync_error *error)
+{
+    static const uint8_t array[] = {0x93, 1, 2, 1}; /* The record: [1, space version, digests use
+                                                       counter totals]. */
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    struct upgrade_facts facts = {.old_count = 0};
+    meshsync_status status = upgrade_read_facts(space, &facts, error);
+    if (status != MESHSYNC_OK || facts.done) {
+        return status;
+    }
+    if (facts.left) {
+        return msy_fail(error, MESHSYNC_E_STATE, "this node has left space \"%s\"", space->name);
+    }
+    if (facts.founder && facts.old_count > 0 && !anyway) { /* Only the founder needs this check,
+                                                              because the writer refuses an upgrade
+                                                              by any other device. */
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        "%s%s would stop syncing \"%s\": update meshsync there first, or "
+                        "upgrade anyway",
+                        facts.old, facts.old_count > 1 ? " and others" : "", space->name);
+    }
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("upgrade")); /* Always fits. */
+    const struct msy_intent intent = {.type = MSY_INTENT_PUT,
+                                      .condition = MESHSYNC_IF_ANY,
+                                      .path = {path, len},
+                                      .payload = {array, sizeof array}};
+    return msy_admin_write(space, &intent, NULL, error);
+}

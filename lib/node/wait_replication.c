@@ -1,0 +1,483 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements blocking and asynchronous waits: for a version to arrive, for k peers to hold it, and
+ * for the initial sync of a space. */
+#include "node/wait_replication.h"
+
+#include <time.h>
+
+#include "node/common.h"
+#include "system/clock.h"
+
+/* Maximum number of asynchronous commits and waits that are waiting for peers. */
+#define MSY_WAITS_MAX 65536u
+
+/* ---- Wait conditions ---- */
+
+/* Checks whether this node's log contains all the changes in wait->tips. */
+static meshsync_status wait_here(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
+                                 bool *here)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_vector own;
+    *here = false;
+    meshsync_status status = msy_node_begin_read(node, &txn, NULL);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_vector_init(&own, &node->alloc);
+    status = msy_history_vector(txn, space, &own);
+    *here = status == MESHSYNC_OK;
+    for (uint32_t i = 0; i < wait->count && status == MESHSYNC_OK && *here; i++) {
+        const struct msy_tip *tip = &wait->tips[i];
+        status = msy_history_covers(txn, space, &own, &tip->actor, tip->seq, here);
+    }
+    msy_vector_fini(&own);
+    msy_node_end_read(txn);
+    return status;
+}
+
+/* Gets the results of comparing digests with peers. Only comparisons made after this node received
+ * wait->tips count. The node must already have these changes. */
+static meshsync_status wait_agreement(meshsync_node *node, uint32_t space,
+                                      const struct msy_wait *wait, struct msy_agreement *agreement)
+{
+    struct msy_store_txn *txn = NULL;
+    uint64_t last = 1;
+    *agreement = (struct msy_agreement){.agree = 0};
+    meshsync_status status = msy_node_begin_read(node, &txn, NULL);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    for (uint32_t i = 0; i < wait->count && status == MESHSYNC_OK; i++) {
+        uint64_t lsn = 0;
+        status = msy_history_find(txn, space, &wait->tips[i].actor, wait->tips[i].seq, NULL, &lsn);
+        last = lsn > last ? lsn : last;
+    }
+    msy_node_end_read(txn);
+    if (status == MESHSYNC_OK) {
+        msy_network_agreement(node->network, space, last, agreement);
+    }
+    return status;
+}
+
+/* Checks whether this device is admitted to the space. If it is not, peers store its changes but do
+ * not apply them, so their acknowledgements must not count. When this device's own records show
+ * that it is a member, it ignores a peer that claims otherwise without proof. */
+static meshsync_status wait_admitted(meshsync_node *node, uint32_t space, bool *admitted)
+{
+    meshsync_refusal own = {.size = sizeof own};
+    const meshsync_status status = msy_wait_refusal(node, space, &own);
+    *admitted = own.reason <= MESHSYNC_REFUSAL_NOT_SYNCED ||
+                own.reason > MESHSYNC_REFUSAL_INVITER ||
+                (own.reason == MESHSYNC_REFUSAL_INVITER && own.direction != MESHSYNC_REFUSED_HERE);
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}
+
+/* Checks whether k peers hold each of the tips. This node must already have the tips. */
+static meshsync_status wait_held(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
+                                 bool *held)
+{
+    meshsync_status status = MESHSYNC_OK;
+    bool ours = wait->peer != NULL && memcmp(wait->peer, node->id, sizeof node->id) == 0;
+    uint32_t k = ours ? 0 : wait->k;
+    *held = true;
+    if (wait->agreed) {
+        struct msy_agreement agreement;
+        status = wait_agreement(node, space, wait, &agreement);
+        *held = k == 0 || (agreement.agree >= k && !agreement.differs);
+        return status;
+    }
+    for (uint32_t i = 0; i < wait->count && k > 0 && *held && status == MESHSYNC_OK; i++) {
+        uint32_t holders = 0;
+        status = msy_network_holders(node->network, space, &wait->tips[i], wait->peer, &holders);
+        *held = holders >= k;
+    }
+    if (status == MESHSYNC_OK && *held && k > 0) {
+        status = wait_admitted(node, space, held);
+    }
+    /* While the mesh state machine restarts, no peer counts as holding a tip. */
+    return status == MESHSYNC_E_UNREACHABLE ? MESHSYNC_OK : status;
+}
+
+/* ---- Why a wait fails ---- */
+
+meshsync_status msy_wait_refusal(meshsync_node *node, uint32_t space, meshsync_refusal *refusal)
+{
+    const struct msy_join_claim self = {.device = node->id,
+                                        .at_ms = msy_clock_unix_of(node->notices.clock)};
+    struct msy_spaces *spaces = &node->spaces;
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(node, &txn, NULL);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    (void)pthread_mutex_lock(&spaces->perms_lock);
+    spaces->perms_cache.alloc = &node->alloc;
+    status = msy_refusal_own(&spaces->perms_cache, txn, space, &self, refusal);
+    (void)pthread_mutex_unlock(&spaces->perms_lock);
+    msy_node_end_read(txn);
+    return status;
+}
+
+bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error)
+{
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    if (error == NULL || msy_wait_refusal(node, space, &refusal) != MESHSYNC_OK ||
+        refusal.reason <= MESHSYNC_REFUSAL_NOT_SYNCED) {
+        return false;
+    }
+    (void)msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", refusal.message);
+    return true;
+}
+
+/* ---- Asynchronous commits ---- */
+
+meshsync_status msy_waits_init(struct msy_waits *waits)
+{
+    waits->at_ms = UINT64_MAX;
+    return pthread_mutex_init(&waits->lock, NULL) == 0 ? MESHSYNC_OK : MESHSYNC_E_RESOURCE;
+}
+
+void msy_waits_fini(struct msy_waits *waits)
+{
+    (void)pthread_mutex_destroy(&waits->lock);
+}
+
+static void waits_set_open(struct msy_waits *waits, bool open)
+{
+    (void)pthread_mutex_lock(&waits->lock);
+    waits->open = open;
+    (void)pthread_mutex_unlock(&waits->lock);
+}
+
+void msy_waits_open(struct msy_waits *waits)
+{
+    waits_set_open(waits, true);
+}
+
+bool msy_waits_add(meshsync_node *node, struct msy_work *work)
+{
+    struct msy_waits *waits = &node->waits;
+    (void)pthread_mutex_lock(&waits->lock);
+    bool taken = waits->open && waits->count < MSY_WAITS_MAX;
+    if (taken) {
+        work->next = waits->added;
+        waits->added = work;
+        waits->count += 1;
+    }
+    (void)pthread_mutex_unlock(&waits->lock);
+    if (taken) {
+        msy_network_wake(node->network);
+    }
+    return taken;
+}
+
+/* Moves the waits that other threads have added into works. */
+static void waits_adopt(struct msy_waits *waits)
+{
+    (void)pthread_mutex_lock(&waits->lock);
+    struct msy_work *work = waits->added;
+    waits->added = NULL;
+    (void)pthread_mutex_unlock(&waits->lock);
+    while (work != NULL) {
+        struct msy_work *next = work->next;
+        work->next = waits->works;
+        waits->works = work;
+        atomic_store(&waits->due, true);
+        work = next;
+    }
+}
+
+static void wait_end(meshsync_node *node, struct msy_work *work, meshsync_status status)
+{
+    struct msy_waits *waits = &node->waits;
+    (void)pthread_mutex_lock(&waits->lock);
+    waits->count -= 1;
+    (void)pthread_mutex_unlock(&waits->lock);
+    meshsync_error error;
+    const bool explained =
+        status == MESHSYNC_E_TIMEOUT && msy_wait_explain(node, work->event.space, &error);
+    node->in_callback = true;
+    msy_work_answer(work, status, &work->tip, work->event.space, explained ? &error : NULL);
+    node->in_callback = false;
+    work->release(work);
+}
+
+/* Returns true if the wait's condition is met. If the work item is a commit, it waits for peers to
+ * confirm work->tip. Otherwise it waits for a version, whose tips are in work->bytes and may be
+ * followed by a peer id. */
+static bool wait_reached(meshsync_node *node, const struct msy_work *work)
+{
+    struct msy_wait wait = {
+        .tips = &work->tip, .count = 1, .k = (uint32_t)work->ack, .peer = work->peer};
+    bool here = true;
+    bool held = false;
+    meshsync_status status = MESHSYNC_OK;
+    if (work->bytes.len > 0) {
+        wait.tips = (const struct msy_tip *)(const void *)work->bytes.data;
+        /* The division discards the peer id, which is shorter than a tip. */
+        wait.count = (uint32_t)(work->bytes.len / sizeof *wait.tips);
+        status = wait_here(node, work->event.space, &wait, &here);
+    }
+    if (status == MESHSYNC_OK && here) {
+        status = wait_held(node, work->event.space, &wait, &held);
+    }
+    return status == MESHSYNC_OK && held;
+}
+
+static void waits_check(meshsync_node *node, uint64_t now_ms)
+{
+    struct msy_waits *waits = &node->waits;
+    struct msy_work *work = waits->works;
+    /* Callbacks cannot modify the list while it is detached. A commit that a callback starts goes
+     * through the writer and is added later. */
+    waits->works = NULL;
+    waits->at_ms = UINT64_MAX;
+    waits->version = false;
+    while (work != NULL) {
+        struct msy_work *next = work->next;
+        if (wait_reached(node, work)) {
+            wait_end(node, work, MESHSYNC_OK);
+        } else if (now_ms >= work->deadline_ms) {
+            wait_end(node, work, MESHSYNC_E_TIMEOUT);
+        } else {
+            waits->at_ms = work->deadline_ms < waits->at_ms ? work->deadline_ms : waits->at_ms;
+            waits->version = waits->version || work->bytes.len > 0;
+            work->next = waits->works;
+            waits->works = work;
+        }
+        work = next;
+    }
+}
+
+uint64_t msy_waits_run(meshsync_node *node, bool committed)
+{
+    struct msy_waits *waits = &node->waits;
+    uint64_t now_ms = msy_clock_mono_ms();
+    waits_adopt(waits);
+    if (atomic_exchange(&waits->due, false) || (committed && waits->version) ||
+        waits->at_ms <= now_ms) {
+        waits_check(node, now_ms);
+    }
+    return waits->at_ms;
+}
+
+void msy_waits_end(meshsync_node *node)
+{
+    waits_set_open(&node->waits, false);
+    waits_adopt(&node->waits);
+    struct msy_work *work = node->waits.works;
+    node->waits.works = NULL;
+    while (work != NULL) {
+        struct msy_work *next = work->next;
+        wait_end(node, work, MESHSYNC_E_CANCELLED);
+        work = next;
+    }
+}
+
+/* ---- Blocking waits ---- */
+
+meshsync_status msy_wait_progress(meshsync_node *node, enum msy_progress_kind kind,
+                                  uint64_t version, uint64_t deadline_ms)
+{
+    if (!node->read_only) {
+        return msy_progress_wait(&node->progress, kind, version, deadline_ms);
+    }
+    uint64_t now_ms = msy_clock_mono_ms();
+    uint64_t left_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 0;
+    uint64_t pause_ms = left_ms < MSY_READER_POLL_MS ? left_ms : MSY_READER_POLL_MS;
+    const struct timespec pause = {.tv_nsec = (long)pause_ms * 1000000};
+    if (left_ms == 0) {
+        return MESHSYNC_E_TIMEOUT;
+    }
+    (void)nanosleep(&pause, NULL); /* A signal only shortens the pause. */
+    return msy_progress_closing(&node->progress) ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
+}
+
+meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
+                               meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_history_heads(txn, space->number, heads);
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK ? MESHSYNC_OK
+                                 : msy_fail(error, status, "cannot read the heads of \"%s\": %s",
+                                            space->name, meshsync_strerror(status));
+}
+
+static meshsync_status wait_not_agreed(meshsync_space *space, const struct msy_wait *wait,
+                                       meshsync_error *error)
+{
+    struct msy_agreement agreement;
+    (void)wait_agreement(space->node, space->number, wait, &agreement); /* The same read has just
+                                                                           succeeded. */
+    if (agreement.differs) {
+        return msy_fail(
+            error, MESHSYNC_E_TIMEOUT,
+            "peer %016llx has the same changes but different content (agreeing peers: %u): erase "
+            "the space on the faulty node and join it again",
+            (unsigned long long)msy_get_be64(agreement.device), (unsigned)agreement.agree);
+    }
+    return msy_fail(error, MESHSYNC_E_TIMEOUT,
+                    "%u of %u peers have shown the same content in time: connected peers compare "
+                    "after 2 seconds without writes",
+                    (unsigned)agreement.agree, (unsigned)wait->k);
+}
+
+static meshsync_status wait_timed_out(const struct msy_wait *wait, bool here, meshsync_error *error)
+{
+    if (here && wait->peer != NULL) {
+        return msy_fail(error, MESHSYNC_E_TIMEOUT, "the peer did not confirm the version in time");
+    }
+    if (here && wait->k > 1) {
+        return msy_fail(error, MESHSYNC_E_TIMEOUT,
+                        "fewer than %u peers confirmed the version in time", (unsigned)wait->k);
+    }
+    return msy_fail(error, MESHSYNC_E_TIMEOUT,
+                    here ? "no peer confirmed the version in time"
+                         : "the version did not arrive in time");
+}
+
+static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *wait,
+                                 meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    bool here = false;
+    bool held = false;
+    for (;;) {
+        uint64_t version = msy_progress_version(&node->progress);
+        meshsync_status status = MESHSYNC_OK;
+        if (!here) {
+            status = wait_here(node, space->number, wait, &here);
+        }
+        if (status == MESHSYNC_OK && here) {
+            status = wait_held(node, space->number, wait, &held);
+        }
+        if (status != MESHSYNC_OK) {
+            return msy_fail(error, status, "cannot read the version of \"%s\": %s", space->name,
+                            meshsync_strerror(status));
+        }
+        if (here && held) {
+            return MESHSYNC_OK;
+        }
+        /* Check the deadline first, so that unrelated progress cannot prolong the wait. */
+        status = msy_clock_mono_ms() >= wait->deadline_ms
+                     ? MESHSYNC_E_TIMEOUT
+                     : msy_wait_progress(node, here ? MSY_PROGRESS_PEERS : MSY_PROGRESS_COMMITS,
+                                         version, wait->deadline_ms);
+        if (status == MESHSYNC_E_TIMEOUT && msy_wait_explain(node, space->number, error)) {
+            return status;
+        }
+        if (status == MESHSYNC_E_TIMEOUT) {
+            return here && wait->agreed ? wait_not_agreed(space, wait, error)
+                                        : wait_timed_out(wait, here, error);
+        }
+        if (status != MESHSYNC_OK) {
+            return msy_fail(error, status, "the node is closing");
+        }
+    }
+}
+
+meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
+                             meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    struct msy_wait full = *wait;
+    struct msy_vector heads;
+    meshsync_status status = MESHSYNC_OK;
+    /* A simulated node has peers although its own network is never started. */
+    if (wait->k > 0 && node->simulation == NULL && !msy_network_started(node->network)) {
+        return msy_fail(error, MESHSYNC_E_UNREACHABLE,
+                        "cannot wait for peers: the node is not started");
+    }
+    status = msy_progress_enter(&node->progress);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "the node is closing");
+    }
+    msy_vector_init(&heads, &node->alloc);
+    if (wait->count == 0) {
+        status = msy_wait_heads(space, &heads, error);
+        full.tips = heads.tips;
+        full.count = heads.count;
+    }
+    if (status == MESHSYNC_OK) {
+        status = wait_loop(space, &full, error);
+    }
+    msy_vector_fini(&heads);
+    msy_progress_leave(&node->progress);
+    return status;
+}
+
+meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wait,
+                               meshsync_commit_fn callback, void *user, meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    meshsync_status status = msy_node_not_simulated(
+        node, "meshsync_sim_run_for(), then meshsync_wait() with a timeout_ms of 0", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (!msy_network_started(node->network)) {
+        return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the node is not started");
+    }
+    struct msy_work *work = msy_work_new(node); /* This item never goes to the writer. */
+    if (work == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    work->event.space = space->number;
+    work->ack = (int32_t)wait->k;
+    work->deadline_ms = wait->deadline_ms;
+    work->callback = callback;
+    work->user = user;
+    size_t tips_bytes = wait->count * sizeof *wait->tips;
+    status = msy_buf_append(&work->bytes, wait->tips, tips_bytes);
+    if (status == MESHSYNC_OK && wait->peer != NULL) {
+        status = msy_buf_append(&work->bytes, wait->peer, sizeof node->id);
+        work->peer = work->bytes.data + tips_bytes;
+    }
+    if (status == MESHSYNC_OK && !msy_waits_add(node, work)) {
+        status = MESHSYNC_E_BUSY;
+    }
+    if (status != MESHSYNC_OK) {
+        work->release(work);
+        return msy_fail(error, status, "wait: %s", meshsync_strerror(status));
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    meshsync_status status = MESHSYNC_OK;
+    if (atomic_load(&space->synced)) {
+        return MESHSYNC_OK;
+    }
+    if (!msy_network_started(node->network)) {
+        return msy_fail(error, MESHSYNC_E_UNREACHABLE,
+                        "\"%s\" has no data yet, and the node is not started", space->name);
+    }
+    if (msy_progress_enter(&node->progress) != MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
+    }
+    while (status == MESHSYNC_OK && !atomic_load(&space->synced)) {
+        uint64_t version = msy_progress_version(&node->progress);
+        if (!atomic_load(&space->synced)) { /* Check again, in case the sync completed just before
+                                               `version` was read. */
+            status = msy_wait_progress(node, MSY_PROGRESS_PEERS, version, deadline_ms);
+        }
+    }
+    msy_progress_leave(&node->progress);
+    if (status == MESHSYNC_E_TIMEOUT && msy_wait_explain(node, space->number, error)) {
+        return status;
+    }
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status,
+                          status == MESHSYNC_E_TIMEOUT ? "the initial sync of \"%s\" timed out"
+                                                       : "the node of \"%s\" is closing",
+                          space->name);
+}

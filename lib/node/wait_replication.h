@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Blocking and asynchronous waits for versions and for acknowledgements from peers. */
+#ifndef MSY_NODE_WAIT_REPLICATION_H
+#define MSY_NODE_WAIT_REPLICATION_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include <meshsync/sync.h>
+#include <meshsync/write.h>
+
+#include "clock/version_vector.h"
+#include "node/progress_monitor.h"
+
+/* Interval in ms at which a read-only node polls for new changes. */
+#define MSY_READER_POLL_MS 20
+
+struct msy_work;
+
+/* The asynchronous commits and waits that are waiting for peers or for a version. */
+struct msy_waits {
+    /* Only the network thread uses works, at_ms and version. */
+    struct msy_work *works; /* Owned. */
+    uint64_t at_ms;         /* The earliest deadline in works. */
+    bool version;           /* At least one item waits for a version to arrive, so check again after
+                               every commit. */
+
+    _Atomic bool due; /* The waits must be checked again, because a peer confirmed more changes or a
+                         wait was added. */
+
+    pthread_mutex_t lock; /* Guards the members below. */
+    bool open;            /* The network is running, so waits may be added. */
+    uint32_t count;
+    struct msy_work *added; /* Owned. Items not yet moved to works. */
+};
+
+/* A wait condition. It is met when this node and k peers have each of the changes in `tips`. */
+struct msy_wait {
+    const struct msy_tip *tips; /* Borrowed for the call. */
+    uint32_t count;             /* Number of tips. 0 selects the current heads. */
+    uint32_t k;
+    /* If not NULL, the 32-byte id of the one device to wait for, and k must be 1. The device may be
+     * this node. Borrowed for the call. */
+    const uint8_t *peer;
+    bool agreed; /* Count a peer only if its digest matched this node's after this node received the
+                    tips. */
+    uint64_t deadline_ms;
+};
+
+/* Blocks until the condition holds. Checks it once even if the deadline has passed. Fails with
+ * E_TIMEOUT, E_CANCELLED, or E_UNREACHABLE if peers are needed and the node is not started. */
+meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
+                             meshsync_error *error);
+/* The asynchronous form of msy_wait_for(). wait->count must be at least 1. If this function returns
+ * OK, callback is called exactly once on the network thread. Returns E_BUSY if too many waits are
+ * pending. */
+meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wait,
+                               meshsync_commit_fn callback, void *user, meshsync_error *error);
+/* Waits for the initial sync of a joined space. Fails with E_TIMEOUT, E_UNREACHABLE or
+ * E_CANCELLED. */
+meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, meshsync_error *error);
+/* Explains why this device is not admitted to the space, using msy_refusal_own(). */
+meshsync_status msy_wait_refusal(meshsync_node *node, uint32_t space, meshsync_refusal *refusal);
+/* If this device knows why it is not admitted, sets error to E_TIMEOUT with that reason and returns
+ * true. */
+bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error);
+/* Reads the current heads of a space. */
+meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
+                               meshsync_error *error);
+/* Blocks until the node makes progress. Returns OK, E_TIMEOUT or E_CANCELLED. A read-only node is
+ * never signalled and must poll. For such a node, this function returns OK after a short sleep. */
+meshsync_status msy_wait_progress(meshsync_node *node, enum msy_progress_kind kind,
+                                  uint64_t version, uint64_t deadline_ms);
+
+meshsync_status msy_waits_init(struct msy_waits *waits);
+void msy_waits_fini(struct msy_waits *waits);
+/* Lets commits wait for peers. Call this before the network starts. */
+void msy_waits_open(struct msy_waits *waits);
+/* Takes ownership of a durable commit or a wait, and delivers its result later. Returns false if
+ * the network is not started or too many waits are pending. May be called from any thread. */
+bool msy_waits_add(meshsync_node *node, struct msy_work *work);
+/* Completes the waits that are satisfied or have timed out. Returns the earliest deadline of the
+ * remaining waits. Set `committed` if there was a commit since the last call. Runs on the network
+ * thread. */
+uint64_t msy_waits_run(meshsync_node *node, bool committed);
+/* Cancels all waits and refuses new ones. Runs on the network thread, or on any thread if the
+ * network is not running. */
+void msy_waits_end(meshsync_node *node);
+
+#endif

@@ -1,0 +1,776 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the writer thread: its inbox, group commit, the effects of the replica state machine,
+ * and recovery from a failed batch. writer_thread.h has an overview. */
+#include "node/writer_thread.h"
+
+#include <errno.h>
+
+#include "couple/couple.h"
+#include "node/common.h"
+#include "node/compact_driver.h"
+#include "system/clock.h"
+
+/* Minimum batch size that enables group commit. After such a batch, the same callers will probably
+ * commit again soon. The writer therefore delays the next batch until half as many commits have
+ * arrived. */
+#define MSY_GATHER_COUNT_MIN 8u
+/* Maximum delay for group commit, in microseconds. The delay is also limited to an eighth of the
+ * last batch's duration. */
+#define MSY_GATHER_US_MAX 2000
+/* After an unclean shutdown, the node verifies its data by replaying the log. If the store has more
+ * log records and leaves than this, the node checks only the store's pages instead. */
+#define MSY_CHECK_ENTRIES_MAX 20000u
+
+/* Wakes all callers whose result is ready. */
+static void writer_wake_callers(struct msy_writer *writer)
+{
+    for (uint32_t i = 0; i < MSY_WRITER_WAKEUPS; i++) {
+        if ((writer->wakeups_due & 1u << i) != 0) {
+            msy_wakeup_signal(&writer->wakeups[i]);
+        }
+    }
+    writer->wakeups_due = 0;
+}
+
+/* ---- The inbox ---- */
+
+static bool writer_full(const struct msy_writer *writer, const struct msy_work *work)
+{
+    return writer->inbox_count >= MSY_INBOX_COUNT_MAX ||
+           (writer->inbox_count > 0 && writer->inbox_bytes + work->weight > MSY_INBOX_BYTES_MAX);
+}
+
+/* Adds a work item to the inbox. The caller must hold the lock. Callers that wait for the same
+ * batch share a wakeup. */
+static void writer_add(struct msy_writer *writer, struct msy_work *work)
+{
+    if (work->answer != NULL) {
+        work->answer->wakeup = writer->batches % MSY_WRITER_WAKEUPS;
+    }
+    work->next = NULL;
+    *writer->last = work;
+    writer->last = &work->next;
+    writer->inbox_count += 1;
+    writer->inbox_bytes += work->weight;
+}
+
+static void writer_weigh(struct msy_work *work)
+{
+    work->weight = sizeof *work + work->request.bytes.len + work->bytes.len;
+}
+
+meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
+                               enum msy_writer_put how)
+{
+    if (writer->simulation != NULL) {
+        return writer->simulation->put(writer->simulation->user, work);
+    }
+    meshsync_status status = MESHSYNC_OK;
+    bool wake = false;
+    writer_weigh(work);
+    (void)pthread_mutex_lock(&writer->lock);
+    while (how == MSY_WRITER_BLOCK && writer_full(writer, work) && !writer->stopping) {
+        writer->inbox_waiting += 1;
+        (void)pthread_cond_wait(&writer->not_full, &writer->lock);
+        writer->inbox_waiting -= 1;
+    }
+    if (writer->stopping) {
+        status = MESHSYNC_E_CANCELLED;
+    } else if (writer->frozen != MESHSYNC_OK) {
+        status = writer->frozen;
+    } else if (how == MSY_WRITER_TRY && writer_full(writer, work)) {
+        status = MESHSYNC_E_BUSY;
+    } else {
+        writer_add(writer, work);
+        /* Do not wake the writer thread while a caller is running a batch. That caller wakes the
+         * thread afterwards. */
+        wake =
+            !writer->led && (writer->inbox_count == 1 || writer->inbox_count == writer->inbox_goal);
+    }
+    if (wake && how == MSY_WRITER_TRY) {
+        /* Signal under the lock. Once the writer has the item, it may run the callback, and the
+         * node may then be closed and freed. */
+        (void)pthread_cond_signal(&writer->filled);
+    }
+    (void)pthread_mutex_unlock(&writer->lock);
+    if (wake && how != MSY_WRITER_TRY) {
+        /* Signal after unlocking, so that the writer does not block on the lock. The node cannot be
+         * freed meanwhile, because closing waits for this caller. */
+        (void)pthread_cond_signal(&writer->filled);
+    }
+    return status;
+}
+
+bool msy_writer_busy(struct msy_writer *writer)
+{
+    (void)pthread_mutex_lock(&writer->lock);
+    writer->paused =
+        writer->paused || (writer->inbox_bytes > MSY_INBOX_BYTES_HIGH && !writer->stopping);
+    bool busy = writer->paused;
+    (void)pthread_mutex_unlock(&writer->lock);
+    return busy;
+}
+
+bool msy_writer_ended(struct msy_writer *writer)
+{
+    if (!atomic_load(&writer->ended)) {
+        return false;
+    }
+    msy_writer_join(writer); /* The thread is about to exit, so the join is quick. */
+    return true;
+}
+
+bool msy_writer_is_current(const struct msy_writer *writer)
+{
+    return pthread_equal(pthread_self(), atomic_load(&writer->self));
+}
+
+void msy_writer_get_stats(struct msy_writer *writer, struct msy_replica_stats *stats)
+{
+    if (writer->simulation != NULL) {
+        writer->simulation->get_stats(writer->simulation->user, stats);
+        return;
+    }
+    (void)pthread_mutex_lock(&writer->lock);
+    *stats = writer->stats;
+    (void)pthread_mutex_unlock(&writer->lock);
+}
+
+/* ---- The batch ---- */
+
+/* Moves work items from the inbox into the batch, up to the limits of one transaction. The caller
+ * must hold the lock. */
+static void writer_take(struct msy_writer *writer)
+{
+    uint64_t ops = 0;
+    size_t bytes = 0;
+    writer->batches += 1;
+    writer->count = 0;
+    while (writer->first != NULL && writer->count < MSY_BATCH_COUNT_MAX) {
+        struct msy_work *work = writer->first;
+        ops += work->request.intents_count;
+        if (writer->count > 0 &&
+            (ops > MSY_BATCH_OPS_MAX || bytes + work->weight > MSY_BATCH_BYTES_MAX)) {
+            break;
+        }
+        bytes += work->weight;
+        writer->first = work->next;
+        writer->inbox_count -= 1;
+        writer->inbox_bytes -= work->weight;
+        work->next = NULL;
+        writer->works[writer->count] = work;
+        writer->events[writer->count] = work->event;
+        writer->events[writer->count].id = writer->id_first + writer->count;
+        writer->count += 1;
+    }
+    if (writer->first == NULL) {
+        writer->last = &writer->first;
+    }
+    if (writer->inbox_waiting > 0) {
+        (void)pthread_cond_broadcast(&writer->not_full);
+    }
+}
+
+static struct msy_work *writer_work_of(struct msy_writer *writer, uint64_t id)
+{
+    return id >= writer->id_first && id - writer->id_first < writer->count
+               ? writer->works[id - writer->id_first]
+               : NULL;
+}
+
+/* Forwards an effect to the mesh state machine, if it concerns that machine. work is the item that
+ * caused the effect, or NULL. */
+static void writer_notify_mesh(struct msy_writer *writer, const struct msy_replica_effect *effect,
+                               const struct msy_work *work)
+{
+    struct msy_mesh_event event;
+    uint64_t submit_id = work != NULL ? work->submit_id : 0;
+    if (msy_couple_to_mesh(effect, work != NULL ? &work->event : NULL, submit_id, &event)) {
+        msy_network_post(writer->node->network, &event);
+    }
+}
+
+/* Performs the effects that need not wait for the store's commit. It answers callers that asked for
+ * MESHSYNC_ACK_QUEUED, and forwards verified changes to other peers. */
+static void writer_early(void *user, const struct msy_replica_effects *early)
+{
+    struct msy_writer *writer = (struct msy_writer *)user;
+    for (uint32_t i = 0; i < early->count; i++) {
+        const struct msy_replica_effect *effect = &early->items[i];
+        struct msy_work *work = writer_work_of(writer, effect->id);
+        if (work != NULL && effect->type == MSY_REPLICA_VERIFIED) {
+            writer_notify_mesh(writer, effect, work);
+        } else if (work != NULL && work->ack == MESHSYNC_ACK_QUEUED) {
+            msy_work_answer(work, MESHSYNC_OK, &effect->tip, effect->space, NULL);
+        }
+    }
+    writer_wake_callers(writer);
+}
+
+static void writer_received(struct msy_writer *writer, const struct msy_replica_effect *effect)
+{
+    struct msy_work *work = writer_work_of(writer, effect->id);
+    if (work != NULL && work->answer != NULL) { /* The changes came from a blocked caller, not a
+                                                   peer. */
+        msy_work_done(work, effect);
+    } else {
+        writer_notify_mesh(writer, effect, work);
+    }
+}
+
+static void writer_done(struct msy_writer *writer, const struct msy_replica_effect *effect)
+{
+    struct msy_work *work = writer_work_of(writer, effect->id);
+    if (work == NULL) {
+        return;
+    }
+    if (effect->status == MESHSYNC_OK && work->ack >= 1 && work->callback != NULL &&
+        effect->tip.seq > 0) {
+        work->tip = effect->tip;
+        work->event.space = effect->space;
+        if (msy_waits_add(writer->node, work)) {
+            writer->works[effect->id - writer->id_first] = NULL; /* The wait list owns it now. */
+            return;
+        }
+        msy_work_answer(work, MESHSYNC_E_TIMEOUT, &effect->tip, effect->space, NULL);
+        return;
+    }
+    msy_work_done(work, effect);
+}
+
+static void writer_perform_one(struct msy_writer *writer, const struct msy_replica_effect *effect)
+{
+    meshsync_node *node = writer->node;
+    switch (effect->type) {
+    case MSY_REPLICA_DONE: writer_done(writer, effect); return;
+    case MSY_REPLICA_VERIFIED:
+    case MSY_REPLICA_QUEUED: return; /* writer_early() has performed this. */
+    case MSY_REPLICA_RECEIVED: writer_received(writer, effect); return;
+    case MSY_REPLICA_SPACES: msy_compact_recheck(node, effect->space); break;
+    case MSY_REPLICA_COMMITTED:
+    case MSY_REPLICA_MISSING: break;
+    case MSY_REPLICA_HELD:
+        if (effect->error.message[0] != '\0') {
+            msy_node_notice(node, MESHSYNC_EVENT_HELD, effect->space, NULL, effect->error.message);
+            msy_log_write(&node->log, MSY_LOG_WARN, "replica", "%s", effect->error.message);
+        }
+        break;
+    case MSY_REPLICA_AHEAD:
+        if (msy_network_lacking(node->network, effect->space, &effect->tip)) {
+            msy_replica_recover_clock(writer->replica);
+        }
+        return;
+    case MSY_REPLICA_ALARM: msy_node_alarm(node, effect->space, &effect->error); return;
+    case MSY_REPLICA_GUARD: msy_node_report_guard(node, effect); return;
+    }
+    writer_notify_mesh(writer, effect, NULL);
+}
+
+static void writer_add_stats(struct msy_replica_stats *sum, const struct msy_replica_stats *one)
+{
+    MESHSYNC_STATS_MAP(MSY_STATS_ADD)
+}
+
+static void writer_publish_stats(struct msy_writer *writer)
+{
+    struct msy_replica_stats now;
+    msy_replica_get_stats(writer->replica, &now);
+    writer_add_stats(&now, &writer->base);
+    (void)pthread_mutex_lock(&writer->lock);
+    writer->stats = now;
+    (void)pthread_mutex_unlock(&writer->lock);
+}
+
+/* Performs the effects of a batch. All visible state is updated before any caller gets its result,
+ * so that a caller can read its own commit. */
+static void writer_perform(struct msy_writer *writer)
+{
+    meshsync_node *node = writer->node;
+    const struct msy_replica_effects *effects = &writer->effects;
+    writer_publish_stats(writer);
+    bool changed = msy_node_publish(node, effects);
+    for (uint32_t i = 0; i < effects->count; i++) {
+        writer_perform_one(writer, &effects->items[i]);
+    }
+    writer_wake_callers(writer);
+    if (changed) {
+        msy_network_committed(node->network);
+        msy_progress_signal(&node->progress, MSY_PROGRESS_COMMITS);
+    }
+}
+
+static meshsync_status writer_step(struct msy_writer *writer,
+                                   const struct msy_replica_event *events, uint32_t count)
+{
+    uint64_t unix_ms = msy_clock_unix_ms();
+    struct msy_peer_time at_peers;
+    msy_network_get_peer_time(writer->node->network, &at_peers);
+    msy_couple_time(writer->replica, &at_peers, unix_ms, msy_clock_mono_ms());
+    return msy_replica_step(writer->replica, events, count, unix_ms, writer_early, writer,
+                            &writer->effects);
+}
+
+/* ---- When a step fails ---- */
+
+static void writer_freeze(struct msy_writer *writer, meshsync_status status)
+{
+    (void)pthread_mutex_lock(&writer->lock);
+    writer->frozen = status;
+    (void)pthread_mutex_unlock(&writer->lock);
+    msy_log_write(&writer->node->log, MSY_LOG_ERROR, "writer", "stopped: %s",
+                  meshsync_strerror(status));
+    msy_node_notice(writer->node, MESHSYNC_EVENT_ALARM, 0, NULL,
+                    "internal error: writes are disabled until the node is reopened");
+}
+
+/* Stops all writing if any assertion in the process has failed since the node was opened, so that
+ * corrupt memory cannot reach the store. */
+static void writer_check_assertions(struct msy_writer *writer)
+{
+    if (writer->frozen == MESHSYNC_OK && msy_assert_failures() != writer->assertions) {
+        writer_freeze(writer, MESHSYNC_E_INTERNAL);
+    }
+}
+
+static meshsync_status writer_open_machine(struct msy_writer *writer, meshsync_error *error)
+{
+    meshsync_node *node = writer->node;
+    struct msy_replica_options options = {
+        .alloc = &node->alloc,
+        .store = node->store,
+        .identity = node->identity,
+        .entropy = node->entropy,
+        .log = &node->log,
+        .clock_ahead_ms_max = node->options.clock_ahead_ms_max,
+        .helper = &writer->helper.port,
+        .ticking = &writer->ticking,
+    };
+    if (!writer->checked && msy_store_is_suspect(node->store)) {
+        options.check_entries_max = MSY_CHECK_ENTRIES_MAX;
+    }
+    meshsync_status status =
+        msy_replica_open(&options, msy_clock_unix_ms(), &writer->replica, error);
+    writer->checked = status == MESHSYNC_OK;
+    return status;
+}
+
+static void writer_drop_machine(struct msy_writer *writer)
+{
+    msy_replica_close(writer->replica);
+    writer->replica = NULL;
+    (void)pthread_mutex_lock(&writer->lock);
+    writer->stats.changes_pending = 0; /* Received changes that were waiting to be applied existed
+                                          only in memory, and are now lost. */
+    writer->stats.changes_held = 0;
+    writer->base = writer->stats;
+    (void)pthread_mutex_unlock(&writer->lock);
+}
+
+static bool writer_is_full(meshsync_status status)
+{
+    return status == MESHSYNC_E_STORE_FULL || status == MESHSYNC_E_DISK_FULL;
+}
+
+/* After a batch failed because the store is full, reruns the events that free space. A full store
+ * still accepts these events. */
+static void writer_free_space(struct msy_writer *writer)
+{
+    meshsync_error error;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < writer->count; i++) {
+        if (msy_replica_frees_space(&writer->events[i], 1)) {
+            writer->events[count++] = writer->events[i];
+        }
+    }
+    if (count > 0 && count < writer->count && writer_open_machine(writer, &error) == MESHSYNC_OK) {
+        if (writer_step(writer, writer->events, count) == MESHSYNC_OK) {
+            writer_perform(writer);
+        } else {
+            writer_drop_machine(writer);
+        }
+    }
+}
+
+/* Returns true if the failure loses changes that came from peers. Such changes may be in the batch,
+ * or waiting in the replica state machine for their dependencies. */
+static bool writer_loses_received(const struct msy_writer *writer)
+{
+    /* The statistics date from before the batch. No lock is needed, because only the thread that
+     * runs the batch writes them. */
+    bool loses = writer->stats.changes_pending > 0;
+    for (uint32_t i = 0; i < writer->count; i++) {
+        loses = loses || (writer->works[i] != NULL && writer->works[i]->submit_id != 0);
+    }
+    return loses;
+}
+
+/* Handles a failed step by closing the replica state machine, which is later reopened from the
+ * store. Peers may already know of changes that were lost with the step, so all sessions are
+ * restarted. Sessions are kept only if the store was full and no changes from peers were lost. */
+static void writer_failed(struct msy_writer *writer, meshsync_status status, meshsync_error *error)
+{
+    const bool loses_received = writer_loses_received(writer);
+    msy_node_explain_full(writer->node, status, error);
+    msy_log_write(&writer->node->log, MSY_LOG_WARN, "writer",
+                  "a store transaction failed, restarting the writer: %s",
+                  error->status == status ? error->message : meshsync_strerror(status));
+    if (writer->replica != NULL) {
+        writer_drop_machine(writer);
+    }
+    if (status == MESHSYNC_E_INTERNAL && writer->frozen == MESHSYNC_OK) {
+        writer_freeze(writer, status);
+    }
+    writer->refused_full = writer_is_full(status) && writer->count > 0;
+    if (!writer_is_full(status)) {
+        msy_network_restart(writer->node->network);
+    } else if (loses_received) {
+        atomic_store(&writer->receive_refused, status);
+        msy_network_restart_full(writer->node->network);
+    }
+    if (writer_is_full(status)) {
+        writer_free_space(writer);
+    }
+    for (uint32_t i = 0; i < writer->count; i++) {
+        if (writer->works[i] != NULL) {
+            msy_work_answer(writer->works[i], status, NULL, 0, error);
+        }
+    }
+    writer_wake_callers(writer);
+}
+
+/* ---- One batch ---- */
+
+static void writer_release(struct msy_writer *writer)
+{
+    for (uint32_t i = 0; i < writer->count; i++) {
+        if (writer->works[i] != NULL) {
+            writer->works[i]->release(writer->works[i]);
+        }
+    }
+    writer->id_first += writer->count;
+    writer->count = 0;
+}
+
+static void writer_run(struct msy_writer *writer)
+{
+    writer->quiet = false;
+    meshsync_error error;
+    meshsync_status status = MESHSYNC_OK;
+    msy_error_clear(&error);
+    writer_check_assertions(writer);
+    if (writer->frozen != MESHSYNC_OK) {
+        status = writer->frozen; /* Only this thread writes `frozen`. */
+    } else if (writer->replica == NULL) {
+        status = writer_open_machine(writer, &error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = writer_step(writer, writer->events, writer->count);
+    }
+    if (status == MESHSYNC_OK) {
+        writer_perform(writer);
+        writer_check_assertions(writer);
+    } else {
+        writer_failed(writer, status, &error);
+    }
+    writer_release(writer);
+}
+
+/* ---- Callers ---- */
+
+/*
+ * Returns true if a caller may lead, that is, run its own commit. No batch may be running, and the
+ * inbox must be empty. The last batch must not have had several commits, because then more will
+ * soon arrive and should be grouped. A commit with MESHSYNC_ACK_QUEUED never leads, because its
+ * caller must return before the batch ends. The caller must hold the lock.
+ */
+static bool writer_may_lead(const struct msy_writer *writer, const struct msy_work *work)
+{
+    return writer->idle && !writer->led && !writer->thread_waiting && writer->first == NULL &&
+           writer->last_count <= 1 && !writer->stopping && writer->frozen == MESHSYNC_OK &&
+           work->event.type == MSY_REPLICA_COMMIT && work->event.early == 0;
+}
+
+/* Lets a caller run its own commit while the writer thread is idle. This saves two thread wake-ups,
+ * which together take as long as the commit itself. Returns false if the item must go through the
+ * inbox. */
+static bool writer_lead(struct msy_writer *writer, struct msy_work *work)
+{
+    struct msy_thread_guard guard;
+    writer_weigh(work);
+    (void)pthread_mutex_lock(&writer->lock);
+    bool leads = writer_may_lead(writer, work);
+    if (leads) {
+        writer->led = true;
+        writer_add(writer, work);
+        writer_take(writer);
+    }
+    (void)pthread_mutex_unlock(&writer->lock);
+    if (!leads) {
+        return false;
+    }
+    msy_thread_guard(&guard);
+    pthread_t thread = atomic_exchange(&writer->self, pthread_self());
+    writer_run(writer);
+    atomic_store(&writer->self, thread);
+    msy_thread_unguard(&guard);
+    (void)pthread_mutex_lock(&writer->lock);
+    writer->led = false;
+    bool wake = writer->first != NULL || writer->thread_waiting || writer->stopping;
+    (void)pthread_mutex_unlock(&writer->lock);
+    if (wake) { /* The writer still exists, because closing waits for this caller. */
+        (void)pthread_cond_signal(&writer->filled);
+    }
+    return true;
+}
+
+meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work,
+                                struct msy_answer *answer)
+{
+    memset(answer, 0, sizeof *answer);
+    work->answer = answer;
+    if (writer->simulation != NULL) {
+        writer->simulation->call(writer->simulation->user, work);
+        return answer->status;
+    }
+    meshsync_status status =
+        writer_lead(writer, work) ? MESHSYNC_OK : msy_writer_put(writer, work, MSY_WRITER_BLOCK);
+    if (status != MESHSYNC_OK) {
+        work->answer = NULL;
+        work->release(work);
+        answer->status =
+            msy_fail(&answer->error, status, "cannot write: %s", meshsync_strerror(status));
+    } else {
+        msy_wakeup_wait(&writer->wakeups[answer->wakeup], &answer->done);
+    }
+    return answer->status;
+}
+
+/* ---- The thread ---- */
+
+/* Does periodic maintenance and sends a TICK to the replica state machine. Runs every
+ * MSY_WRITER_TICK_MS, even under constant load. */
+static void writer_tick(struct msy_writer *writer)
+{
+    struct msy_replica_event tick = {.type = MSY_REPLICA_TICK, .id = writer->id_first};
+    uint64_t now_ms = msy_clock_mono_ms();
+    meshsync_error error;
+    uint32_t freed = 0;
+    if (now_ms >= writer->sweep_at_ms) {
+        writer->sweep_at_ms = now_ms + MSY_WRITER_SWEEP_MS;
+        (void)msy_store_sweep_readers(writer->node->store, &freed); /* The next sweep retries. */
+    }
+    if (writer->quiet) {
+        (void)msy_store_flush(writer->node->store); /* The next commit reports any error. */
+    }
+    writer->quiet = true;
+    (void)msy_addrfile_save(writer->node->remember, NULL); /* The next tick retries on failure. */
+    writer_check_assertions(writer);
+    /* Reopen the state machine if a full store closed it. It must keep deleting expired values,
+     * because that frees space. */
+    if (writer->replica == NULL && writer->refused_full && writer->frozen == MESHSYNC_OK &&
+        msy_store_known_timed(writer->node->store)) {
+        (void)writer_open_machine(writer, NULL);
+    }
+    if (writer->replica == NULL || writer->frozen != MESHSYNC_OK) {
+        return; /* The state machine is reopened when there is work. */
+    }
+    writer->id_first += 1;
+    writer->count = 0;
+    meshsync_status status = writer_step(writer, &tick, 1);
+    if (status == MESHSYNC_OK) {
+        writer_perform(writer);
+    } else {
+        msy_error_clear(&error);
+        writer_failed(writer, status, &error);
+    }
+}
+
+/* Waits briefly for more commits (group commit). Otherwise the first of many commits would get a
+ * disk sync of its own, and the others would wait for it. The caller must hold the lock, and the
+ * inbox must not be empty. */
+static void writer_gather(struct msy_writer *writer)
+{
+    uint32_t goal = writer->last_count / 2;
+    uint64_t us = writer->last_us / 8 < MSY_GATHER_US_MAX ? writer->last_us / 8 : MSY_GATHER_US_MAX;
+    struct timespec at = msy_clock_timespec_us(msy_clock_mono_us() + us);
+    bool timed_out = writer->last_count < MSY_GATHER_COUNT_MIN;
+    writer->inbox_goal = goal;
+    while (!timed_out && writer->inbox_count < goal && !writer->stopping) {
+        timed_out = pthread_cond_timedwait(&writer->filled, &writer->lock, &at) == ETIMEDOUT;
+    }
+    writer->inbox_goal = 0;
+}
+
+/* Waits until no caller is running a batch, and prevents callers from starting another. The lock
+ * must be held. */
+static void writer_take_turn(struct msy_writer *writer)
+{
+    writer->thread_waiting = true;
+    while (writer->led) {
+        (void)pthread_cond_wait(&writer->filled, &writer->lock);
+    }
+    writer->thread_waiting = false;
+    writer->idle = false;
+}
+
+/* Waits for work or for the next tick, and takes the next batch. Returns false if the thread must
+ * stop. */
+static bool writer_wait(struct msy_writer *writer, uint64_t tick_at_ms, bool *resume)
+{
+    struct timespec at = msy_clock_timespec(tick_at_ms);
+    bool timed_out = false;
+    (void)pthread_mutex_lock(&writer->lock);
+    writer->idle = true;
+    while (writer->first == NULL && !writer->stopping && !timed_out) {
+        timed_out = pthread_cond_timedwait(&writer->filled, &writer->lock, &at) == ETIMEDOUT;
+    }
+    writer_take_turn(writer);
+    if (writer->first != NULL) {
+        writer_gather(writer);
+    }
+    bool keep_running = !writer->stopping;
+    if (keep_running) {
+        writer_take(writer);
+    }
+    *resume = writer->paused && writer->inbox_bytes <= MSY_INBOX_BYTES_HIGH / 2;
+    writer->paused = writer->paused && !*resume;
+    (void)pthread_mutex_unlock(&writer->lock);
+    return keep_running;
+}
+
+/* Cancels all work that is still in the inbox. */
+static void writer_cancel(struct msy_writer *writer)
+{
+    (void)pthread_mutex_lock(&writer->lock);
+    struct msy_work *work = writer->first;
+    writer->first = NULL;
+    writer->last = &writer->first;
+    writer->inbox_count = 0;
+    writer->inbox_bytes = 0;
+    (void)pthread_cond_broadcast(&writer->not_full);
+    (void)pthread_mutex_unlock(&writer->lock);
+    while (work != NULL) {
+        struct msy_work *next = work->next;
+        if (work->event.type == MSY_REPLICA_SAVE_PEER && writer->replica != NULL) {
+            msy_replica_save_peer(writer->replica, &work->event);
+        }
+        msy_work_answer(work, MESHSYNC_E_CANCELLED, NULL, 0, NULL);
+        work->release(work);
+        work = next;
+    }
+    writer_wake_callers(writer);
+}
+
+static void *writer_main(void *user)
+{
+    struct msy_writer *writer = (struct msy_writer *)user;
+    uint64_t tick_at_ms = msy_clock_mono_ms() + MSY_WRITER_TICK_MS;
+    bool resume = false;
+    atomic_store(&writer->self, pthread_self());
+    while (writer_wait(writer, tick_at_ms, &resume)) {
+        if (resume) {
+            msy_network_wake(writer->node->network);
+        }
+        if (writer->count > 0) {
+            uint64_t start_us = msy_clock_mono_us();
+            writer->last_count = writer->count;
+            writer_run(writer);
+            writer->last_us = msy_clock_mono_us() - start_us;
+        }
+        if (msy_clock_mono_ms() >= tick_at_ms) {
+            writer_tick(writer);
+            tick_at_ms = msy_clock_mono_ms() + MSY_WRITER_TICK_MS;
+        }
+    }
+    writer_cancel(writer);
+    if (writer->replica != NULL && writer->frozen == MESHSYNC_OK) {
+        msy_replica_flush_peers(writer->replica);
+    }
+    atomic_store(&writer->ended, true);
+    msy_network_wake(writer->node->network);
+    return NULL;
+}
+
+/* ---- Starting and stopping ---- */
+
+meshsync_status msy_writer_init(struct msy_writer *writer, meshsync_node *node,
+                                meshsync_error *error)
+{
+    memset(writer, 0, sizeof *writer);
+    writer->node = node;
+    writer->assertions = msy_assert_failures();
+    writer->last = &writer->first;
+    writer->id_first = 1;
+    msy_replica_effects_init(&writer->effects, &node->alloc);
+    if (pthread_mutex_init(&writer->lock, NULL) != 0) {
+        writer->node = NULL;
+        return msy_fail(error, MESHSYNC_E_RESOURCE, "cannot create a lock");
+    }
+    meshsync_status status = msy_cond_init(&writer->filled);
+    if (status != MESHSYNC_OK) {
+        (void)pthread_mutex_destroy(&writer->lock);
+        writer->node = NULL;
+        return msy_fail(error, status, "cannot create a lock");
+    }
+    status = msy_cond_init(&writer->not_full);
+    if (status != MESHSYNC_OK) {
+        (void)pthread_cond_destroy(&writer->filled);
+        (void)pthread_mutex_destroy(&writer->lock);
+        writer->node = NULL;
+        return msy_fail(error, status, "cannot create a lock");
+    }
+    writer->events = (struct msy_replica_event *)msy_new_array(&node->alloc, MSY_BATCH_COUNT_MAX,
+                                                               sizeof *writer->events);
+    writer->works = (struct msy_work **)msy_new_array(&node->alloc, MSY_BATCH_COUNT_MAX,
+                                                      sizeof(struct msy_work *));
+    if (writer->events == NULL || writer->works == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    status = msy_helper_init(&writer->helper, error);
+    return status == MESHSYNC_OK ? writer_open_machine(writer, error) : status;
+}
+
+meshsync_status msy_writer_start(struct msy_writer *writer, meshsync_error *error)
+{
+    meshsync_status status =
+        msy_thread_start(&writer->thread, "meshsync-write", false, writer_main, writer, error);
+    writer->running = status == MESHSYNC_OK;
+    return status;
+}
+
+void msy_writer_stop(struct msy_writer *writer)
+{
+    if (writer->node == NULL) {
+        return; /* The writer was never started. */
+    }
+    (void)pthread_mutex_lock(&writer->lock);
+    writer->stopping = true;
+    (void)pthread_cond_broadcast(&writer->filled);
+    (void)pthread_cond_broadcast(&writer->not_full);
+    (void)pthread_mutex_unlock(&writer->lock);
+}
+
+void msy_writer_join(struct msy_writer *writer)
+{
+    if (writer->running) {
+        (void)pthread_join(writer->thread, NULL);
+        writer->running = false;
+    }
+}
+
+void msy_writer_fini(struct msy_writer *writer)
+{
+    if (writer->node == NULL) {
+        return; /* The writer was never started. */
+    }
+    struct msy_alloc *alloc = &writer->node->alloc;
+    msy_replica_close(writer->replica);
+    msy_helper_fini(&writer->helper);
+    msy_replica_effects_fini(&writer->effects);
+    msy_free(alloc, writer->events, MSY_BATCH_COUNT_MAX * sizeof *writer->events);
+    msy_free(alloc, writer->works, MSY_BATCH_COUNT_MAX * sizeof(struct msy_work *));
+    (void)pthread_cond_destroy(&writer->not_full);
+    (void)pthread_cond_destroy(&writer->filled);
+    (void)pthread_mutex_destroy(&writer->lock);
+    writer->node = NULL;
+}

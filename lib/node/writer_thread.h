@@ -1,0 +1,145 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The writer thread, which runs the replica state machine. Commits, changes from peers and
+ * operations on spaces wait in its inbox. The writer applies all waiting items, in order, in one
+ * store transaction, and then delivers their results. After a failed step it restarts the state
+ * machine.
+ *
+ *          work, or the tick is due                 a blocked caller's commit
+ *    BUSY <------------------------- IDLE (idle) -----------------------------> LED (idle, led)
+ *    BUSY -------------------------> IDLE <------------------------------------ LED
+ *
+ * Only one thread at a time runs the state machine. That is either the writer thread, or a caller
+ * that runs its own commit while the writer thread is idle. Such a caller is said to "lead".
+ */
+#ifndef MSY_NODE_WRITER_THREAD_H
+#define MSY_NODE_WRITER_THREAD_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "base/limits.h"
+#include "node/hash_thread.h"
+#include "node/simulation.h"
+#include "node/wakeup.h"
+#include "node/work_item.h"
+#include "replica/replica.h"
+
+/* Maximum size of the writer's inbox, in bytes. While the inbox is full, asynchronous commits fail
+ * with E_BUSY and blocking commits wait. */
+#define MSY_INBOX_BYTES_MAX (64u << 20)
+/* Maximum number of work items in the writer's inbox. */
+#define MSY_INBOX_COUNT_MAX 65536u
+/* When the inbox holds more bytes than this, the node stops reading from its connections. Reading
+ * resumes when the inbox has drained to half of this size. */
+#define MSY_INBOX_BYTES_HIGH (16u << 20)
+/* Interval between TICK events for the replica state machine, in ms. */
+#define MSY_WRITER_TICK_MS 1000
+/* Interval at which the writer frees the store's reader slots that dead processes left behind, in
+ * ms. */
+#define MSY_WRITER_SWEEP_MS 10000
+/* Maximum number of work items in one batch, that is, in one store transaction. */
+#define MSY_BATCH_COUNT_MAX 4096u
+/* Maximum number of ops in one batch. This limits the number of dirty store pages. */
+#define MSY_BATCH_OPS_MAX 131072
+/* Maximum size of one batch, in bytes. Larger batches would gain little, because writing a megabyte
+ * already takes longer than a disk sync. Much larger ones would also bypass the store's journal. */
+#define MSY_BATCH_BYTES_MAX (1u << 20)
+
+enum { MSY_WRITER_WAKEUPS = 4 };
+
+struct msy_writer {
+    meshsync_node *node;                     /* NULL if the writer is not initialized, as in a
+                                                simulation. */
+    const struct msy_simulation *simulation; /* Borrowed. If not NULL, the simulator does all the
+                                                work. */
+    pthread_t thread;                        /* Must be joined while running is true. */
+    bool running;
+    atomic_bool ended; /* The thread has finished its work and is exiting. */
+    atomic_int
+        receive_refused; /* E_STORE_FULL or E_DISK_FULL if changes from peers were refused for that
+                            reason. Reset when a sync round starts. */
+    bool checked; /* The store's content was checked at the first open, so reopening the state
+                     machine skips the check. */
+    _Atomic(pthread_t) self;         /* The thread that runs the state machine or ran it last, or
+                                        0. */
+    struct msy_helper_thread helper; /* Hashing thread for the state machine. */
+    /* The fields from here to `lock` belong to the thread that runs the state machine. */
+    struct msy_replica *replica; /* NULL if the state machine must be reopened. */
+    struct msy_replica_effects effects;
+    struct msy_replica_event *events; /* The events of the batch. The writer owns this array and
+                                         `works`. */
+    struct msy_work **works;
+    uint32_t count;
+    uint64_t id_first; /* In this batch works[i] has the id id_first + i. */
+    uint64_t sweep_at_ms;
+    bool quiet;        /* No batch has run since the last tick. */
+    bool refused_full; /* The last failure was a batch refused by a full store or disk. */
+    struct msy_clock_trust ticking;
+    uint32_t last_count; /* Number of work items in the last batch. last_us is that batch's
+                            duration. */
+    uint64_t last_us;
+    struct msy_replica_stats base; /* Totals from earlier instances of the state machine. */
+    uint32_t wakeups_due;          /* Bit i is set if a result is ready for a caller that waits on
+                                      wakeups[i]. */
+    struct msy_wakeup wakeups[MSY_WRITER_WAKEUPS];
+
+    pthread_mutex_t lock; /* Guards the members below. */
+    pthread_cond_t filled;
+    pthread_cond_t not_full;
+    struct msy_work *first, **last;
+    uint32_t batches; /* Number of batches taken so far. */
+    uint32_t inbox_count;
+    size_t inbox_bytes;
+    uint32_t inbox_goal;    /* If not 0, signal `filled` when the inbox reaches this many items. */
+    uint32_t inbox_waiting; /* Number of callers blocked on a full inbox. */
+    bool idle;              /* The writer thread is waiting for work, so a caller may run its own
+                               commit. */
+    bool led;               /* A caller is running a batch. It has exclusive use of the fields above
+                               `lock`. */
+    bool thread_waiting;    /* The writer thread is waiting for a caller's batch to end. No other
+                               caller may start one. */
+    bool stopping;
+    bool paused;            /* Backpressure: connections are not read (see msy_writer_busy()). */
+    uint64_t assertions;    /* The process's count of failed assertions when the node was opened. */
+    meshsync_status frozen; /* If not OK, writing has stopped and every write fails with this
+                               status. */
+    struct msy_replica_stats stats; /* Published after each batch. */
+};
+
+/* Initializes the writer and opens the replica state machine on the caller's thread. */
+meshsync_status msy_writer_init(struct msy_writer *writer, meshsync_node *node,
+                                meshsync_error *error);
+meshsync_status msy_writer_start(struct msy_writer *writer, meshsync_error *error);
+/* Asks the thread to stop, without blocking. The thread finishes the current batch and cancels all
+ * other work. */
+void msy_writer_stop(struct msy_writer *writer);
+void msy_writer_join(struct msy_writer *writer);
+void msy_writer_fini(struct msy_writer *writer);
+
+enum msy_writer_put {
+    MSY_WRITER_TRY = 0,   /* Fail with E_BUSY if the inbox is full. */
+    MSY_WRITER_BLOCK = 1, /* Wait until the inbox has space. */
+    MSY_WRITER_FORCE = 2  /* Ignore the inbox limits. The caller must limit such work by other
+                             means. */
+};
+/* Puts a work item into the inbox. The writer takes ownership only if this returns OK. */
+meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
+                               enum msy_writer_put how);
+/* Submits a work item and waits for the result, which is always stored in *answer. Always takes
+ * ownership of work. */
+meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work,
+                                struct msy_answer *answer);
+/* Returns true while the network must not read from its connections. This begins when the inbox
+ * exceeds MSY_INBOX_BYTES_HIGH, and ends when the inbox has drained to half of that size. The
+ * writer then calls msy_network_wake(). */
+bool msy_writer_busy(struct msy_writer *writer);
+/* Returns true if the thread has ended after msy_writer_stop(). In that case also joins the
+ * thread. */
+bool msy_writer_ended(struct msy_writer *writer);
+/* Returns true if the calling thread is running the state machine. That is the writer thread, or a
+ * caller that is running its own commit. */
+bool msy_writer_is_current(const struct msy_writer *writer);
+void msy_writer_get_stats(struct msy_writer *writer, struct msy_replica_stats *stats);
+
+#endif

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Lookup and creation of the mesh state machine's entries for the spaces of this node. */
+#ifndef MSY_PEER_SPACE_TABLE_H
+#define MSY_PEER_SPACE_TABLE_H
+
+#include "peer/machine.h"
+
+struct msy_store_txn;
+
+struct msy_mesh_space *msy_space_find(struct msy_mesh *mesh, uint32_t number);
+/* Returns true if we believe the device's claims about compacted changes. Such claims (stubs and
+ * live-set replies) are unsigned and can make values disappear, so the device must have the delete
+ * permission. If txn is NULL, the function opens its own transaction. */
+bool msy_space_trusts(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                      const struct msy_mesh_space *space, const uint8_t device[32]);
+/* Adds a space whose number is not yet in the table. Returns NULL if out of memory. */
+struct msy_mesh_space *msy_space_new(struct msy_mesh *mesh, uint32_t number);
+/* Removes the space from the table. The caller must free it. */
+void msy_space_detach(struct msy_mesh *mesh, const struct msy_mesh_space *space);
+/* Reloads space->vector from the store if it is stale. txn may be NULL. */
+meshsync_status msy_space_vector(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                 struct msy_mesh_space *space);
+
+#endif

@@ -1,0 +1,258 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the properties of collections from their schema records. */
+#include "state/collection_schema.h"
+
+#include "base/path_encoding.h"
+#include "leaf/control.h"
+#include "leaf/order.h"
+#include "log/log.h"
+#include "state/rewind.h"
+#include "wire/change.h"
+#include "wire/msgpack_check.h"
+
+bool msy_schema_field(meshsync_bytes *left, meshsync_bytes *name, meshsync_bytes *type)
+{
+    struct msy_cursor cursor;
+    msy_cursor_init(&cursor, *left);
+    if (left->len == 0 || !msy_mp_str(&cursor, name) || !msy_mp_str(&cursor, type)) {
+        return false;
+    }
+    *left = msy_bytes(cursor.at, msy_cursor_left(&cursor));
+    return true;
+}
+
+/* Parses the columns: [name, type, name, type, ...]. If this release cannot represent one of the
+ * columns, it ignores them all. */
+static void schema_fields(struct msy_cursor *cursor, struct msy_schema *schema)
+{
+    meshsync_bytes name;
+    meshsync_bytes type;
+    meshsync_bytes raw;
+    uint32_t count = 0;
+    if (!msy_mp_raw(cursor, &raw)) {
+        return;
+    }
+    struct msy_cursor array;
+    msy_cursor_init(&array, raw);
+    if (!msy_mp_array(&array, &count) || count % 2 != 0 || count / 2 > MESHSYNC_FIELDS_MAX) {
+        return;
+    }
+    const meshsync_bytes fields = msy_bytes(array.at, msy_cursor_left(&array));
+    meshsync_bytes left = fields;
+    uint32_t found = 0;
+    while (msy_schema_field(&left, &name, &type)) {
+        if (name.len == 0 || name.len > MESHSYNC_NAME_BYTES_MAX ||
+            type.len > MESHSYNC_FIELD_TYPE_BYTES_MAX || memchr(name.data, 0, name.len) != NULL) {
+            return;
+        }
+        found += 1;
+    }
+    if (found == count / 2) {
+        schema->fields = fields;
+        schema->fields_count = found;
+    }
+}
+
+/* The record is [1, type, view, merge name, merge version, priority, born, views, fields]. The last
+ * three elements are optional. */
+bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema)
+{
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    uint64_t version = 0;
+    uint64_t type = 0;
+    uint64_t view = 0;
+    uint64_t merge_version = 0;
+    uint64_t priority = 0;
+    uint64_t views = 0;
+    meshsync_bytes array;
+    meshsync_bytes merge = {NULL, 0};
+    memset(schema, 0, sizeof *schema);
+    if (!msy_control_array(payload, &array)) {
+        return false;
+    }
+    msy_cursor_init(&cursor, array);
+    if (!msy_mp_array(&cursor, &count) || count < 6 || !msy_mp_uint(&cursor, &version) ||
+        version != 1 || !msy_mp_uint(&cursor, &type) || !msy_mp_uint(&cursor, &view) ||
+        !msy_mp_str(&cursor, &merge) || merge.len > MESHSYNC_NAME_BYTES_MAX ||
+        !msy_mp_uint(&cursor, &merge_version) || merge_version > UINT32_MAX || type > INT16_MAX ||
+        view > INT16_MAX) {
+        return false;
+    }
+    schema->type = (int32_t)type;
+    schema->view = (int32_t)view;
+    schema->merge_version = (uint32_t)merge_version;
+    bool known = msy_mp_uint(&cursor, &priority) && priority <= MESHSYNC_PRIORITY_BULK;
+    schema->priority = known ? (int32_t)priority : MESHSYNC_PRIORITY_NORMAL;
+    if (count >= 8 && (!msy_mp_uint(&cursor, &schema->born) || !msy_mp_uint(&cursor, &views))) {
+        schema->born = 0; /* A later release wrote something else here. */
+    } else if (count >= 9) {
+        schema_fields(&cursor, schema);
+    }
+    schema->views = (uint32_t)views;
+    if (merge.len > 0) {
+        memcpy(schema->merge_name, merge.data, merge.len);
+    }
+    return true;
+}
+
+/* Reads one of a collection's concurrent schema records. Returns E_NOT_FOUND if the entry is not a
+ * schema record. */
+static meshsync_status schema_record(struct msy_store_txn *txn, const struct msy_leaf *leaf,
+                                     uint32_t index, struct msy_schema *schema,
+                                     struct msy_sibling_order *order)
+{
+    const struct msy_leaf_entry *entry = &leaf->entries[index];
+    meshsync_bytes payload;
+    memset(order, 0, sizeof *order);
+    meshsync_status status = msy_control_payload(txn, entry, &payload);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (entry->kind != MSY_CONTROL_KIND_VALUE || !msy_schema_parse(payload, schema)) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    schema->lsn = entry->lsn;
+    if (leaf->entries_count > 1) {
+        status = msy_control_order(txn, entry, order);
+        schema->born = schema->born != 0 ? schema->born : order->hlc;
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+/* Chooses among concurrent schema records of a collection. The earliest creation determines the
+ * type, so that a later record cannot make the existing data unreadable. All other properties come
+ * from the latest record that has this type. */
+static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy_leaf *leaf,
+                                     struct msy_schema *schema)
+{
+    struct msy_schema one;
+    struct msy_sibling_order order;
+    struct msy_sibling_order best;
+    bool found = false;
+    uint32_t others = 0;
+    for (uint32_t i = 0; i < leaf->entries_count; i++) {
+        meshsync_status status = schema_record(txn, leaf, i, &one, &order);
+        if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+            return status;
+        }
+        if (status == MESHSYNC_OK &&
+            (!found || one.born < schema->born ||
+             (one.born == schema->born && msy_sibling_compare(&order, &best) < 0))) {
+            *schema = one;
+            best = order;
+            found = true;
+        }
+    }
+    for (uint32_t i = 0; i < leaf->entries_count && found && leaf->entries_count > 1; i++) {
+        meshsync_status status = schema_record(txn, leaf, i, &one, &order);
+        if (status == MESHSYNC_OK && one.type != schema->type) {
+            others |= one.type <= MESHSYNC_MAP ? 1u << one.type : 1u;
+        } else if (status == MESHSYNC_OK && msy_sibling_compare(&order, &best) > 0) {
+            one.born = schema->born;
+            *schema = one;
+            best = order;
+        }
+    }
+    schema->others = others;
+    return found ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
+}
+
+/* If `rewind` is not NULL, the leaf is rewound first. */
+static meshsync_status schema_from_leaf(struct msy_store_txn *txn, meshsync_bytes key,
+                                        meshsync_bytes value, struct msy_rewind *rewind,
+                                        struct msy_schema *schema)
+{
+    struct msy_leaf leaf;
+    struct msy_alloc alloc;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_leaf_init(&leaf, &alloc);
+    meshsync_status status = msy_leaf_read(&leaf, key, value);
+    if (status == MESHSYNC_OK && rewind != NULL) {
+        status = msy_rewind(rewind, key, &leaf);
+    }
+    if (status == MESHSYNC_OK) {
+        status = schema_choose(txn, &leaf, schema);
+    }
+    msy_leaf_fini(&leaf);
+    return status;
+}
+
+static size_t schema_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name)
+{
+    size_t len = 0;
+    (void)msy_path_append(path, &len, MESHSYNC_PATH_BYTES_MAX, msy_key_name("schema"));
+    (void)msy_path_append(path, &len, MESHSYNC_PATH_BYTES_MAX, name);
+    return len;
+}
+
+/* Fills in the name and the local number, if the collection has one yet. */
+static meshsync_status schema_name(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
+                                   struct msy_schema *schema)
+{
+    memset(schema->name, 0, sizeof schema->name);
+    memcpy(schema->name, name.data, name.len);
+    meshsync_status status = msy_control_number(txn, space, name, &schema->collection);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        schema->collection = 0; /* No data was written to the collection yet. */
+        status = MESHSYNC_OK;
+    }
+    return status;
+}
+
+const char *msy_schema_type_name(int32_t type)
+{
+    static const char *const names[] = {"", "register", "counter", "set", "map"};
+    return type >= MESHSYNC_REGISTER && type <= MESHSYNC_MAP ? names[type]
+                                                             : "collection of another type";
+}
+
+meshsync_status msy_schema_find(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
+                                struct msy_schema *schema)
+{
+    return msy_schema_find_past(txn, space, name, NULL, schema);
+}
+
+meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
+                                     struct msy_rewind *rewind, struct msy_schema *schema)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    uint32_t control = 0;
+    meshsync_bytes value;
+    if (name.len == 0 || name.len > MESHSYNC_NAME_BYTES_MAX) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    meshsync_bytes state =
+        msy_key_state(key, space, control, msy_bytes(path, schema_path(path, name)));
+    status = msy_store_get(txn, MSY_TABLE_STATE, state, &value);
+    if (status == MESHSYNC_OK) {
+        status = schema_from_leaf(txn, state, value, rewind, schema);
+    }
+    if (status == MESHSYNC_E_NOT_FOUND && rewind != NULL) {
+        return msy_schema_find_past(txn, space, name, NULL, schema); /* The collection was created
+                                                                        later. */
+    }
+    return status == MESHSYNC_OK ? schema_name(txn, space, name, schema) : status;
+}
+
+static meshsync_status schema_read_row(const struct msy_control_row *row, void *out)
+{
+    struct msy_schema *schema = (struct msy_schema *)out;
+
+    if (row->name.len > MESHSYNC_NAME_BYTES_MAX) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    meshsync_status status = schema_from_leaf(row->txn, row->key, row->value, NULL, schema);
+    return status == MESHSYNC_OK ? schema_name(row->txn, row->space, row->name, schema) : status;
+}
+
+meshsync_status msy_schema_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
+                                struct msy_schema *schema)
+{
+    return msy_control_next(txn, space, "schema", after, schema_read_row, schema);
+}

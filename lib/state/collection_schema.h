@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Looks up the collections of a space and their schemas in the control records
+ * (docs/internals/format.md, section 7). These functions only read a store transaction. */
+#ifndef MSY_STATE_COLLECTION_SCHEMA_H
+#define MSY_STATE_COLLECTION_SCHEMA_H
+
+#include <meshsync/space.h>
+
+#include "store/store.h"
+
+struct msy_schema {
+    uint32_t collection; /* Local number. */
+    int32_t type;        /* enum meshsync_collection_type. */
+    int32_t view;        /* enum meshsync_view. */
+    uint32_t merge_version;
+    int32_t priority; /* enum meshsync_priority; unknown values count as normal. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    char merge_name[MESHSYNC_NAME_BYTES_MAX + 1];
+    uint64_t lsn;    /* LSN of the schema record. */
+    uint64_t born;   /* Timestamp of the collection's creation, or 0 if this record created it. */
+    uint32_t others; /* Bit t is set if the collection was concurrently created with type t. */
+    uint32_t views;  /* Bit v is set if the collection previously had view v. */
+    uint32_t fields_count;
+    meshsync_bytes fields; /* Columns, for msy_schema_field(). Borrowed from the transaction. */
+};
+/* True if the collection's view (its conflict resolution) was changed back to an earlier
+ * setting. */
+static inline bool msy_schema_went_back(const struct msy_schema *schema)
+{
+    return schema->view < 32 && (schema->views >> schema->view & 1) != 0;
+}
+/* Returns the schema's conflicts as a bitmask of enum meshsync_clash. */
+static inline uint64_t msy_schema_clash(const struct msy_schema *schema)
+{
+    return (schema->others & ~1u) | (msy_schema_went_back(schema) ? MESHSYNC_CLASH_VIEW : 0u);
+}
+/* Parses a schema record. Returns false if payload is not one. */
+bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema);
+/* Gets the next column. Start with *left = schema->fields. Returns false after the last. */
+bool msy_schema_field(meshsync_bytes *left, meshsync_bytes *name, meshsync_bytes *type);
+/* Name of a type, such as "register". */
+const char *msy_schema_type_name(int32_t type);
+/* Gets the schema of a collection. Returns E_NOT_FOUND if the collection does not exist. */
+meshsync_status msy_schema_find(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
+                                struct msy_schema *schema);
+/* Like msy_schema_find(), but rewinds the schema record first if `rewind` is not NULL. If the
+ * collection did not exist yet in the rewound state, returns its current schema. */
+struct msy_rewind;
+meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
+                                     struct msy_rewind *rewind, struct msy_schema *schema);
+/* Gets the first schema whose name sorts after `after`. Start with an empty name. Returns E_END
+ * after the last. */
+meshsync_status msy_schema_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
+                                struct msy_schema *schema);
+
+#endif

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Determines how much of a space's log this node may compact (log/compact_watermark.h), and what
+ * blocks further compaction. These functions only read a store transaction. */
+#ifndef MSY_STATE_COMPACT_RETENTION_H
+#define MSY_STATE_COMPACT_RETENTION_H
+
+#include <meshsync/compact.h>
+
+#include "state/compact_checkpoint.h"
+
+/* A peer that has been offline this long no longer blocks compaction. When it returns, it receives
+ * stubs for the compacted changes, and then asks a peer which values are still live. */
+#define MSY_LIMIT_PEER_OFFLINE_MS (UINT64_C(14) * 24 * 60 * 60 * 1000)
+
+struct msy_limit_params {
+    uint64_t now_ms;     /* Unix time. */
+    uint64_t keep_ms;    /* Retention period; 0 keeps no history. */
+    uint32_t collection; /* Collection whose watermark is to advance (log/compact_collections.h). */
+    /* Returns the number of changes that a connected peer lacks, or UINT64_MAX if the peer is not
+     * connected. May be NULL. */
+    uint64_t (*lag)(void *user, const uint8_t device[MESHSYNC_NODE_ID_BYTES]);
+    void *user;
+    const struct msy_perms *perms; /* Permissions of a version 2 space; NULL for version 1. */
+};
+
+struct msy_limit {
+    uint64_t lsn;     /* Changes before this LSN may be compacted. */
+    int32_t held_by;  /* enum meshsync_held_by: the reason why later changes must stay. */
+    uint64_t held_ms; /* As in meshsync_compact_report. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+};
+
+/* Computes the compaction limit from tags, peers and the retention period. Every failure sets an
+ * error message. */
+meshsync_status msy_limit_compute(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                  uint32_t space, const struct msy_limit_params *params,
+                                  struct msy_limit *keep, meshsync_error *error);
+/* For a version 2 space, lowers the limit in *keep to the first change that some administrator has
+ * not acknowledged. The device `self` is assumed to have acknowledged everything. */
+meshsync_status msy_limit_to_stable(const struct msy_checkpoints *in, const struct msy_perms *perms,
+                                    const uint8_t self[MESHSYNC_NODE_ID_BYTES],
+                                    struct msy_limit *keep);
+/* Gets the Unix time in ms from which this node can read past versions of the space, or 0 if it can
+ * read all of them. */
+meshsync_status msy_limit_horizon_ms(struct msy_store_txn *txn, uint32_t space, uint64_t *ms);
+/* Counts the space's changes in [from, until), excluding stubs. */
+meshsync_status msy_limit_count_changes(struct msy_store_txn *txn, uint32_t space, uint64_t from,
+                                        uint64_t until, uint64_t *count);
+
+#endif

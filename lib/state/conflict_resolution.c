@@ -1,0 +1,248 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Resolves concurrent siblings to the single value that a read returns. */
+#include "state/conflict_resolution.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/callback_wrappers.h"
+#include "base/dynamic_array.h"
+#include "leaf/control.h"
+#include "log/log.h"
+#include "wire/value.h"
+
+/* Scratch space for a merge function's output, in addition to the total size of the siblings. */
+enum { MERGE_EXTRA_BYTES = 4096 };
+
+/* ---- Siblings ---- */
+
+static meshsync_status merge_reserve(struct msy_view *view, uint32_t count)
+{
+    if (!msy_array_grow(view->alloc, &view->order, &view->order_cap, count, sizeof *view->order)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    return MESHSYNC_OK;
+}
+
+/* Reads the header of the change at an LSN. Uses the index to confirm that the record belongs to
+ * this LSN, because verifying the checksum would mean reading the whole change. */
+static meshsync_status merge_header(struct msy_view *view, uint64_t lsn, uint64_t *hash_prefix)
+{
+    struct msy_record record;
+    uint64_t indexed = 0;
+    meshsync_status status = msy_history_record_raw(view->txn, lsn, &record);
+    if (status == MESHSYNC_OK) {
+        status = msy_store_suspect(view->txn, lsn, msy_control_header(&record, &view->header));
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_history_find(view->txn, view->space, &view->header.actor, view->header.seq,
+                                  record.hash, &indexed);
+    }
+    if (status == MESHSYNC_OK && indexed != lsn) {
+        status = MESHSYNC_E_STORE_CORRUPT;
+    }
+    *hash_prefix = status == MESHSYNC_OK ? msy_get_be64(record.hash) : 0;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+uint32_t msy_merge_kind(const struct msy_leaf *leaf, int32_t type)
+{
+    static const uint32_t precedence[] = {MSY_OP_VALUE, MSY_OP_ADD, MSY_OP_MEMBER, MSY_OP_MARKER};
+    /* A counter collection prefers the sum, even if another program wrote a value to the path. */
+    size_t first = type == MESHSYNC_COUNTER ? 1 : 0;
+    for (size_t n = 0; n < sizeof precedence / sizeof precedence[0]; n++) {
+        size_t k = first == 1 && n < 2 ? 1 - n : n;
+        if (precedence[k] == MSY_OP_ADD && leaf->has_counter) {
+            struct msy_leaf counter = *leaf;
+            counter.entries_count = 0;
+            if (!msy_leaf_empty(&counter)) {
+                return MSY_OP_ADD;
+            }
+        }
+        for (uint32_t i = 0; i < leaf->entries_count; i++) {
+            if (leaf->entries[i].kind == precedence[k]) {
+                return precedence[k];
+            }
+        }
+    }
+    return leaf->entries_count > 0 ? leaf->entries[0].kind : MSY_OP_ERASE;
+}
+
+static int merge_order(const void *a, const void *b)
+{
+    return msy_sibling_compare((const struct msy_sibling_order *)a,
+                               (const struct msy_sibling_order *)b);
+}
+
+/* The order is (HLC, actor, seq, index). Uncommitted writes have no timestamp yet and sort last. */
+meshsync_status msy_merge_sort(struct msy_view *view, uint32_t kind)
+{
+    uint32_t count = 0;
+    meshsync_status status = merge_reserve(view, view->leaf.entries_count);
+    for (uint32_t i = 0; i < view->leaf.entries_count && status == MESHSYNC_OK; i++) {
+        const struct msy_leaf_entry *entry = &view->leaf.entries[i];
+        struct msy_sibling_order *order = &view->order[count];
+        if (entry->kind != kind) {
+            continue;
+        }
+        memset(order, 0, sizeof *order);
+        order->index = entry->index;
+        order->entry = i;
+        order->hlc = UINT64_MAX;
+        if (entry->lsn != UINT64_MAX) {
+            status = merge_header(view, entry->lsn, &order->hash_prefix);
+            order->hlc = view->header.hlc;
+            order->actor = view->header.actor;
+            order->seq = view->header.seq;
+        }
+        count++;
+    }
+    if (status == MESHSYNC_OK && count > 1) {
+        qsort(view->order, count, sizeof *view->order, merge_order);
+    }
+    view->siblings_count = count;
+    view->ordered = status == MESHSYNC_OK;
+    return status;
+}
+
+static meshsync_status merge_value(const struct msy_view *view, uint32_t entry,
+                                   meshsync_value *value, uint64_t *due_ms)
+{
+    meshsync_bytes payload;
+    meshsync_status status = msy_control_payload(view->txn, &view->leaf.entries[entry], &payload);
+    if (status == MESHSYNC_OK) {
+        *due_ms = msy_value_decode_timed(payload, value);
+    }
+    return status;
+}
+
+static meshsync_status merge_extreme(struct msy_view *view, bool greatest, meshsync_value *value)
+{
+    meshsync_status status = merge_value(view, view->order[0].entry, value, &view->expiry_ms);
+    for (uint32_t i = 1; i < view->siblings_count && status == MESHSYNC_OK; i++) {
+        meshsync_value other;
+        uint64_t due_ms = 0;
+        status = merge_value(view, view->order[i].entry, &other, &due_ms);
+        if (status == MESHSYNC_OK) {
+            int order = msy_value_compare(&other, value);
+            if (greatest ? order >= 0 : order <= 0) {
+                *value = other; /* The later of two equal values wins. */
+                view->expiry_ms = due_ms;
+            }
+        }
+    }
+    return status;
+}
+
+/* Gets an actor's device from the actor's first change. */
+static meshsync_status merge_device(struct msy_view *view, const struct msy_actor *actor,
+                                    uint8_t device[MESHSYNC_NODE_ID_BYTES])
+{
+    uint64_t first_lsn = 0;
+    uint64_t ignored = 0;
+    meshsync_status status = msy_history_find(view->txn, view->space, actor, 1, NULL, &first_lsn);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = merge_header(view, first_lsn, &ignored);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (view->header.seq != 1 || !msy_actor_equal(&view->header.actor, actor)) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    memcpy(device, view->header.device, sizeof view->header.device);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_merge_sibling(struct msy_view *view, uint32_t index, meshsync_sibling *sibling)
+{
+    const struct msy_sibling_order *order = &view->order[index];
+    const struct msy_leaf_entry *entry = &view->leaf.entries[order->entry];
+    memset(sibling, 0, sizeof *sibling);
+    uint64_t due_ms = 0;
+    meshsync_status status = merge_value(view, order->entry, &sibling->value, &due_ms);
+    sibling->hlc = order->hlc;
+    sibling->seq = order->seq;
+    sibling->lsn = entry->lsn;
+    memcpy(sibling->actor, order->actor.id, sizeof sibling->actor);
+    if (status != MESHSYNC_OK || entry->lsn == UINT64_MAX) {
+        return status;
+    }
+    status = merge_device(view, &order->actor, sibling->device);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+/* Calls the application's merge function. If the function is missing or fails, the result is the
+ * last writer's value. */
+static meshsync_status merge_custom(struct msy_view *view, meshsync_value *value)
+{
+    void *user = NULL;
+    meshsync_merge_fn merge = NULL;
+    size_t bytes = MERGE_EXTRA_BYTES;
+    meshsync_merge_out out;
+    if (view->merge.find != NULL) {
+        merge = view->merge.find(view->merge.user, view->schema.merge_name,
+                                 view->schema.merge_version, &user);
+    }
+    meshsync_status status =
+        merge_value(view, view->order[view->siblings_count - 1].entry, value, &view->expiry_ms);
+    if (status != MESHSYNC_OK || merge == NULL) {
+        value->reserved = MESHSYNC_MERGE_MISSING;
+        return status;
+    }
+    meshsync_sibling *siblings =
+        (meshsync_sibling *)msy_new_array(view->alloc, view->siblings_count, sizeof *siblings);
+    if (siblings == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < view->siblings_count && status == MESHSYNC_OK; i++) {
+        status = msy_merge_sibling(view, i, &siblings[i]);
+        bytes += siblings[i].value.bytes.len;
+    }
+    msy_buf_reset(&view->scratch);
+    if (status == MESHSYNC_OK) {
+        status = msy_buf_reserve(&view->scratch, bytes);
+    }
+    if (status == MESHSYNC_OK) {
+        memset(&out, 0, sizeof out);
+        out.scratch = view->scratch.data;
+        out.scratch_len = bytes;
+        if (msy_call_merge(merge, user, siblings, view->siblings_count, &out) == 0) {
+            *value = out.value;
+            value->reserved = 0;
+        }
+    }
+    msy_free(view->alloc, siblings, view->siblings_count * sizeof *siblings);
+    return status;
+}
+
+meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_value *value)
+{
+    uint32_t count = 0;
+    uint32_t only = 0;
+    for (uint32_t i = 0; i < view->leaf.entries_count; i++) {
+        if (view->leaf.entries[i].kind == kind) {
+            only = i;
+            count++;
+        }
+    }
+    view->siblings_count = count;
+    if (count == 1) {
+        /* A single value needs no ordering, so the log is not read. */
+        return merge_value(view, only, value, &view->expiry_ms);
+    }
+    meshsync_status status = msy_merge_sort(view, kind);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    switch (view->schema.view) {
+    case MESHSYNC_VIEW_MAX:
+    case MESHSYNC_VIEW_MIN:
+        return merge_extreme(view, view->schema.view == MESHSYNC_VIEW_MAX, value);
+    case MESHSYNC_VIEW_CUSTOM: return merge_custom(view, value);
+    default: /* LWW, MV, and views from later releases. */
+        return merge_value(view, view->order[view->siblings_count - 1].entry, value,
+                           &view->expiry_ms);
+    }
+}

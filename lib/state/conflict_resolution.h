@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Conflict resolution for a path with several concurrent values (siblings). The collection's `view`
+ * setting selects the result of a read: the last writer's value, the maximum, the minimum, or the
+ * result of the application's merge function. */
+#ifndef MSY_STATE_CONFLICT_RESOLUTION_H
+#define MSY_STATE_CONFLICT_RESOLUTION_H
+
+#include "state/state.h"
+
+/* Returns the kind of entry (enum msy_op_kind) that a read prefers when a path holds several
+ * kinds. */
+uint32_t msy_merge_kind(const struct msy_leaf *leaf, int32_t type);
+/* Resolves the entries of this kind to one value, according to the collection's view. */
+meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_value *value);
+/* Sorts the entries of one kind for msy_merge_sibling(). */
+meshsync_status msy_merge_sort(struct msy_view *view, uint32_t kind);
+/* Gets the sibling at this position in the sort order, with its author and timestamp. */
+meshsync_status msy_merge_sibling(struct msy_view *view, uint32_t index, meshsync_sibling *sibling);
+
+#endif

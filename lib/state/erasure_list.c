@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Writes the control record that marks an erasure, and iterates over a space's erasures. */
+#include "state/erasure_list.h"
+
+#include "leaf/control.h"
+#include "state/rewind.h"
+
+static meshsync_bytes erased_path(void)
+{
+    return msy_bytes("erased\0\1", 8);
+}
+
+meshsync_status msy_erased_add(struct msy_request *request)
+{
+    static const uint8_t record[] = {0xd5, 2, 0x91, 1}; /* The MSGPACK value [1]. */
+    const struct msy_intent intent = {
+        .type = MSY_INTENT_PUT, .path = erased_path(), .payload = {record, sizeof record}};
+    request->explicit_txn = true;
+    return msy_request_add(request, &intent);
+}
+
+meshsync_status msy_erased_newest(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                  uint32_t space, uint64_t *lsn)
+{
+    struct msy_leaf leaf;
+    msy_leaf_init(&leaf, alloc);
+    meshsync_status status = msy_control_leaf(txn, space, erased_path(), &leaf);
+    *lsn = status == MESHSYNC_OK ? leaf.last_lsn : 0;
+    msy_leaf_fini(&leaf);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_erased_init(struct msy_erased *erased, struct msy_alloc *alloc,
+                                struct msy_store_txn *txn, uint32_t space)
+{
+    msy_pathlog_init(&erased->pathlog, alloc, txn, space);
+    return msy_erased_newest(txn, alloc, space, &erased->next);
+}
+
+void msy_erased_fini(struct msy_erased *erased)
+{
+    msy_pathlog_fini(&erased->pathlog);
+}
+
+meshsync_status msy_erased_next(struct msy_erased *erased)
+{
+    const struct msy_pathlog_op *ops = NULL;
+    struct msy_record record;
+    uint32_t count = 0;
+    meshsync_status status =
+        erased->next == 0 ? MESHSYNC_E_END
+                          : msy_pathlog_change(&erased->pathlog, erased->next, &erased->change);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_record_raw(erased->pathlog.txn, erased->next, &record);
+    }
+    if (status == MESHSYNC_OK) {
+        msy_pathlog_ops(erased->change, msy_key_name(""), erased_path(), &ops, &count);
+        erased->done = (record.flags & MSY_RECORD_ERASED) != 0;
+        erased->next = count > 0 ? ops[0].before : 0;
+    }
+    return status;
+}
+
+meshsync_status msy_erased_last(struct msy_store_txn *txn, struct msy_alloc *alloc, uint32_t space,
+                                struct msy_tip *tip)
+{
+    struct msy_erased erased = {.done = false};
+    meshsync_status status = msy_erased_init(&erased, alloc, txn, space);
+    while (status == MESHSYNC_OK && !erased.done) {
+        status = msy_erased_next(&erased);
+    }
+    tip->seq = 0;
+    if (status == MESHSYNC_OK) {
+        *tip = msy_rewind_tip(erased.change);
+        status = msy_history_resolve_tip(txn, space, tip);
+    }
+    msy_erased_fini(&erased);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}

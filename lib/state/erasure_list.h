@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Lists the erasures of a space (docs/guides/erasure.md). Every erasure writes the same control
+ * path, so the history of that path lists them all. This node carries out erasures in log order,
+ * and sets a flag in the log record of each finished one. */
+#ifndef MSY_STATE_ERASURE_LIST_H
+#define MSY_STATE_ERASURE_LIST_H
+
+#include "leaf/commit_request.h"
+#include "leaf/path_history.h"
+
+/* Marks a request as an erasure. The request's MSY_INTENT_CLEAR intents name the data to erase. */
+meshsync_status msy_erased_add(struct msy_request *request);
+
+/* Gets the LSN of the most recent erasure, or 0 if there is none. */
+meshsync_status msy_erased_newest(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                  uint32_t space, uint64_t *lsn);
+
+/* Iterator over the erasures, newest first. */
+struct msy_erased {
+    struct msy_pathlog pathlog;
+    uint64_t next;                     /* LSN of the next erasure, or 0 at the end. */
+    struct msy_pathlog_change *change; /* The current erasure; valid until the next lookup. */
+    bool done;
+};
+/* The caller must call msy_erased_fini(), even after a failure. */
+meshsync_status msy_erased_init(struct msy_erased *erased, struct msy_alloc *alloc,
+                                struct msy_store_txn *txn, uint32_t space);
+void msy_erased_fini(struct msy_erased *erased);
+/* Advances to the next older erasure. Returns E_END after the oldest. */
+meshsync_status msy_erased_next(struct msy_erased *erased);
+
+/* Gets the tip of the last erasure that this node has carried out. tip->seq is 0 if there is
+ * none. */
+meshsync_status msy_erased_last(struct msy_store_txn *txn, struct msy_alloc *alloc, uint32_t space,
+                                struct msy_tip *tip);
+
+#endif

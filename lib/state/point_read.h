@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Read functions that are internal to lib/state, shared by point reads, scans, diffs and the
+ * overlay. */
+#ifndef MSY_STATE_POINT_READ_H
+#define MSY_STATE_POINT_READ_H
+
+#include "state/state.h"
+
+/* Gets the encoded leaf at a state key, preferring the overlay of uncommitted writes. Returns
+ * E_NOT_FOUND if there is none. */
+meshsync_status msy_view_value(struct msy_view *view, meshsync_bytes key, meshsync_bytes *value);
+/* Decodes a stored leaf and applies the view's rewind or expiry filter. Returns E_STORE_CORRUPT if
+ * the leaf is damaged. */
+meshsync_status msy_view_leaf(const struct msy_view *view, meshsync_bytes key, meshsync_bytes value,
+                              struct msy_leaf *leaf);
+/* Loads the schema of a collection into view->schema. */
+meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection,
+                                meshsync_error *error);
+/* Fills entry from view->leaf, and resolves concurrent values as the collection specifies. The
+ * entry's key is the path in view->key. Returns E_NOT_FOUND if the path itself has no data. */
+meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, meshsync_error *error);
+/* Reads the entry at exactly this path, as a deep scan would return it. Returns E_NOT_FOUND if the
+ * path has no data or the collection does not exist. */
+meshsync_status msy_view_exact(struct msy_view *view, meshsync_bytes collection,
+                               meshsync_bytes path, meshsync_entry *entry, meshsync_error *error);
+/* Sets *lives if any descendant of the path has data. key must be the key that msy_view_value()
+ * read last. */
+meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *lives);
+/* A range for msy_view_seek(), which finds the smallest state key in [low, high), or the greatest
+ * if descending is set. Uncommitted writes take precedence. The function returns E_END if the range
+ * is empty. */
+struct msy_view_range {
+    struct msy_store_iter *iter;
+    struct msy_store_iter *over; /* Iterator over uncommitted writes, or NULL. */
+    meshsync_bytes low;
+    meshsync_bytes high;
+    bool descending;
+};
+meshsync_status msy_view_seek(const struct msy_view_range *range, meshsync_bytes *key,
+                              meshsync_bytes *value);
+/* Frees the copies made for the last batch of a scan. */
+void msy_scanner_free_batch(struct msy_scanner *walk);
+/* Turns a prefix into the smallest key that sorts after all keys with that prefix. Returns false if
+ * there is no such key. */
+bool msy_key_after(uint8_t *key, size_t *len);
+
+#endif

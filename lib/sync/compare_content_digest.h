@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Compares content digests with peers to detect divergence (docs/internals/protocol.md, section
+ * 9). */
+#ifndef MSY_SYNC_COMPARE_CONTENT_DIGEST_H
+#define MSY_SYNC_COMPARE_CONTENT_DIGEST_H
+
+#include "sync/compare.h"
+
+void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
+/* When a session ends, records the version vector of each space that is in sync as a common base
+ * (see compare_vector_delta.h). The session may have been too short for the DIGEST exchange that
+ * normally does this. */
+void msy_digest_session_end(struct msy_mesh *mesh, const struct msy_mesh_link *link);
+meshsync_status msy_digest_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                              meshsync_bytes content);
+/* Implements msy_mesh_agreement(). */
+void msy_digest_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
+                          struct msy_agreement *agreement);
+/* Call this when changes of the space have become durable here. */
+void msy_digest_changed(struct msy_mesh *mesh, struct msy_mesh_space *space);
+
+#endif

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Requests missing changes from peers (docs/internals/protocol.md, section 7). A "want" is a tip
+ * that this node lacks and intends to fetch. */
+#ifndef MSY_SYNC_FETCH_MISSING_H
+#define MSY_SYNC_FETCH_MISSING_H
+
+#include "peer/peer.h"
+#include "sync/fetch_flow_control.h"
+
+/* A wanted tip is requested from another peer when its stream has made no progress for this
+ * long. */
+#define MSY_WANT_PROGRESS_MS 3000u
+/* Initial backoff for a wanted tip that was not delivered. It doubles with each failure. */
+#define MSY_WANT_BACKOFF_MS_MIN 50u
+
+/* Maximum backoff for a wanted tip that was not delivered. */
+#define MSY_WANT_BACKOFF_MS_MAX 30000u
+struct msy_store_txn;
+
+/* Adds a want for a tip, to be requested at at_ms, unless we already have the change. Set `cause`
+ * if the tip is known only as a dependency of another change. */
+meshsync_status msy_want_add(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                             struct msy_mesh_space *space, const struct msy_tip *tip,
+                             uint64_t at_ms, bool cause);
+/* Like msy_want_add(), but keeps the tip separate from the actor's highest wanted tip. Use it if
+ * the two tips may be on different branches of a fork. */
+meshsync_status msy_want_also(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                              struct msy_mesh_space *space, const struct msy_tip *tip,
+                              uint64_t at_ms, bool cause);
+/* Returns true if the actor has a wanted tip, and no request for that tip has failed yet. */
+bool msy_want_is_underway(struct msy_mesh_space *space, const struct msy_actor *actor);
+/* Removes the wants that a newly committed change satisfies. */
+meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                   struct msy_mesh_space *space, const struct msy_tip *tip);
+/* Sends requests for the wants that are due. */
+void msy_want_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
+/* Immediately requests the wanted tips that the peer has advertised, unless they are assigned to a
+ * peer already. */
+void msy_want_again(struct msy_mesh *mesh, struct msy_mesh_link *link);
+/* Unassigns the wants that are assigned to the channel, and schedules them again for at_ms. */
+void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                      struct msy_channel *channel, uint64_t at_ms);
+meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                meshsync_bytes content);
+/* Updates the sync status of the space's channels, and emits SYNCED for each one that has just
+ * caught up. */
+void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space);
+void msy_want_missing(struct msy_mesh *mesh, const struct msy_mesh_event *event);
+void msy_want_later(struct msy_mesh *mesh, const struct msy_mesh_event *event);
+/* Sends a WANT or FETCH. The first request on a channel is preceded by the initial credit. */
+meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                             struct msy_channel *channel, enum msy_message_type type,
+                             const struct msy_tip *tips, uint32_t count);
+/* Returns how long a single peer streams before a parallel fetch may start. */
+uint64_t msy_want_alone_ms(const struct msy_mesh *mesh, uint64_t rtt_us);
+/* Makes all wants of the space due now. `avoid` is a link that failed to deliver them, or 0. */
+void msy_want_now(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t avoid);
+/* Returns true if the channel has caught up, as of the last msy_want_update_status(). */
+bool msy_want_is_synced(const struct msy_channel *channel);
+/* Returns true if stubs in the space await live-set reconciliation. */
+bool msy_want_unreconciled(const struct msy_mesh_space *space);
+/* Returns true if the space has no wants and no batches that await the replica. */
+bool msy_want_is_idle(const struct msy_mesh_space *space);
+/* Call this when this device has just been admitted to the space. The next msy_want_update_status()
+ * then emits SYNCED again. That is needed because callers that wait for the initial sync ignore any
+ * SYNCED from before the admission. */
+void msy_want_admitted(struct msy_mesh *mesh, const struct msy_mesh_space *space);
+
+#endif

@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Sync rounds. A metered node exchanges a limited number of bytes with one peer after another,
+ * highest priority first (see serve_priority_scan.c). The next round continues where the budget ran
+ * out, because both sides know which changes arrived.
+ *
+ * To start a peer's turn we send a TERMS message and then a PING. TERMS sets the peer's budget and
+ * asks it to repeat its requests. The peer sends its NOTEs and WANTs before the PONG. After the
+ * PONG, the turn ends as soon as no stream is active in either direction.
+ */
+#include "sync/pace_metered_round.h"
+
+#include "peer/peer.h"
+#include "sync/compare_vector_advertise.h"
+#include "sync/fetch_live_set.h"
+#include "sync/fetch_missing.h"
+#include "sync/fetch_submit.h"
+#include "sync/pace.h"
+#include "sync/pace_metered.h"
+#include "sync/pace_rate_limit.h"
+
+/* Maximum heartbeat interval that a peer may announce. */
+#define MSY_HEARTBEAT_MS_MAX 3600000u
+/* Minimum interval at which a peer's TERMS message can make us repeat our requests. Each repetition
+ * scans all wanted tips. */
+#define MSY_PACE_METERED_AGAIN_MS 50u
+/* A peer's turn in a sync round ends when nothing has been in flight for this long. */
+#define MSY_PACE_ROUND_IDLE_MS 20u
+
+static struct msy_mesh_link *round_link(struct msy_mesh *mesh)
+{
+    struct msy_mesh_link *link =
+        mesh->pace->round.link != 0 ? msy_mesh_link_find(mesh, mesh->pace->round.link) : NULL;
+    return link != NULL && link->state == MSY_LINK_LIVE ? link : NULL;
+}
+
+static uint64_t round_left(uint64_t most, uint64_t spent)
+{
+    return spent < most ? most - spent : 0;
+}
+
+/* Ends the peer's turn. Adds up the bytes spent, and records whether changes remain unsynced. */
+static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    struct msy_pace_round *round = &mesh->pace->round;
+    round->in_bytes += link->pace->terms.got_bytes - round->in_before;
+    round->out_bytes += link->pace->terms.sent_bytes - round->out_before;
+    round->link = 0;
+    round->more = round->more || link->pace->terms.cut;
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        const struct msy_channel *channel = link->channels[i];
+        const bool one_way = channel->state == MSY_CHANNEL_INBOUND ||      /* We cannot send. */
+                             channel->refused == MESHSYNC_REFUSAL_PENDING; /* The peer cannot
+                                                                              send. */
+        round->more = round->more || one_way ||
+                      (msy_channel_is(channel, MSY_DIR_IN) && !msy_want_is_synced(channel));
+    }
+    link->pace->terms.out_bytes = 0;
+    if (link->state == MSY_LINK_LIVE) {
+        msy_pace_metered_send_terms(mesh, link, 0, false);
+    }
+}
+
+static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    struct msy_pace_round *round = &mesh->pace->round;
+    round->link = link->number;
+    round->idle_ms = 0;
+    round->peers += 1;
+    round->in_before = link->pace->terms.got_bytes;
+    round->out_before = link->pace->terms.sent_bytes;
+    link->pace->terms.round = round->id;
+    link->pace->terms.answered = false;
+    link->pace->terms.paused_ms = 0;
+    link->pace->terms.cut = false;
+    link->pace->terms.out_bytes = (int64_t)round_left(round->bytes_max, round->out_bytes);
+    msy_advertise_flush(mesh, link);
+    msy_pace_metered_send_terms(mesh, link, round_left(round->bytes_max, round->in_bytes), true);
+    link->ping_out = false; /* Force a new PING, whose PONG follows the peer's requests. */
+    if (link->state == MSY_LINK_LIVE) {
+        msy_session_ping(mesh, link);
+    }
+    msy_want_again(mesh, link);
+    msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+}
+
+/* Returns true if the peer's turn is complete: we know its vector on every inbound channel, and
+ * nothing is in flight. */
+static bool round_turn_complete(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    bool complete = link->pace->terms.answered && !msy_roll_is_under_way(mesh, link);
+    for (uint32_t i = 0; i < link->channels_count && complete; i++) {
+        const struct msy_channel *channel = link->channels[i];
+        complete = !channel->serving && !channel->fetching && msy_submit_is_idle(channel) &&
+                   (!msy_channel_is(channel, MSY_DIR_IN) || channel->vector_known);
+    }
+    return complete;
+}
+
+/* Returns a peer that has a space to sync and has not had its turn, or NULL. If a peer was skipped
+ * because it was asked too recently, *soon_ms receives the time at which it becomes eligible. */
+static struct msy_mesh_link *round_next(struct msy_mesh *mesh, uint64_t *soon_ms)
+{
+    *soon_ms = MSY_NEVER;
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        struct msy_mesh_link *link = mesh->links[i];
+        if (link->state != MSY_LINK_LIVE || link->pace->terms.round == mesh->pace->round.id ||
+            (link->features & MSY_FEATURE_TERMS) == 0) {
+            continue;
+        }
+        bool common = false;
+        for (uint32_t k = 0; k < link->channels_count; k++) {
+            const struct msy_channel *channel = link->channels[k];
+            common = common || (msy_channel_is(channel, MSY_DIR_IN) && channel->vector_known) ||
+                     (channel->rejoined && channel->state == MSY_CHANNEL_OUTBOUND);
+        }
+        uint64_t at_ms = link->pace->terms.asked_ms + 2 * MSY_PACE_METERED_AGAIN_MS;
+        if (common && (link->pace->terms.asked_ms == 0 || at_ms <= mesh->now_ms)) {
+            return link;
+        }
+        *soon_ms = common ? msy_min_u64(*soon_ms, at_ms) : *soon_ms;
+    }
+    return NULL;
+}
+
+void msy_pace_round_start(struct msy_mesh *mesh, const struct msy_mesh_event *event)
+{
+    struct msy_pace_round *round = &mesh->pace->round;
+    if (event->id == round->id || (round->id != 0 && !round->done)) {
+        return; /* Ignore a duplicate. If another round is running, the caller will retry. */
+    }
+    *round = (struct msy_pace_round){
+        .id = event->id, .bytes_max = event->out_bytes, .ends_ms = mesh->now_ms + event->lsn_last};
+}
+
+/* Ends the current peer's turn if it is complete or `late` is set. Returns false if the turn
+ * continues. */
+static bool round_try_end_turn(struct msy_mesh *mesh, bool late)
+{
+    struct msy_pace_round *round = &mesh->pace->round;
+    struct msy_mesh_link *link = round_link(mesh);
+    if (link == NULL) {
+        round->more = round->more || round->link != 0; /* The peer disconnected. */
+        round->link = 0;
+        return true;
+    }
+    if (!round_turn_complete(mesh, link)) {
+        round->idle_ms = 0;
+    } else if (round->idle_ms == 0) {
+        round->idle_ms = mesh->now_ms; /* The last changes may not be committed yet. */
+    }
+    if (!late && (round->idle_ms == 0 || mesh->now_ms < round->idle_ms + MSY_PACE_ROUND_IDLE_MS)) {
+        return false;
+    }
+    round_leave(mesh, link);
+    return true;
+}
+
+void msy_pace_round_advance(struct msy_mesh *mesh)
+{
+    struct msy_pace_round *round = &mesh->pace->round;
+    if (round->id == 0 || round->done) {
+        return;
+    }
+    bool late = mesh->now_ms >= round->ends_ms;
+    if (round_try_end_turn(mesh, late)) {
+        bool spent = round->in_bytes >= round->bytes_max && round->out_bytes >= round->bytes_max;
+        uint64_t soon_ms = MSY_NEVER;
+        struct msy_mesh_link *next = late || spent ? NULL : round_next(mesh, &soon_ms);
+        if (next != NULL) {
+            round_enter(mesh, next);
+        } else if (soon_ms != MSY_NEVER) {
+            round->at_ms = soon_ms;
+            return;
+        } else if (late || round->peers > 0) {
+            round->done = true;
+            round->at_ms = MSY_NEVER;
+            mesh->acked = true; /* Wake waiting callers. */
+            return;
+        }
+    }
+    round->at_ms = round->idle_ms != 0 ? round->idle_ms + MSY_PACE_ROUND_IDLE_MS : round->ends_ms;
+    round->at_ms = msy_min_u64(round->at_ms, round->ends_ms);
+}
+
+meshsync_status msy_pace_round_get(const struct msy_mesh *mesh, uint64_t id,
+                                   struct msy_pace_round *round)
+{
+    *round = mesh->pace->round;
+    return mesh->pace->round.id == id ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
+}
+
+/* --- changes of the metering limits ----------------------------------------------------------- */
+
+void msy_pace_round_on_meter(struct msy_mesh *mesh, const struct msy_mesh_event *event)
+{
+    uint64_t metered = event->id;
+    if (metered > MESHSYNC_METERED_NOTES || mesh->metered == metered) {
+        return;
+    }
+    mesh->metered = metered;
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        struct msy_mesh_link *link = mesh->links[i];
+        if (link->state != MSY_LINK_LIVE) {
+            continue;
+        }
+        link->heard_ms = mesh->now_ms; /* The old heartbeat interval may have been longer. */
+        link->pace->terms.paused_ms = 0;
+        msy_pace_metered_send_terms(mesh, link, 0, true);
+        msy_want_again(mesh, link);
+        msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, mesh->now_ms);
+        msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+    }
+}
+
+meshsync_status msy_pace_round_on_terms(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                        meshsync_bytes content)
+{
+    uint64_t numbers[4];
+    if ((link->features & MSY_FEATURE_TERMS) == 0 ||
+        !msy_message_get_numbers(content, numbers, 4) || numbers[0] > MSY_RANK_COUNT ||
+        numbers[1] > MSY_RATE_BYTES_MAX || numbers[2] > MSY_HEARTBEAT_MS_MAX || numbers[3] > 1) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    link->pace->terms.ranks = (uint32_t)numbers[0];
+    link->pace->terms.in_bytes = (int64_t)numbers[1];
+    link->peer_heartbeat_ms = numbers[2];
+    msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, mesh->now_ms);
+    msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+    if (numbers[3] == 0 ||
+        (link->pace->terms.again_ms != 0 &&
+         mesh->now_ms - link->pace->terms.again_ms < MSY_PACE_METERED_AGAIN_MS)) {
+        return MESHSYNC_OK;
+    }
+    link->pace->terms.again_ms = mesh->now_ms;
+    link->pace->terms.paused_ms = 0;
+    msy_advertise_flush(mesh, link); /* Lets the peer see what it can request. */
+    msy_want_again(mesh, link);
+    return MESHSYNC_OK;
+}

@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Computes the replication lag in both directions, and checks whether the mesh is idle. */
+#include "sync/replication_lag.h"
+
+#include <string.h>
+
+#include "peer/peer.h"
+#include "sync/compare.h"
+#include "sync/fetch.h"
+
+bool msy_sync_is_complete(const struct msy_mesh_link *link)
+{
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        const struct msy_channel *channel = link->channels[i];
+        if (msy_channel_is(channel, MSY_DIR_IN) && !channel->fetch->synced) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* --- lag ------------------------------------------------------------------------------------- */
+
+/* Context for computing the lag from the store, which may be ahead of the cached vectors. */
+struct lag_query {
+    struct msy_store_txn *txn;
+    bool cached; /* The cached vectors are as recent as the store. */
+    struct msy_vector own;
+};
+
+/* Adds to *lacks the number of local changes that the peer has not acknowledged. */
+static meshsync_status lag_lacks(struct msy_mesh *mesh, struct lag_query *query,
+                                 struct msy_mesh_space *space, const struct msy_channel *channel,
+                                 uint64_t *lacks)
+{
+    const struct msy_vector *own = query->cached ? &space->vector : &query->own;
+    struct msy_stream stream;
+    bool all = true;
+    meshsync_status status = query->cached
+                                 ? msy_space_vector(mesh, query->txn, space)
+                                 : msy_history_vector(query->txn, space->number, &query->own);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < own->count && all; i++) {
+        const struct msy_tip *theirs = msy_vector_get(&channel->durable, &own->tips[i].actor);
+        all = theirs != NULL && theirs->seq == own->tips[i].seq &&
+              memcmp(theirs->hash, own->tips[i].hash, sizeof theirs->hash) == 0;
+    }
+    if (status != MESHSYNC_OK || all) {
+        return status;
+    }
+    /* Count the changes that we would stream if the peer requested everything. */
+    msy_stream_init(&stream, mesh->alloc);
+    status = msy_stream_plan(&stream, query->txn, space->number, &channel->durable, own->tips,
+                             own->count);
+    *lacks += stream.changes_left;
+    msy_stream_fini(&stream);
+    return status;
+}
+
+uint64_t msy_sync_lag(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    struct lag_query query = {.txn = NULL};
+    uint64_t lsn = 0;
+    uint64_t lag = 0;
+    uint32_t spaces = 0;
+    msy_vector_init(&query.own, mesh->alloc);
+    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &query.txn);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_last_lsn(query.txn, &lsn);
+        query.cached = lsn == mesh->committed_lsn;
+    }
+    for (uint32_t i = 0; i < link->channels_count && status == MESHSYNC_OK; i++) {
+        const struct msy_channel *channel = link->channels[i];
+        struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+        if (space != NULL && channel->state != MSY_CHANNEL_REFUSED) {
+            bool known = channel->vector_known && channel->state == MSY_CHANNEL_OPEN;
+            spaces += 1;
+            status = known ? lag_lacks(mesh, &query, space, channel, &lag) : MESHSYNC_E_NOT_FOUND;
+        }
+    }
+    msy_store_abort(query.txn);
+    msy_vector_fini(&query.own);
+    return status == MESHSYNC_OK && spaces > 0 ? lag : UINT64_MAX;
+}
+
+uint64_t msy_sync_behind(struct msy_mesh *mesh, const struct msy_channel *channel)
+{
+    const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+    uint64_t behind = 0;
+    for (uint32_t i = 0; space != NULL && i < space->fetch->wants_count; i++) {
+        const struct msy_tip *tip = &space->fetch->wants[i].tip;
+        const struct msy_tip *theirs = msy_vector_get(&channel->durable, &tip->actor);
+        const struct msy_tip *own = msy_vector_get(&space->vector, &tip->actor);
+        uint64_t seq = own == NULL ? 0 : own->seq;
+        if (theirs != NULL && theirs->seq >= tip->seq && tip->seq > seq) {
+            behind += tip->seq - seq;
+        }
+    }
+    return behind;
+}
+
+/* --- idle check ------------------------------------------------------------------------------- */
+
+static bool quiet_channel(const struct msy_mesh_space *space, const struct msy_channel *channel)
+{
+    if (channel->state != MSY_CHANNEL_OPEN) {
+        return true;
+    }
+    if (!channel->vector_known || !channel->fetch->synced || channel->compare->show.vector_due ||
+        channel->fetching || channel->serving || channel->fetch->in_flight != 0) {
+        return false;
+    }
+    for (uint32_t i = 0; i < space->vector.count; i++) {
+        const struct msy_tip *own = &space->vector.tips[i];
+        const struct msy_tip *theirs = msy_vector_get(&channel->durable, &own->actor);
+        if (theirs == NULL || theirs->seq < own->seq) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool msy_sync_quiet(const struct msy_mesh *mesh)
+{
+    if (mesh->fetch->submits_count != 0) {
+        return false;
+    }
+    for (uint32_t i = 0; i < mesh->spaces_count; i++) {
+        const struct msy_mesh_space *space = mesh->spaces[i];
+        if (space->fetch->wants_count != 0 || space->stale || space->compare->fresh.count != 0) {
+            return false;
+        }
+        for (uint32_t k = 0; k < mesh->links_count; k++) {
+            const struct msy_mesh_link *link = mesh->links[k];
+            const struct msy_channel *channel =
+                link->state == MSY_LINK_LIVE ? msy_channel_find(link, space->number) : NULL;
+            if (channel != NULL && !quiet_channel(space, channel)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}

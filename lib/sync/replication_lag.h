@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reports sync progress: how far each side is behind, and whether the mesh is idle. */
+#ifndef MSY_SYNC_REPLICATION_LAG_H
+#define MSY_SYNC_REPLICATION_LAG_H
+
+#include "peer/peer.h"
+
+/* Returns true if nothing is known to be left to fetch in the session. */
+bool msy_sync_is_complete(const struct msy_mesh_link *link);
+/* Counts the local changes that the peer lacks. Returns UINT64_MAX if the peer's vector is unknown
+ * for any shared space, or if no space is shared. */
+uint64_t msy_sync_lag(struct msy_mesh *mesh, const struct msy_mesh_link *link);
+/* Estimates how many of the peer's changes in a space we lack. It reads only cached vectors, so it
+ * is cheap enough to call at any time. */
+uint64_t msy_sync_behind(struct msy_mesh *mesh, const struct msy_channel *channel);
+/* Returns true if all sessions appear to be in sync and nothing is in flight. */
+bool msy_sync_quiet(const struct msy_mesh *mesh);
+
+#endif
