@@ -174,7 +174,11 @@ int core_row_from(const struct core_table *table, PyObject *row, struct core_val
     const bool named = PyDict_Check(row);
     memset(out, 0, sizeof *out);
     if (!named && (!PyTuple_Check(row) || PyTuple_Size(row) != count)) {
-        row_raise(PyExc_TypeError, "table %s has rows: pass a dict, or a tuple of all %zd columns",
+        row_raise(PyExc_TypeError,
+                  count == 1 ? "table \"%s\" has rows with a schema: pass a dict, or a tuple of "
+                               "%zd value"
+                             : "table \"%s\" has rows with a schema: pass a dict, or a tuple of "
+                               "all %zd columns",
                   table->name, count);
         return -1;
     }

@@ -12,7 +12,7 @@ Each node reads and writes its own copy of the data, and the copies converge wit
 import logging
 import os
 
-from . import _core, _errors, _values
+from . import _core, _errors, _node, _values
 from ._access import Access, Decision, Invitation, RecoveryKey, Revoked
 from ._arguments import ArgumentWarning
 from ._collections import Elements, Fields
@@ -69,4 +69,10 @@ def shrink(folder: str | os.PathLike[str]) -> int:
     Raises:
         Locked: The node is open in this or another process.
     """
-    return _core.shrink(os.path.expanduser(folder))
+    path = os.path.expanduser(folder)
+    try:
+        return _core.shrink(path)
+    except Locked as error:  # The usual remedy for this error, read_only=True, does not apply.
+        remedy = "call node.close()" if _node.is_open(path) else "close it in the other process"
+        error.args = (f"cannot shrink {path} while its node is open: {remedy} first",)
+        raise

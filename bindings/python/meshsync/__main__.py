@@ -11,6 +11,7 @@ import meshsync as ms
 
 from . import _core
 from ._escape import escaped
+from ._messages import counted
 
 
 def meshnode() -> None:
@@ -42,7 +43,7 @@ def main() -> None:
         for name in node.spaces():
             space = node.space(name)
             print(f"  {escaped(name)}: digest {space.digest[:16]}, "
-                  f"{space.info()['members']} members")
+                  f"{counted(space.info()['members'], 'member')}")
             for table, kind in space.tables().items():
                 print(f"    {escaped(table)}: {kind}")
 

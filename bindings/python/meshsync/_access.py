@@ -21,6 +21,7 @@ _REASONS = ("stranger", "uninvited", "late", "unproven", "invited", "founder", "
             "decided", "removed", "let in", "closed")
 _ROLES = {"reader": 1, "writer": 7, "member": 31}
 _ADMIN_LEVEL, _LEVEL_MAX = 2, 15
+_SECRET_PREFIXES = ("mst", "msr")
 _ID_CHARS = 64
 _SHORT_CHARS = 16
 
@@ -163,6 +164,14 @@ def devices(space: _core.Space) -> list[Access]:
     return [_access(found) for found in _core.access(space)]
 
 
+def _check_id(what: str, value: object, remedy: str) -> None:
+    """Reject a value that cannot be an ID. A ticket or recovery key is a secret and not quoted."""
+    if not isinstance(value, str):
+        raise TypeError(f"the {what} ID must be a str, not {value!r}: {remedy}")
+    if isinstance(value, RecoveryKey) or value.lstrip().startswith(_SECRET_PREFIXES):
+        raise Invalid(f"expected the {what} ID, not a ticket or recovery key: {remedy}")
+
+
 def _expand_id(prefix: str, ids: list[str], what: str, remedy: str) -> str:
     """Return the only ID in `ids` that starts with `prefix`."""
     if not prefix:
@@ -180,6 +189,7 @@ def device_of(space: _core.Space, device: str | Access) -> str:
     """Return the full ID of a device that is given as an ID, an ID prefix or an Access."""
     if isinstance(device, Access):
         device = device.device
+    _check_id("device", device, "see space.access()")
     if len(device) < _ID_CHARS:
         device = _expand_id(device, [one.device for one in devices(space)], "device",
                             "see space.access(), or pass the full ID")
@@ -390,6 +400,7 @@ class AccessMixin(SpaceBase):
             invitation: An item of invitations(), its ID, or a unique ID prefix.
         """
         text = invitation.id if isinstance(invitation, Invitation) else invitation
+        _check_id("invitation", text, "see space.invitations()")
         if len(text) < _ID_CHARS:
             text = _expand_id(text, [one.id for one in self.invitations()], "invitation",
                               "see space.invitations()")

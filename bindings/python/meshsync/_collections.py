@@ -37,6 +37,12 @@ class CountersBase(HistoryMixin, Mapping[str, int]):
         return f"<meshsync counters {self.name!r}>"
 
 
+def _element(value: object) -> str | bytes:
+    if not isinstance(value, (str, bytes)):
+        raise TypeError(f"an element of a set must be str or bytes, not {value!r}")
+    return value
+
+
 class Elements(MutableSet[str]):
     """One set of a Sets collection. An add wins over a concurrent remove."""
 
@@ -48,7 +54,7 @@ class Elements(MutableSet[str]):
         self._key = key
 
     def __contains__(self, element: object) -> bool:
-        return self._sets._source()._contains(self._sets.name, self._key, element)
+        return self._sets._source()._contains(self._sets.name, self._key, _element(element))
 
     def __iter__(self) -> Iterator[str]:
         return self._sets._scan(_KEYS, ((self._key,), None, None, None, False, 0))
@@ -58,11 +64,11 @@ class Elements(MutableSet[str]):
 
     def add(self, value: str | bytes) -> None:
         """Add an element."""
-        self._sets._write(_SET_ADD, self._key, value)
+        self._sets._write(_SET_ADD, self._key, _element(value))
 
     def discard(self, value: str | bytes) -> None:
         """Remove an element if it is present."""
-        self._sets._write(_SET_REMOVE, self._key, value)
+        self._sets._write(_SET_REMOVE, self._key, _element(value))
 
     @classmethod
     def _from_iterable(cls, it: Iterable[Any]) -> Any:
@@ -146,6 +152,9 @@ class MapsBase(HistoryMixin, MutableMapping[str, Fields]):
         return Fields(self, (key,)) if key in self else default
 
     def __setitem__(self, key: str, value: Mapping[str, Any]) -> None:
+        if not hasattr(value, "items"):
+            raise TypeError(f"a map must be a dict, not {value!r}: to set one field, assign to "
+                            f"maps[{key!r}][field]")
         fields = value.items()
         with self.space.txn():
             self._write(_DELETE, key)

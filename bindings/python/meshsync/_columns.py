@@ -16,6 +16,7 @@ from . import _core
 from ._arguments import warn
 from ._errors import Invalid
 from ._escape import escaped
+from ._messages import counted
 from ._schema import Schema, kind_of
 
 if TYPE_CHECKING:
@@ -76,9 +77,9 @@ class Columns:
             texts[:] = self._texts(name, kind, bytes(data), np.frombuffer(offsets, "<i8"))
             return texts
         if missing and kind not in ("f4", "f8"):
-            raise ValueError(f"column {escaped(name)} has {missing} missing values, which a numpy "
-                             f"array of {kind} cannot represent: use columns.filled({name!r}, "
-                             "value) or to_polars()")
+            raise ValueError(f"column {escaped(name)} has {counted(missing, 'missing value')}, "
+                             f"which a numpy array of {kind} cannot represent: use "
+                             f"columns.filled({name!r}, value) or to_polars()")
         return np.frombuffer(data, DTYPES[kind])
 
     def _texts(self, name: str, kind: str, data: bytes, offsets: Any) -> list[Any]:
@@ -123,7 +124,7 @@ class Columns:
                 raise Invalid(f"out has the dtype {out.dtype}, which cannot hold the values of "
                               f"column {name!r}: pass an array of a wider type")
         if out.shape[1] > shape[1]:
-            warn(f"out has {out.shape[1]} columns, of which only the first {shape[1]} are filled")
+            warn(f"out has {out.shape[1]} columns, but the table fills only the first {shape[1]}")
         for at, values in enumerate(columns.values()):
             out[:, at] = values
         return out
@@ -157,7 +158,7 @@ class Columns:
         return pandas.DataFrame(columns).set_index("key")
 
     def __repr__(self) -> str:
-        return f"<meshsync columns {escaped(', '.join(self))}, {self.rows} rows>"
+        return f"<meshsync columns {escaped(', '.join(self))}, {counted(self.rows, 'row')}>"
 
 
 # Input for Table.load().
@@ -241,9 +242,9 @@ def _from_arrow(table: Any) -> Source:
     if hasattr(table, "read_all"):
         table = table.read_all()
     names = {"float": "f4", "double": "f8", "int8": "i1", "int16": "i2", "int32": "i4",
-             "int64": "i8", "uint8": "u1", "uint16": "u2", "uint32": "u4", "bool": "bool",
-             "string": "str", "large_string": "str", "string_view": "str", "binary": "bytes",
-             "large_binary": "bytes"}
+             "int64": "i8", "uint8": "u1", "uint16": "u2", "uint32": "u4", "uint64": "i8",
+             "bool": "bool", "string": "str", "large_string": "str", "string_view": "str",
+             "binary": "bytes", "large_binary": "bytes"}
     kinds = {field.name: "time" if str(field.type).startswith("timestamp") else
              names.get(str(field.type), str(field.type)) for field in table.schema}
     columns = [column.cast("timestamp[us]").cast("int64") if kinds[name] == "time" else column
@@ -299,8 +300,8 @@ def _from_csv(path: str, schema: Schema | None) -> Source:
             next(reader)
             for row in reader:
                 if len(row) != len(names):
-                    raise ValueError(f"{path}, line {reader.line_num}: expected {len(names)} "
-                                     f"fields, found {len(row)}")
+                    raise ValueError(f"{path}, line {reader.line_num}: expected "
+                                     f"{counted(len(names), 'field')}, found {len(row)}")
                 yield [parse(text) for parse, text in zip(parsers, row)]
     return Source(names, rows(), None, kinds)
 

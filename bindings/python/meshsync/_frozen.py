@@ -20,6 +20,7 @@ from urllib.parse import quote
 from ._arguments import integer
 from ._columns import DTYPES, Columns
 from ._errors import Invalid, NotFound
+from ._messages import counted
 from ._space_base import SnapshotBase
 from ._table_base import TableBase
 
@@ -191,7 +192,8 @@ class Frozen(Mapping[str, Any]):
         return found
 
     def __repr__(self) -> str:
-        return f"<meshsync frozen table {self.table!r}, {self.rows} rows, digest {self.digest}>"
+        return (f"<meshsync frozen table {self.table!r}, {counted(self.rows, 'row')}, "
+                f"digest {self.digest}>")
 
 
 def clean(folder: str | os.PathLike[str], keep: int = 3) -> int:

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rewords library messages that name a C identifier or a meshnode flag, for Python users."""
+"""Wording of messages: replaces the library's C and meshnode terms, and forms plurals."""
 
 from __future__ import annotations
+
+import re
 
 # Fragments of error and log messages that can reach Python, and their replacements.
 # tests/test_messages.py fails if a fragment no longer occurs in the library.
@@ -17,10 +19,16 @@ REPLACEMENTS = {
     ": it is a Unix time in milliseconds, not a duration": "",
     "with MESHSYNC_MODE_READ": "with read_only=True",
 }
+_NO_COLLECTION = re.compile(r'there is no collection ("[^"]*")|collection ("[^"]*"): not found')
 
 
 def for_python(message: str) -> str:
     """Return a library message with its C and meshnode terms replaced by Python's."""
     for fragment, replacement in REPLACEMENTS.items():
         message = message.replace(fragment, replacement)
-    return message
+    return _NO_COLLECTION.sub(r"there is no table \1\2", message)
+
+
+def counted(number: int, noun: str) -> str:
+    """Return a number with a noun in the singular or plural, such as "1 row" or "2 rows"."""
+    return f"{number} {noun}{'' if number == 1 else 's'}"

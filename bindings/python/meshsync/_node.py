@@ -28,6 +28,7 @@ from ._errors import (Exists, Invalid, MergeMissing, NotFound, ReadOnly, Refused
 from ._escape import escaped
 from ._frozen import Frozen, freeze
 from ._history import version_of
+from ._messages import counted
 from ._node_base import VIEWS, Merge, NodeBase
 from ._policy import PolicyMixin
 from ._space_base import SnapshotBase
@@ -37,6 +38,8 @@ from ._values import from_us
 from ._watch import Watch
 
 _TYPES = {_REGISTER: "table", _COUNTER: "counters", _SET: "sets", _MAP: "maps"}
+_CONTENTS = {_REGISTER: "a table of values", _COUNTER: "a table of counters",
+             _SET: "a table of sets", _MAP: "a table of maps"}
 _CUSTOM = 5  # MESHSYNC_VIEW_CUSTOM
 _open_lock = threading.Lock()
 _open_nodes: weakref.WeakValueDictionary[tuple[str, bool], Node] = weakref.WeakValueDictionary()
@@ -61,6 +64,12 @@ def _is_ticket_for(ticket: str, space_id: str) -> bool:
         return False
 
 
+def is_open(path: str) -> bool:
+    """Return whether this process has the node in a folder open."""
+    nodes = (_open_nodes.get((os.path.realpath(path), read_only)) for read_only in (False, True))
+    return any(node is not None and not node.closed for node in nodes)
+
+
 def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
          peers: str | Sequence[str] = (), lan: bool = DEFAULT, read_only: bool = False,
          network: bool = DEFAULT, **options: object) -> Node:
@@ -76,7 +85,8 @@ def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
         lan: Discover peers on the local network. Off by default.
         read_only: Open for reading only, which works while another process writes.
         network: Pass False to stay offline.
-        **options: Node options by name, such as store_bytes_max="10GiB".
+        **options: Node options by name, such as store_bytes_max="10GiB", exchange="none" or
+            history_ms=timedelta(days=30).
 
     Raises:
         Locked: Another process has the folder open for writing.
@@ -255,8 +265,8 @@ class Space(TxnMixin, PolicyMixin, _versions.VersionsMixin, _access.AccessMixin)
         absent.
         """
         if existing is not None and existing["type"] != kind:
-            raise WrongType(f"{name!r} already exists as {_TYPES[existing['type']]}: use "
-                            f"space.{_TYPES[existing['type']]}({name!r})")
+            raise WrongType(f"{name!r} already exists as {_CONTENTS[existing['type']]}: use "
+                            f"space.{_TYPES[existing['type']]}({name!r}), or choose another name")
         if existing is not None:
             if merge is None or self._view_of(merge) == (
                     existing["view"], existing["merge"] or None, existing["merge_version"]):
@@ -356,7 +366,7 @@ class Space(TxnMixin, PolicyMixin, _versions.VersionsMixin, _access.AccessMixin)
             raise Invalid(f"table {name} is stored by column, where the last writer of a column "
                           f"wins: it cannot have merge={merge!r}")
         if existing is not None and not self._is_by_column(existing):
-            raise WrongType(f"{name!r} already exists as {_TYPES[existing['type']]}: choose "
+            raise WrongType(f"{name!r} already exists as {_CONTENTS[existing['type']]}: choose "
                             "another name for a table with by_column=True")
         if existing is None and wanted is None:
             raise Invalid(f"table {name} needs a schema to be stored by column")
@@ -498,7 +508,7 @@ class Space(TxnMixin, PolicyMixin, _versions.VersionsMixin, _access.AccessMixin)
         peers = [(peer["address"], peer["state"], "unknown" if peer["lag"] is None else peer["lag"])
                  for peer in self.node.peers()]
         return (f"<b>{escape(escaped(self.name))}</b>, digest {self.digest[:12]}, "
-                f"{sum(1 for _ in self.conflicts())} conflicts"
+                + counted(sum(1 for _ in self.conflicts()), "conflict")
                 + table(("table", "kind", "values", "digest"), tables)
                 + table(("peer", "state", "changes it lacks"), peers))
 

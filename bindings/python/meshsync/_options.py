@@ -3,8 +3,10 @@
 
 from __future__ import annotations
 
+import math
 import os
 from collections.abc import Mapping, Sequence
+from datetime import timedelta
 
 from . import _arguments, _core
 from ._errors import Invalid, NotFound, ReadOnly, WrongState
@@ -18,6 +20,10 @@ _NEED_WRITER = (*_NEED_NETWORK, "busy_wait_ms", "clock_ahead_ms_max", "remember"
 _ONLY_FOR_OPENING = ("busy_wait_ms", "create", "mode")
 # These options affect no data, limit or guarantee.
 _TUNING = ("compression", "keepalive_ms", "log_level", "readers_max", "retry_ms_max")
+# The names that an enumerated option accepts in addition to its numbers.
+_NAMED_VALUES = {"exchange": {"all": 0, "own": 1, "none": 2},
+                 "log_level": {"error": 1, "warning": 2, "info": 3, "debug": 4},
+                 "metered": {"off": 0, "critical": 1, "notes": 2}}
 
 
 def exists(name: str) -> bool:
@@ -32,8 +38,18 @@ def exists(name: str) -> bool:
 
 
 def _text(name: str, value: object) -> str:
+    if isinstance(value, timedelta) and "_ms" in name:
+        if value < timedelta(0):
+            raise Invalid(f"{name}={value!r} is negative: pass a positive duration")
+        return str(math.ceil(value / timedelta(milliseconds=1)))
+    if isinstance(value, str) and name in _NAMED_VALUES and not value.isdigit():
+        names = _NAMED_VALUES[name]
+        if value not in names:
+            raise Invalid(f"invalid {name}={value!r}: expected one of {', '.join(names)}")
+        return str(names[value])
     if isinstance(value, bool) and name not in _SWITCHES:
-        # compression=0 and exchange=0 mean "on"; elsewhere 0 is "off" and 1 is a quantity.
+        # Accept a bool only where its number does what the caller expects: compression=True (1)
+        # compresses, and False (0) turns any other option off, except for exchange.
         if name == "exchange" or value != (name == "compression"):
             hint = {"compression": ": 4 turns it off",
                     "exchange": ": 0 (all addresses), 1 (only its own) or 2 (none)"}

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import math
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Literal, NamedTuple
 
 from . import _arguments, _core, _times
@@ -36,10 +36,20 @@ class Policy(_Parts):
     """How long past versions are retained. This attribute is not an element of the tuple."""
 
 
+def _seconds(name: str, value: Span) -> float:
+    span = _times.duration(name, value)
+    if isinstance(span, timedelta):
+        return span.total_seconds()
+    if not hasattr(span, "__float__"):
+        hint = ": subtract the current time from it" if isinstance(span, datetime) else ""
+        raise TypeError(f"{name} must be a timedelta, seconds or a duration string, not "
+                        f"{value!r}{hint}")
+    return span
+
+
 def ttl_ms(ttl: Span) -> int:
     """Convert a TTL to the library's milliseconds."""
-    span = _times.duration("ttl", ttl)
-    seconds = span.total_seconds() if isinstance(span, timedelta) else span
+    seconds = _seconds("ttl", ttl)
     if isinstance(seconds, bool) or not seconds > 0:
         raise Invalid(f"invalid ttl={ttl!r}: pass a positive timedelta or number of seconds, or "
                       "math.inf for no expiry")
@@ -50,8 +60,10 @@ def _history_ms(history: History) -> int:
     for word, ms in _HISTORIES.items():
         if history == word:
             return ms
-    span = _times.duration("history (or 'all', 'live', 'off')", history)
-    seconds = span.total_seconds() if isinstance(span, timedelta) else span
+    try:
+        seconds = _seconds("history", history)
+    except Invalid as error:
+        raise Invalid(f"{error}; history can also be 'all', 'live' or 'off'") from None
     if isinstance(seconds, bool) or not seconds > 0:
         raise Invalid(f"invalid history={history!r}: pass a positive timedelta or number of "
                       "seconds, 'all', 'live' or 'off'")

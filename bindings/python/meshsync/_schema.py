@@ -24,6 +24,8 @@ _TYPES: dict[Any, str] = {float: "f8", int: "i8", bool: "bool", str: "str", byte
                           datetime: "time"}
 _LONG = {f"{name}{8 * size}": f"{name[0]}{size}" for name in ("float", "int", "uint")
          for size in (1, 2, 4, 8) if (name, size) != ("uint", 8)}
+# These types are stored as i8, so writing a value of 2**63 or more raises OverflowError.
+_UNSIGNED_64 = ("u8", "uint64")
 
 Schema = tuple[tuple[str, str], ...]
 
@@ -37,7 +39,7 @@ def kind_of(wanted: Any) -> str:
         text = str(getattr(wanted, "str", wanted)).lstrip("<=|")
         kind = ("time" if text.startswith("M8") else "bool" if text in ("b1", "?") else
                 "str" if text == "O" or re.fullmatch(r"U\d+", text) else
-                "i8" if text in ("u8", "uint64") else text)  # Values beyond i8 raise.
+                "i8" if text in _UNSIGNED_64 else text)
     if kind not in KINDS:
         raise ValueError(f"{wanted!r} is not a column type: use one of {', '.join(KINDS)}, or "
                          "float, int, bool, str, bytes, datetime")
@@ -54,6 +56,10 @@ def columns_of(schema: Mapping[str, Any]) -> Schema:
         raise ValueError("a schema needs at least one column besides the key")
     if len(schema) > _COLUMNS_MAX:
         raise ValueError(f"a schema must have 1 to {_COLUMNS_MAX} columns, not {len(schema)}")
+    for name, wanted in schema.items():
+        if str(wanted).lstrip("<=|") in _UNSIGNED_64:
+            _arguments.warn(f"column {name!r}: {wanted!r} is treated as 'i8', a signed 64-bit "
+                            "integer: pass 'i8', or 'u1' for an unsigned 8-bit integer")
     return tuple((_arguments.text("a column name", name), kind_of(wanted))
                  for name, wanted in schema.items())
 

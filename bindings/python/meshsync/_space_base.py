@@ -75,6 +75,10 @@ class SpaceBase(_core.Space):
         """
         timeout = _arguments.timeout("timeout", timeout)
         peers, agreed = integer("peers", peers, 0, U32_MAX), flag("agreed", agreed)
+        self._wait_version(version, timeout, peers, agreed, "version not reached")
+
+    def _wait_version(self, version: str | None, timeout: float, peers: int, agreed: bool,
+                      failure: str) -> None:
         count = max(peers, 1) if agreed else peers
         why: str | None = None
 
@@ -83,7 +87,7 @@ class SpaceBase(_core.Space):
             why = self._wait(version, count, agreed, wait_ms)
             return why is None
         try:
-            self._wait_for(ready, timeout, "version not reached")
+            self._wait_for(ready, timeout, failure)
         except Timeout as late:
             if agreed:
                 late.args = (why,)

@@ -218,6 +218,8 @@ class TableBase(HistoryMixin, MutableMapping[str, Any]):
         """
         if if_absent is not False:
             if_absent = flag("if_absent", if_absent)
+        if if_seen is not None and not hasattr(if_seen, "seen"):
+            raise TypeError(f"if_seen must be the result of table.entry(key), not {if_seen!r}")
         if if_absent and if_seen is not None and if_seen.values:
             raise Invalid("if_absent=True contradicts if_seen, which saw a value: pass only one")
         if ttl is not None:

@@ -10,6 +10,7 @@ from typing import NamedTuple, TypedDict, cast
 from . import _arguments, _core, _policy
 from ._arguments import U32_MAX, flag, integer, warn
 from ._errors import Refused, WrongState
+from ._messages import counted
 from ._space_base import SpaceBase
 
 _TXN_TIMEOUT_S = 30
@@ -135,7 +136,10 @@ class Txn:
         version = core._commit(self._mass)
         self.version = version or self._space.version
         if self._peers > 0 and version:
-            self._space.wait(version, timeout=self._timeout, peers=self._peers)
+            self._space._wait_version(
+                version, self._timeout, self._peers, False,
+                "the transaction was committed on this node (do not repeat it), but is not "
+                f"confirmed by {counted(self._peers, 'peer')}")
 
     def __exit__(self, kind: type[BaseException] | None, *args: object) -> None:
         if self._leave(kind is not None):
