@@ -27,25 +27,27 @@ PACKAGE_LAYERS = (
     ("_options", "_policy"),
     ("_node_base",),
     ("_space_base",),
+    ("_wait",),
     ("_history", "_txn"),
     ("_schema", "_watch"),
-    ("_columns",),
+    ("_columns", "_load"),
     ("_table_base",),
-    ("_access", "_collections", "_conflicts", "_frozen"),
-    ("_versions",),
+    ("_access", "_conflicts", "_counters_sets_maps", "_frozen"),
+    ("_compaction", "_diff", "_erasure", "_tags", "_undo"),
     ("_node",),
-    ("__init__", "_mlflow", "_table", "feast", "fs", "openlineage", "torch"),
+    ("__init__", "_mlflow", "_table", "_versions", "feast", "fs", "openlineage", "torch"),
     ("__main__",),
 )
 
 CORE_LAYERS = (
-    ("msgpack", "runtime"),
+    ("log_queue", "msgpack", "runtime"),
     ("value",),
     ("row", "snapshot", "txn"),
     ("by_column", "frame"),
     ("arrow", "read"),
     ("scan",),
-    ("access", "columns", "history", "node", "queue", "space", "table", "versions", "view"),
+    ("access", "columns", "compact", "diff", "erase", "history", "node", "space", "table", "tags",
+     "undo", "watch_queue", "zero_copy"),
     ("module",),
 )
 

@@ -5,7 +5,8 @@
 
 #include <string.h>
 
-/* The lists that can be iterated. Each library call returns the item after the previous one. */
+/* The lists that can be iterated. For each list, the library has a function that takes an item and
+ * returns the next one. */
 enum access_what { ACCESS_DEVICES, ACCESS_INVITED, ACCESS_DECISIONS, ACCESS_INVITES };
 
 struct access_iterator {
@@ -125,7 +126,8 @@ static PyObject *access_list(PyObject *module, PyObject *args)
                : NULL;
 }
 
-/* access_invited(space, device): lists the members whose admission depends on the device. */
+/* access_invited(space, device): lists the members that the device invited or admitted, directly or
+ * indirectly. */
 static PyObject *access_invited(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -233,7 +235,8 @@ static PyObject *access_create(PyObject *module, PyObject *args)
     return text;
 }
 
-/* access_upgrade(space, anyway): `anyway` upgrades even if members run too old a release. */
+/* access_upgrade(space, anyway): with `anyway`, upgrades even if a connected member does not
+ * support space version 2. */
 static PyObject *access_upgrade(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -288,7 +291,8 @@ static PyObject *access_grant(PyObject *module, PyObject *args)
     return access_done(status, &error);
 }
 
-/* access_revoke(space, device, invited): `invited` also revokes the device's guests. */
+/* access_revoke(space, device, invited): with `invited`, also revokes the members that the device
+ * invited or admitted. */
 static PyObject *access_revoke(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;

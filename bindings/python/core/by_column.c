@@ -292,12 +292,12 @@ static int fields_write_changed(const struct core_table *table, struct core_txn 
         failed = core_bytes_from(PyTuple_GetItem(table->columns, i), &parts[1], &kept);
         failed = failed != 0 ? failed : core_write_in_txn(txn, &write);
     }
-    if (failed == 0 && empty && !same) { /* A map without fields exists only if touched. */
+    if (failed == 0 && empty && !same) { /* A row without fields needs a TOUCH to exist. */
         const struct core_write write = {
             .kind = CORE_TOUCH, .collection = table->name, .path = &row};
         failed = core_write_in_txn(txn, &write);
     }
-    return failed == 0 ? 0 : -1; /* A partly written row cannot be retried, so never return 1. */
+    return failed == 0 ? 0 : -1; /* Never return 1 ("retry"): the row may be partly written. */
 }
 
 /* Reserves capacity for all columns of a row, because a row must not be split across transactions.
@@ -318,8 +318,8 @@ static bool fields_fit(const struct core_table *table, struct core_txn *txn, mes
     return true;
 }
 
-/* Sets `timed` if a stored column of the row has a TTL, or if a column written now would get one.
- * The caller then writes all columns, so that the row expires as a whole. */
+/* Sets `timed` if a stored column of the row has a TTL, or if new writes get a TTL. The caller then
+ * writes all columns, so that the row expires as a whole. */
 static meshsync_status fields_have_ttl(const struct core_table *table, const struct core_txn *txn,
                                        meshsync_snapshot *snapshot, const meshsync_path *row,
                                        bool *timed, meshsync_error *error)

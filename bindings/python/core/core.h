@@ -8,8 +8,11 @@
  *
  * The GIL protects all struct members. A call that releases the GIL, or that converts memory
  * borrowed from the library, also takes the object's lock. Other threads wait for that lock. The
- * owning thread gets an error if it re-enters the object, which can happen when the garbage
- * collector runs a finalizer during a conversion.
+ * thread that holds the lock gets an error if it uses the object again. That can happen when the
+ * garbage collector runs a finalizer during a conversion.
+ *
+ * A packed row is a msgpack array with one element per column. A by-column table instead stores
+ * each row as a map with one field per column. Siblings are the concurrent values of a key.
  */
 #ifndef CORE_H
 #define CORE_H
@@ -32,7 +35,8 @@ struct core_lock {
 
 struct core_node {
     PyObject_HEAD meshsync_node *handle;
-    uint64_t forks; /* core.forks at open time. A mismatch means a forked child. */
+    uint64_t forks; /* The value of core.forks when the node was opened. It differs in a forked
+                       child. */
     int active;     /* Number of calls in progress. close() waits for them. */
     int views;      /* Number of zero-copy views in use. */
     bool closed;
@@ -41,9 +45,10 @@ struct core_node {
 struct core_space {
     PyObject_HEAD struct core_node *node;
     meshsync_space *handle;
-    PyObject *get_txn; /* Bound get() of the ContextVar with the current transaction. */
+    PyObject *get_txn; /* The get() method of the ContextVar that holds the current transaction. */
     int txns;          /* Number of open transactions. If 0, the ContextVar is not consulted. */
-    int autocommits;   /* Number of recent writes outside a transaction, for a warning. */
+    int autocommits;   /* Number of recent writes outside a transaction. Too many cause a
+                          warning. */
     int64_t autocommits_since_s;
 };
 
@@ -54,8 +59,10 @@ struct core_txn {
     uint64_t writes;
     uint64_t ttl_ms;     /* The last value passed to meshsync_txn_set_ttl(). */
     uint64_t pairs;      /* Number of key-value pairs written by table._fill(). */
-    size_t fields_bytes; /* Upper bound on the bytes used by by-column rows. */
-    bool has_read;       /* A read has pinned its state, so it cannot see newer tables. */
+    size_t fields_bytes; /* Upper bound on the transaction bytes that rows of by-column tables have
+                            used. */
+    bool has_read;       /* The transaction has read data, so it cannot see tables created since
+                            then. */
 };
 
 struct core_snapshot {
@@ -79,7 +86,7 @@ struct core_scan {
     uint32_t ready_at, ready_count;
     uint32_t failed; /* Bit i is set if ready[i] is an exception to raise. */
     uint32_t wanted; /* Size of the next batch. 0 disables reading ahead. */
-    bool deep;       /* Returns the fields of all rows, with (row, column) paths. */
+    bool deep;       /* A deep scan returns each field of each row, with the path (row, column). */
 };
 
 /* Column types of a table with a schema. */
@@ -161,6 +168,16 @@ bool core_mp_put_int(struct core_buf *out, int64_t number);
 bool core_mp_put_float(struct core_buf *out, double real);
 bool core_mp_put_head(struct core_buf *out, enum core_mp type, size_t len, int ext);
 
+/* ---- log_queue.c ---- */
+
+/* The library's log callback. Queues a message, and needs no GIL. */
+void core_log_push(void *user, int32_t level, const char *component, const char *message);
+/* Node._log(wait_ms): returns the next (level, component, message), or None on timeout. */
+PyObject *core_log_next(PyObject *type, PyObject *args);
+/* Node._log_reset(): resets the log queue in a forked child, where the lock may be held by a thread
+ * that no longer exists. */
+PyObject *core_log_reset(PyObject *type, PyObject *args);
+
 /* ---- runtime.c ---- */
 
 /* Both functions raise the exception for `status` and return NULL. */
@@ -202,8 +219,8 @@ struct core_path {
 /* Converts a str, bytes or tuple of them to a path. The path borrows the key's memory. */
 int core_path_from(PyObject *key, struct core_path *path);
 void core_path_release(struct core_path *path);
-/* Borrows the bytes of a str or bytes object. If a copy is needed, it is added to the list `*kept`,
- * which is created on demand and which the caller releases. */
+/* Borrows the bytes of a str or bytes object. If a copy is needed, the copy is added to the list
+ * `*kept`. The function creates that list on demand, and the caller releases it. */
 int core_bytes_from(PyObject *object, meshsync_bytes *out, PyObject **kept);
 PyObject *core_text(meshsync_bytes bytes);
 /* Decodes the parts of a path from `index` on. Returns a str for one part, a tuple for several, and
@@ -231,16 +248,16 @@ struct core_write {
     enum core_write_kind kind;
     const char *collection;
     const meshsync_path *path;
-    const meshsync_value *value;  /* PUT */
-    meshsync_condition condition; /* PUT, DELETE */
-    int64_t delta;                /* ADD */
-    meshsync_bytes element;       /* SET_ADD, SET_REMOVE */
+    const meshsync_value *value;  /* Used by CORE_PUT. */
+    meshsync_condition condition; /* Used by CORE_PUT and CORE_DELETE. */
+    int64_t delta;                /* Used by CORE_ADD. */
+    meshsync_bytes element;       /* Used by CORE_SET_ADD and CORE_SET_REMOVE. */
 };
 /* Writes in the current transaction and returns None. Without a current transaction, commits the
  * write durably and returns its version as a str. */
 PyObject *core_write(struct core_space *space, const struct core_write *write);
-/* Writes in `txn` and returns 0. On failure, sets an exception and returns 1 if the transaction
- * holds earlier writes and is full, or -1 otherwise. */
+/* Writes in `txn` and returns 0. On failure, sets an exception and returns -1. Returns 1 instead of
+ * -1 if earlier writes have filled the transaction, so that the caller can retry in a new one. */
 int core_write_in_txn(struct core_txn *txn, const struct core_write *write);
 /* Returns a new reference to the current transaction of this thread or task. Returns NULL if there
  * is none or on error: use PyErr_Occurred() to distinguish the two. */
@@ -248,11 +265,13 @@ struct core_txn *core_space_txn(struct core_space *space);
 
 /* ---- snapshot.c ---- */
 
-/* Opens a snapshot of the transaction's view, or of the latest state if `txn` is NULL. */
+/* Opens a snapshot that includes the uncommitted writes of `txn`, or a snapshot of the latest state
+ * if `txn` is NULL. */
 struct core_snapshot *core_snapshot_new(struct core_space *space, struct core_txn *txn);
 /* Fails if the snapshot is closed. */
 int core_snapshot_check(const struct core_snapshot *snapshot);
-/* Locks a snapshot, and fails if it is closed. A transaction shares its lock with its snapshots. */
+/* Locks a snapshot, and fails if it is closed. A snapshot of a transaction uses the transaction's
+ * lock. */
 int core_snapshot_lock(struct core_snapshot *snapshot);
 void core_snapshot_unlock(struct core_snapshot *snapshot);
 /* Returns the siblings of the entry read last, as a list of (value, device, hlc). */
@@ -266,8 +285,8 @@ int core_fields_make(struct core_table *table);
 /* Appends a row to `out` in packed form, or returns MESHSYNC_E_NOT_FOUND. Needs no GIL. */
 meshsync_status core_fields_read(const struct core_table *table, meshsync_snapshot *snapshot,
                                  meshsync_bytes key, struct core_buf *out, meshsync_error *error);
-/* core_fields_each() calls `put` with the key and packed form of each row of a deep scan. It needs
- * no GIL. */
+/* core_fields_each() reads all rows of a deep scan, and calls `put` with the key and the packed
+ * form of each row. It needs no GIL. */
 typedef meshsync_status (*core_fields_fn)(void *user, meshsync_bytes key, meshsync_bytes row,
                                           meshsync_error *error);
 meshsync_status core_fields_each(const struct core_table *table, meshsync_scan *scan,
@@ -282,8 +301,9 @@ int core_fields_put(const struct core_table *table, struct core_txn *txn, const 
 
 /* ---- read.c ---- */
 
-/* Returns a new reference to the snapshot to read: the table's own if it has one, else the view of
- * the current transaction, else the latest state. */
+/* Returns a new reference to the snapshot that a read should use. That is the table's own snapshot
+ * if it has one, or else the snapshot of the current transaction, or else a snapshot of the latest
+ * state. */
 struct core_snapshot *core_table_source(struct core_table *self);
 /* Returns the Python value of the entry that was just read from the snapshot, after applying the
  * table's schema and merge function. `key` is the decoded key, not an encoded path. */
@@ -315,8 +335,8 @@ struct core_frame {
 };
 /* Creates an empty frame with the table's columns, or returns NULL on failure. Needs the GIL. */
 struct core_frame *core_frame_new(const struct core_table *table);
-/* Appends a packed row. A value that is not a msgpack array was written without the schema, and
- * yields a row of missing cells. */
+/* Appends a packed row. If the value is not a msgpack array, it was written without the schema, and
+ * all cells of the appended row are marked as missing. */
 meshsync_status core_frame_put(struct core_frame *frame, meshsync_bytes key,
                                const meshsync_value *value, meshsync_error *error);
 void core_frame_retain(struct core_frame *frame);
@@ -340,6 +360,10 @@ int core_add_columns(PyObject *module);
 int core_add_view(PyObject *module);
 int core_add_history(PyObject *module);
 int core_add_access(PyObject *module);
-int core_add_versions(PyObject *module);
+int core_add_tags(PyObject *module);
+int core_add_diff(PyObject *module);
+int core_add_undo(PyObject *module);
+int core_add_compact(PyObject *module);
+int core_add_erase(PyObject *module);
 
 #endif

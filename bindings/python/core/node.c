@@ -1,96 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements _core.Node: opening and closing, network settings, and peer status. Also queues the
- * library's log messages for Python. */
+/* Implements _core.Node: opening and closing, network settings, and peer status. */
 #include "core.h"
 
-#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
-
-/* Log messages of all nodes wait in this ring buffer until a Python thread fetches them. The
- * library's threads must never wait for the GIL, because the thread that holds it may be waiting
- * for them. */
-enum { LOG_LINES_MAX = 1024, LOG_LINE_BYTES_MAX = 512 };
-struct log_line {
-    int32_t level;
-    char component[24];
-    char message[LOG_LINE_BYTES_MAX];
-};
-static struct log_line log_lines[LOG_LINES_MAX];
-static unsigned log_first, log_count, log_lost;
-static pthread_mutex_t log_lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t log_not_empty = PTHREAD_COND_INITIALIZER;
-
-static void log_push(void *user, int32_t level, const char *component, const char *message)
-{
-    (void)user;
-    pthread_mutex_lock(&log_lock);
-    if (log_count == LOG_LINES_MAX) {
-        log_lost += 1;
-    } else {
-        struct log_line *line = &log_lines[(log_first + log_count) % LOG_LINES_MAX];
-        line->level = level;
-        snprintf(line->component, sizeof line->component, "%s", component);
-        snprintf(line->message, sizeof line->message, "%s", message);
-        log_count += 1;
-    }
-    pthread_cond_signal(&log_not_empty);
-    pthread_mutex_unlock(&log_lock);
-}
-
-static bool log_pop(struct log_line *line, long wait_ms)
-{
-    struct timespec until;
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += wait_ms / 1000;
-    pthread_mutex_lock(&log_lock);
-    if (log_count == 0 && wait_ms > 0) {
-        (void)pthread_cond_timedwait(&log_not_empty, &log_lock, &until);
-    }
-    const bool some = log_count > 0 || log_lost > 0;
-    if (log_count > 0) {
-        *line = log_lines[log_first];
-        log_first = (log_first + 1) % LOG_LINES_MAX;
-        log_count -= 1;
-    } else if (log_lost > 0) {
-        *line = (struct log_line){.level = MESHSYNC_LOG_WARN, .component = "log"};
-        snprintf(line->message, sizeof line->message, "%u log messages were dropped", log_lost);
-        log_lost = 0;
-    }
-    pthread_mutex_unlock(&log_lock);
-    return some;
-}
-
-/* _log(wait_ms): returns the next (level, component, message), or None on timeout. */
-static PyObject *node_log(PyObject *type, PyObject *args)
-{
-    struct log_line line;
-    long wait_ms = 0;
-    (void)type;
-    if (!PyArg_ParseTuple(args, "l", &wait_ms)) {
-        return NULL;
-    }
-    PyThreadState *state = PyEval_SaveThread();
-    const bool some = log_pop(&line, wait_ms);
-    PyEval_RestoreThread(state);
-    if (!some) {
-        Py_RETURN_NONE;
-    }
-    return Py_BuildValue("iss", (int)line.level, line.component, line.message);
-}
-
-/* Resets the log queue in a forked child, where the lock may be held by a thread that no longer
- * exists. */
-static PyObject *node_log_reset(PyObject *type, PyObject *args)
-{
-    (void)type;
-    (void)args;
-    log_lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
-    log_not_empty = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
-    log_count = log_lost = 0;
-    Py_RETURN_NONE;
-}
 
 static int node_options(PyObject *given, meshsync_options *options)
 {
@@ -139,7 +53,7 @@ static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords
     }
     meshsync_options_init(&options, sizeof options);
     options.path = path;
-    options.log = log_push;
+    options.log = core_log_push;
     if (node_options(given, &options) != 0) {
         return NULL;
     }
@@ -184,8 +98,8 @@ static PyObject *node_close(struct core_node *self, PyObject *args)
     if (self->views > 0) {
         PyErr_Format(
             PyExc_BufferError,
-            "%d views of values are in use: call release() on them before closing the node",
-            self->views);
+            "%d view%s in use: call release() on each view before closing the node",
+            self->views, self->views == 1 ? " of a value is" : "s of values are");
         return NULL;
     }
     node_end(self);
@@ -413,8 +327,8 @@ static PyMethodDef node_methods[] = {
     {"stats", (PyCFunction)node_stats, METH_NOARGS, NULL},
     {"_others", (PyCFunction)node_others, METH_VARARGS, NULL},
     {"_spaces", (PyCFunction)node_spaces, METH_NOARGS, NULL},
-    {"_log", node_log, METH_VARARGS | METH_STATIC, NULL},
-    {"_log_reset", node_log_reset, METH_NOARGS | METH_STATIC, NULL},
+    {"_log", core_log_next, METH_VARARGS | METH_STATIC, NULL},
+    {"_log_reset", core_log_reset, METH_NOARGS | METH_STATIC, NULL},
     {NULL, NULL, 0, NULL},
 };
 static PyGetSetDef node_members[] = {

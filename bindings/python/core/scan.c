@@ -3,7 +3,7 @@
  * conflicts in a snapshot. */
 #include "core.h"
 
-/* After a batch larger than this, a scan reads a single entry next, to limit memory use. */
+/* If a batch exceeds this size, the next batch has a single entry, to limit memory use. */
 enum { SCAN_READY_BYTES = 1 << 16 };
 
 static meshsync_status scan_open(struct core_scan *self, const char *collection,
@@ -57,14 +57,15 @@ PyObject *core_scan_new(struct core_table *table, struct core_snapshot *snapshot
     self->snapshot = snapshot;
     self->table = table;
     self->what = what;
-    /* Do not read ahead in a transaction, which must see its own later writes, or with a merge
-     * function, because siblings are available for the most recent entry only. */
+    /* Reading ahead is disabled in two cases. A scan in a transaction must see writes that are made
+     * during the scan. A merge function needs the siblings, which the library provides for the most
+     * recent entry only. */
     const bool one_by_one = what == CORE_CONFLICTS || snapshot->txn != NULL || table->merge != NULL;
     self->wanted = one_by_one ? 0 : 1;
     if (scan_range(range, &below, &options, &kept) != 0 || core_snapshot_lock(snapshot) != 0) {
         Py_CLEAR(self);
     } else {
-        /* The limit of a deep scan would count fields instead of rows. */
+        /* In a deep scan, the library would apply the limit to fields instead of rows. */
         self->deep = what == CORE_FIELDS && options.limit == 0;
         options.deep = self->deep ? 1 : 0;
         const meshsync_status status =

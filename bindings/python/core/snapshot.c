@@ -34,7 +34,8 @@ void core_snapshot_unlock(struct core_snapshot *self)
     core_unlock_object(self->space->node, snapshot_lock_of(self));
 }
 
-/* Opens the view of `txn` if given, else the state at `version` if given, else the latest state. */
+/* Opens the snapshot of `txn`. If `txn` is NULL, opens the state at `version`, or the latest state
+ * if `version` is NULL too. */
 static struct core_snapshot *snapshot_make(PyTypeObject *type, struct core_space *space,
                                            struct core_txn *txn, const char *version)
 {
@@ -286,7 +287,8 @@ static PyObject *snapshot_cursor(struct core_snapshot *self, PyObject *args)
 }
 
 /* _collection(name): returns a string that identifies a collection's content, or None if the
- * collection is absent. The digest still covers expired values, so their number is appended. */
+ * collection is absent. The string is the collection's digest. The digest does not change when a
+ * value expires, so the number of expired values is appended. */
 static PyObject *snapshot_collection(struct core_snapshot *self, PyObject *args)
 {
     const char *name = NULL;

@@ -92,8 +92,8 @@ static meshsync_status write_autocommit(struct core_space *space, const struct c
     return meshsync_txn_commit(txn, NULL, token, error);
 }
 
-/* Warns once per space about many single writes in a short time, because each waits for the
- * disk. */
+/* Warns, once per space, if many writes are made outside a transaction in a short time. Such writes
+ * are slow, because each waits for the disk. */
 static int write_warn(struct core_space *space)
 {
     struct timespec now;

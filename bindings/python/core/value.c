@@ -31,7 +31,8 @@ int core_bytes_from(PyObject *object, meshsync_bytes *out, PyObject **kept)
         }
     }
     if (!PyBytes_Check(object)) {
-        PyErr_Format(PyExc_TypeError, "a key or prefix must be str or bytes, not %R", Py_TYPE(object));
+        PyErr_Format(PyExc_TypeError, "a key or prefix must be str or bytes, not %R",
+                     Py_TYPE(object));
         return -1;
     }
     if (PyBytes_AsStringAndSize(object, &bytes, &len) != 0) {

@@ -15,9 +15,12 @@ import os
 from . import _core, _errors, _node, _values
 from ._access import Access, Decision, Invitation, RecoveryKey, Revoked
 from ._arguments import ArgumentWarning
-from ._collections import Elements, Fields
 from ._columns import Columns
+from ._compaction import Compacted
 from ._conflicts import Contested, Written
+from ._counters_sets_maps import Elements, Fields
+from ._diff import Difference
+from ._erasure import Erased
 from ._errors import (Busy, ClockWrong, Closed, Conflict, Corrupt, DiskFull, Error,
                       Exists, Expired, Forgotten, Forked, Invalid, Limit, Locked, MergeMissing,
                       NotFound, ReadOnly, Refused, Timeout, Unsupported, WrongState, WrongType)
@@ -26,9 +29,10 @@ from ._history import Change, Op
 from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket, open
 from ._policy import Policy
 from ._table_base import Entry
+from ._tags import Tag
 from ._txn import Txn
+from ._undo import Undone
 from ._values import Extension
-from ._versions import Compacted, Difference, Erased, Tag, Undone
 from ._watch import Event, Watch
 
 _core.setup(_errors.of_status, _values.encode, _values.decode, _values.to_us, _values.from_us)

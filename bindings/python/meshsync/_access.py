@@ -51,7 +51,9 @@ class Access:
     invited_by: str | None
     invited: datetime | None
     allowed: bool
-    """From explain(): whether the action is allowed. From access(): whether any action is."""
+    """In the result of explain(), whether the given action is allowed. In the result of access(),
+    whether at least one action is allowed.
+    """
     words: str
     """A readable explanation."""
     decided_by: str | None = None
@@ -64,11 +66,11 @@ class Access:
     ticket: str | None = None
     """The ID of the invitation that the device joined with. None in a space of version 1."""
     withdrawn_ticket: bool = False
-    """Whether the device is a member only through a ticket that has been withdrawn."""
+    """Whether the device's membership depends on a ticket that has been withdrawn."""
 
     @property
     def admitted_by(self) -> str | None:
-        """The member or administrator whose signed decision admitted the device, or None."""
+        """The ID of the member or administrator that admitted the device, or None."""
         return self.decided_by if self.rights else None
 
     def __bool__(self) -> bool:
@@ -128,7 +130,7 @@ class Revoked(list[Access]):
     """The list of devices that a call revoked.
 
     Attributes:
-        open_tickets: Invitations with which the owners of those devices could join again.
+        open_tickets: Invitations that a user of a revoked device could use to join again.
         withdrawn: Invitations that were withdrawn because of `withdraw_tickets=True`.
     """
 
@@ -223,8 +225,8 @@ def ticket(space: _core.Space, expires_ms: int, uses: int | None, role: str | No
 class AccessMixin(SpaceBase):
     """The access control methods of Space.
 
-    A space of version 1 has no administrators. All its members have all rights, and access
-    decisions raise Refused until upgrade() is called.
+    A space of version 1 has no administrators. All its members have all rights, and calls
+    such as grant() and revoke() raise Refused until upgrade() is called.
     """
 
     def access(self) -> list[Access]:
@@ -247,15 +249,15 @@ class AccessMixin(SpaceBase):
         """Upgrade a space from version 1 to 2, making the founder its administrator.
 
         Only the founder can upgrade. Data, members and their rights are kept. The upgrade cannot be
-        reversed, and the space gets no recovery key. Members that run too old a release receive no
-        more data until they are updated.
+        reversed, and the space gets no recovery key. A member whose release does not support
+        version 2 receives no more data until it is updated.
 
         Args:
-            anyway: Upgrade even if such a member is connected.
+            anyway: Upgrade even if a connected member does not support version 2.
 
         Raises:
             Refused: This device is not the founder.
-            WrongState: A connected member runs too old a release.
+            WrongState: A connected member does not support version 2.
         """
         _core.access_upgrade(self, flag("anyway", anyway))
 
@@ -274,8 +276,8 @@ class AccessMixin(SpaceBase):
             device: A device ID, a unique ID prefix, or an item of access().
             role: "reader" (read), "writer" (read, write and delete), "member" (also tag and invite)
                 or "admin" (also change the access of devices that it outranks).
-            level: For "admin", the level from 2 (the default) to 15. An administrator outranks
-                those with a greater level number.
+            level: For "admin", the level from 2 (the default) to 15. A smaller number means more
+                authority: level 2 outranks level 3.
         """
         if role != "admin" and level is not None:
             raise Invalid(f"level={level} applies only to the role 'admin', not to {role!r}")
@@ -294,13 +296,13 @@ class AccessMixin(SpaceBase):
 
         Args:
             device: A device ID, a unique ID prefix, or an item of access().
-            with_invited: Also revoke the members that it invited or admitted, recursively.
-            withdraw_tickets: Withdraw the open tickets that this node created.
+            with_invited: Also revoke the members that the device invited or admitted, recursively.
+            withdraw_tickets: Withdraw this node's tickets that can still admit devices.
             dry_run: Return the result without changing anything.
 
         Returns:
-            The revoked devices. Their owners could join again with any ticket in the result's
-                `open_tickets`, so those tickets are also logged as a warning.
+            The revoked devices. The result's `open_tickets` lists the tickets that are still valid.
+                A user of a revoked device could join again with one, so they are also logged.
         """
         with_invited, dry_run = flag("with_invited", with_invited), flag("dry_run", dry_run)
         withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
@@ -376,8 +378,8 @@ class AccessMixin(SpaceBase):
     def decisions(self) -> list[Decision]:
         """List all access decisions, oldest first.
 
-        The list includes superseded decisions and those that their author was not authorized to
-        make.
+        The list includes decisions that have no effect, because a later decision replaced them or
+        because their author lacked the authority.
         """
         found = sorted(_core.access_decisions(self), key=lambda one: one[2:4])
         return [Decision(device, author, from_us(at_ms * 1000), _rights(rights), level or None)
@@ -393,8 +395,9 @@ class AccessMixin(SpaceBase):
     def withdraw(self, invitation: str | Invitation) -> None:
         """Close an invitation that this node created.
 
-        Guests that this node already knows remain members. Any other guests of the invitation are
-        marked `withdrawn_ticket` in access(), and an administrator's node revokes them.
+        A device that joined with the ticket remains a member if this node already knows about it.
+        Any other device that used the ticket is marked `withdrawn_ticket` in access(), and an
+        administrator's node revokes it.
 
         Args:
             invitation: An item of invitations(), its ID, or a unique ID prefix.

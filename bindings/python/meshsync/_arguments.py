@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Argument validation.
 
-An argument that would cause a wrong result raises before anything changes. A harmless argument that
-has no effect causes an ArgumentWarning.
+If an argument would cause a wrong result, the call raises an exception before it changes anything.
+If an argument merely has no effect, the call issues an ArgumentWarning.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from ._values import to_us
 
 U32_MAX = 2**32 - 1
 U64_MAX = 2**64 - 1
-# Packages whose frames lie between the caller's code and a check.
+# warn() skips the stack frames of these packages to find the user's code.
 _LIBRARIES = ("meshsync", "fsspec", "feast", "contextlib")
 
 
@@ -39,7 +39,7 @@ class _Default:
 
 
 DEFAULT: Any = _Default()
-"""Sentinel default for parameters where "not given" differs from every value."""
+"""The default of a parameter for which omitting the argument differs from passing any value."""
 
 
 def warn(message: str) -> None:
@@ -65,7 +65,7 @@ def flag(name: str, value: Any) -> bool:
 
 
 def integer(name: str, value: Any, low: float, high: float = math.inf) -> int:
-    """Validate an integer and its range. The extension would wrap an out-of-range value."""
+    """Validate an integer and its range. In C, an out-of-range value would wrap around."""
     converted = isinstance(value, bool) or (isinstance(value, float) and value.is_integer())
     try:
         number = int(value) if converted else operator.index(value)

@@ -65,8 +65,8 @@ class Busy(Error):
 class Timeout(Error, TimeoutError):
     """A wait timed out.
 
-    If `version` is set, it is the version that was awaited. A commit with that version is not
-    rolled back, and may still replicate.
+    If `version` is set, it is the version that the call waited for. The commit with that version is
+    not rolled back, and can still reach the peers later.
     """
 
     version: str | None = None

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Frozen tables: read-only exports of a table as memory-mapped numpy files, for model training.
 
-A long-lived reader of the store prevents old pages from being reused, and cannot be used after a
-fork. Plain files have neither problem. Each export's folder is named after its content, so all
-processes on a machine share one copy.
+Training does not read from a snapshot, because a long-lived snapshot prevents the store from
+reusing disk space, and because a forked worker cannot use it. Plain files have neither problem.
+Each export's folder is named after its content, so all processes on a machine share one copy.
 """
 
 from __future__ import annotations
@@ -34,12 +34,14 @@ _TEXT = ("str", "bytes")
 class _Column(NamedTuple):
     kind: str
     place: int
-    """For numbers, the index in that type's matrix. For strings, the number in the file name."""
+    """A numeric column's index in the matrix of its type, or the number in a text column's file
+    names.
+    """
     missing: int
 
 
 def _name_of(table: str, digest: str, columns: object) -> str:
-    """Return the folder name. It covers the schema, because added columns change the files."""
+    """Return the folder name. It depends on the schema, because added columns change the files."""
     of_schema = hashlib.sha256(json.dumps([digest, columns]).encode())
     return f"{quote(table, safe='')}-{of_schema.hexdigest()[:32]}"
 
@@ -100,7 +102,7 @@ def freeze(snapshot: SnapshotBase, wanted: TableBase, folder: str | None) -> Fro
         try:
             os.rename(staging, path)
         except OSError:
-            if not os.path.exists(path):  # Otherwise another process wrote the same export first.
+            if not os.path.exists(path):  # If it exists, another process wrote the same export.
                 raise
     finally:
         shutil.rmtree(staging, ignore_errors=True)

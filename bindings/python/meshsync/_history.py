@@ -55,6 +55,10 @@ def version_of(version: str | datetime) -> str:
     return f"time:{max(to_us(version), 0) // 1000}"
 
 
+def version_or_none(version: str | datetime | None) -> str | None:
+    return None if version is None else version_of(version)
+
+
 class HistoryMixin(_core.Table):
     """Adds history() to tables, counters, sets and maps."""
 

@@ -2,7 +2,7 @@
 """Forwards the library's log messages to logging.getLogger("meshsync").
 
 The extension queues the messages, and a Python thread fetches them. A library thread must not wait
-for the GIL, because the thread that holds it may be waiting for the library.
+for the GIL, because the thread that holds the GIL may be waiting for the library.
 """
 
 from __future__ import annotations

@@ -18,6 +18,12 @@ REPLACEMENTS = {
     "expires_ms is in the past": "expires is in the past",
     ": it is a Unix time in milliseconds, not a duration": "",
     "with MESHSYNC_MODE_READ": "with read_only=True",
+    "run 'space upgrade'": "call space.upgrade()",
+    "see 'space upgrade'": "its founder can call space.upgrade()",
+    "run 'verify'": "check the store with the command `meshnode verify`",
+    "since the context was read": "since table.entry() read it: read it again and retry",
+    "the node is read-only": "the node is read-only: to write, open it without read_only=True",
+    "a compactable space": "a space created with compactable=True",
 }
 _NO_COLLECTION = re.compile(r'there is no collection ("[^"]*")|collection ("[^"]*"): not found')
 

@@ -19,10 +19,12 @@ from datetime import datetime, timedelta
 from html import escape
 from typing import Any, TypeVar
 
-from . import _access, _arguments, _core, _log, _options, _schema, _versions
+from . import _access, _arguments, _core, _diff, _log, _options, _schema, _tags
 from ._arguments import DEFAULT, flag, integer, warn
-from ._collections import CountersBase, MapsBase, SetsBase
+from ._compaction import CompactionMixin
 from ._conflicts import Contested, Written
+from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
+from ._erasure import ErasureMixin
 from ._errors import (Exists, Invalid, MergeMissing, NotFound, ReadOnly, Refused, WrongState,
                       WrongType, mark_exiting)
 from ._escape import escaped
@@ -34,6 +36,7 @@ from ._policy import PolicyMixin
 from ._space_base import SnapshotBase
 from ._table_base import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase, TableBase
 from ._txn import TxnMixin
+from ._undo import UndoMixin
 from ._values import from_us
 from ._watch import Watch
 
@@ -203,8 +206,8 @@ class Node(NodeBase):
     def join(self, ticket: str, name: str | None = None, *, wait: float | None = None) -> Space:
         """Join a space with a ticket, and return the space.
 
-        If this node has already joined, the existing space is returned. A new ticket replaces a
-        ticket that was refused.
+        If this node has already joined, the existing space is returned. If peers refused the
+        earlier ticket, the node tries again with this ticket.
 
         Args:
             ticket: A ticket from Space.invite().
@@ -250,7 +253,8 @@ class Node(NodeBase):
         self.close()
 
 
-class Space(TxnMixin, PolicyMixin, _versions.VersionsMixin, _access.AccessMixin):
+class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
+            _access.AccessMixin):
     """A replicated dataset that its member devices share. Get one from Node.space() or join()."""
 
     node: Node
@@ -261,8 +265,8 @@ class Space(TxnMixin, PolicyMixin, _versions.VersionsMixin, _access.AccessMixin)
                     merge: str | None = None) -> bool:
         """Return whether a collection must be created or given a new merge rule.
 
-        Raises if that is not possible. `existing` describes the collection, or is None if it is
-        absent.
+        Raises if the write is needed but not possible. `existing` holds the properties of the
+        collection, or is None if the collection does not exist.
         """
         if existing is not None and existing["type"] != kind:
             raise WrongType(f"{name!r} already exists as {_CONTENTS[existing['type']]}: use "
@@ -339,7 +343,7 @@ class Space(TxnMixin, PolicyMixin, _versions.VersionsMixin, _access.AccessMixin)
                 or the name of a function registered with Node.merge().
             by_column: Store each column separately, so that nodes can change different columns of a
                 row concurrently. The last writer of each column wins. Reads and writes cost several
-                times as much, and the choice is permanent.
+                times as much, and the layout cannot be changed later.
 
         Raises:
             WrongType: The name belongs to another collection type, or the schema conflicts with the
@@ -424,21 +428,21 @@ class Space(TxnMixin, PolicyMixin, _versions.VersionsMixin, _access.AccessMixin)
         """Return a snapshot of a past version.
 
         Args:
-            version: A tag, a version from a write, an event or a history, or a time such as
-                "2026-07-01T12:00Z". A tag gives the same data on every node. The other forms give
-                the data that this node had at that point.
+            version: A tag, the version of a write, event or history entry, or a time such as
+                "2026-07-01T12:00Z". A tag gives the same data on every node. A version or a time
+                gives the data that this node had at that point.
 
         Raises:
             Forgotten: This node has compacted that version.
         """
-        tag = _versions.resolve(self, version) if isinstance(version, str) else None
+        tag = _tags.resolve(self, version) if isinstance(version, str) else None
         snapshot = Snapshot(self, tag.name if tag is not None else version_of(version))
         snapshot.space, snapshot.version = self, str(version)
         snapshot.digest, snapshot.tag = ("", "") if tag is None else (tag.digest, tag.name)
         return snapshot
 
     def diff(self, before: str | datetime | None, after: str | datetime | None = None, *,
-             table: str | None = None, prefix: str = "") -> Iterator[_versions.Difference]:
+             table: str | None = None, prefix: str = "") -> Iterator[_diff.Difference]:
         """Iterate over the differences between two versions, ordered by table and key.
 
         Args:
@@ -449,7 +453,7 @@ class Space(TxnMixin, PolicyMixin, _versions.VersionsMixin, _access.AccessMixin)
         """
         now = self.snapshot()
         converters: dict[str, Callable[[Any, Any], Any]] = {}
-        for found in _versions.diff(self, before, after, table, prefix):
+        for found in _diff.diff(self, before, after, table, prefix):
             if found.table not in converters:
                 converters[found.table] = now[found.table]._convert
             old, new = (None if value is None else converters[found.table](found.key, value)
@@ -480,7 +484,7 @@ class Space(TxnMixin, PolicyMixin, _versions.VersionsMixin, _access.AccessMixin)
         Args:
             expires: When the ticket expires, as a duration or a time. By default it never expires.
             uses: The maximum number of devices that the ticket admits.
-            role: The role of those devices: "reader", "writer" or "member".
+            role: The role of the admitted devices: "reader", "writer" or "member".
             mine: Invite another device of your own. The ticket then defaults to one use within ten
                 minutes.
         """

@@ -19,7 +19,7 @@ VIEWS = {"last": 1, "all": 2, "max": 3, "min": 4}
 
 
 class NodeBase(_core.Node):
-    """Base class of Node, through which lower layers use a node."""
+    """Base class of Node, for the modules that cannot import _node.py without a cycle."""
 
     path: str
     read_only: bool
@@ -34,7 +34,7 @@ class NodeBase(_core.Node):
 
     def _check_reopening(self, options: dict[str, str], lan: bool | None, network: bool | None,
                          connects: bool) -> None:
-        """Reject open() arguments that conflict with this open node. None means not given."""
+        """Reject open() arguments that conflict with this open node. Omitted ones are None."""
         def is_open(how: str) -> str:
             return f"this process already has {self.path} open with {how}. Close that node first"
 

@@ -18,7 +18,8 @@ _NEED_NETWORK = ("compression", "exchange", "history_ms", "keepalive_ms", "meter
                  "send_peer_bytes_per_s")
 _NEED_WRITER = (*_NEED_NETWORK, "busy_wait_ms", "clock_ahead_ms_max", "remember", "store_bytes_max")
 _ONLY_FOR_OPENING = ("busy_wait_ms", "create", "mode")
-# These options affect no data, limit or guarantee.
+# These options affect no data, limit or guarantee. If the node is already open with another value,
+# open() only warns.
 _TUNING = ("compression", "keepalive_ms", "log_level", "readers_max", "retry_ms_max")
 # The names that an enumerated option accepts in addition to its numbers.
 _NAMED_VALUES = {"exchange": {"all": 0, "own": 1, "none": 2},
@@ -88,7 +89,7 @@ def check_open_node(texts: Mapping[str, str], have: Mapping[str, str], path: str
                     network: bool) -> None:
     """Check options against an open node, whose options cannot change.
 
-    A different value raises if it affects behavior, and causes a warning otherwise.
+    A different value raises WrongState if it would affect behavior, and causes a warning otherwise.
     """
     idle = _NEED_WRITER if read_only else () if network else _NEED_NETWORK
     for name in _differing(texts, have):

@@ -26,7 +26,7 @@ class _Parts(NamedTuple):
     guard_keys: int
     """A delete of up to this many keys is always allowed. 0 disables the delete guard."""
     guard_percent: int
-    """A larger delete is allowed if it removes at most this percentage of the keys."""
+    """A delete of more than `guard_keys` keys can remove at most this percentage of all keys."""
 
 
 class Policy(_Parts):
@@ -92,7 +92,7 @@ class PolicyMixin(_core.Space):
                 it.
             guard_keys: Refuse a commit that deletes more than this many keys and more than
                 `guard_percent` of the keys, unless it uses `mass=True`. 0 disables the guard.
-            guard_percent: That percentage, from 1 to 99. The default is 50.
+            guard_percent: The delete guard's percentage, from 1 to 99. The default is 50.
             history: How long nodes retain past versions before compacting them. "all" retains
                 everything, "live" retains only current values, and "off" lets each node decide.
         """

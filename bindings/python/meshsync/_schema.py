@@ -67,8 +67,9 @@ def columns_of(schema: Mapping[str, Any]) -> Schema:
 def stored(space: SpaceBase, table: str, past: SnapshotBase | None = None) -> Schema | None:
     """Return the stored schema of a table, or None if it has no schema.
 
-    If `past` is a past version that has the schema, that schema is returned. The read bypasses the
-    current transaction, because it would otherwise pin the transaction's state.
+    If `past` is a snapshot of a past version in which the table had a schema, that schema is
+    returned. The read does not use the current transaction, because a transaction that has read
+    cannot see tables that are created afterwards.
     """
     found = None
     if past is not None and past.tag is not None:

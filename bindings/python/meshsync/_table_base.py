@@ -12,9 +12,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Self, Unpack, cast
 
 from . import _arguments, _core
 from ._arguments import flag, warn
-from ._columns import Columns, Progress, keyed, source_of, progress_reporter
+from ._columns import Columns
 from ._errors import Invalid, Limit, NotFound, ReadOnly, Unsupported
 from ._history import HistoryMixin
+from ._load import Progress, keyed, progress_reporter, source_of
 from ._policy import Span
 from ._schema import Schema, reconcile, cell, columns_of
 from ._space_base import SnapshotBase
@@ -134,7 +135,7 @@ class TableBase(HistoryMixin, MutableMapping[str, Any]):
         return f"<meshsync table {self.name!r}{columns}>"
 
     def _convert(self, key: Any, value: Any) -> Any:
-        """Convert a packed row to a dict, as reads do."""
+        """Convert a row from its stored form, a list in column order, to a dict."""
         if self.columns_kinds is None or not isinstance(value, list):
             return value
         padded = value + [None] * (len(self.columns_kinds) - len(value))
@@ -170,7 +171,7 @@ class TableBase(HistoryMixin, MutableMapping[str, Any]):
         return _Items(self, _range(prefix, start, stop, reverse, limit))
 
     def entry(self, key: Key) -> Entry:
-        """Return a key's value, its concurrent values, and the context for a conditional write."""
+        """Return a key's value and its concurrent values, for use with put(if_seen=...)."""
         source = self._source()
         shown, every = (_core.Table(self.space, self.name, source, merge, self.columns_kinds)
                         for merge in (self._merge, list))
@@ -261,7 +262,7 @@ class TableBase(HistoryMixin, MutableMapping[str, Any]):
 
     def _fill_all(self, pairs: Iterable[Any], done: Callable[[int], object] | None = None,
                   ttl: Span | None = None, **said: Unpack[LineageArgs]) -> int:
-        """Like _bulk(), but the extension writes the (key, value) pairs. Returns their number."""
+        """Write (key, value) pairs as _bulk() would, but in C. Returns the number of pairs."""
         outer = self.space._current_txn.get()
         rest = iter(pairs)
         count, pair = 0, None
@@ -401,13 +402,13 @@ class ByColumnBase(TableBase):
             if_seen: Entry | None = None, ttl: Span | None = None) -> str | None:
         """Write the columns of a row that differ from the stored row.
 
-        If the row has or gets a TTL, all columns are written. Returns the version of the commit, or
-        None inside a transaction. `if_absent` and `if_seen` raise Unsupported.
+        If the stored row or the new row has a TTL, all columns are written. Returns the version of
+        the commit, or None inside a transaction. `if_absent` and `if_seen` raise Unsupported.
         """
         if flag("if_absent", if_absent) or if_seen is not None:
             raise Unsupported(f"table {self.name} is stored by column and does not support "
-                              "if_absent or if_seen: use a table with packed rows "
-                              "(by_column=False)")
+                              "if_absent or if_seen: use a table that was created without "
+                              "by_column=True")
         with self.space.txn(ttl=ttl) as txn:
             self._put(key, value)
         return txn.version

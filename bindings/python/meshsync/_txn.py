@@ -11,7 +11,7 @@ from . import _arguments, _core, _policy
 from ._arguments import U32_MAX, flag, integer, warn
 from ._errors import Refused, WrongState
 from ._messages import counted
-from ._space_base import SpaceBase
+from ._wait import WaitMixin
 
 _TXN_TIMEOUT_S = 30
 
@@ -47,7 +47,9 @@ class _Outermost(_core.Txn):
 
     peers = 0
     poisoned = False
-    """Whether a nested block failed after writing. Its writes cannot be rolled back separately."""
+    """Whether a nested block failed after writing. The writes of one block cannot be rolled back
+    separately, so the whole transaction must then be aborted.
+    """
 
 
 class Txn:
@@ -57,7 +59,7 @@ class Txn:
     outer transaction commits nothing.
     """
 
-    def __init__(self, space: SpaceBase, peers: int, timeout: float) -> None:
+    def __init__(self, space: WaitMixin, peers: int, timeout: float) -> None:
         self._space = space
         self._peers = peers
         self._timeout = timeout
@@ -110,7 +112,7 @@ class Txn:
         self.__exit__(GeneratorExit)
 
     def _leave(self, failed: bool) -> bool:
-        """Leave the block. Returns true if it is the outermost, which must commit or abort."""
+        """Leave the block. Returns true for the outermost block: it must commit or abort."""
         if self._outer_ttl_ms is not None:
             cast(_core.Txn, self._core)._ttl(self._outer_ttl_ms)
             self._outer_ttl_ms = None
@@ -161,7 +163,7 @@ class Txn:
                 cast(_core.Txn, self._core)._abort()
 
 
-class TxnMixin(SpaceBase):
+class TxnMixin(WaitMixin):
     """Adds txn() to Space."""
 
     def txn(self, *, peers: int = 0, timeout: float = _TXN_TIMEOUT_S, why: str | None = None,
@@ -175,15 +177,15 @@ class TxnMixin(SpaceBase):
 
         Args:
             peers: After committing, wait until this many peers have the commit on disk.
-            timeout: The maximum time to wait for `peers`, in seconds. Timeout is raised after that,
-                but the commit stands.
+            timeout: The maximum time to wait for `peers`, in seconds. After this time, Timeout is
+                raised. The transaction stays committed, so do not repeat it.
             why: The reason for the commit.
             job: The job that made the commit.
             run: The run of that job.
             inputs: The sources from which the data was derived.
             notes: Further metadata, as a mapping of strings.
             ttl: How long until the written values expire, as a timedelta or seconds.
-            mass: Confirm a mass delete, so that no delete guard refuses it.
+            mass: Allow deleting more keys than a table's delete guard permits. See set_policy().
         """
         peers = integer("peers", peers, 0, U32_MAX)
         if peers:

@@ -131,7 +131,7 @@ def decode(code: int | str, data: bytes) -> Any:
         try:
             return _array_of(data)
         except _NOT_AN_ARRAY:
-            return Extension(_ARRAY, data)  # Another program uses this code differently.
+            return Extension(_ARRAY, data)  # Another program gave this type another format.
     if code == "row":  # A row read without its schema. Element 0 is the schema version.
         return _core.unpack(data)[1:]
     return Extension(code, data)

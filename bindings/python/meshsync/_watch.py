@@ -16,7 +16,7 @@ from ._values import from_us
 
 _KINDS = {**OP_KINDS, 20: "peer_up", 21: "peer_down", 22: "synced", 23: "alarm", 24: "overflow",
           26: "mapped", 27: "unmapped", 28: "member", 31: "held"}
-_FIRST_NODE_EVENT = 20  # Lower numbers are writes.
+_FIRST_NODE_EVENT = 20  # Event types with lower numbers report writes.
 _SLICE_MS = 100
 
 
@@ -100,8 +100,8 @@ class Watch(Iterator[Event], AsyncIterator[Event]):
             descriptor = self._queue.fileno()
             loop.add_reader(descriptor, came.set)
             try:
-                # Poll as well: neither closing the node nor another process's writes signal the
-                # descriptor.
+                # Wake up periodically, because the descriptor does not become readable when the
+                # node closes or when another process writes.
                 await asyncio.wait_for(came.wait(), self._pause)
             except TimeoutError:
                 pass

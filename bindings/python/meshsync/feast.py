@@ -34,7 +34,7 @@ from ._values import from_us, to_us
 Row = tuple[EntityKey, dict[str, Value], datetime, datetime | None]
 Found = tuple[datetime | None, dict[str, Value] | None]
 _TIME = struct.Struct(">Q")
-_TIME_BIAS = 1 << 63  # Makes times before 1970 sort first as unsigned numbers.
+_TIME_BIAS = 1 << 63  # Added to times, so that those before 1970 are positive and sort first.
 
 
 class MeshOnlineStoreConfig(FeastConfigBaseModel):

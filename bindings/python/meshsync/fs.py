@@ -49,7 +49,7 @@ def _file(table: Table, path: str, key: str) -> dict[str, Any]:
     try:
         with table.view(key) as data:
             return {"name": path, "size": data.nbytes, "type": "file"}
-    except WrongType:  # Numbers, rows and the like.
+    except WrongType:  # The value is neither bytes nor str.
         return {"name": path, "size": None, "type": "other"}
 
 
@@ -62,7 +62,7 @@ def _children(table: Table, prefix: str) -> Iterator[tuple[str, bool]]:
             if name:  # Paths cannot name keys with "//".
                 yield name, bool(below)
             if below:
-                start = f"{prefix}{name}0"  # "0" comes after "/".
+                start = f"{prefix}{name}0"  # Skip the subfolder: "0" follows "/" in ASCII.
                 break
         else:
             return

@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-# Hide the optional packages that only the campaign tests with.
+# Hide the optional packages that only `make python-campaign` tests with.
 for name in os.environ.get("MESHSYNC_WITHOUT", "").split():
     sys.modules[name] = None
 

@@ -8,7 +8,7 @@ import meshsync as ms
 
 def test_devices_and_their_rights(pair):
     here, there = pair
-    here.wait(there.version)  # The guest has joined by then, at the founder too.
+    here.wait(there.version)  # Afterwards the founder knows that the second device has joined.
     founder, guest = here.access()
     assert (founder.device, founder.reason, founder.invited_by) == (here.node.id, "founder", None)
     assert (guest.device, guest.reason, guest.invited_by) == (there.node.id, "invited",

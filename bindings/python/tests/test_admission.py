@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Guests and open tickets when a device is removed, and tickets made before the first sync."""
+"""The effect of a revocation on invited devices and open tickets; inviting before a first sync."""
 
 import pytest
 

@@ -19,7 +19,7 @@ LOOPBACK = "127.0.0.1:0"
 
 @contextlib.contextmanager
 def warns(words):
-    """Exactly one warning, which points at this file."""
+    """Expect exactly one warning, attributed to this file."""
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
         yield
@@ -250,7 +250,7 @@ def test_half_of_a_failed_inner_write_is_never_committed(space):
         with refused(space, ms.WrongState, "nothing was committed"), space.txn():
             with pytest.raises(TypeError):
                 write()
-    with space.txn():  # A failure before the first write costs nothing.
+    with space.txn():  # A failure before any write aborts nothing.
         with pytest.raises(TypeError):
             table.update(b=object())
         table["c"] = 1

@@ -274,7 +274,7 @@ def test_the_loader_of_torchdata_resumes(space, workers):
 
 
 def test_a_killed_run_resumes(space):
-    """The same batches come after a kill, with another number of workers."""
+    """A killed run resumes with the same batches, even with another number of workers."""
     pytest.importorskip("torch")
     from meshsync.torch import Batches
 

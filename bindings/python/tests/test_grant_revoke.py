@@ -79,7 +79,7 @@ def test_an_upgraded_space_has_an_administrator(mesh):
 
 
 def test_writes_of_a_revoked_device_are_excluded(mesh, fleet):
-    """Carl has not heard of the removal when he gets what Ben writes after it."""
+    """Ben writes after his revocation. Carl receives those writes before the revocation."""
     ben, carl = (mesh(name).join(fleet.invite(), wait=20) for name in ("ben", "carl"))
     removed, founder = ben.node.id, fleet.node.id
     for space in (fleet, carl):

@@ -25,7 +25,7 @@ def entry_points(group):
 
 @pytest.fixture
 def files(node):
-    """The file system of the node, found by its address."""
+    """The node's fsspec file system, looked up by its protocol name."""
     fsspec = pytest.importorskip("fsspec")
     for name, target in entry_points("fsspec.specs").items():
         fsspec.register_implementation(name, target.replace(":", "."), clobber=True)

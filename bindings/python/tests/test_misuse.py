@@ -17,7 +17,7 @@ from conftest import wait_child
 
 
 def everything(node):
-    """One call of each object."""
+    """Return a space, an open transaction, and sample calls on every type of object."""
     space = node.space("lab")
     table = space.table("notes")
     table.update((str(i), i) for i in range(100))
@@ -107,7 +107,7 @@ def test_threads_on_one_object(space):
                 assert held[str(i)] == i and len(held) == 300
             for key in scan:
                 seen.append(key)
-        except Exception as error:  # Exceptions do not leave a thread.
+        except Exception as error:  # Report it to the main thread.
             wrong.append(error)
 
     interval = sys.getswitchinterval()
@@ -232,7 +232,7 @@ def test_threads_on_everything(tmp_path):
                     done.add(calls.index(call))
                 except (ms.Error, StopIteration):
                     pass
-                except BaseException as error:  # Exceptions do not leave a thread.
+                except BaseException as error:  # Report it to the main thread.
                     wrong.append((calls.index(call), error))
                     return
 
@@ -275,7 +275,7 @@ def test_a_forked_child(tmp_path):
 
 
 def test_workers_while_the_parent_writes(tmp_path):
-    """Children are forked at any moment of the parent's threads, and read its folder."""
+    """The parent forks while its threads use the node, and each child reads the node's folder."""
     with ms.open(tmp_path / "a", network=False) as node:
         table = node.space("lab").table("notes")
         table["a"] = 0
@@ -350,7 +350,7 @@ def test_nothing_is_kept(space):
              lambda: next(iter(table.items())), lambda: refused(table.update, [("a",)])]
     for call in calls:
         grown = []
-        while len(grown) < 4 and min(grown, default=100) >= 100:  # Caches grow now and then.
+        while len(grown) < 4 and min(grown, default=100) >= 100:  # Allow for caches that grow.
             gc.collect()
             before = sys.getallocatedblocks()
             for _ in range(200):

@@ -56,7 +56,7 @@ class Place:
         self.live[key] = {number}
 
     def merge(self, other):
-        """A write stays live unless one side knows it and has superseded it."""
+        """A write stays live unless either node has already superseded it."""
         for key in self.live.keys() | other.live.keys():
             mine, yours = self.live.get(key, set()), other.live.get(key, set())
             self.live[key] = ((mine & yours) | {one for one in mine if one not in other.seen}

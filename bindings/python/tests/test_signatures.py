@@ -24,7 +24,7 @@ RANGE = {"prefix": "", "start": "a", "stop": "z", "limit": 5}
 REASON = {"why": "w", "job": "j", "run": "r", "inputs": ["i"], "notes": {"n": "v"}}
 # Classes that programs construct. The package constructs all others.
 CONSTRUCTED = ("Frozen", "Batches", "MeshFileSystem")
-# Parameters for which every object is valid, or which the function only hands back.
+# Parameters for which every object is valid, or which the function only returns.
 ANYTHING = {"Sets.get": "default", "Maps.get": "default", "Batches": "seed",
             "Batches.set_epoch": "epoch"}
 
@@ -95,7 +95,7 @@ class World:
         return self.Node.addresses[0]
 
     def state(self):
-        """Everything that a refused call could leave behind."""
+        """Return all state that a refused call could have changed."""
         files = {os.path.join(folder, name) for folder, folders, names in os.walk(self.folder)
                  for name in folders + names if not name.startswith(("journal", "addresses"))}
         return files, {name: self.Node.space(name).digest for name in self.Node.spaces()}
@@ -106,7 +106,7 @@ def rows(count):
 
 
 class Client(list):
-    """Takes the events of OpenLineage."""
+    """A stand-in for the OpenLineage client."""
 
     emit = list.append
 
@@ -214,7 +214,7 @@ CALLS = {
     "emit": lambda w: dict(space=w.Space, job="j", inputs=[w.Table], outputs=[w.Frozen],
                            state="START", run=None, client=Client()),
 }
-# Valid calls that raise in this world.
+# Calls that raise on the World fixture although their arguments are valid.
 RAISES = {"Space.catch_up": ms.Timeout, "Table.view": ms.NotFound, "ByColumn.due": ms.NotFound,
           "ByColumn.entry": ms.Unsupported}
 
@@ -241,7 +241,7 @@ def public():
 
 
 def signature(function):
-    """Of a class, that of __init__: fsspec's metaclass hides it."""
+    """Return a signature. For a class, use __init__, because fsspec's metaclass hides it."""
     if not inspect.isclass(function):
         return inspect.signature(function)
     return inspect.Signature(list(inspect.signature(function.__init__).parameters.values())[1:])
@@ -252,7 +252,7 @@ def parameters(function):
 
 
 def call(function, arguments):
-    """Also enters a transaction and runs an iterator, which check their arguments only then."""
+    """Call a function, then enter or iterate its result, since some arguments are checked late."""
     bound = inspect.BoundArguments(signature(function), arguments)
     result = function(*bound.args, **bound.kwargs)
     if isinstance(result, (Generator, MappingView)):

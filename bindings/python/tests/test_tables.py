@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tables, transactions, rows and errors at one node."""
+"""Tables, transactions, rows and errors on a single node."""
 
 import math
 import struct
@@ -258,6 +258,6 @@ def test_many_single_puts_are_told_of_once(space):
     notes = space.table("notes")
     with warnings.catch_warnings(record=True) as told:
         warnings.simplefilter("always")
-        with ThreadPoolExecutor(32) as threads:  # They share syncs to the disk.
+        with ThreadPoolExecutor(32) as threads:  # Concurrent writes share disk syncs.
             list(threads.map(notes.put, map(str, range(1100)), range(1100), chunksize=1))
     assert len([one for one in told if "table.update()" in str(one.message)]) == 1

@@ -19,7 +19,7 @@ def assert_safe(text):
 
 @pytest.fixture
 def joined(tmp_path):
-    """A space that another device has named and filled, with one conflict."""
+    """A space whose names and values come from another device, with one conflict."""
     with ms.open(tmp_path / "other", listen="127.0.0.1:0") as other:
         there = other.space(EVIL)
         there.table(EVIL + "r", schema={EVIL: "i4"})[EVIL] = {EVIL: None}

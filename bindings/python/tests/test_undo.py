@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Undo in either order, and under a delete guard."""
+"""Undoing commits in either order, and undoing in a table that has a delete guard."""
 
 import pytest
 

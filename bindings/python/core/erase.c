@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Wraps meshsync_erase(), which destroys all past values of keys. */
+#include "core.h"
+
+static PyObject *erase_paths(struct core_space *space, const meshsync_erasure *erasure)
+{
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX] = "";
+    meshsync_erase_report report = {.size = sizeof report};
+    meshsync_error error = {.status = 0};
+    PyThreadState *state = core_release_gil(space->node);
+    const meshsync_status status = meshsync_erase(
+        space->handle, erasure->collection != NULL ? erasure : NULL, &report, &error);
+    core_acquire_gil(space->node, state);
+    if (report.version.len > 0) {
+        meshsync_token_format(&report.version, version);
+    }
+    return status != MESHSYNC_OK
+               ? core_raise(status, &error)
+               : Py_BuildValue("KsiNs", (unsigned long long)report.values, version,
+                               (int)report.held_by, core_hex(report.device, sizeof report.device),
+                               report.name);
+}
+
+/* erase(space, table or None, tuple of keys, why) -> (values, version, held_by, device, name) */
+static PyObject *erase_run(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    PyObject *keys = NULL;
+    meshsync_erasure erasure = {.size = sizeof erasure};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!zO!z", core.space, &space, &erasure.collection, &PyTuple_Type,
+                          &keys, &erasure.why) ||
+        core_check(space->node) != 0) {
+        return NULL;
+    }
+    const size_t count = (size_t)PyTuple_Size(keys);
+    struct core_path *kept = (struct core_path *)PyMem_Calloc(count + 1, sizeof *kept);
+    meshsync_path *paths = (meshsync_path *)PyMem_Calloc(count + 1, sizeof *paths);
+    PyObject *result = kept == NULL || paths == NULL ? PyErr_NoMemory() : NULL;
+    size_t *done = &erasure.paths_count;
+    if (kept != NULL && paths != NULL) {
+        for (; *done < count &&
+               core_path_from(PyTuple_GetItem(keys, (Py_ssize_t)*done), &kept[*done]) == 0;
+             *done += 1) {
+            paths[*done] = kept[*done].path;
+        }
+        erasure.paths = paths;
+        result = *done == count ? erase_paths(space, &erasure) : NULL;
+        for (size_t i = 0; i < *done; i++) {
+            core_path_release(&kept[i]);
+        }
+    }
+    PyMem_Free(paths);
+    PyMem_Free(kept);
+    return result;
+}
+
+static PyMethodDef erase_methods[] = {
+    {"erase", erase_run, METH_VARARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+
+int core_add_erase(PyObject *module)
+{
+    return core_add_functions(module, erase_methods);
+}

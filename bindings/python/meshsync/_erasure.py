@@ -1,0 +1,53 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Erasure: destroys all past values of keys, on all nodes."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from . import _core
+from ._arguments import warn
+from ._errors import Invalid, Unsupported
+
+
+class Erased(NamedTuple):
+    """The result of Space.erase(): the progress of erasure on this node."""
+
+    values: int
+    """The number of values that this node destroyed."""
+    version: str
+    """The version of the erasure, for space.wait(). "" if no keys were given."""
+    waits_for: str | None
+    """The ID of an administrator whose confirmation is missing, or None if this node is done."""
+    name: str
+    """The name of that administrator's device."""
+
+
+class ErasureMixin(_core.Space):
+    """Adds erase() to Space."""
+
+    def erase(self, table: str | None = None, *keys: str | bytes | tuple[str | bytes, ...],
+              why: str | None = None) -> Erased:
+        """Delete keys and irreversibly destroy all their past values, on all nodes.
+
+        The values also disappear from histories and tags. Without arguments, the call only reports
+        whether an erasure is still waiting for an administrator.
+
+        Args:
+            table: The name of the table.
+            *keys: The keys to erase. A tuple selects a field of a map.
+            why: The reason, stored with the erasure.
+        """
+        if table is None and keys:
+            raise Invalid("keys were given without a table: name the table to erase them from")
+        if table is None and why is not None:
+            warn("why has no effect without keys to erase")
+        if table is not None and not keys:
+            raise ValueError(f"no keys were given: name the keys of {table!r} to erase")
+        try:
+            values, version, held_by, device, name = _core.erase(self, table, keys, why)
+        except Unsupported as error:
+            if not error.args[0].startswith("cannot erase"):
+                error.args = (f"cannot erase: {error.args[0]}",)
+            raise
+        return Erased(values, version, device if held_by else None, name)

@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tags and aliases: names for versions of the data."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import NamedTuple
+
+from . import _core
+from ._history import version_or_none
+from ._values import from_us
+
+_CREATE, _ALIAS, _DELETE = 0, 1, 2
+_ALIASES_MAX = 8
+
+
+class Tag(NamedTuple):
+    """A named version of the data, or an alias for one."""
+
+    name: str
+    of: str
+    """The target of an alias, or "" for a tag."""
+    note: str
+    at: datetime
+    device: str
+    device_name: str
+    version: str
+    """Pass this to space.wait() on another node to wait for the tag and its data."""
+    digest: str
+    """The digest of the tagged data. All zeros for an alias."""
+    clash: bool
+    """Whether two nodes concurrently gave this name to different data. Delete such a tag."""
+
+
+def tags(space: _core.Space) -> list[Tag]:
+    return [Tag(name, of, note, from_us((hlc >> 16) * 1000), device, device_name, version, digest,
+                clash)
+            for name, of, note, hlc, device, device_name, version, digest, clash
+            in _core.tags(space)]
+
+
+def resolve(space: _core.Space, name: str) -> Tag | None:
+    """Return the tag for a name, following aliases, or None if no usable tag has that name."""
+    found = {one.name: one for one in tags(space)}
+    one = found.get(name)
+    for _ in range(_ALIASES_MAX):
+        if one is None or not one.of:
+            break
+        one = found.get(one.of)
+    return one if one is not None and not one.of and not one.clash else None
+
+
+class TagsMixin(_core.Space):
+    """The tag and alias methods of Space."""
+
+    def tag(self, name: str, *, version: str | datetime | None = None,
+            note: str | None = None) -> str:
+        """Give a name to a version of the data.
+
+        A tag never changes, and space.at(name) returns the same data on every node.
+
+        Args:
+            name: The name of the tag.
+            version: The version or time to tag. The default is the current data.
+            note: A description to store with the tag.
+
+        Returns:
+            The version of the commit that created the tag.
+        """
+        return _core.tag(self, _CREATE, name, version_or_none(version), note)
+
+    def alias(self, name: str, of: str) -> str:
+        """Point the alias `name` at the tag `of`, and return the commit's version."""
+        return _core.tag(self, _ALIAS, name, of, None)
+
+    def untag(self, name: str) -> str:
+        """Delete a tag or an alias, but no data. Returns the commit's version."""
+        return _core.tag(self, _DELETE, name, None, None)
+
+    def tags(self) -> list[Tag]:
+        """List the tags and aliases of the space, sorted by name."""
+        return tags(self)
+
+    def check(self, tag: str) -> str:
+        """Verify that this node's data at a tag matches the data that was originally tagged.
+
+        Reads all data at the tag and returns its digest. Raises Conflict on a mismatch.
+        """
+        return _core.tag_check(self, tag)

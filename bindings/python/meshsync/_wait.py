@@ -1,0 +1,83 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Waiting for replication: for a version to arrive, for peers to confirm it, or to catch up."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+
+from . import _arguments
+from ._arguments import U32_MAX, flag, integer
+from ._errors import Timeout
+from ._space_base import SpaceBase
+
+_SLICE_S = 0.1
+
+
+class WaitMixin(SpaceBase):
+    """Adds wait() and catch_up() to Space."""
+
+    def _wait_for(self, ready: Callable[[int], bool], timeout: float, failure: str) -> None:
+        """Call `ready` until it returns true. Each call waits briefly, so that Ctrl-C works."""
+        until = time.monotonic() + timeout
+        while True:
+            left = until - time.monotonic()
+            if ready(int(max(0.0, min(_SLICE_S, left)) * 1000)):
+                return
+            if left <= 0:
+                refusal = self.refusal()
+                why = "check the connections with node.peers()"
+                if refusal is not None and refusal["reason"] != "not-synced":
+                    why = refusal["message"]
+                raise Timeout(f"{failure} after {timeout:g} s: {why}")
+
+    def wait(self, version: str | None = None, *, timeout: float = 30, peers: int = 0,
+             agreed: bool = False) -> None:
+        """Wait until this node, and optionally some peers, have a version.
+
+        Args:
+            version: The version to wait for. The default is this node's current version.
+            timeout: The maximum time to wait, in seconds.
+            peers: The number of peers that must also have the version.
+            agreed: Also require those peers to report the same digest as this node. This waits for
+                at least one peer, even with `peers=0`. Peers compare digests after 2 seconds
+                without writes.
+
+        Raises:
+            Timeout: The time ran out. The version stays valid, so the wait can be repeated.
+        """
+        timeout = _arguments.timeout("timeout", timeout)
+        peers, agreed = integer("peers", peers, 0, U32_MAX), flag("agreed", agreed)
+        self._wait_version(version, timeout, peers, agreed, "version not reached")
+
+    def _wait_version(self, version: str | None, timeout: float, peers: int, agreed: bool,
+                      failure: str) -> None:
+        count = max(peers, 1) if agreed else peers
+        why: str | None = None
+
+        def ready(wait_ms: int) -> bool:
+            nonlocal why
+            why = self._wait(version, count, agreed, wait_ms)
+            return why is None
+        try:
+            self._wait_for(ready, timeout, failure)
+        except Timeout as late:
+            if agreed:
+                late.args = (why,)
+            late.version = version
+            raise
+
+    def catch_up(self, timeout: float = 30) -> None:
+        """Wait until this node is connected to peers and has received all their changes.
+
+        Raises Timeout after `timeout` seconds.
+        """
+        timeout = _arguments.timeout("timeout", timeout)
+
+        def ready(wait_ms: int) -> bool:
+            peers = [peer for peer in self.node.peers() if peer["spaces"]]
+            if peers and all(peer["state"] == "live" and not peer["behind"] for peer in peers):
+                return True
+            time.sleep(min(wait_ms, 20) / 1000)
+            return False
+        self._wait_for(ready, timeout, "not caught up with peers")
