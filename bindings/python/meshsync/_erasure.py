@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from . import _core
 from ._arguments import warn
-from ._errors import Invalid, Unsupported
+from ._errors import Invalid
 
 
 class Erased(NamedTuple):
@@ -44,10 +44,5 @@ class ErasureMixin(_core.Space):
             warn("why has no effect without keys to erase")
         if table is not None and not keys:
             raise ValueError(f"no keys were given: name the keys of {table!r} to erase")
-        try:
-            values, version, held_by, device, name = _core.erase(self, table, keys, why)
-        except Unsupported as error:
-            if not error.args[0].startswith("cannot erase"):
-                error.args = (f"cannot erase: {error.args[0]}",)
-            raise
+        values, version, held_by, device, name = _core.erase(self, table, keys, why)
         return Erased(values, version, device if held_by else None, name)

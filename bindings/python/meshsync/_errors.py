@@ -150,7 +150,7 @@ def of_status(code: int, name: str, errno: int, message: str) -> BaseException:
     if _exiting and short == "CANCELLED" and threading.current_thread().daemon:
         return SystemExit()
     message = for_python(message)
-    remedy = _REMEDIES.get(short)
+    remedy = None if "snapshot_ms_max" in message else _REMEDIES.get(short)  # Do not repeat it.
     error = _CLASSES.get(short, Error)(f"{message}: {remedy}" if remedy else message)
     error.code = code
     error.name = name

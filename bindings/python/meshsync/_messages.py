@@ -3,8 +3,6 @@
 
 from __future__ import annotations
 
-import re
-
 # Fragments of error and log messages that can reach Python, and their replacements.
 # tests/test_messages.py fails if a fragment no longer occurs in the library.
 REPLACEMENTS = {
@@ -18,21 +16,21 @@ REPLACEMENTS = {
     "expires_ms is in the past": "expires is in the past",
     ": it is a Unix time in milliseconds, not a duration": "",
     "with MESHSYNC_MODE_READ": "with read_only=True",
-    "run 'space upgrade'": "call space.upgrade()",
-    "see 'space upgrade'": "its founder can call space.upgrade()",
-    "run 'verify'": "check the store with the command `meshnode verify`",
-    "since the context was read": "since table.entry() read it: read it again and retry",
-    "the node is read-only": "the node is read-only: to write, open it without read_only=True",
-    "a compactable space": "a space created with compactable=True",
+    "do a space upgrade": "call space.upgrade()",
+    "verify the space to find out": "run the command `meshnode verify` to find out",
+    "since it was read: read it again": "since table.entry() read it: read it again",
+    "reopen it for writing": "to write, open it without read_only=True",
+    "created with the compactable option": "created with compactable=True",
+    ", or raise snapshot_ms_max": ", or raise snapshot_ms_max in meshsync.open()",
+    "there is no collection ": "there is no table ",
 }
-_NO_COLLECTION = re.compile(r'there is no collection ("[^"]*")|collection ("[^"]*"): not found')
 
 
 def for_python(message: str) -> str:
     """Return a library message with its C and meshnode terms replaced by Python's."""
     for fragment, replacement in REPLACEMENTS.items():
         message = message.replace(fragment, replacement)
-    return _NO_COLLECTION.sub(r"there is no table \1\2", message)
+    return message
 
 
 def counted(number: int, noun: str) -> str:

@@ -370,8 +370,8 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
             raise Invalid(f"table {name} is stored by column, where the last writer of a column "
                           f"wins: it cannot have merge={merge!r}")
         if existing is not None and not self._is_by_column(existing):
-            raise WrongType(f"{name!r} already exists as {_CONTENTS[existing['type']]}: choose "
-                            "another name for a table with by_column=True")
+            raise WrongType(f"{name!r} already exists and is not stored by column (space.tables() "
+                            f"lists it as {_TYPES[existing['type']]}): choose another name")
         if existing is None and wanted is None:
             raise Invalid(f"table {name} needs a schema to be stored by column")
         self._must_write(name, existing, _MAP)

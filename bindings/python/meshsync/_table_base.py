@@ -407,8 +407,8 @@ class ByColumnBase(TableBase):
         """
         if flag("if_absent", if_absent) or if_seen is not None:
             raise Unsupported(f"table {self.name} is stored by column and does not support "
-                              "if_absent or if_seen: use a table that was created without "
-                              "by_column=True")
+                              "if_absent or if_seen: use a table with packed rows, which is the "
+                              "default (by_column=False)")
         with self.space.txn(ttl=ttl) as txn:
             self._put(key, value)
         return txn.version

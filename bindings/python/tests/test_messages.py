@@ -93,7 +93,7 @@ def test_remedies_use_python_terms(node, space):
 def test_erasing_in_a_space_that_keeps_all_history(node):
     space, _ = node.create_administered("fleet")
     space.table("t")["a"] = 1
-    with pytest.raises(ms.Unsupported, match="cannot erase.*compactable=True"):
+    with pytest.raises(ms.Unsupported, match="nothing can be erased.*compactable=True"):
         space.erase("t", "a")
 
 
