@@ -21,7 +21,8 @@ REPLACEMENTS = {
     "since it was read: read it again": "since table.entry() read it: read it again",
     "reopen it for writing": "to write, open it without read_only=True",
     "created with the compactable option": "created with compactable=True",
-    ", or raise snapshot_ms_max": ", or raise snapshot_ms_max in meshsync.open()",
+    "open a new one, or raise snapshot_ms_max":
+        "take another snapshot, or raise snapshot_ms_max in meshsync.open()",
     "there is no collection ": "there is no table ",
 }
 
