@@ -20,7 +20,7 @@ EVIL = NAME + "\u202e\u2066\u2028\x9b7m\x1b[7m\x07\x7f\r\nFORGED"
 RAW = b"evil\x9b7m\xe2\x80\xff"  # Not UTF-8.
 CONTROL = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069"
                      "\udc80-\udcff]")
-PROGRESS = re.compile(r"\r[0-9,]+ rows, [0-9.]+ \w+\x1b\[K")  # Of import, on a terminal.
+PROGRESS = re.compile(r"\r[0-9,]+ rows?, [0-9.]+ \w+\x1b\[K")  # Of import, on a terminal.
 LINEAGE = ("--why", EVIL, "--job", EVIL, "--run", EVIL, "--input", EVIL)
 SPACE, VALUES, COUNTERS, SETS, MAPS, ROWS = (EVIL + end for end in ("", "v", "c", "s", "m", "r"))
 JSON_VALUE = json.dumps({NAME: EVIL}, ensure_ascii=False, indent=1)
