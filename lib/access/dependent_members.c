@@ -6,9 +6,12 @@
 
 #include "access/permissions_data.h"
 
-/* Maximum number of log records to search for the causal dependencies of a ticket's withdrawal.
- * This bounds the time spent on one withdrawal. Any older member record is assumed to be a
- * dependency. The node that withdrew the ticket needs no search, so its result is always exact. */
+/*
+ * Maximum number of log records to search when finding the changes that causally precede a ticket's
+ * withdrawal. The limit bounds the time spent on one withdrawal. A member record beyond the limit
+ * is assumed to precede the withdrawal. The node that withdrew the ticket needs no search, so its
+ * result is always exact.
+ */
 enum { GUESTS_TRACE_MAX = 16384 };
 
 /* State for computing one set of devices. */
@@ -18,8 +21,8 @@ struct guests {
     uint32_t space;
     uint8_t bit;   /* The set's bit in perms_device.sets. */
     uint32_t root; /* Index of the device for which the set is computed. */
-    bool keeps;    /* Leave out of the set any device that was granted a role. */
-    bool *ignored; /* One flag per record; owned. */
+    bool keeps;    /* True to leave devices that were granted a role out of the set. */
+    bool *ignored; /* For each record, true to evaluate the rules without it. Owned. */
 };
 
 static bool guests_in(const struct guests *at, uint32_t device)
@@ -33,8 +36,8 @@ static bool guests_granted(struct msy_perms *perms, uint32_t device)
            msy_rules_why(perms->rules, device).decided != MSY_RULES_NONE;
 }
 
-/* Evaluates the rules without the ignored records, and adds to the set each device that then loses
- * its membership. */
+/* Evaluates the permission rules without the records flagged in at->ignored. Each device that loses
+ * its membership as a result is added to the set being computed. */
 static meshsync_status guests_add_dropped(struct guests *at, bool *added)
 {
     struct msy_perms *perms = at->perms;
@@ -55,8 +58,8 @@ static meshsync_status guests_add_dropped(struct guests *at, bool *added)
 
 /* ---- Dependent members ---- */
 
-/* Adds each member whose ticket was issued by a device in the set. It does not matter which device
- * admitted the member. */
+/* Adds to the set being computed each member whose ticket was issued by a device already in the
+ * set. It does not matter which device admitted the member. */
 static void guests_add_invited(struct guests *at)
 {
     struct msy_perms *perms = at->perms;
@@ -78,9 +81,12 @@ static void guests_add_invited(struct guests *at)
     }
 }
 
-/* Repeats guests_add_invited() and guests_add_dropped() until the set stops growing, then removes
- * the non-members. All records written by devices in the set are ignored. That includes
- * invitations, because a stolen device can sign a new invitation for the key of a used ticket. */
+/*
+ * Grows the set of devices with guests_add_invited() and guests_add_dropped() until it stops
+ * changing, then removes the non-members. The rules are evaluated without any record written by a
+ * device in the set. Even invitations are left out, because a stolen device can sign a new
+ * invitation for the key of a used ticket.
+ */
 static meshsync_status guests_close(struct guests *at)
 {
     struct msy_perms *perms = at->perms;
@@ -115,7 +121,8 @@ static meshsync_status guests_find_dependent(struct guests *at)
 struct guests_trace {
     uint64_t top;
     uint64_t oldest;              /* All records up to this LSN are treated as dependencies. */
-    bool cause[GUESTS_TRACE_MAX]; /* Indexed by distance from `top`. */
+    bool cause[GUESTS_TRACE_MAX]; /* Entry i is true if the change at LSN top - i is a
+                                     dependency. */
     struct msy_change_header header;
 };
 
@@ -131,7 +138,7 @@ static meshsync_status guests_trace_tip(const struct guests *at, struct guests_t
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Marks the direct dependencies of a change. */
+/* Marks the direct dependencies of the change at `lsn` in trace->cause. */
 static meshsync_status guests_trace_change(const struct guests *at, struct guests_trace *trace,
                                            uint64_t lsn)
 {
@@ -143,8 +150,8 @@ static meshsync_status guests_trace_change(const struct guests *at, struct guest
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* A local change depends on every earlier record. A stub does not list its dependencies, so it
-     * is also assumed to depend on every earlier record. */
+    /* If the change is local, it depends on every earlier log record. The same is assumed for a
+     * stub (a compacted change), because a stub does not list its dependencies. */
     if ((record.flags & MSY_RECORD_LOCAL) != 0 || msy_record_is_stub(&record)) {
         trace->oldest = lsn;
         return MESHSYNC_OK;
@@ -166,8 +173,9 @@ static meshsync_status guests_trace_change(const struct guests *at, struct guest
     return status;
 }
 
-/* Determines whether each member record that uses a ticket causally precedes the ticket's
- * withdrawal. The result is stored in the record, so later permission snapshots inherit it. */
+/* Determines, for each device that joined with a ticket, whether the join causally precedes the
+ * ticket's withdrawal. The result is stored with the device's member record, so later permission
+ * snapshots inherit it. */
 static meshsync_status guests_compare(const struct guests *at, uint32_t key)
 {
     struct msy_perms *perms = at->perms;
@@ -215,14 +223,14 @@ static meshsync_status guests_find_late(struct guests *at, bool own)
         if (withdrawn == 0 || perms->records[withdrawn - 1].limited ||
             (own && msy_perms_author(perms, withdrawn - 1) != at->root) ||
             guests_granted(perms, device)) {
-            continue; /* Also skip a device with a granted role: the grant approves it and its
-                         guests. */
+            continue; /* A device that was granted a role is skipped too. The grant approves the
+                         device and the devices that it invited. */
         }
         status = record->compared ? MESHSYNC_OK : guests_compare(at, key);
         at->ignored[i] = record->late;
         any = any || record->late;
-        /* This late device was revoked as soon as it arrived. Start from it anyway, because other
-         * members may have admitted the devices that it invited. */
+        /* If the device joined late and was revoked on arrival, add it to the set anyway. Other
+         * members may have admitted devices that it invited, and those devices must be found. */
         if (record->late && !perms->answers[device].now.member && perms->answers[device].steady) {
             perms->answers[device].sets |= at->bit;
         }
@@ -233,7 +241,7 @@ static meshsync_status guests_find_late(struct guests *at, bool own)
 
 /* ---- Devices invited by a device that is still joining ---- */
 
-/* Evaluates the rules as if the device were the founder. */
+/* Finds the devices that would have all rights if the device at->root were the founder. */
 static meshsync_status guests_find_expected(struct guests *at)
 {
     struct msy_perms *perms = at->perms;

@@ -10,21 +10,23 @@
 /* The sets of devices that can be computed. Every set except MSY_GUESTS_LATE is computed for one
  * given device. */
 enum msy_guests_set {
-    /* Members that joined with the given device's tickets, or that would not be members without its
-     * records. The set also includes the members that depend on these members. */
+    /* Members that joined with the given device's tickets, or whose membership rests on records
+     * that the given device wrote. The set is transitive: it includes the dependents of these
+     * members. */
     MSY_GUESTS_DEPENDENT,
-    /* Members that joined with an unlimited ticket after its withdrawal or concurrently with it.
-     * The set also includes the members that these devices invited. */
+    /* Members that joined with an unlimited ticket after the ticket was withdrawn, or concurrently
+     * with the withdrawal. The set also includes the members that they invited. */
     MSY_GUESTS_LATE,
     MSY_GUESTS_LATE_OWN, /* Like MSY_GUESTS_LATE, but only for tickets withdrawn by the given
                             device. */
-    /* Devices that the given device has invited with all rights. They get these rights once the
-     * given device has all rights itself. */
+    /* Devices that the given device has invited with all rights. The invited devices get these
+     * rights once the inviter has all rights itself. */
     MSY_GUESTS_EXPECTED,
     MSY_GUESTS_SETS
 };
 
-/* Computes a set and caches it in the permission snapshot. `device` is NULL for MSY_GUESTS_LATE. */
+/* Computes the set of devices selected by `set`, and caches it in the permission snapshot. `device`
+ * is NULL for MSY_GUESTS_LATE. */
 meshsync_status msy_guests_find(struct msy_perms *perms, struct msy_store_txn *txn, uint32_t space,
                                 enum msy_guests_set set, const uint8_t *device);
 /* True if a device is in the set as last computed by msy_guests_find(). */
@@ -43,12 +45,12 @@ struct msy_guests_ticket {
 /* Gets a device's ticket. Returns false if the device has no member record. */
 bool msy_guests_ticket(const struct msy_perms *perms, const uint8_t device[32],
                        struct msy_guests_ticket *ticket);
-/* True if the issuer of an invitation had the invite permission when it issued the invitation, and
- * still has it. Otherwise the invitation admits nobody. Granting the permission afterwards does not
- * validate an invitation that the granting administrator had already seen. */
+/* True if an invitation's issuer had the invite permission at the time of issue, and still has it.
+ * Otherwise the invitation admits nobody. If an administrator sees the invitation and only then
+ * grants the permission, the invitation stays invalid. */
 bool msy_guests_authorized(const struct msy_perms *perms, const uint8_t invite[32]);
-/* Counts the devices whose latest member record uses an invitation. *last_ms receives the latest
- * timestamp of any member record that uses the invitation. */
+/* Counts the devices that last joined with the given invitation. *last_ms receives the time of the
+ * most recent join with that invitation. */
 uint64_t msy_guests_count(const struct msy_perms *perms, const uint8_t invite[32],
                           uint64_t *last_ms);
 

@@ -86,7 +86,8 @@ meshsync_status msy_device_name(struct msy_store_txn *txn, uint32_t space, const
     struct msy_leaf leaf;
     struct msy_alloc alloc;
     name[0] = '\0';
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name("name")); /* Both parts fit. */
+    /* Both path components always fit in the buffer. */
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("name"));
     (void)msy_path_append(path, &len, sizeof path, msy_bytes(device, 32));
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_leaf_init(&leaf, &alloc);

@@ -25,15 +25,14 @@ struct access_at {
     struct msy_store_txn *txn;
     uint32_t space;
     const char *word; /* First path component, which gives the record type. */
-    bool all;         /* True to read all overwritten records, without the limit
-                         MSY_ACCESS_PAST_MAX. */
+    bool all;         /* True to read all overwritten records, ignoring MSY_ACCESS_PAST_MAX. */
 };
 
 /* One of the values at a control path. */
 struct access_value {
     meshsync_bytes array; /* Content of the MSGPACK value. */
     uint64_t lsn;
-    bool past; /* The value came from the log, so it may have been overwritten or deleted. */
+    bool past; /* True if read from the log, so possibly overwritten or deleted since. */
 };
 
 /* Callback for each value at a control path. Setting *stop ends the iteration. */
@@ -57,8 +56,8 @@ static meshsync_status access_leaf(struct msy_store_txn *txn, struct msy_leaf *l
     return MESHSYNC_OK;
 }
 
-/* Visits the values that the change at *lsn wrote at a path, then sets *lsn to the previous change
- * that wrote the path. */
+/* Calls visit() for each value that the change at *lsn wrote to `path`. Then sets *lsn to the LSN
+ * of the previous change that wrote to `path`. */
 static meshsync_status access_change(struct msy_pathlog *back, meshsync_bytes path, uint64_t *lsn,
                                      access_fn visit, void *user, bool *stop)
 {
@@ -83,8 +82,8 @@ static meshsync_status access_change(struct msy_pathlog *back, meshsync_bytes pa
     return status;
 }
 
-/* Visits the earlier values at a path. Any member can overwrite a record, so overwritten records
- * remain valid. */
+/* Calls visit() for the earlier values at a path. Overwritten records remain valid, because any
+ * member can overwrite a record. */
 static meshsync_status access_past(const struct access_at *at, meshsync_bytes path, uint64_t lsn,
                                    access_fn visit, void *user)
 {
@@ -102,8 +101,9 @@ static meshsync_status access_past(const struct access_at *at, meshsync_bytes pa
     return status;
 }
 
-/* Visits the values at the path made of at->word and, if it is not NULL, `key`. A missing path is
- * not an error. With `ever`, also visits overwritten and deleted values. */
+/* Calls visit() for each value at the control path at->word/key, or at->word if `key` is NULL. A
+ * missing path is not an error. If `ever` is true, overwritten and deleted values are visited
+ * too. */
 static meshsync_status access_read(const struct access_at *at, const uint8_t key[32], bool ever,
                                    access_fn visit, void *user)
 {
@@ -144,8 +144,8 @@ static meshsync_status access_ever(struct msy_store_txn *txn, uint32_t space, co
     return access_read(&at, key, true, visit, user);
 }
 
-/* Visits every value ever written at a path. There is no limit, because a version 2 space must
- * never stop accepting the changes of a device that it once accepted. */
+/* Calls visit() for every value ever written at a path, however many there are. A limit would be
+ * wrong: once a version 2 space accepts a device's changes, it must always accept them. */
 static meshsync_status access_all(struct msy_store_txn *txn, uint32_t space, const char *word,
                                   const uint8_t key[32], access_fn visit, void *user)
 {
@@ -170,8 +170,8 @@ bool msy_access_read_member(meshsync_bytes array, uint8_t invite[32], uint8_t pr
 struct access_invitation {
     uint64_t at_ms;
     uint64_t lsn; /* LSN of the invitation, or 0 if this node does not have it. */
-    bool good;    /* The invitation had not expired at at_ms. */
-    bool is_v2;   /* Also accept invitation records of version 2. */
+    bool good;    /* True if the invitation was still valid at the time at_ms. */
+    bool is_v2;   /* True to also accept invitation records of version 2. */
 };
 
 /* Reads an invitation. The version 1 record is [1, role, expires, uses]. */
@@ -206,8 +206,8 @@ struct access_eval {
     struct msy_access *access; /* The most favourable result so far. */
 };
 
-/* Evaluates a device's claim to have joined with a ticket. Keeps the result if it is more
- * favourable than the best result so far. */
+/* Evaluates a device's claim to have joined with a ticket. Stores the result in eval->access if it
+ * is more favourable to the device than the result already there. */
 static meshsync_status access_claim(struct access_eval *eval, const struct msy_join_claim *claim,
                                     uint64_t member_lsn)
 {
@@ -277,7 +277,7 @@ meshsync_status msy_access_row(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_OK ? msy_space_row_read(value, row) : status;
 }
 
-/* Determines access from the device's member records alone, ignoring access decisions. */
+/* Determines a device's access from its member records alone, ignoring grants and revocations. */
 static meshsync_status access_records(struct access_eval *eval)
 {
     *eval->access =
@@ -442,9 +442,9 @@ static meshsync_status access_next_record(struct msy_store_txn *txn, uint32_t sp
     return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
 }
 
-/* Finds the next device after `after` that is the recovery key or the subject of an access
- * decision. Such devices may have no member record. The result replaces `device` if it sorts
- * first. */
+/* Finds the first device after `after` that is the recovery key or is named in an access decision.
+ * Such devices may have no member record. The device found replaces `device` if its id is smaller,
+ * or if *found was false. */
 static meshsync_status access_next_decided(struct msy_store_txn *txn, uint32_t space,
                                            const uint8_t founder[32], const uint8_t after[32],
                                            uint8_t device[32], bool *found)
@@ -517,8 +517,9 @@ struct access_founding {
     struct msy_access_terms *found;
 };
 
-/* Reads a genesis record, [1, founder, nonce, terms]. Any device can write this record, so it is
- * ignored unless the hash of its terms equals the space's nonce. */
+/* Reads a genesis record, [1, founder, nonce, terms]. The terms are the settings fixed at the
+ * space's creation. Any device can write this record, so it is ignored unless the hash of the terms
+ * equals the space's nonce. */
 static meshsync_status access_see_terms(void *user, const struct access_value *value, bool *stop)
 {
     struct access_founding *founding = (struct access_founding *)user;
@@ -533,7 +534,8 @@ static meshsync_status access_see_terms(void *user, const struct access_value *v
         return MESHSYNC_OK;
     }
     for (uint32_t i = 0; i < 3; i++) {
-        (void)msy_mp_raw(&cursor, &terms); /* If this fails, so does the read below. */
+        (void)msy_mp_raw(&cursor, &terms); /* Skip an element. An error here also fails the read
+                                              below. */
     }
     if (!msy_mp_bin(&cursor, &terms)) {
         return MESHSYNC_OK;
@@ -645,7 +647,7 @@ meshsync_status msy_access_totals(struct msy_store_txn *txn, uint32_t space, msy
 }
 
 /* Gets the actor and timestamp of a change. This is a separate function because a change header
- * uses most of the stack that one frame is allowed. */
+ * takes up most of the size limit for a stack frame. */
 static meshsync_status access_origin(struct msy_store_txn *txn, uint64_t lsn,
                                      struct msy_actor *actor, uint64_t *hlc)
 {

@@ -65,16 +65,19 @@ meshsync_status msy_access_may_by(struct msy_store_txn *txn, uint32_t space,
                                   struct msy_perms *perms, struct msy_access *access);
 /*
  * Checks whether changes signed by a device are accepted into the log. A version 1 space accepts
- * the changes of members. A version 2 space also accepts the changes of any device that was ever
- * admitted or named in an access decision, even unauthorized changes. In version 2, a true result
- * never becomes false.
+ * the changes of members. A version 2 space also accepts changes from any device that was ever
+ * admitted or named in an access decision. It stores them even if they are unauthorized. In version
+ * 2, a true result never becomes false.
  */
 meshsync_status msy_access_accepts(struct msy_store_txn *txn, uint32_t space,
                                    const uint8_t device[32], struct msy_sig_cache *verified,
                                    bool *admits);
-/* Checks the claim of a joining device whose member record is not stored yet. The proof must be
- * valid, and the invitation must be stored and unexpired at claim->at_ms. In version 2, a valid
- * claim lets the device's changes into the log, but does not by itself make the device a member. */
+/*
+ * Checks a joining device's claim to hold a ticket, before its member record is stored. The proof
+ * must be valid, and the invitation must be stored and unexpired at claim->at_ms. In a version 2
+ * space, a valid claim lets the device's changes into the log. It does not by itself make the
+ * device a member.
+ */
 meshsync_status msy_access_may_join(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_join_claim *claim,
                                     struct msy_sig_cache *verified, bool *may);
@@ -101,9 +104,9 @@ meshsync_status msy_access_terms(struct msy_store_txn *txn, uint32_t space,
  * even if its record was later overwritten or deleted. */
 meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
                                     const uint8_t founder[32], bool *upgraded);
-/* Checks whether the space's digests use counter totals (replica/digest_totals.h). The space
- * selects this format when it is created or upgraded. Only changes for which has() returns true are
- * considered, or all changes if `has` is NULL. */
+/* Checks whether the space's digests hash each counter's total instead of its increments
+ * (replica/digest_totals.h). This format is chosen when the space is created or upgraded. If `has`
+ * is not NULL, only the changes for which it returns true are considered. */
 typedef bool (*msy_access_has_fn)(const void *user, uint64_t lsn);
 meshsync_status msy_access_totals(struct msy_store_txn *txn, uint32_t space, msy_access_has_fn has,
                                   const void *user, bool *totals);

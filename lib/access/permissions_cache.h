@@ -25,7 +25,7 @@ void msy_perms_cache_fini(struct msy_perms_cache *cache);
  * space. */
 meshsync_status msy_perms_cache_get(struct msy_perms_cache *cache, struct msy_store_txn *txn,
                                     uint32_t number, struct msy_perms **perms);
-/* Builds a separate snapshot of a version 2 space. The caller frees it. */
+/* Builds a permission snapshot of a version 2 space outside the cache. The caller frees it. */
 meshsync_status msy_perms_cache_copy(struct msy_perms_cache *cache, struct msy_store_txn *txn,
                                      uint32_t space, struct msy_perms **perms);
 /* Like msy_access_may(), using the cached snapshot. */

@@ -7,8 +7,8 @@
 #include "access/dependent_members.h"
 #include "access/permissions_input.h"
 
-/* A chain whose id matters, because a decision's cutoff refers to it or to a later chain that
- * continues it. */
+/* The id of a chain (a linear part of a device's history). The id is kept only if the cutoff of an
+ * access decision refers to this chain, or to a continuation of it. */
 struct perms_chain {
     struct msy_actor id;
     uint32_t next; /* Index + 1 of the next chain in the hash slot, or 0 at the end. */
@@ -20,14 +20,15 @@ struct perms_device {
     struct msy_rules_answer now;
     uint32_t about_first; /* Start of the decisions about this device in the `about` array. */
     uint32_t about_count;
-    bool steady;     /* No decision about this device has a cutoff. */
+    bool steady;     /* True if no access decision about this device exempts earlier changes. */
     uint8_t sets;    /* Bit s is set if the device is in set s (enum msy_guests_set). */
     uint32_t joined; /* Index + 1 of the device's latest member record, or 0 if it has none. */
 };
 
 struct perms_ticket {
     uint64_t uses;      /* Highest use limit in any record of the invitation. */
-    uint32_t used;      /* Number of devices that used the invitation, according to decisions. */
+    uint32_t used;      /* Number of devices that access decisions list as having used the
+                           invitation. */
     uint32_t counted;   /* Index + 1 of the last device counted in `used`. */
     uint32_t made;      /* Index + 1 of the invitation's first record, or 0. */
     uint32_t withdrawn; /* Index + 1 of the record that withdraws the invitation, or 0. */
@@ -46,8 +47,9 @@ struct msy_perms {
     uint32_t about_count;
     struct msy_rules_chain *chains;
     uint32_t chains_count, chains_cap;
-    struct perms_chain *named; /* Ids of the first named_count entries of `chains`. The remaining
-                                  entries are the extra chains, one per device. */
+    /* Ids of the first named_count entries of `chains`. The remaining entries of `chains` are
+     * placeholders without an id, one per device. */
+    struct perms_chain *named;
     uint32_t named_count, named_cap;
     uint32_t slots[PERMS_SLOTS]; /* Hash table of `named` by id; each slot holds index + 1. */
     struct msy_rules_record *records;
@@ -57,7 +59,7 @@ struct msy_perms {
     bool upgraded, lenient;
     struct msy_rules_input input;
     struct msy_rules *rules;
-    /* The sets of access/dependent_members.h are computed on demand and cached here. */
+    /* The device sets of access/dependent_members.h are computed on demand and cached here. */
     uint8_t sets_known;                   /* Bit s is set once set s is computed. */
     uint8_t sets_of[MSY_GUESTS_SETS][32]; /* The device that each set was computed for. */
 };

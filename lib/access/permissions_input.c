@@ -28,7 +28,7 @@ struct records_at {
     uint8_t device[32];    /* Device of the actor `last`. */
     bool known;
     uint64_t since;     /* Changes up to this LSN are skipped, as from->earlier contains them. */
-    uint32_t paths_old; /* Number of paths that the skipped changes wrote. */
+    uint32_t paths_old; /* Number of paths that were written by changes up to LSN `since`. */
 };
 
 int msy_records_order(const struct msy_records_dot *a, const struct msy_records_dot *b)
@@ -151,7 +151,8 @@ static bool records_invitation(meshsync_bytes array, struct msy_records_entry *r
            version == 1 && msy_mp_uint(&cursor, &role) && msy_mp_uint(&cursor, &record->time_ms);
 }
 
-/* A member record is valid only if the device wrote it and the proof is correct. */
+/* Parses a member record. Returns true only if the joining device wrote the record itself and its
+ * ticket proof is correct. */
 static bool records_member(const struct records_at *at, meshsync_bytes array,
                            struct msy_records_entry *record)
 {
@@ -207,8 +208,8 @@ static meshsync_status records_value(struct records_at *at, const struct msy_pat
     if (said->kind != MSY_OP_VALUE || !msy_control_array(said->payload, &array)) {
         return MESHSYNC_OK;
     }
-    /* Reuse the member record from the earlier result, which saves a signature check. The record's
-     * validity depends only on its own op. */
+    /* If a previous collection already holds this member record, reuse it to save a signature
+     * check. This is safe because the record's validity depends only on the op that wrote it. */
     const struct msy_records *earlier = at->type == MSY_RULES_MEMBER ? at->from->earlier : NULL;
     uint32_t index = 0;
     if (earlier != NULL && msy_records_find(earlier, &record.dot, &index)) {
@@ -240,8 +241,8 @@ static meshsync_status records_value(struct records_at *at, const struct msy_pat
 
 /* ---- All records ---- */
 
-/* Sets open_ms in the records of the current invitation, starting at index `first`. The issuer can
- * shorten an invitation's lifetime by writing another record. */
+/* Computes the earliest expiry time (open_ms) for the records of the invitation at->key, starting
+ * at index `first`. The issuer can shorten an invitation's lifetime by writing another record. */
 static void records_expiry(const struct records_at *at, uint32_t first)
 {
     struct msy_records *list = at->list;
@@ -261,8 +262,8 @@ static void records_expiry(const struct records_at *at, uint32_t first)
     }
 }
 
-/* Reads the history of the current path. Each change links to the previous change that wrote the
- * path. */
+/* Collects the records ever written at at->path, newest first. Each change links to the previous
+ * change that wrote the path. */
 static meshsync_status records_path(struct records_at *at, uint64_t lsn)
 {
     struct msy_records *list = at->list;
@@ -294,7 +295,7 @@ static meshsync_status records_path(struct records_at *at, uint64_t lsn)
     return status;
 }
 
-/* Reads all paths that consist of the given record type and a public key. */
+/* Collects the records at every control path of the form word/key, where key is a public key. */
 static meshsync_status records_of_type(struct records_at *at, uint32_t number, const char *word)
 {
     uint8_t prefix[MSY_KEY_BYTES_MAX];
@@ -367,9 +368,10 @@ static meshsync_status records_copy(struct msy_records *to, const struct msy_rec
 }
 
 /*
- * Adds the new records to a copy of an earlier result. The earlier result stays valid because
- * records are never removed. Sets *fits to false if the store contradicts the earlier result. That
- * happens if this transaction is older than that result, or if a lost leaf has since been repaired.
+ * Copies the previously collected records (from->earlier) and adds the records written since. The
+ * copy is valid because records are never removed. Sets *fits to false if the store contradicts
+ * from->earlier. That happens if this transaction is older than from->earlier, or if a lost state
+ * entry has since been repaired.
  */
 static meshsync_status records_extend(struct msy_records *list,
                                       const struct msy_records_source *from, uint32_t number,
@@ -392,7 +394,7 @@ meshsync_status msy_records_collect(struct msy_records *list, const struct msy_r
     bool done = false;
     meshsync_status status =
         msy_control_number(from->txn, from->space, msy_bytes(NULL, 0), &number);
-    if (status != MESHSYNC_OK) { /* Nothing was written yet. */
+    if (status != MESHSYNC_OK) { /* If not found, no control record has been written yet. */
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (from->earlier != NULL) {

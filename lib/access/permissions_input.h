@@ -20,9 +20,8 @@ struct msy_records_entry {
     enum msy_rules_type type;
     bool revokes;
     bool own;
-    bool compared; /* `late` has been computed for this member record
-                      (access/dependent_members.c). */
-    bool late;     /* The member record does not causally precede its ticket's withdrawal. */
+    bool compared; /* True once the `late` field has been computed (access/dependent_members.c). */
+    bool late;     /* True if this join is concurrent with its ticket's withdrawal, or later. */
     uint32_t actions;
     uint32_t level;
     uint8_t author[32];
@@ -33,7 +32,8 @@ struct msy_records_entry {
     uint64_t time_ms;    /* As in struct msy_rules_record. */
     uint64_t open_ms;    /* Earliest expiry time that the issuer has set for the invitation, or
                             0. */
-    uint32_t from_first; /* Index in `tips` of the first tip of the record's cutoff. */
+    uint32_t from_first; /* Index in `tips` where the list of changes in the decision's cutoff
+                            starts. */
     uint32_t from_count;
     uint32_t kills_first; /* Index in `kills` of the first op that the record supersedes. */
     uint32_t kills_count;
@@ -41,7 +41,7 @@ struct msy_records_entry {
 
 struct msy_records {
     struct msy_alloc *alloc;
-    struct msy_records_entry *records; /* Sorted by dot. All arrays here are owned. */
+    struct msy_records_entry *records; /* Sorted by the `dot` field. All arrays here are owned. */
     uint32_t records_count, records_cap;
     struct msy_tip *tips; /* Only the first 8 bytes of each hash are set. */
     uint32_t tips_count, tips_cap;
@@ -56,12 +56,12 @@ struct msy_records_source {
     uint32_t space;
     const uint8_t *id; /* The space id. */
     struct msy_sig_cache *verified;
-    const struct msy_records *earlier; /* An earlier result for the same space and store, or NULL.
-                                          Its records are not read again. */
+    const struct msy_records *earlier; /* Records collected earlier from the same space and store,
+                                          or NULL. They are not read again. */
 };
 
 int msy_records_order(const struct msy_records_dot *a, const struct msy_records_dot *b);
-/* Finds the index of a record by its op. */
+/* Finds the index of the record that was written by the op `dot`. */
 bool msy_records_find(const struct msy_records *list, const struct msy_records_dot *dot,
                       uint32_t *index);
 void msy_records_init(struct msy_records *list, struct msy_alloc *alloc);

@@ -12,7 +12,8 @@
 
 static int perms_order(const void *a, const void *b)
 {
-    const uint64_t left = msy_get_be64(a); /* Keys are random, so 8 bytes usually decide. */
+    const uint64_t left = msy_get_be64(a); /* Keys are random, so their first 8 bytes usually
+                                              differ. */
     const uint64_t right = msy_get_be64(b);
     return left != right ? (left < right ? -1 : 1) : memcmp(a, b, 32);
 }
@@ -104,11 +105,12 @@ static bool perms_chain(const struct msy_perms *perms, const struct msy_actor *i
     return next != 0;
 }
 
-/* One step of the backward walk from a tip to a chain that is already in the snapshot. */
+/* One chain (a linear part of a device's history) that was visited while following predecessor
+ * links. The links are followed until they reach a chain that the snapshot already has. */
 struct perms_step {
     struct msy_actor id;
     uint32_t device;
-    bool goes_on; /* An earlier chain of the same device precedes this one. */
+    bool goes_on; /* True if this chain continues an earlier chain of the same device. */
     struct msy_tip before;
 };
 
@@ -158,8 +160,8 @@ static meshsync_status perms_add_chain(struct msy_perms *perms, const struct per
     return MESHSYNC_OK;
 }
 
-/* Adds a chain and its predecessors, oldest first. Returns E_NOT_FOUND if no access record mentions
- * the chain's device. */
+/* Adds a chain of changes to the snapshot, preceded by the chains that it continues. Returns
+ * E_NOT_FOUND if no access record mentions the chain's device. */
 static meshsync_status perms_follow(struct msy_perms *perms, struct msy_store_txn *txn,
                                     uint32_t space, struct msy_actor id)
 {
@@ -187,8 +189,8 @@ static meshsync_status perms_follow(struct msy_perms *perms, struct msy_store_tx
     return status;
 }
 
-/* Converts a tip to a chain index and sequence number. Returns E_NOT_FOUND if this node lacks the
- * change, or if no access record mentions its device. */
+/* Converts a reference to a change (`tip`) into a chain index and sequence number. Returns
+ * E_NOT_FOUND if this node lacks the change, or if no access record mentions its device. */
 static meshsync_status perms_position(struct msy_perms *perms, struct msy_store_txn *txn,
                                       uint32_t space, struct msy_tip tip,
                                       struct msy_rules_position *place)
@@ -227,7 +229,8 @@ static meshsync_status perms_allocate(struct msy_perms *perms)
                : MESHSYNC_E_NO_MEMORY;
 }
 
-/* Converts a decision's cutoff (`from`) and its list of superseded decisions to indexes. */
+/* Converts two lists of an access decision to array indexes: its cutoff (`from`) and the decisions
+ * that it supersedes. */
 static meshsync_status perms_decision(struct msy_perms *perms, struct msy_store_txn *txn,
                                       uint32_t space, uint32_t number)
 {
@@ -284,9 +287,9 @@ static meshsync_status perms_records(struct msy_perms *perms, struct msy_store_t
     return MESHSYNC_OK;
 }
 
-/* Assigns each record to a chain. If no cutoff refers to a record's chain, only the record's device
- * matters. Each device has one extra chain for all such records. The extra chains follow the chains
- * in `named`. */
+/* Assigns each record to a chain (a linear part of its author's history). If no decision's cutoff
+ * refers to the real chain, only the author matters, so a placeholder chain is used. Each device
+ * has one placeholder, stored after the chains listed in `named`. */
 static meshsync_status perms_positions(struct msy_perms *perms, struct msy_store_txn *txn,
                                        uint32_t space)
 {
@@ -544,7 +547,8 @@ struct msy_rules_answer msy_perms_at(struct msy_perms *perms, const uint8_t devi
     struct msy_rules_position place = {.seq = seq};
     const struct perms_device *found = msy_perms_find(perms, device, &index);
     if (found == NULL || found->steady || !perms_chain(perms, chain, &place.chain)) {
-        return msy_perms_now(perms, device); /* No cutoff covers this change. */
+        return msy_perms_now(perms, device); /* No decision exempts this change, so the current
+                                                permissions apply. */
     }
     return msy_rules_may(perms->rules, index, &place);
 }
@@ -577,7 +581,8 @@ uint64_t msy_perms_cutoff(const struct msy_perms *perms, const uint8_t device[32
     return cut;
 }
 
-/* Returns the next effective decision about a device, starting at *at, or NULL if there is none. */
+/* Returns the next access decision about a device that takes effect, or NULL if there is none. The
+ * search starts at index *at. */
 static const struct msy_records_entry *perms_next_effective(const struct msy_perms *perms,
                                                             const struct perms_device *device,
                                                             uint32_t *at, uint32_t *force)

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A permission snapshot of a version 2 space says what each device may do now, and what it was
- * allowed to do at each of its changes. The snapshot is the result of applying the permission rules
- * (access/rules.h) to the control records in the log at one moment. A snapshot never changes and
- * keeps no transaction open.
+ * Permission snapshots of a version 2 space. A snapshot says what each device may do now, and what
+ * the device was allowed to do at each of its changes. It is computed by applying the permission
+ * rules (access/rules.h) to the control records in the log. A snapshot never changes and keeps no
+ * transaction open.
  */
 #ifndef MSY_ACCESS_PERMISSIONS_SNAPSHOT_H
 #define MSY_ACCESS_PERMISSIONS_SNAPSHOT_H
@@ -24,21 +24,23 @@ void msy_perms_free(struct msy_perms *perms);
 
 /* True if the space was created with version 1. */
 bool msy_perms_upgraded(const struct msy_perms *perms);
-/* True if any member with all permissions, not only an administrator, may change policies. */
+/* True if policies may be changed by any member that has all permissions, not only by
+ * administrators. */
 bool msy_perms_lenient(const struct msy_perms *perms);
 /* Returns a device's current permissions. */
 struct msy_rules_answer msy_perms_now(const struct msy_perms *perms, const uint8_t device[32]);
 /* Gets a device's current permissions and the reason for them. access->why is MSY_ACCESS_STRANGER
  * if no effective record applies to the device. */
 void msy_perms_why(struct msy_perms *perms, const uint8_t device[32], struct msy_access *access);
-/* True if the device has the same permissions at all of its changes, because no decision about it
- * has a cutoff. */
+/* True if the device has the same permissions at all of its changes. That is the case when no
+ * access decision about the device exempts earlier changes. */
 bool msy_perms_steady(const struct msy_perms *perms, const uint8_t device[32]);
 /* Returns a device's permissions at one of its changes, identified by chain and seq. */
 struct msy_rules_answer msy_perms_at(struct msy_perms *perms, const uint8_t device[32],
                                      const struct msy_actor *chain, uint64_t seq);
-/* Finds the nearest cutoff before change `seq` of a chain, and returns its sequence number, or 0 if
- * there is none. The device's permissions can differ before and after a cutoff. */
+/* Returns the sequence number of the nearest cutoff before change `seq` of a chain, or 0 if there
+ * is none. A cutoff is the last change that an access decision exempts, so the device's permissions
+ * can differ after it. */
 uint64_t msy_perms_cutoff(const struct msy_perms *perms, const uint8_t device[32],
                           const struct msy_actor *chain, uint64_t seq);
 /* True if both snapshots give the same permissions for every change of a device. */
@@ -49,7 +51,7 @@ const uint8_t *msy_perms_device(const struct msy_perms *perms, uint32_t index);
 /* True if an invitation would admit the device at the time at_ms. */
 bool msy_perms_admits(const struct msy_perms *perms, const uint8_t device[32],
                       const uint8_t invite[32], uint64_t at_ms);
-/* Counts the devices that joined with an invitation, according to the decisions about them. */
+/* Counts the devices that access decisions list as having joined with the given invitation. */
 uint64_t msy_perms_used(const struct msy_perms *perms, const uint8_t invite[32]);
 
 struct msy_perms_overuse {
@@ -62,9 +64,10 @@ bool msy_perms_overuse(const struct msy_perms *perms, const uint8_t device[32],
                        struct msy_perms_overuse *over);
 
 /*
- * Lookups for access/dependent_members.c, which return the structures of access/permissions_data.h.
- * Both return NULL if no record mentions the device or invitation. *index receives the index of the
- * device, or of the next device if the given device was not found.
+ * These two functions look up a device or an invitation for access/dependent_members.c. The
+ * structures are defined in access/permissions_data.h. Both return NULL if no record mentions the
+ * device or invitation. *index receives the index of the device, or of the next device if it was
+ * not found.
  */
 const struct perms_device *msy_perms_find(const struct msy_perms *perms, const uint8_t device[32],
                                           uint32_t *index);

@@ -60,7 +60,7 @@ static bool decision_take_label(struct msy_cursor *cursor, meshsync_bytes *label
     return decision_take_name(cursor, label) && label->len > 0;
 }
 
-/* ---- Lists: validated once here, and parsed again by callers that need the items ---- */
+/* ---- Lists ---- */
 
 static bool decision_begin(struct msy_cursor *cursor, uint32_t count_max,
                            struct msy_decision_list *list)

@@ -8,7 +8,7 @@
 #include "base/buf.h"
 #include "clock/dot.h"
 
-/* Maximum number of tips in the cutoff (the list `from`) of one access decision. */
+/* Maximum number of changes listed in the cutoff (the `from` field) of one access decision. */
 #define MSY_DECISION_TIPS_MAX 65536
 
 /* A validated list inside a record. It borrows the record's bytes. */
@@ -25,16 +25,16 @@ struct msy_decision_part {
 };
 
 struct msy_decision {
-    bool revokes;     /* The decision revokes the device. */
-    bool own;         /* The device and the decision's author belong to the same user. */
-    bool has_invite;  /* The device joined with the invitation whose key is `invite`. */
+    bool revokes;     /* True if the decision revokes the device. */
+    bool own;         /* True if the device and the decision's author belong to the same user. */
+    bool has_invite;  /* True if the device joined with the invitation whose key is `invite`. */
     uint32_t actions; /* Bitmask of enum msy_action; unknown bits are dropped. */
     uint32_t level;   /* Administrator level, 0 to 15, or 255 for other devices. */
     uint8_t invite[32];
     uint64_t until_ms;  /* Expiry time, or 0 for none. */
     uint64_t day_bytes; /* Maximum bytes per day to fetch from the device, or 0 for no limit. */
-    struct msy_decision_list from;   /* The cutoff: the decision does not affect the device's
-                                        changes up to these tips. */
+    struct msy_decision_list from;   /* The cutoff: the device's changes up to those listed here are
+                                        exempt from the decision. */
     struct msy_decision_list parts;  /* Items are struct msy_decision_part. */
     struct msy_decision_list labels; /* Items are strings. */
     meshsync_bytes name;             /* Device name, in UTF-8. */
@@ -60,9 +60,9 @@ bool msy_decision_read_invite(meshsync_bytes array, struct msy_decision_invite *
 meshsync_status msy_decision_write(const struct msy_decision *decision, struct msy_buf *array);
 meshsync_status msy_decision_write_invite(const struct msy_decision_invite *invite,
                                           struct msy_buf *array);
-/* Sorts `tips` and encodes them, without duplicates, as the list `from`. The list points into
- * `items`, whose previous content is discarded. Returns E_LIMIT if a decision cannot hold that many
- * tips. */
+/* Sorts `tips`, removes duplicates, and encodes the result into `items`, replacing its content.
+ * *from receives the encoded list and points into `items`. Returns E_LIMIT if there are too many
+ * tips for one decision. */
 meshsync_status msy_decision_tips(struct msy_tip *tips, uint32_t count, struct msy_buf *items,
                                   struct msy_decision_list *from);
 

@@ -43,7 +43,7 @@ static meshsync_status query_add(struct msy_query *query, const struct msy_tip *
 
 /* ---- The last changes of a device ---- */
 
-/* Gets the tip and timestamp of an actor's change with this sequence number. */
+/* Gets the id (as a tip) and the timestamp of an actor's change number `seq`. */
 static meshsync_status query_tip(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_actor *actor, uint64_t seq, struct msy_tip *tip,
                                  uint64_t *hlc)
@@ -115,8 +115,8 @@ static meshsync_status query_last_as_member(struct msy_store_txn *txn, uint32_t 
     return MESHSYNC_OK;
 }
 
-/* The cutoff ends before any change whose timestamp is ahead of this node's clock, because the next
- * local change will not depend on such a change. */
+/* Computes the cutoff for a new access decision. Changes with a timestamp ahead of this node's
+ * clock are left out, because the next local change will not depend on them. */
 meshsync_status msy_query_cutoff(struct msy_query *query, struct msy_store_txn *txn, uint32_t space,
                                  struct msy_perms *perms, const uint8_t device[32])
 {
@@ -307,7 +307,7 @@ static bool query_read_invite(meshsync_bytes payload, struct msy_decision_invite
            version == 1 && msy_mp_uint(&cursor, &role) && msy_mp_uint(&cursor, &invite->expires_ms);
 }
 
-/* Visits one record of an invitation. The oldest record is visited last and determines the
+/* Callback for each record of an invitation, newest first. The oldest record determines the
  * issuer. */
 static meshsync_status query_visit_invite(void *user, const struct msy_pathlog_change *change,
                                           const struct msy_pathlog_op *op, meshsync_bytes payload)
@@ -358,8 +358,8 @@ meshsync_status msy_query_invite(struct msy_store_txn *txn, uint32_t space, cons
 /* Any member can overwrite or delete the "access" and "member" records, so the functions below
  * consider every record ever written. */
 
-/* Visits one decision about a device. The oldest decision is visited last and determines which
- * invitation the device used. */
+/* Callback for each access decision about a device, newest first. The oldest decision determines
+ * which invitation the device used. */
 static meshsync_status query_visit_decision(void *user, const struct msy_pathlog_change *change,
                                             const struct msy_pathlog_op *op, meshsync_bytes payload)
 {
@@ -443,8 +443,8 @@ static meshsync_status query_member(struct query_member *member)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* A decision states which invitation the device used. That statement is trusted only if the
- * device's member record proves it. */
+/* Reads how a device joined. An access decision may name the invitation that the device used. That
+ * name is trusted only if the device's member record proves it. */
 meshsync_status msy_query_read(struct msy_query *query, struct msy_store_txn *txn, uint32_t space,
                                const uint8_t device[32])
 {

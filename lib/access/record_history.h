@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Queries on the history of access records in a version 2 space. A new access decision about a
- * device is built from their results: its cutoff, and the details that it copies from earlier
- * decisions. */
+/* Queries on the history of access records in a version 2 space. The results are used to build a
+ * new access decision (a grant or revocation). They supply the decision's cutoff and the details
+ * that it copies from earlier decisions. */
 #ifndef MSY_ACCESS_RECORD_HISTORY_H
 #define MSY_ACCESS_RECORD_HISTORY_H
 
@@ -15,8 +15,9 @@
 struct msy_query {
     uint32_t decisions_count; /* Number of decisions ever written about the device, by any
                                  author. */
-    bool own;                 /* The device and its inviter belong to the same user. */
-    bool has_invite;          /* The device has proved that it has the ticket for `invite`. */
+    bool own;                 /* True if the device and its inviter belong to the same user. */
+    bool has_invite;          /* True if the device has proved that it holds the ticket for
+                                 `invite`. */
     uint8_t invite[32];
     uint64_t joined_ms;   /* When the device joined, by its own clock. */
     struct msy_tip *from; /* The cutoff from msy_query_cutoff(). Owned. */
@@ -47,9 +48,9 @@ meshsync_status msy_query_cutoff(struct msy_query *query, struct msy_store_txn *
 meshsync_status msy_query_put(struct msy_query *query, const uint8_t device[32],
                               struct msy_decision decision, struct msy_request *request);
 
-/* Makes the builder's next op supersede every locally stored decision about a device, including
- * decisions that are already superseded. The op then has the same effect on every node, whichever
- * of these decisions the node has. */
+/* Makes the builder's next op supersede every access decision about a device that this node has.
+ * Decisions that are already superseded are included. The op then has the same effect on every
+ * node, even on a node that lacks some of the decisions. */
 meshsync_status msy_query_supersede(struct msy_store_txn *txn, uint32_t space,
                                     const uint8_t device[32], struct msy_change_builder *builder);
 /* A decision about a device, which may since have been superseded. */
@@ -61,8 +62,8 @@ struct msy_query_past {
     uint32_t actions;
     uint32_t level; /* Administrator level granted, or 255 for none. */
 };
-/* Gets the last decision before an LSN, or the latest decision if lsn is 0. Returns E_NOT_FOUND if
- * there is none. */
+/* Gets the last access decision about a device before `lsn`, or the latest decision if `lsn` is 0.
+ * Returns E_NOT_FOUND if there is none. */
 meshsync_status msy_query_before(struct msy_store_txn *txn, uint32_t space,
                                  const uint8_t device[32], uint64_t lsn,
                                  struct msy_query_past *past);
@@ -74,7 +75,7 @@ struct msy_query_invite {
     uint64_t expires_ms; /* Expiry time, or 0 for none. */
     uint64_t uses;       /* Maximum number of devices, or 0 for no limit. */
     uint32_t actions;    /* Bitmask of enum msy_action. */
-    bool own;            /* The invitation is for other devices of the issuer's user. */
+    bool own;            /* True if the invitation is for other devices of the issuer's user. */
     bool withdrawn;
     uint64_t lsn; /* LSN of the invitation's first record. */
 };

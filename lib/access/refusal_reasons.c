@@ -55,7 +55,8 @@ static meshsync_status refusal_ticket(struct msy_perms_cache *cache, struct msy_
     if (status == MESHSYNC_OK) {
         status = msy_query_invite(txn, space, claim->invite, invite);
     }
-    if (open) { /* A limited-use ticket needs a member's decision for each device. */
+    if (open) { /* If the ticket is valid but has a use limit, a member must still admit the
+                   device. */
         *reason = invite->uses != 0 ? MESHSYNC_REFUSAL_PENDING : MESHSYNC_REFUSAL_NONE;
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
@@ -70,8 +71,8 @@ static meshsync_status refusal_ticket(struct msy_perms_cache *cache, struct msy_
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     const bool issuer_may = perms == NULL || msy_guests_authorized(perms, claim->invite);
-    if (claim->proof == NULL) { /* Without a proof, assume little: a decision that this node lacks
-                                   may have admitted the device. */
+    if (claim->proof == NULL) { /* Without a proof, only the issuer is checked. The device may have
+                                   been admitted by a decision that this node lacks. */
         *reason = issuer_may ? *reason : MESHSYNC_REFUSAL_INVITER;
     } else if (invite->expires_ms != 0 && claim->at_ms > invite->expires_ms) {
         *reason = valid ? MESHSYNC_REFUSAL_TICKET_WITHDRAWN : MESHSYNC_REFUSAL_TICKET_EXPIRED;
@@ -200,9 +201,9 @@ struct refusal_self {
     struct msy_refusal_note note;
 };
 
-/* Reads the stored refusal note, and clears the copy in memory if the note is obsolete. A note
- * about a signed revocation becomes obsolete in two cases: the revocation has reached the log, or
- * its signer no longer outranks this device. */
+/* Reads the refusal that a peer last reported to this device, and clears at->note if the report is
+ * obsolete. A report of a signed revocation is obsolete once the revocation has reached the log. It
+ * is also obsolete once the signer no longer outranks this device. */
 static meshsync_status refusal_note(struct refusal_self *at)
 {
     struct msy_refusal_note *note = &at->note;

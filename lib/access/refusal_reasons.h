@@ -14,15 +14,16 @@
 meshsync_status msy_refusal_of(struct msy_perms_cache *cache, struct msy_store_txn *txn,
                                uint32_t space, const struct msy_join_claim *claim,
                                struct msy_query_invite *invite, int32_t *reason);
-/* Uses what peers have reported about the ticket `invite`, if this device is itself joining with
- * that ticket. The reported reason replaces *reason if its value is higher. */
+/* Updates *reason with the refusal that a peer has reported for the ticket `invite`. This applies
+ * only if this device is itself joining with that ticket. The reported reason replaces *reason if
+ * its numeric value is higher. */
 meshsync_status msy_refusal_shared(struct msy_store_txn *txn, uint32_t space,
                                    const uint8_t invite[32], int32_t *reason);
 /* Returns a static string that states the cause and the remedy. */
 const char *msy_refusal_text(int32_t reason);
 
-/* The refusal note: what this device last learned from a peer about its own admission. The note is
- * not replicated, and has no effect on which changes are authorized. */
+/* The refusal that a peer last reported to this device. This note is not replicated, and has no
+ * effect on which changes are authorized. */
 struct msy_refusal_note {
     uint8_t reason;     /* MESHSYNC_REFUSAL_NONE if there is no note. */
     uint8_t device[32]; /* The peer that gave the reason, or the signer of the revocation. */
@@ -34,14 +35,14 @@ struct msy_refusal_note {
     uint64_t at_ms;
 };
 
-/* Reads the note. The note is empty if the row does not exist. */
+/* Reads the stored refusal note of a space. *note is zeroed if none is stored. */
 meshsync_status msy_refusal_read(struct msy_store_txn *txn, uint32_t space,
                                  struct msy_refusal_note *note);
-/* Writes the note. An empty note deletes the row. */
+/* Stores the refusal note of a space. A note without a reason deletes the stored note. */
 meshsync_status msy_refusal_write(struct msy_store_txn *txn, uint32_t space,
                                   const struct msy_refusal_note *note);
-/* Returns a number that changes when there is a new access decision about this device, when the
- * device is admitted, or when it joins with a different ticket. */
+/* Returns a fingerprint of this device's admission state. It changes when the device is admitted,
+ * joins with a different ticket, or is the subject of a new access decision. */
 uint64_t msy_refusal_basis(const struct msy_space_row_descriptor *row,
                            const struct msy_access *own);
 /* True if the signer outranks the device and so may revoke it. */

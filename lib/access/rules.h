@@ -28,13 +28,14 @@ enum {
     MSY_RULES_LEVEL_OTHERS = 255 /* Level of a device that is not an administrator. */
 };
 
-/* A linear part of a device's history. If the chain has a preceding chain, it continues that chain
- * after change before_seq. */
+/* A chain is a linear part of a device's history. It may continue an earlier chain, starting after
+ * that chain's change number before_seq. */
 struct msy_rules_chain {
     uint32_t device;     /* Device index. All references in this file are indexes. */
     int32_t before;      /* Preceding chain of the same device (a smaller index), or
                             MSY_RULES_NONE. */
-    uint64_t before_seq; /* The last change of `before` that belongs to this history. */
+    uint64_t before_seq; /* Sequence number of the change in `before` that this chain continues
+                            from. */
 };
 
 /* The position of a change in its device's history. */
@@ -52,14 +53,16 @@ enum msy_rules_type {
 struct msy_rules_record {
     enum msy_rules_type type;
     struct msy_rules_position
-        at;           /* The change that contains the record. Its device is the author. */
+        at;           /* The change that contains the record. It identifies the record's author. */
     uint32_t subject; /* The device that a decision is about, or the invitation's key. */
     uint32_t actions; /* Bitmask of enum msy_action; 0 in a member record. */
     uint32_t level;   /* The level that a decision grants. */
-    bool revokes;     /* The decision revokes the device. */
-    bool own;         /* The record admits or invites another device of the author's user. */
-    bool limited;     /* A limited-use invitation: each device also needs a decision. */
-    /* The cutoff: the decision does not affect the device's changes up to these positions.
+    bool revokes;     /* True if the decision revokes the device. */
+    bool own;         /* True if the record admits or invites another device of the author's
+                         user. */
+    bool limited;     /* True for an invitation with a use limit. A member must admit each
+                         device. */
+    /* The cutoff: the device's changes up to these positions are exempt from the decision.
      * Borrowed. */
     const struct msy_rules_position *from;
     uint32_t from_count;
@@ -106,7 +109,7 @@ struct msy_rules_answer msy_rules_may(struct msy_rules *rules, uint32_t device,
  * first grant. */
 struct msy_rules_why {
     int32_t decided;     /* An effective decision about the device. */
-    int32_t admitted_by; /* Without such a decision: the record that admitted the device. */
+    int32_t admitted_by; /* The record that admitted the device, if `decided` is MSY_RULES_NONE. */
     int32_t invitation;  /* The invitation used, if admitted_by is a member record. */
 };
 struct msy_rules_why msy_rules_why(struct msy_rules *rules, uint32_t device);

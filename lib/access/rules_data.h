@@ -11,20 +11,23 @@ enum { RULES_NOT_EFFECTIVE = MSY_RULES_LEVELS };
 /* Evaluation state of a record. Lists are linked by record index and end with MSY_RULES_NONE. */
 struct rules_record {
     uint32_t
-        effective_level; /* Level from which the decision is effective, or RULES_NOT_EFFECTIVE. */
-    uint32_t superseded; /* Value of `looks` when the decision was last found to be superseded. */
+        effective_level; /* Administrator level of the decision's author, or RULES_NOT_EFFECTIVE. */
+    uint32_t superseded; /* Number of the last evaluation (msy_rules.looks) that found the decision
+                            superseded. */
     int32_t next_about;  /* Next effective decision about the same device. */
     int32_t next_by;     /* Next record by the same author. */
     int32_t next_under;  /* Next invitation or member record with the same invitation key. */
-    bool applies;        /* The decision's cutoff does not cover the change being evaluated. */
-    bool barred;         /* The device was revoked at the time it wrote this member record. */
-    bool seen;           /* This member record precedes all decisions about its device. */
-    bool admits;         /* The author of this invitation may invite. */
+    bool applies;        /* True if the change being evaluated is not exempt from the decision. */
+    bool barred;         /* True if the device was already revoked when it wrote this member
+                            record. */
+    bool seen;           /* True if this member record precedes all decisions about its device. */
+    bool admits;         /* True if the author of this invitation may invite. */
 };
 
 struct rules_device {
     int32_t about;   /* First effective decision about the device. */
-    uint32_t forces; /* Bit n is set if a decision about the device is effective from level n. */
+    uint32_t forces; /* Bit n is set if the device has an effective decision from a level n
+                        author. */
     int32_t by;      /* First record that the device wrote. */
     int32_t next;    /* Next device in the work queue. */
     bool queued;
@@ -50,7 +53,7 @@ struct rules_view {
     bool revoked;
     uint32_t actions;
     uint32_t level;
-    uint32_t levels; /* Bit n is set if the decisions effective from level n were applied. */
+    uint32_t levels; /* Bit n is set if the decisions by level n administrators were applied. */
 };
 
 static inline uint32_t rules_author(const struct msy_rules *rules,
@@ -64,8 +67,8 @@ static inline bool rules_ignores(const struct msy_rules *rules, uint32_t record)
     return rules->input.ignored != NULL && rules->input.ignored[record];
 }
 
-/* True if a decision applies to the change being evaluated, and is effective from one of the levels
- * in the mask `levels`. */
+/* True if a decision applies to the change being evaluated and its author's administrator level is
+ * in the bitmask `levels`. */
 static inline bool rules_applies(const struct rules_record *state, uint32_t levels)
 {
     return state->applies && (levels >> state->effective_level & 1) != 0;

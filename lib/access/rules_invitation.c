@@ -16,9 +16,9 @@ static void rules_enqueue(struct msy_rules *rules, uint32_t device)
     }
 }
 
-/* Admits a device through the record `by`. `under` is the invitation used, or MSY_RULES_NONE. The
- * device is queued again only if it gains membership or one of the five permissions, so the work
- * queue eventually empties. */
+/* Marks a device as admitted. `by` is the admitting record, and `under` is the invitation used, or
+ * MSY_RULES_NONE. The device is queued again only if it gains membership or one of the five
+ * permissions, so the work queue eventually empties. */
 static void rules_admit(struct msy_rules *rules, uint32_t device, uint32_t actions, uint32_t by,
                         int32_t under)
 {
@@ -36,9 +36,9 @@ static void rules_admit(struct msy_rules *rules, uint32_t device, uint32_t actio
 
 /*
  * Returns the effective expiry time of an invitation. The issuer withdraws an invitation by writing
- * an earlier expiry time, and can choose any time. That would remove every device that joined after
- * the chosen time, so the earlier time is used only if the issuer is an administrator. A withdrawal
- * by any other issuer prevents new joins but removes nobody.
+ * an earlier expiry time of its own choice. Applying that time removes every device that joined
+ * after it, so it is applied only if the issuer is an administrator. A withdrawal by any other
+ * issuer prevents new joins but removes nobody.
  */
 static uint64_t rules_expiry(struct msy_rules *rules, const struct msy_rules_record *invitation)
 {
@@ -58,8 +58,8 @@ static uint64_t rules_expiry(struct msy_rules *rules, const struct msy_rules_rec
 }
 
 /* Admits the devices that joined with an invitation. `opens` is false if the issuer has lost the
- * invite permission. In that case, a device is admitted only if an administrator had seen its
- * member record when making a decision about the device. */
+ * invite permission. In that case, a device is admitted only if an administrator saw it join and
+ * then made a decision about it. */
 static void rules_invitation(struct msy_rules *rules, uint32_t number, uint32_t actions, bool opens)
 {
     const struct msy_rules_record *invitation = &rules->input.records[number];

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides which revocations and grants take effect, and which changes of a device they apply to.
- * A decision applies to every change that its cutoff does not cover. That normally includes the
- * changes that are concurrent with the decision. */
+ * Each of these decisions has a cutoff, which exempts the device's earlier changes. The decision
+ * applies to all other changes, normally including those that are concurrent with it. */
 #include "access/rules_revocation.h"
 
 #include "access/membership.h"
@@ -32,8 +32,8 @@ static bool rules_covers(const struct msy_rules *rules, const struct msy_rules_r
     return false;
 }
 
-/* Combines the decisions about a device. Only decisions that are effective from a level in the mask
- * `levels` are used. */
+/* Combines the access decisions about a device. A decision is used only if its author's
+ * administrator level is in the bitmask `levels`. */
 static struct rules_view rules_combine(struct msy_rules *rules, uint32_t device, uint32_t levels)
 {
     struct rules_view view = {.actions = MSY_ACTIONS_ALL, .levels = levels};

@@ -5,11 +5,12 @@
 
 #include "access/rules_data.h"
 
-/* Finds the effective decisions, starting with the authors at level 0. The decisions made at each
- * level determine which devices hold the lower ranks. */
+/* Finds the access decisions that take effect, in order of their authors' rank, starting at level 0
+ * (the highest). The decisions made at each level determine which devices hold the lower ranks. */
 void msy_rules_find_effective(struct msy_rules *rules);
-/* Computes a device's level and the combined decisions about it at the change `at`.
- * docs/internals/format.md calls these level(d, q, below) and decided(d, q, below). */
+/* Computes a device's administrator level and the combined effect of the decisions about the
+ * device, as of the change `at`. docs/internals/format.md calls these results level(d, q, below)
+ * and decided(d, q, below). */
 struct rules_view msy_rules_evaluate(struct msy_rules *rules, uint32_t device,
                                      const struct msy_rules_position *at, uint32_t below);
 /* Implements msy_rules_may(). During the second pass, reflects only the admissions found so far. */

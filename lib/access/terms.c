@@ -52,7 +52,8 @@ bool msy_terms_read(meshsync_bytes bytes, struct msy_terms *terms)
     uint64_t compactable = 0;
     uint64_t flags = 0;
     for (uint32_t i = 2; i < TERMS_ELEMENTS; i++) {
-        (void)msy_mp_raw(&cursor, &skipped); /* If this fails, so do the reads below. */
+        (void)msy_mp_raw(&cursor, &skipped); /* Skip an element. An error here also fails the reads
+                                                below. */
     }
     terms->compactable =
         count > TERMS_ELEMENTS && msy_mp_uint(&cursor, &compactable) && compactable == 1;

@@ -15,9 +15,11 @@ enum { MSY_TERMS_NONCE_BYTES = 16, MSY_TERMS_RANDOM_BYTES = 16 };
 struct msy_terms {
     bool has_recovery;
     uint8_t recovery[32]; /* Public key that outranks the founder. */
-    bool compactable;     /* Nodes may compact changes and accept stubs from peers. */
-    bool totals;          /* Digests cover counter totals instead of individual increments. */
-    bool lenient;         /* Any device with all permissions may change policies. */
+    bool compactable;     /* True if nodes may compact changes and accept compacted changes from
+                             peers. */
+    bool totals;          /* True if digests hash counter totals instead of individual
+                             increments. */
+    bool lenient;         /* True if any device with all permissions may change policies. */
 };
 
 /* Appends the encoded terms to `out`. */
