@@ -68,7 +68,11 @@ static meshsync_status checkpoint_request(struct msy_replica *replica,
     if (status == MESHSYNC_OK) {
         status = msy_checkpoint_last(&in, &last, &asked);
     }
-    uint64_t waits = asked > watermark.lsn ? asked : watermark.lsn;
+    /* An unfinished erasure can lie before the watermark if it was excluded at the time of the
+     * compaction, and its author has been reinstated since. */
+    const bool erasure_first = space->erasure_lsn != 0 && space->erasure_lsn < watermark.lsn;
+    const uint64_t from = erasure_first ? space->erasure_lsn : watermark.lsn;
+    uint64_t waits = asked > from ? asked : from;
     if (status == MESHSYNC_OK) {
         status = msy_checkpoint_weigh(&in, end, 1, &waits);
     }

@@ -473,6 +473,15 @@ static void test_reinstatement_raises_no_alarm(void **state)
     lab_end(&lab);
 }
 
+/* A node compacts past an excluded erasure, which a reinstatement then authorizes. */
+static void test_a_reinstated_erasure_completes(void **state)
+{
+    (void)state;
+    left_out = FINAL_ALL;
+    assert_null(play(1798350505114));
+    lab_end(&lab);
+}
+
 static meshsync_status kept_at(uint32_t at, struct msy_cut *cut, bool trusts)
 {
     struct msy_store_txn *txn = NULL;
@@ -568,7 +577,8 @@ int main(void)
         cmocka_unit_test(test_a_decision_ends_what_was_known_as_final),
         cmocka_unit_test(test_reinstatement_raises_no_alarm),
         cmocka_unit_test(test_a_proof_of_a_cut_lasts_until_a_value_goes)};
-    const struct CMUnitTest upgraded[] = {cmocka_unit_test(test_all_end_equal)};
+    const struct CMUnitTest upgraded[] = {cmocka_unit_test(test_all_end_equal),
+                                          cmocka_unit_test(test_a_reinstated_erasure_completes)};
     const struct CMUnitTest starved[] = {cmocka_unit_test(test_without_memory)};
     int failed = cmocka_run_group_tests(tests, setup, teardown);
     failed += cmocka_run_group_tests(upgraded, setup_upgraded, teardown);
