@@ -3,8 +3,8 @@
  * Simulates failure detectors (lib/presence/swim_membership.h) on virtual time, using real wire
  * messages. Each node has sessions with up to 8 others, as with lib/presence/neighbour_selection.h,
  * or with all others in a small mesh. Sessions are ordered and reliable, but a lost segment causes
- * a delay. Idle sessions send heartbeats as in lib/mesh/session.c, and silent sessions are closed
- * and reopened.
+ * a delay. Idle sessions send heartbeats as in lib/mesh/heartbeat.c, and silent sessions are
+ * closed and reopened.
  */
 #ifndef MSY_TESTS_SIM_SWIM_SIM_H
 #define MSY_TESTS_SIM_SWIM_SIM_H
