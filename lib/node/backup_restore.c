@@ -177,8 +177,8 @@ static meshsync_status restore_check(struct restore *restore, const char *path)
             (int)MSY_SCHEMA_VERSION_MAX);
     }
     restore->length = msy_get_be64(restore->header + BACKUP_AT_LENGTH);
-    /* When restoring from a stream, check the folder first. The stream can be read only once, and
-     * reading it may take long. */
+    /* If the backup comes from a stream, check that the folder is empty before reading the rest. A
+     * stream can be read only once, and reading it may take a long time. */
     status = restore->file.is_stream ? restore_check_empty(restore) : MESHSYNC_OK;
     return status == MESHSYNC_OK
                ? msy_file_verify(&restore->file, restore->length, restore->folder, error)
@@ -219,8 +219,9 @@ static meshsync_status restore_copy(struct restore *restore)
         if (status == MESHSYNC_OK) {
             status = msy_file_write(&data, block, n, at, restore->error);
         }
-        if (restore->file.is_stream) { /* Free the part of the stream's temporary file that was just
-                                          copied, if possible. */
+        if (restore->file.is_stream) { /* The bytes just copied are no longer needed. Try to free
+                                          their disk space in the temporary file that buffers the
+                                          stream. */
             (void)fallocate(restore->file.fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                             (off_t)(BACKUP_HEADER_BYTES + at), (off_t)n);
         }
@@ -357,7 +358,8 @@ static meshsync_status aside_fail(const char *folder, const char *what, meshsync
                           errno_value, "%.120s: %s", folder, what);
 }
 
-/* Moves the store while holding the writer's lock, so that no open store is moved. */
+/* Renames the store's files. Takes the lock on writer.lock first, so that a store that is open for
+ * writing is never moved. */
 static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd,
                                   meshsync_error *error)
 {
@@ -385,14 +387,15 @@ static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd
             error, MESHSYNC_E_LIMIT,
             "%.120s: too many stores were set aside: delete old data.mdb.damaged-* files", folder);
     }
-    if (errno != ENOENT) { /* The file may exist, and must not be overwritten. */
+    if (errno != ENOENT) { /* fstatat() failed for another reason, so a file with this name may
+                              exist. Do not risk overwriting it. */
         return aside_fail(folder, "cannot stat data.mdb.damaged-*", error);
     }
     if (renameat(folder_fd, "data.mdb", folder_fd, name) != 0) {
         return aside_fail(folder, "cannot move data.mdb", error);
     }
-    /* Also move the journal, which has the newest commits. If the move fails, the next store that
-     * is created here deletes the old journal. */
+    /* Also move the journal, which holds the newest commits. A failure is ignored, because creating
+     * a new store in this folder deletes any old journal. */
     (void)snprintf(name, sizeof name, "journal.damaged-%u", number);
     (void)renameat(folder_fd, "journal", folder_fd, name);
     return fsync(folder_fd) == 0 || errno == EINVAL

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Backups, which store a whole node in one file (docs/internals/backup-format.md). The file
- * consists of a 4,096-byte header with the identity's secret seed, a consistent copy of the store,
- * and a chained hash over both. */
+/* Backups, which store a whole node in one file (docs/internals/backup-format.md). The file has
+ * three parts: a 4,096-byte header, a consistent copy of the store, and a chained hash over both.
+ * The header contains the secret seed of the node's key pair. */
 #ifndef MSY_NODE_BACKUP_RESTORE_H
 #define MSY_NODE_BACKUP_RESTORE_H
 

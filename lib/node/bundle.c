@@ -9,9 +9,10 @@
 
 /* Target size of one CHANGES message in a bundle, in bytes. */
 #define MSY_BUNDLE_MESSAGE_BYTES_GOOD (256u << 10)
-/* When a bundle is applied, its changes go to the writer in batches of about this many bytes. */
+/* Approximate size in bytes of the batches in which a bundle's changes are submitted to the writer
+ * thread. */
 #define MSY_BUNDLE_BATCH_BYTES_GOOD (4u << 20)
-/* Maximum number of earlier epochs that bundle_expand() adds to a bundle's version vector. */
+/* Maximum number of entries that bundle_expand() adds to a bundle's version vector. */
 #define MSY_BUNDLE_EPOCHS_MAX 4096u
 
 enum {
@@ -37,14 +38,16 @@ struct bundle {
     meshsync_bundle_info info;
     uint64_t at;               /* Current offset in the file. */
     uint64_t end;              /* Offset after the last message. */
-    struct msy_buf buf;        /* Messages to be written, or the last message read. */
+    struct msy_buf buf;        /* When writing, the messages not yet written to the file. When
+                                  reading, the last message read. */
     struct msy_vector vector;  /* The version vector of the bundle's creator, extended by
                                   bundle_expand(). */
     struct msy_change *change; /* Scratch space for checking a change before it is written.
                                   Owned. */
     struct msy_buf hashes;     /* Scratch space for the op hashes of the change being checked. */
     struct msy_alloc *alloc;
-    bool trusted; /* Accept changes whose values were redacted by an erasure. */
+    bool trusted; /* True if the user trusts the file. Only then may it contain changes whose values
+                     were removed by an erasure. */
     meshsync_error *error;
 };
 
@@ -165,7 +168,7 @@ static meshsync_status bundle_base(struct bundle *base, const char *path,
     while (status == MESHSYNC_OK) {
         status = bundle_next(base, &type, &content);
         if (status != MESHSYNC_OK || type != MSY_MESSAGE_VECTOR) {
-            break; /* The vector comes first. */
+            break; /* All VECTOR messages are at the start of the file. */
         }
         if (!msy_message_get_tips(content, &tips)) {
             return bundle_malformed(base);
@@ -227,8 +230,8 @@ static meshsync_status bundle_check(struct bundle *bundle, const struct msy_reco
                                                                    : MESHSYNC_E_STORE_CORRUPT;
 }
 
-/* Appends one CHANGES message of about MSY_BUNDLE_MESSAGE_BYTES_GOOD bytes from the stream, within
- * one store transaction. */
+/* Appends one CHANGES message to the bundle's buffer. The message holds about
+ * MSY_BUNDLE_MESSAGE_BYTES_GOOD bytes of changes, which are taken from `stream`. */
 static meshsync_status bundle_put_message(struct bundle *bundle, struct msy_stream *stream,
                                           struct msy_store_txn *txn)
 {
@@ -266,8 +269,8 @@ static meshsync_status bundle_unreadable(const struct bundle *bundle, meshsync_s
                           meshsync_strerror(status));
 }
 
-/* Writes all changes. Each message is read in a separate store transaction, so that a large bundle
- * does not keep the store from reusing old pages. */
+/* Writes all changes to the file. Uses a separate read transaction for each message, because one
+ * long transaction would prevent the store from reusing freed pages. */
 static meshsync_status bundle_put_changes(struct bundle *bundle, meshsync_node *node,
                                           struct msy_stream *stream)
 {
@@ -289,10 +292,11 @@ static meshsync_status bundle_put_changes(struct bundle *bundle, meshsync_node *
 }
 
 /*
- * Adds the earlier epochs of each device to the version vector, newest first. The vector normally
- * lists only a device's latest epoch, which implies the earlier ones. A receiver that does not have
- * the latest epoch cannot tell which epochs those are. If the list reaches MSY_BUNDLE_EPOCHS_MAX,
- * the only harm is that the receiver's reply repeats some changes.
+ * Adds each device's earlier epochs (runs of consecutively numbered changes) to the version vector,
+ * newest first. The vector normally lists only a device's latest epoch, and the earlier epochs are
+ * understood to be included. But a receiver that lacks the latest epoch cannot tell which epochs
+ * preceded it. At most MSY_BUNDLE_EPOCHS_MAX epochs are added. If some are left out, the receiver's
+ * reply merely contains some unnecessary changes.
  */
 static meshsync_status bundle_expand(struct bundle *bundle, struct msy_store_txn *txn,
                                      uint32_t space)
@@ -390,8 +394,8 @@ static meshsync_status bundle_fill(struct bundle *bundle, meshsync_space *space,
     return status;
 }
 
-/* Fails if the device that created the base has been revoked. The new bundle is a reply to the
- * base, so it would give that device the data. */
+/* Fails if the bundle `base` was created by a revoked device. The new bundle would be a reply to
+ * `base`, and would give the revoked device the space's data. */
 static meshsync_status bundle_check_maker(const struct bundle *base, const meshsync_space *space)
 {
     struct msy_store_txn *txn = NULL;
@@ -479,7 +483,8 @@ static meshsync_status bundle_space(const struct bundle *bundle, meshsync_node *
                 : status;
 }
 
-/* Submits the changes collected in *work to the writer, and adds the results to the counts. */
+/* Submits the changes collected in *work to the writer thread, and updates the counts in
+ * bundle->info. */
 static meshsync_status bundle_submit(struct bundle *bundle, const meshsync_space *space,
                                      struct msy_work **work)
 {
@@ -508,11 +513,12 @@ static meshsync_status bundle_submit(struct bundle *bundle, const meshsync_space
 /*
  * Checks and counts the changes of one message.
  *
- * A redacted change has values that were erased. Anyone with access to the file could have removed
- * these values, so such a change is accepted only if the user trusts the file.
+ * A redacted change is a change whose values were erased. Anyone with access to the file could have
+ * removed the values, so redacted changes are accepted only if the user trusts the file.
  *
- * A trimmed change lacks ops that compaction removed. Such a change is never accepted, because the
- * receiver would have to ask the sender which values are still live, and a file cannot answer.
+ * A partial change is a change from which compaction removed some ops. Partial changes are never
+ * accepted. The receiver would have to ask the sender which values are still current, which is
+ * impossible with a file.
  */
 static meshsync_status bundle_precheck(struct bundle *bundle, meshsync_bytes list)
 {
@@ -527,8 +533,8 @@ static meshsync_status bundle_precheck(struct bundle *bundle, meshsync_bytes lis
         const enum msy_change_form form = msy_change_parse_header(change, &header, &header_bytes,
                                                                   &signature, &body) == MESHSYNC_OK
                                               ? msy_change_form_of(body)
-                                              : MSY_FORM_FULL; /* The replica will reject a
-                                                                  malformed change. */
+                                              : MSY_FORM_FULL; /* If the change is malformed, the
+                                                                  replica rejects it later. */
         bundle->info.changes += 1;
         if (form == MSY_FORM_PARTIAL) {
             return bundle_malformed(bundle);

@@ -11,8 +11,8 @@
 
 enum msy_bundle_content { MSY_BUNDLE_VECTOR_ONLY = 0, MSY_BUNDLE_CHANGES = 1 };
 
-/* Writes a bundle to path. base is NULL or the path of another bundle. If a base is given, the new
- * bundle omits all changes that are covered by the base's version vector. */
+/* Writes a bundle to `path`. `base` is the path of another bundle, or NULL. If `base` is given, the
+ * new bundle omits the changes that the creator of `base` already had. */
 meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const char *base,
                                  enum msy_bundle_content content, meshsync_bundle_info *info,
                                  meshsync_error *error);

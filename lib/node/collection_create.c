@@ -38,8 +38,8 @@ static meshsync_status admin_schema_array(const struct msy_collection_spec *spec
     return msy_buf_end(array, start);
 }
 
-/* Copies two properties of an existing collection into its new schema record: the creation
- * timestamp and the set of views that it has had. */
+/* Copies two properties of an existing collection into `spec`: its creation timestamp, and the set
+ * of views that it has used in the past. */
 static void admin_inherit(const struct msy_schema *schema, uint64_t born,
                           struct msy_collection_spec *spec)
 {
@@ -52,8 +52,8 @@ static void admin_inherit(const struct msy_schema *schema, uint64_t born,
     }
 }
 
-/* Copies the columns of an existing collection into `old`. If spec lists no columns, it inherits
- * the existing ones. Sets *same if the columns do not change. */
+/* Copies the columns of an existing collection into `old`. If `spec` lists no columns, sets
+ * spec->fields to the existing columns. Sets *same to true if the columns do not change. */
 static meshsync_status admin_fields(const struct msy_schema *schema, struct msy_buf *old,
                                     struct msy_collection_spec *spec, bool *same)
 {
@@ -70,9 +70,9 @@ static meshsync_status admin_fields(const struct msy_schema *schema, struct msy_
     return status;
 }
 
-/* Compares spec with the existing collection, if there is one, and sets *same if nothing needs to
- * change. Fills in the properties that spec inherits; inherited columns point into old. Returns
- * E_TYPE if the types differ. */
+/* Compares `spec` with the existing collection, if there is one, and sets *same to true if nothing
+ * needs to change. Completes `spec` with properties of the existing collection, after which
+ * spec->fields may point into `old`. Returns E_TYPE if the types differ. */
 static meshsync_status admin_compare(meshsync_space *space, struct msy_collection_spec *spec,
                                      struct msy_buf *old, bool *same, meshsync_error *error)
 {

@@ -12,7 +12,7 @@ struct msy_collection_spec {
     int32_t view;
     uint32_t merge_version;
     int32_t priority; /* enum meshsync_priority, or -1 to keep the current one. */
-    bool keep;        /* Change nothing if the collection exists with this type. */
+    bool keep;        /* If true, an existing collection of the same type is left unchanged. */
     uint64_t born;    /* Creation timestamp, as in msy_schema. msy_admin_collection() sets this
                          field and `views`. */
     uint32_t views;

@@ -147,7 +147,8 @@ bool msy_node_publish(meshsync_node *node, const struct msy_replica_effects *eff
     bool committed = false;
     bool spaces = false;
     for (uint32_t i = 0; i < effects->count; i++) {
-        /* Reconciliation with a peer removes superseded values without adding a log record. */
+        /* Treat accepted data from a peer as a commit too. It may have removed overwritten values
+         * without adding a log record. */
         committed =
             committed || effects->items[i].type == MSY_REPLICA_COMMITTED ||
             (effects->items[i].type == MSY_REPLICA_RECEIVED && effects->items[i].accepted > 0);
@@ -179,14 +180,16 @@ void msy_node_report_guard(meshsync_node *node, const struct msy_replica_effect 
                                 .space = effect->space,
                                 .number = effect->lsn_first,
                                 .message = effect->error.message};
-    (void)msy_token_make(&effect->tip, 1, &version); /* One tip always fits. */
+    (void)msy_token_make(&effect->tip, 1, &version); /* Cannot fail, because a token always has room
+                                                        for one change. */
     memcpy(notice.device, effect->device, sizeof notice.device);
     memcpy(notice.collection, effect->collection, sizeof notice.collection);
     notice.version_len = version.len;
     memcpy(notice.version, version.bytes, version.len);
     msy_notices_post(&node->notices, &notice);
     (void)msy_base64url_encode(text, version.bytes, version.len);
-    /* Only the notification names the collection, because the log must not contain user data. */
+    /* The log message omits the collection's name, because log messages must not contain user
+     * data. */
     msy_log_write(&node->log, MSY_LOG_WARN, "replica",
                   "device %016llx triggered a delete guard in space %u (values removed: %llu); if "
                   "that was a mistake, undo its changes back to version %s",

@@ -31,7 +31,8 @@
 struct msy_owned {
     struct msy_owned *next, **link;
     _Atomic uint64_t
-        pinned_ms; /* Monotonic time at which the object pinned a store snapshot, or 0. */
+        pinned_ms; /* Monotonic time at which the object began its current read transaction, or 0 if
+                      it has none. */
     void (*release)(struct msy_owned *owned);
 };
 
@@ -55,8 +56,8 @@ struct meshsync_node {
     struct msy_entropy entropy;
     struct msy_identity *identity;
     struct msy_store *store;
-    struct msy_addrfile *remember;           /* The saved addresses, or NULL for a read-only or
-                                                simulated node. */
+    struct msy_addrfile *remember;           /* The network addresses saved in the node's folder, or
+                                                NULL for a read-only or simulated node. */
     const struct msy_simulation *simulation; /* Borrowed. NULL for a real node. */
     struct msy_progress progress;
     struct msy_notices notices;
@@ -65,26 +66,29 @@ struct meshsync_node {
     struct msy_network *network; /* Owned. */
     struct msy_waits waits;
     struct msy_watches watches;
-    pthread_t compactor; /* Background compaction thread (compact.h). Must be joined if compacts is
+    pthread_t compactor; /* The background compaction thread. It must be joined if `compacts` is
                             true. */
     _Atomic bool compacts;
-    _Atomic bool may_compact; /* The node was started, so the compaction thread may run. */
-    bool in_callback;         /* The network thread is running an application callback. */
-    _Atomic bool syncing;     /* A caller is waiting for a sync round. */
+    _Atomic bool may_compact; /* True once the node has been started. The compaction thread may run
+                                 only then. */
+    bool in_callback;         /* True while the network thread is running an application
+                                 callback. */
+    _Atomic bool syncing;     /* True while a caller is waiting for a sync round. */
     _Atomic uint64_t rounds;  /* Number of sync rounds requested so far. */
     _Atomic uint64_t schema_generation; /* Incremented when schemas or members may have changed. */
     _Atomic uint64_t snapshots_held;
-    _Atomic uint32_t warned;                  /* One bit for each enum msy_warning already
-                                                 logged. */
-    _Atomic(struct msy_merge_entry *) merges; /* Entries are only added, and freed when the node
-                                                 closes. */
+    _Atomic uint32_t warned;                  /* Bit mask of the warnings (enum msy_warning) that
+                                                 have already been logged. */
+    _Atomic(struct msy_merge_entry *) merges; /* The registered merge functions. Entries are never
+                                                 removed until the node closes. */
 
     pthread_mutex_t lock; /* Guards the members below. */
     struct msy_owned *owned;
     struct meshsync_txn *txns_idle; /* Pool of transaction objects, linked by idle_next. */
     uint32_t txns_idle_count;
     bool closing;
-    bool finishing; /* The node is being freed. Its writer and network threads have ended. */
+    bool finishing; /* True while the node is being freed, after its writer and network threads have
+                       ended. */
     bool close_async;
     meshsync_close_fn close_fn;
     void *close_user;
@@ -135,8 +139,9 @@ void msy_node_notice(meshsync_node *node, meshsync_event_type type, uint32_t spa
 /* Makes the effects of a commit visible to the application. Call this before returning a result to
  * any caller that committed. Returns true if there are new changes or spaces. */
 bool msy_node_publish(meshsync_node *node, const struct msy_replica_effects *effects);
-/* Reports that two programs declared a collection with different types or views. Only the
- * notification names the collection, because the log must not contain user data. */
+/* Reports that two programs declared the same collection with different types or views. The
+ * collection's name appears in the notification but not in the log message, because log messages
+ * must not contain user data. */
 void msy_node_report_clash(meshsync_node *node, uint32_t space, const char *message);
 /* Reports that a peer deleted enough values to trigger a collection's delete guard. */
 void msy_node_report_guard(meshsync_node *node, const struct msy_replica_effect *effect);

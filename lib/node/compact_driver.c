@@ -2,8 +2,9 @@
 /*
  * Runs compaction, either on request or from a background thread. A watermark is the log position
  * up to which history has been compacted. Each collection with a retention policy has its own
- * watermark, and the other collections share one. This file computes a target for each watermark
- * with msy_limit_compute(), and has the writer compact up to that target in short steps.
+ * watermark, and the other collections share one. This file uses msy_limit_compute() to find how
+ * far each watermark may advance. The writer thread then compacts up to that position in short
+ * steps.
  */
 #include "node/compact_driver.h"
 
@@ -12,33 +13,36 @@
 #include "node/maintenance_throttle.h"
 #include "system/clock.h"
 
-/* The background thread pauses between rounds for a tenth of the shortest retention period, clamped
- * to this range. */
+/* Between rounds, the background thread sleeps for a tenth of the shortest retention period. The
+ * sleep time is clamped to the minimum and maximum below. */
 enum { COMPACT_ROUNDS = 10, COMPACT_ROUND_MS_MIN = 1000, COMPACT_ROUND_MS_MAX = 3600000 };
 enum {
     COMPACT_LIVE_ROUND_MS = 10000
 }; /* Pause between rounds, in ms, if some collection retains no history. */
 
 /* The background thread requests a checkpoint only if at least this many bytes are waiting to be
- * compacted. Checkpoints have a cost, because they and their acknowledgements are kept forever. */
+ * compacted. A checkpoint is a record that the administrators must acknowledge before history is
+ * discarded. Checkpoints and their acknowledgements are stored forever, so they should be rare. */
 enum { COMPACT_ASK_BYTES = 65536 };
-/* Maximum time that a call by the application waits for administrators to acknowledge a checkpoint,
- * in ms. */
+/* Maximum time, in ms, that an API call waits for the administrators to acknowledge a
+ * checkpoint. */
 enum { COMPACT_ANSWERS_MS = 3000 };
 
 /* ---- One watermark ---- */
 
-/* How far a compaction watermark can advance now. */
+/* The plan for advancing one watermark, which is the log position up to which history has been
+ * compacted. */
 struct compact_plan {
-    uint32_t collection; /* Selects the watermark (log/compact_collections.h). */
+    uint32_t collection; /* The collection whose watermark is advanced, or MSY_WATERMARKS_SHARED
+                            (log/compact_collections.h). */
     uint64_t keep_ms;
     struct msy_limit keep;
     uint64_t from;      /* The watermark before this run. */
-    uint64_t wanted;    /* The value that keep.lsn would have if the administrators had acknowledged
-                           all changes. */
+    uint64_t wanted;    /* The LSN up to which history could be compacted if the administrators had
+                           acknowledged all changes. */
     uint64_t looked_at; /* Number of changes between the watermark and keep.lsn. */
-    bool trims;         /* An earlier run stopped before it had trimmed all changes, that is,
-                           removed their superseded ops. */
+    bool trims;         /* True if an interrupted earlier run left changes whose overwritten ops
+                           must still be removed. */
 };
 
 meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
@@ -49,7 +53,7 @@ meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn 
     bool allowed = true;
     meshsync_status status = msy_access_row(txn, space->number, &row);
     const bool version2 = status == MESHSYNC_OK && row.version == 2;
-    msy_wipe(&row, sizeof row); /* The row may hold the secret of an invitation. */
+    msy_wipe(&row, sizeof row); /* The row may contain a ticket's secret. */
     if (version2) {
         status = msy_checkpoint_allowed(txn, space->number, &known, &allowed);
     }
@@ -110,7 +114,8 @@ static meshsync_status compact_limit(meshsync_space *space, struct msy_store_txn
                : msy_fail(error, status, "the log cannot be read: %s", meshsync_strerror(status));
 }
 
-/* Determines how far the watermark may advance, and what blocks further compaction. */
+/* Computes the log position up to which history may be compacted, and what prevents compacting
+ * further. */
 static meshsync_status compact_plan(meshsync_space *space, struct compact_plan *plan,
                                     meshsync_error *error)
 {
@@ -175,8 +180,8 @@ static meshsync_status compact_run(meshsync_space *space, const struct compact_p
     return status;
 }
 
-/* Returns the bytes that the store uses. Flushes first, because data that is still buffered in
- * memory would be counted twice. */
+/* Returns the number of bytes that the store uses. Flushes the store first, because data that is
+ * still buffered in memory would be counted twice. */
 static uint64_t compact_used(meshsync_node *node)
 {
     struct msy_store_stats stats;
@@ -209,8 +214,8 @@ static bool compact_has_peer(meshsync_node *node)
     return false;
 }
 
-/* This function never waits in a simulation, because simulated time does not advance during a
- * call. */
+/* In a simulation this function returns false at once, because simulated time does not advance
+ * during a call. */
 bool msy_compact_wait(meshsync_node *node, uint32_t *waited_ms)
 {
     enum { POLL_MS = 50 };
@@ -219,7 +224,8 @@ bool msy_compact_wait(meshsync_node *node, uint32_t *waited_ms)
            msy_progress_sleep(&node->progress, POLL_MS);
 }
 
-/* Recomputes the plan for as long as acknowledgements of a checkpoint may still arrive. */
+/* Waits briefly for the administrators to acknowledge a checkpoint, and recomputes the plan after
+ * each pause. */
 static meshsync_status compact_await(meshsync_space *space, struct compact_plan *plan,
                                      meshsync_error *error)
 {
@@ -233,8 +239,9 @@ static meshsync_status compact_await(meshsync_space *space, struct compact_plan 
     return status;
 }
 
-/* Compacts as far as the plan allows. Then requests a checkpoint if at least ask_bytes cannot be
- * compacted without the administrators' acknowledgement. */
+/* Compacts as far as the plan allows. If at least `ask_bytes` more bytes could be compacted with
+ * the administrators' acknowledgement, also requests that acknowledgement by writing a
+ * checkpoint. */
 static meshsync_status compact_round(meshsync_space *space, const struct compact_plan *plan,
                                      uint32_t ask_bytes, meshsync_compact_report *report,
                                      meshsync_error *error)
@@ -257,11 +264,14 @@ static meshsync_status compact_round(meshsync_space *space, const struct compact
 struct compact_job {
     meshsync_space *space;
     meshsync_compact_options options;
-    bool requested;       /* The application requested the compaction. */
-    bool others;          /* Also compact collections that have no retention policy. */
-    bool waited;          /* The job has already waited for administrators. It waits only once. */
+    bool requested;       /* True if the application requested the compaction, false if the
+                             background thread did. */
+    bool others;          /* True if collections without a retention policy are compacted too. */
+    bool waited;          /* True if the job has already waited for the administrators, which it
+                             does only once. */
     uint64_t shortest_ms; /* Shortest retention period seen so far. */
-    uint64_t from, until; /* The longest range of LSNs over which this job advanced a watermark. */
+    uint64_t from, until; /* The LSN range that this job compacted. If the range differs between
+                             collections, this is the one with the most changes. */
     meshsync_compact_report *report;
 };
 
@@ -269,8 +279,9 @@ static meshsync_status compact_to_watermark(struct compact_job *job, struct comp
                                             meshsync_error *error)
 {
     meshsync_compact_report *report = job->report;
-    const uint64_t looked_at = report->looked_at; /* All watermarks advance over the same log, so
-                                                     report the largest count, not the sum. */
+    /* Different collections are compacted over the same log, so report the largest count of
+     * examined changes, not the sum. */
+    const uint64_t looked_at = report->looked_at;
     meshsync_status status = compact_plan(job->space, plan, error);
     const uint64_t from = plan->from;
     report->looked_at = status == MESHSYNC_OK && job->options.dry_run != 0 ? plan->looked_at : 0;
@@ -297,10 +308,10 @@ static meshsync_status compact_to_watermark(struct compact_job *job, struct comp
 }
 
 /*
- * Corrects report->looked_at, the number of changes examined. So far the count covers only the
- * changes between the old and the new watermark. But a run also discards older changes whose values
- * were superseded after the previous run. The corrected count is the number of discarded changes
- * plus the number of changes that were examined and kept.
+ * Corrects report->looked_at, the number of changes examined. Before this call, the count covers
+ * only the newly compacted range of the log. But compaction also discards older changes whose
+ * values have been overwritten since the previous run. The corrected count is the number of
+ * discarded changes plus the number of examined changes that were kept.
  */
 static meshsync_status compact_recount(const struct compact_job *job, meshsync_error *error)
 {
@@ -311,7 +322,8 @@ static meshsync_status compact_recount(const struct compact_job *job, meshsync_e
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* Compaction has already succeeded, so a damaged record only cuts the count short. */
+    /* Ignore errors, because compaction has already succeeded. A damaged log record only makes the
+     * count too low. */
     (void)msy_limit_count_changes(txn, job->space->number, job->from, job->until, &kept);
     msy_node_end_read(txn);
     report->looked_at = report->changes + (kept > report->trimmed ? kept : report->trimmed);
@@ -320,8 +332,8 @@ static meshsync_status compact_recount(const struct compact_job *job, meshsync_e
 
 /* ---- One space ---- */
 
-/* Advances schema to the next collection that has its own watermark or a retention policy. Returns
- * E_END after the last one. */
+/* Sets *schema to the next collection that is compacted separately, because it has a retention
+ * policy or its own watermark. Returns E_END after the last such collection. */
 static meshsync_status compact_next(meshsync_space *space, struct msy_schema *schema,
                                     uint64_t *history_ms)
 {
@@ -347,9 +359,9 @@ static meshsync_status compact_next(meshsync_space *space, struct msy_schema *sc
     return status;
 }
 
-/* Records in the report what blocks compaction, unless the report already names a cause. If the
- * retention period comes from a collection's policy, `collection` is that collection's name.
- * Otherwise it is NULL. */
+/* Stores in the report the reason why compaction cannot go further, unless the report already has a
+ * reason. `collection` names the collection whose policy sets the retention period, or is NULL if
+ * no policy does. */
 static void compact_report_blocker(meshsync_compact_report *report, const struct msy_limit *keep,
                                    const char *collection)
 {
@@ -484,8 +496,8 @@ static bool compact_is_wanted(meshsync_node *node, uint32_t space)
     return status == MESHSYNC_OK;
 }
 
-/* Starts the background thread unless it is already running. The writer and the thread that starts
- * the node may call this concurrently. */
+/* Starts the background compaction thread unless it is already running. May be called concurrently
+ * by the writer thread and by msy_node_start(). */
 static meshsync_status compact_begin(meshsync_node *node, meshsync_error *error)
 {
     if (atomic_exchange(&node->compacts, true)) {

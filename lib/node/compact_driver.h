@@ -7,14 +7,15 @@
 
 #include "node/common.h"
 
-/* Compacts a space and blocks until it is done. options and report must be full-size structs. A
- * failure sets error, and does not roll back the steps already completed. */
+/* Compacts a space and blocks until compaction is done. `options` and `report` must have all the
+ * fields of this release's structs. On failure, sets `error` and does not roll back the steps
+ * already completed. */
 meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_options *options,
                                   meshsync_compact_report *report, meshsync_error *error);
 
 /* Checks that the space allows compaction and erasure. Returns E_UNSUPPORTED if the space keeps all
- * history. For a version 2 space, stores a permission snapshot in *perms, which the caller must
- * free. perms may be NULL. */
+ * history. If `perms` is not NULL and the space has version 2, *perms receives a copy of the
+ * permissions. The caller must free that copy. */
 meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
                                     struct msy_perms **perms, meshsync_error *error);
 /* Submits one event to the writer and waits for the result. */
@@ -25,11 +26,11 @@ meshsync_status msy_compact_step(meshsync_node *node, const struct msy_replica_e
  * connected, or the node is closing. */
 bool msy_compact_wait(meshsync_node *node, uint32_t *waited_ms);
 
-/* Called when the node starts. Starts the background thread if the history_ms option or a policy
- * limits history. */
+/* Starts the background compaction thread if the history_ms option or a collection's policy limits
+ * history. Called when the node starts. */
 meshsync_status msy_compact_start(meshsync_node *node, meshsync_error *error);
-/* Called when a space's control records have changed. Starts the background thread if a policy now
- * needs it. */
+/* Starts the background compaction thread if a policy of the space now limits history. Called when
+ * the space's control records have changed. */
 void msy_compact_recheck(meshsync_node *node, uint32_t space);
 /* Waits for the background thread to end. Call this after msy_progress_close(), once the writer has
  * ended. */

@@ -11,7 +11,8 @@
 #include "base/error.h"
 
 struct msy_exclusive {
-    atomic_bool taken; /* Zeroed memory is a valid initial state. */
+    atomic_bool taken; /* True while a call is using the object. Zeroed memory is a valid initial
+                          state. */
 };
 
 /* Acquires the object. Returns E_STATE if another call is using it. */

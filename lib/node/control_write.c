@@ -47,8 +47,8 @@ meshsync_status msy_admin_write(meshsync_space *space, const struct msy_intent *
         *error = answer.error;
     }
     if (status == MESHSYNC_OK && token != NULL) {
-        (void)msy_token_make(&answer.tip, answer.tip.seq > 0 ? 1 : 0, token); /* One tip always
-                                                                                 fits. */
+        /* Cannot fail, because a token always has room for one change. */
+        (void)msy_token_make(&answer.tip, answer.tip.seq > 0 ? 1 : 0, token);
     }
     return status;
 }
@@ -60,7 +60,8 @@ meshsync_status msy_admin_record(meshsync_space *space, const meshsync_bytes *pa
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t path_len = 0;
     for (size_t i = 0; i < parts_count; i++) {
-        /* Always fits: names and keys of control records are much shorter than the longest path. */
+        /* Cannot fail, because the path of a control record is far shorter than the maximum path
+         * length. */
         (void)msy_path_append(path, &path_len, sizeof path, parts[i]);
     }
     const struct msy_intent intent = {

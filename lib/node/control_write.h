@@ -10,12 +10,13 @@ enum { MSY_ADMIN_RECORD_BYTES = 512 };
 
 /* Sets this device's name in the space. "" removes the name. */
 meshsync_status msy_admin_name(meshsync_space *space, const char *name, meshsync_error *error);
-/* Commits one write to a control record. The intent's payload is the record's msgpack array, not
- * yet encoded as a value. token, if not NULL, receives the version of the change. Returns
- * E_CONFLICT if the intent's condition does not hold. */
+/* Commits one write to a control record. record->payload must be a plain msgpack array, which this
+ * function encodes as a value. If `token` is not NULL, it receives the version of the change.
+ * Returns E_CONFLICT if record->condition does not hold. */
 meshsync_status msy_admin_write(meshsync_space *space, const struct msy_intent *record,
                                 meshsync_token *token, meshsync_error *error);
-/* Commits one control record. parts form its path, and array is its MSGPACK value. */
+/* Commits one control record. `parts` lists the components of the record's path, and `array` is the
+ * record's msgpack value. */
 meshsync_status msy_admin_record(meshsync_space *space, const meshsync_bytes *parts,
                                  size_t parts_count, enum meshsync_condition_kind condition,
                                  meshsync_bytes array, meshsync_error *error);

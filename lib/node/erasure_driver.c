@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Erases values permanently. First commits CLEAR ops that delete the keys, then has the writer
- * remove (redact) the old values from the log. */
+/* Erases values permanently. This file first commits CLEAR ops that delete the keys. The writer
+ * thread then removes the old values from the log. */
 #include "node/erasure_driver.h"
 
 #include "node/compact_driver.h"
 #include "node/maintenance_throttle.h"
 
-/* Maximum number of keys erased by one change. The number is small because each CLEAR op is large:
- * it lists all devices that have written. */
+/* Maximum number of keys erased by one change. The limit is low because each key needs a large
+ * CLEAR op, which lists every device that has written. */
 enum { ERASURE_CHANGE_KEYS = 32 };
 
 meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, int32_t *type,
@@ -80,7 +80,8 @@ static meshsync_status erasure_commit(meshsync_space *space, const meshsync_eras
     return msy_token_make(&answer.tip, 1, version);
 }
 
-/* Runs erasure steps on the writer until no further progress is possible now. */
+/* Submits erasure steps to the writer thread, one at a time, until the writer has no more work that
+ * it can do now. */
 static meshsync_status erasure_steps(meshsync_space *space, struct msy_answer *answer,
                                      meshsync_error *error)
 {
@@ -97,8 +98,8 @@ static meshsync_status erasure_steps(meshsync_space *space, struct msy_answer *a
     return status;
 }
 
-/* Reports which administrator blocks the erasure. That is the administrator who is furthest behind
- * in acknowledging checkpoints. */
+/* Reports which administrator is delaying the erasure: the one who is furthest behind in
+ * acknowledging checkpoints. */
 static meshsync_status erasure_report_blocker(meshsync_space *space, meshsync_erase_report *report,
                                               meshsync_error *error)
 {
@@ -132,8 +133,8 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
     struct msy_cursor cursor;
     uint32_t waited_ms = 0;
     msy_cursor_init(&cursor, keys);
-    /* Finish earlier erasures first. Ignore their errors, which must not prevent deleting these
-     * keys. */
+    /* Finish earlier erasures first. Ignore any error, because a failed earlier erasure must not
+     * prevent the new keys from being deleted. */
     (void)erasure_steps(space, &answer, NULL);
     const uint32_t before = answer.received.accepted;
     meshsync_status status = MESHSYNC_OK;

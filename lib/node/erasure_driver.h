@@ -7,8 +7,9 @@
 
 #include "node/common.h"
 
-/* Gets a collection's type and checks that its values can be erased. Fails with E_NOT_FOUND,
- * E_TYPE, or E_UNSUPPORTED if the space keeps all history. */
+/* Gets a collection's type and checks that its values can be erased. Returns E_NOT_FOUND if the
+ * collection does not exist, and E_TYPE unless it is a register or a map. Returns E_UNSUPPORTED if
+ * the space keeps all history. */
 meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, int32_t *type,
                                  meshsync_error *error);
 /* Erases the given keys and waits for the result. `keys` holds the encoded form of erasure->paths.

@@ -10,8 +10,8 @@
 /* Maximum encoded size of one column: its name and type, each with a msgpack header. */
 enum { FIELD_BYTES_MAX = 2 + MESHSYNC_NAME_BYTES_MAX + 2 + MESHSYNC_FIELD_TYPE_BYTES_MAX };
 
-/* Reads a collection's schema. The schema points into the read transaction *txn, which the caller
- * must end if this function succeeds. */
+/* Reads a collection's schema in a new read transaction, *txn. On success, the schema points into
+ * that transaction's memory, and the caller must end the transaction. */
 static meshsync_status fields_schema(meshsync_space *space, const char *name,
                                      struct msy_store_txn **txn, struct msy_schema *schema,
                                      meshsync_error *error)

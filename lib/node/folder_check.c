@@ -103,8 +103,9 @@ static bool folder_mounted(struct folder_scratch *scratch, const char *dir)
     return mounted;
 }
 
-/* Looks in /etc/fstab for a mount point that contains scratch->path and has nothing mounted on it.
- * Returns the mount point, which is stored in scratch->line, or NULL if there is none. */
+/* Checks whether scratch->path lies below a mount point in /etc/fstab that is not currently
+ * mounted. If so, returns the mount point's path, which points into scratch->line. Otherwise
+ * returns NULL. */
 static const char *folder_unmounted(struct folder_scratch *scratch)
 {
     struct mntent entry;
@@ -202,9 +203,9 @@ meshsync_status msy_folder_check_new(struct msy_alloc *alloc, const char *folder
 {
     int fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
     bool has_key = fd >= 0 && folder_has(fd, "identity.key");
-    /* The three files tested here prove that the folder once held a complete node, because they are
-     * written after the key and the data. Other files may be left over from an interrupted attempt
-     * to create a node. */
+    /* If any of the following three tests succeeds, the folder once held a complete node. The
+     * tested files are written only after identity.key and data.mdb exist. Other files prove
+     * nothing, because an interrupted attempt to create a node can leave them behind. */
     bool had_node = fd >= 0 && (folder_is_marked(fd) || folder_has(fd, "journal") ||
                                 folder_has(fd, "data.mdb.damaged-1"));
     if (fd >= 0) {
@@ -217,7 +218,8 @@ meshsync_status msy_folder_check_new(struct msy_alloc *alloc, const char *folder
     if (scratch == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    /* If no parent folder is found, creating the folder reports the reason. */
+    /* If the path cannot be resolved, skip the checks. The later attempt to create the folder
+     * reports the error. */
     meshsync_status status = folder_resolve(scratch, folder)
                                  ? folder_check(scratch, folder, had_node, error)
                                  : MESHSYNC_OK;

@@ -16,20 +16,20 @@
 void msy_reserve_std_fds(void);
 
 /* Checks whether a new node may be created in a folder, which need not exist. Returns E_STATE if
- * the folder once held a node and has lost that node's store and identity. Also returns E_STATE if
- * the folder's disk is not mounted or its file system is remote. */
+ * the folder held a node earlier, but that node's store and key file are now missing. Also returns
+ * E_STATE if the folder's disk is not mounted or its file system is remote. */
 meshsync_status msy_folder_check_new(struct msy_alloc *alloc, const char *folder,
                                      meshsync_error *error);
 
-/* Marks the folder as holding a complete node, so that msy_folder_check_new() can detect the loss
- * of its store and key. */
+/* Records in the folder that a node has been created there. msy_folder_check_new() uses this record
+ * to detect that the store and key file were lost. */
 void msy_folder_mark(const char *folder);
 
 /* Logs a warning if an existing store is on a remote file system. */
 void msy_folder_warn_remote(const char *folder, const struct msy_log *log);
 
-/* Rewrites an E_PERMISSION error from opening a node, if the cause is that another user owns the
- * node's files. The new message names that user and the remedy. */
+/* Improves the message of an E_PERMISSION error if another user owns the node's files. The new
+ * message names that user and the remedy. */
 void msy_folder_explain_denied(const char *folder, meshsync_error *error);
 
 #endif

@@ -22,11 +22,13 @@ struct decide_device {
     uint8_t id[32];
     uint8_t inviter[32]; /* The device whose ticket admitted this device, or zeros. */
     struct msy_access access;
-    bool loses_invite; /* The device is being revoked or loses its invite right. */
-    bool decided;      /* The change already has a decision about this device. */
+    bool loses_invite; /* True if the change being built revokes the device or removes its right to
+                          invite. */
+    bool decided;      /* True if the change being built already grants or revokes this device's
+                          access. */
 };
 
-/* State for building one change with one or more access decisions. */
+/* State for building one change that grants or revokes the access of one or more devices. */
 struct decide {
     meshsync_space *space;
     struct msy_store_txn *txn;
@@ -40,12 +42,12 @@ struct decide {
     meshsync_error *error;
 };
 
-/* The access that a decision gives to a device. */
+/* The rights that a grant or revocation gives to a device. */
 struct decide_spec {
     uint32_t actions;
     uint32_t level;
     bool out;
-    bool always; /* The decision also covers the device's earlier changes. */
+    bool always; /* True if the rights also apply retroactively to the device's earlier changes. */
 };
 
 /* ---- Checks and error messages ---- */
@@ -74,8 +76,8 @@ static const char *decide_day(uint64_t at_ms, char day[16])
     return day;
 }
 
-/* Describes the decision that gave a device its current access, for example ": 8f0c1d2e3a4b5c6d
- * set its rights on 2026-05-03". Writes "" if there is no such decision. */
+/* Describes the grant or revocation that gave a device its current access. An example is ":
+ * 8f0c1d2e3a4b5c6d set its rights on 2026-05-03". Writes "" if there is none. */
 static void decide_describe(struct decide *decide, const uint8_t device[32], char *text,
                             size_t size)
 {
@@ -95,7 +97,8 @@ static void decide_describe(struct decide *decide, const uint8_t device[32], cha
     }
 }
 
-/* Says who can change the access of an administrator with the given level. */
+/* Returns the part of an error message that says who can change the access of an administrator with
+ * the given level. */
 static const char *decide_remedy(uint32_t level)
 {
     return level > DECIDE_LEVEL_FOUNDER    ? "ask an administrator who outranks it"
@@ -103,8 +106,8 @@ static const char *decide_remedy(uint32_t level)
                                            : "nobody outranks the recovery key";
 }
 
-/* Checks that the author is an administrator. The author must also outrank the device, both before
- * and after the decision. */
+/* Checks that the signer, decide->author, may change the access of `device`. The signer must be an
+ * administrator, and must outrank the device at both its current and its new level. */
 static meshsync_status decide_check(struct decide *decide, const uint8_t device[32],
                                     const struct decide_spec *spec)
 {
@@ -211,8 +214,8 @@ static meshsync_status decide_open(struct decide *decide, meshsync_space *space,
     return status == MESHSYNC_OK && !version2 ? decide_refuse_version(decide) : status;
 }
 
-/* Calls decide_open(), then loads the permissions and the list of devices. author is NULL for this
- * node. */
+/* Calls decide_open(), then loads the permissions and the list of devices. `author` is the signer's
+ * public key, or NULL if this node signs. */
 static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
                                    const uint8_t *author, meshsync_error *error)
 {
@@ -233,7 +236,7 @@ static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
                                             space->name, meshsync_strerror(status));
 }
 
-/* Adds a decision to the change. */
+/* Adds a grant or revocation for `device` to the change being built. */
 static meshsync_status decide_put(struct decide *decide, const uint8_t device[32],
                                   const struct decide_spec *spec)
 {
@@ -268,11 +271,9 @@ static meshsync_status decide_check_and_put(struct decide *decide, const uint8_t
     return status == MESHSYNC_OK ? decide_put(decide, device, spec) : status;
 }
 
-/*
- * Keeps guests in the space when their inviter loses the invite right. A guest is a device that was
- * admitted by a ticket, and it is a member only while the ticket's issuer may invite. This function
- * therefore adds a decision for each affected guest, granting the rights that the guest has now.
- */
+/* Keeps devices in the space when their inviter loses the right to invite. A device that joined
+ * with a ticket is a member only while the ticket's issuer has that right. This function therefore
+ * grants each affected device its current rights explicitly. */
 static meshsync_status decide_keep_guests(struct decide *decide)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -411,10 +412,10 @@ static meshsync_status decide_try_replace(meshsync_space *space, const uint8_t f
 }
 
 /*
- * Returns true if the caller should make an attempt, or another attempt, to commit a decision. A
- * decision must not invalidate changes that this device has acknowledged in a checkpoint. The
- * writer may acknowledge a checkpoint while the decision is being built. It then rejects the
- * decision with E_CONFLICT, and the decision must be built again.
+ * Returns true if the caller should try, or retry, to commit a grant or revocation. Such a commit
+ * must not invalidate changes that this device has acknowledged in a checkpoint. If the writer
+ * thread acknowledges a checkpoint while the commit is being prepared, the commit fails with
+ * E_CONFLICT. The caller must then prepare the commit again.
  */
 static bool decide_again(meshsync_status status, uint32_t *tries)
 {
@@ -452,8 +453,8 @@ meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32]
     return status;
 }
 
-/* The recovery key acts as a separate device. This node applies its change as if it came from a
- * peer. */
+/* Commits a change, signed by the recovery key, that makes this node an administrator. The recovery
+ * key acts as a separate device, so this node applies the change as if it came from a peer. */
 static meshsync_status decide_recover(struct decide *decide, const uint8_t seed[32],
                                       const uint8_t *instead)
 {

@@ -14,20 +14,20 @@
  * rights. */
 meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
                                  uint32_t level, meshsync_error *error);
-/* Revokes a device. If with_invited is set, also revokes the members whose admission depends on
- * that device (MSY_GUESTS_DEPENDENT). */
+/* Revokes a device. If `with_invited` is true, also revokes the devices that are members only
+ * because of its invitations, directly or indirectly (MSY_GUESTS_DEPENDENT). */
 meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32],
                                   bool with_invited, meshsync_error *error);
 /* Gives the rights of device `from` to device `to`, and revokes `from`. */
 meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32],
                                    const uint8_t to[32], meshsync_error *error);
-/* Uses the recovery key, given as text, to make this node a level 1 administrator. Also revokes the
- * device `instead`, unless that is NULL. */
+/* Uses the recovery key, given as text, to make this node a level 1 administrator. If the argument
+ * `instead` is not NULL, also revokes the device with that id. */
 meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const uint8_t *instead,
                                    meshsync_error *error);
-/* Iterates over the members whose admission depends on `device`, in ascending order of id. Start
- * with `invited` set to zeros; each call replaces it with the next id. Returns E_END after the last
- * member. */
+/* Iterates over the devices that are members only because of invitations by `device`, in ascending
+ * order of id. Set `invited` to zeros before the first call. Each call stores the next id there.
+ * Returns E_END after the last device. */
 meshsync_status msy_decide_next_dependent(meshsync_space *space, const uint8_t device[32],
                                           uint8_t invited[32], meshsync_error *error);
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The process-wide handle table, which only grows. A handle consists of a slot number, the slot's
- * generation count, and a low bit of 1, which distinguishes it from an object's address.
+ * generation count, and a lowest bit that is always 1. That bit distinguishes a handle from an
+ * object's address.
  *
  * The table is lock-free so that it survives fork(). A lock that another thread held during the
  * fork would stay locked in the child process.
@@ -27,8 +28,8 @@ _Static_assert(MSY_HANDLES_MAX == 1u << HANDLE_SLOT_BITS, "every slot has a numb
 
 struct handle_slot {
     _Atomic bool taken;
-    _Atomic bool with_node; /* The slot's most recent handle became invalid because its node was
-                               closed. */
+    _Atomic bool with_node; /* True if the slot's most recent handle became invalid because its node
+                               was closed. */
     _Atomic uintptr_t live; /* The handle while it is valid, otherwise 0. */
     _Atomic uintptr_t last; /* The slot's most recent handle. */
     _Atomic(void *) object; /* Borrowed. */
@@ -50,11 +51,11 @@ static const char *handle_name(int kind)
     return names[kind];
 }
 
-/* Adds a chunk, unless another thread does so first. Returns false if memory ran out or the table
- * is full. */
+/* Grows the table by one chunk of slots, unless another thread does so first. Returns false if
+ * memory ran out or the table has reached its maximum size. */
 static bool handle_grow(uint32_t slots)
 {
-    struct msy_alloc alloc; /* Not a node's allocator, because the table outlives all nodes. */
+    struct msy_alloc alloc; /* The table outlives all nodes, so it cannot use a node's allocator. */
     uint32_t chunk = slots / HANDLE_CHUNK_SLOTS;
     struct handle_slot *none = NULL;
     if (chunk >= HANDLE_CHUNKS_MAX) {
@@ -79,8 +80,8 @@ static inline struct handle_slot *handle_slot(uint32_t at)
 
 void *msy_handle_new(enum msy_handle_kind kind, void *object)
 {
-    /* Keep half of the slots free, so that the search is short. Only a table at its maximum size
-     * may fill up. */
+    /* Grow the table to keep half of its slots free, so that a free slot is found quickly. At its
+     * maximum size the table may fill up. */
     uint32_t count = atomic_fetch_add(&handle_count, 1) + 1;
     uint32_t slots = atomic_load(&handle_slots);
     while (count > slots / 2 && handle_grow(slots)) {
@@ -144,8 +145,8 @@ static meshsync_status handle_refuse(uintptr_t value, const struct handle_slot *
     if (kind == MSY_HANDLE_NODE) {
         return msy_fail(error, MESHSYNC_E_CANCELLED, "this node was closed");
     }
-    /* A slot records why a handle became invalid only for its most recent handle. A space handle
-     * becomes invalid only when its node is closed. */
+    /* Determine whether the handle became invalid because its node was closed. That is always so
+     * for a space handle. For other kinds, it is known only if the slot has not been reused. */
     bool with_node = kind == MSY_HANDLE_SPACE || (last == value && atomic_load(&slot->with_node));
     if (with_node) {
         return msy_fail(error, MESHSYNC_E_CANCELLED, "the node of this %s was closed", name);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Handles for the application's objects. A handle looks like a pointer but is a number that each
- * call looks up, and numbers are not reused. A call with a closed handle or a handle of the wrong
- * kind therefore gets a clear error, even after the object's memory was freed. */
+/* Handles for the application's objects. A handle has a pointer type, but is really a number that
+ * each call looks up in a table. Numbers are not reused. A closed handle or a handle of the wrong
+ * kind therefore causes a clear error, even after the object was freed. */
 #ifndef MSY_NODE_HANDLE_TABLE_H
 #define MSY_NODE_HANDLE_TABLE_H
 
@@ -24,8 +24,8 @@ enum msy_handle_kind {
 
 /* Creates a handle for object. Returns NULL if memory ran out or there are too many handles. */
 void *msy_handle_new(enum msy_handle_kind kind, void *object);
-/* Invalidates a handle, which may be NULL. Set with_node if the handle ends because its node is
- * being closed. */
+/* Invalidates a handle, which may be NULL. Pass true for `with_node` if the reason is that the
+ * handle's node is being closed. */
 void msy_handle_end(void *handle, bool with_node);
 /* Returns the object of a handle. On failure returns NULL and sets *status to E_INVALID (NULL, not
  * a handle, or the wrong kind), E_CANCELLED (closed) or E_STATE (a finished transaction). */

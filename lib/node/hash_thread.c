@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements the thread that shares the hashing of large changes with the writer. Both threads take
- * chunks of a job from one atomic counter. */
+/* Implements a helper thread that shares the work of hashing large changes with the writer thread.
+ * A hashing job is split into chunks, and each thread claims its next chunk by incrementing an
+ * atomic counter. */
 #include "node/hash_thread.h"
 
 #include <string.h>
@@ -73,8 +74,8 @@ static void helper_start(void *self, msy_helper_fn run, void *user, uint32_t chu
     (void)pthread_mutex_unlock(&helper->lock);
 }
 
-/* Processes the remaining chunks on the calling thread and ends the job. Waits for the helper only
- * if it has already joined the job. */
+/* Processes the remaining chunks on the calling thread and ends the job. Waits for the helper
+ * thread only if that thread has already begun to work on the job. */
 static void helper_finish(void *self)
 {
     struct msy_helper_thread *helper = (struct msy_helper_thread *)self;

@@ -69,8 +69,8 @@ static meshsync_status invites_check(const meshsync_space *space, const struct i
                               "rights: its founder must first do a space upgrade",
                               space->name);
     }
-    /* A device that is still joining does not know its rights yet, so it may create a ticket. If
-     * the device turns out to lack the invite right, the ticket admits nobody. */
+    /* Skip the check of the invite right if this device is still joining, because it does not know
+     * its rights yet. If the device turns out to lack the right, its ticket admits nobody. */
     if (!facts->row.joining &&
         (!facts->now.member || (!spec->own && (facts->now.actions & MSY_ACTION_INVITE) == 0))) {
         meshsync_refusal refusal = {.size = sizeof refusal};
@@ -107,7 +107,8 @@ static meshsync_status invites_record(meshsync_space *space, const uint8_t id[32
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
     struct msy_buf array;
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name("invite")); /* Both parts fit. */
+    /* Cannot fail, because the path is short. */
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("invite"));
     (void)msy_path_append(path, &len, sizeof path, msy_bytes(id, 32));
     msy_buf_init(&array, &space->node->alloc, INVITES_RECORD_BYTES_MAX);
     meshsync_status status = invites_array(version, spec, &array);
@@ -182,13 +183,13 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
 /* ---- Listing invitations ---- */
 
 /*
- * Sets invite->used to the number of devices that the invitation admitted. Sets invite->open to 1
- * if the inviter had the invite right when it created the ticket and still has it, and to 0
- * otherwise.
+ * Sets invite->used to the number of devices that joined with the ticket. Sets invite->open to 1 if
+ * the inviter had the right to invite when it created the ticket, and still has that right.
+ * Otherwise sets it to 0.
  *
- * *last_ms receives the latest time at which a device joined with the ticket. For a limited-use
- * ticket it receives 0, because changing that ticket's expiry time does not affect devices that
- * were already admitted.
+ * Sets *last_ms to the latest time at which a device joined with the ticket. If the ticket has a
+ * limited number of uses, sets *last_ms to 0. Changing such a ticket's expiry time does not affect
+ * devices that have already joined.
  */
 static meshsync_status invites_used(meshsync_space *space, struct msy_store_txn *txn,
                                     meshsync_invite *invite, uint64_t *last_ms)
@@ -198,7 +199,8 @@ static meshsync_status invites_used(meshsync_space *space, struct msy_store_txn 
     struct msy_perms *made = NULL;
     meshsync_status status = msy_spaces_borrow_perms(node, txn, space->number, &perms);
     invite->open = perms == NULL || msy_guests_authorized(perms, invite->id);
-    if (status == MESHSYNC_OK && perms == NULL) { /* Version 1 has no cached permissions. */
+    if (status == MESHSYNC_OK && perms == NULL) { /* A version 1 space has no cached permissions, so
+                                                     compute them. */
         status = msy_perms_new(&node->alloc, txn, space->number, NULL, NULL, &made);
         perms = made;
     }
@@ -341,13 +343,19 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
         return msy_fail(error, MESHSYNC_E_REFUSED,
                         "%s made this ticket, and only that device can withdraw it", text);
     }
-    /* A ticket is withdrawn by moving its expiry time into the past. Subtract 1 ms, because a
-     * ticket is still valid at its expiry time. A device with a fast clock may have a later join
-     * time; end_ms is raised to that time so that the device stays a member. */
+    /*
+     * A ticket is withdrawn by moving its expiry time into the past. Subtract 1 ms, because a
+     * ticket is still valid at its expiry time. A device with a fast clock may have recorded a join
+     * time that is later than now. In that case the join time becomes the expiry time, so that the
+     * device stays a member.
+     */
     const uint64_t ago_ms = invites_now_ms(node) - 1;
-    /* The withdrawal is a new invite record. Suppose that this device lacked the invite right when
-     * it created the ticket, but has the right now. The new record would then make the ticket
-     * valid, so its expiry time is set to before the ticket was created. */
+    /*
+     * Withdrawing a ticket writes a new invite record. Suppose that this device lacked the right to
+     * invite when it created the ticket, but has that right now. The new record would then make the
+     * ticket valid retroactively. To prevent this, set the expiry time to just before the ticket
+     * was created.
+     */
     const bool unauthorized = invite.open == 0 && (facts.now.actions & MSY_ACTION_INVITE) != 0;
     const uint64_t end_ms = last_ms > ago_ms ? last_ms : ago_ms;
     const struct msy_invite_spec spec = {.expires_ms = unauthorized ? found.made_ms - 1 : end_ms,

@@ -13,12 +13,12 @@ struct msy_invite_spec {
     uint64_t expires_ms; /* Unix time in ms, or 0 for no expiry. */
     uint64_t uses;       /* Number of devices to admit, or 0 for any number. */
     uint32_t actions;    /* Bit mask of enum msy_action. */
-    bool own;            /* The ticket is for the inviter's own devices. */
+    bool own;            /* True if the ticket is for the inviter's own devices. */
 };
 
-/* Creates a ticket in text, which must hold MESHSYNC_TICKET_TEXT_BYTES_MAX bytes. Returns E_REFUSED
- * if this device may not invite, or if a version 1 space does not support the requested
- * properties. */
+/* Creates a ticket and writes it to `text`, a buffer of MESHSYNC_TICKET_TEXT_BYTES_MAX bytes.
+ * Returns E_REFUSED if this device may not invite, or if the space has version 1 and `spec` needs
+ * version 2. */
 meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invite_spec *spec,
                                    char *text, meshsync_error *error);
 /* Iterates over the invitations in order of id. Start with an id of zeros; each call replaces

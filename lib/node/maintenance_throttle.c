@@ -8,14 +8,15 @@
 #include "system/clock.h"
 
 enum { THROTTLE_ROWS_SHARE = 2, THROTTLE_PAUSE_TIMES = 12, THROTTLE_PAUSE_US_MAX = 100000 };
-/* Other commits count as frequent if at least one arrives per THROTTLE_POLL_US. In that case a
- * pause lasts until THROTTLE_PAUSE_CHANGES commits have been made. */
+/* Commits by other callers count as frequent if at least one arrives every THROTTLE_POLL_US
+ * microseconds. If they are frequent, the pause between maintenance steps lasts until
+ * THROTTLE_PAUSE_CHANGES commits have been made. */
 enum { THROTTLE_PAUSE_CHANGES = 400, THROTTLE_POLL_US = 1000 };
 enum { THROTTLE_IDLE_US = 1000000, THROTTLE_IDLE_TIMES = 8 };
 enum { THROTTLE_ROWS_US_MIN = 100, THROTTLE_ROWS_US_MAX = 10000, THROTTLE_SHORTER_SHARE = 4 };
 
-/* Simulated time does not advance during a call, so in a simulation a single step does all the
- * work. */
+/* Returns the monotonic time in microseconds. Simulated time does not advance during a call, so in
+ * a simulation a step never reaches its time limit. */
 static uint64_t throttle_now_us(const meshsync_node *node)
 {
     return node->simulation != NULL ? msy_node_mono_ms(node) * 1000 : msy_clock_mono_us();
@@ -79,13 +80,14 @@ static void throttle_pause(const struct msy_throttle *steps, struct msy_pause *r
     }
 }
 
-/* Returns the minimum duration of the step that follows a pause. If the operation is not keeping up
- * with other writes, the step may last as long as an average commit during the pause. */
+/* Returns the minimum duration of the next maintenance step. If maintenance is falling behind the
+ * other writes, the step may last as long as an average commit took during the last pause. */
 static uint64_t throttle_min_us(const struct msy_throttle *steps, const struct msy_pause *rest)
 {
     if (msy_pause_state(rest) !=
-        MSY_PAUSE_BEHIND) { /* Shorten steps gradually. Otherwise the operation would fall behind
-                               after every second step. */
+        MSY_PAUSE_BEHIND) { /* Maintenance is keeping up, so shorten its steps, but only gradually.
+                               With an abrupt cut, it would fall behind again after every second
+                               step. */
         return steps->rows_us - steps->rows_us / THROTTLE_SHORTER_SHARE;
     }
     const uint64_t commit_us = rest->changes > 0 ? rest->us / rest->changes : 0;
@@ -111,8 +113,8 @@ void msy_throttle_end(struct msy_throttle *steps, uint64_t ops)
     }
     rows_us = rows_us < THROTTLE_ROWS_US_MAX ? rows_us : THROTTLE_ROWS_US_MAX;
     rows_us = rows_us > min_us ? rows_us : min_us;
-    /* Lengthen steps gradually, because on a full disk each step needs the space that earlier steps
-     * freed. */
+    /* At most double the step's duration. On a full disk, a step can use only the space that
+     * earlier steps have freed. */
     rows_us = rows_us < 2 * steps->rows_us ? rows_us : 2 * steps->rows_us;
     steps->rows_us = rows_us > THROTTLE_ROWS_US_MIN ? rows_us : THROTTLE_ROWS_US_MIN;
 }

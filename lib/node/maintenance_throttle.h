@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Throttles long-running operations, such as compaction or deleting a space, by splitting them into
- * short steps on the writer.
+ * short steps on the writer thread.
  *
- * Other commits must wait while a step runs. Each step has a fixed overhead, which is mostly its
- * own commit, and it spends only half of that time again on processing rows. While other commits
+ * Other commits must wait while a step runs. Each step has a fixed overhead, mostly the time to
+ * commit it. The time for processing rows is limited to half of this overhead. While other commits
  * are arriving, each step is followed by a pause that is many times as long as the step. If commits
  * are frequent, the pause is long enough that fewer than 1% of them wait for a step. When there
  * have been no commits for a while, steps get longer to amortize the overhead.
@@ -19,22 +19,23 @@
 #include "node/common.h"
 
 struct msy_throttle {
-    struct msy_replica_limiter brake; /* Passed in each step's event. Must be the first member. */
+    struct msy_replica_limiter brake; /* Tells the replica state machine when to end a step. Must be
+                                         the first member. */
     meshsync_node *node;              /* Borrowed. */
     uint64_t rows_us;                 /* How long the next step may process rows. */
     uint64_t from_us;                 /* When the step began to process rows, or 0 if it has not
                                          yet. */
     uint64_t start_us;                /* When the step was submitted. */
-    uint64_t changes;                 /* Number of changes that the writer had committed at the last
-                                         step. */
+    uint64_t changes;                 /* The writer's total count of committed changes at the end of
+                                         the last step. */
     uint64_t idle_since_us;           /* When `changes` last increased. */
 };
 
 /* Measurements of the current pause and of the step before it. */
 struct msy_pause {
     uint64_t step_us;
-    uint64_t step_ops; /* Number of ops that the step processed, or 0 if the operation need not keep
-                          up with other writes. */
+    uint64_t step_ops; /* Number of ops that the step processed. Pass 0 if the maintenance operation
+                          does not have to keep pace with other writes. */
     uint64_t us;
     uint64_t changes, ops; /* Numbers of changes and ops that other writers committed during the
                               pause. */

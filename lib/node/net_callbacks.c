@@ -27,8 +27,8 @@ static meshsync_status port_submit(void *user, const struct msy_mesh_effect *eff
     meshsync_status status = msy_buf_append(&work->bytes, effect->bytes.data, effect->bytes.len);
     work->event.bytes = msy_buf_bytes(&work->bytes);
     if (status == MESHSYNC_OK) {
-        /* Add received changes even if the inbox is full. They cannot grow it without bound,
-         * because backpressure makes the network stop reading. */
+        /* Changes received from peers are queued even if the writer's inbox is full. The inbox
+         * still stays bounded, because backpressure stops the network from reading more. */
         status =
             msy_writer_put(&node->writer, work,
                            effect->type == MSY_MESH_SUBMIT ? MSY_WRITER_FORCE : MSY_WRITER_TRY);

@@ -53,8 +53,8 @@ static meshsync_status node_check_folder(meshsync_node *node, meshsync_error *er
                : msy_fail_errno(error, MESHSYNC_E_IO, errno_value, "node: %.160s", path);
 }
 
-/* The store creates its journal only after this many small commits. A short-lived command makes
- * fewer commits, and so never creates one. */
+/* Number of small commits that the store makes before it creates its journal file. A short-lived
+ * command makes fewer commits, so it never creates the journal. */
 enum { NODE_DIRECT_COUNT = 4 };
 
 /* Opens the store. If another writer has it open, retries for up to busy_wait_ms. */
@@ -182,12 +182,13 @@ static meshsync_status node_open_parts(meshsync_node *node, const char *path, me
     return msy_node_open_network(node, error);
 }
 
-/* The last callback from the network's event loop. */
+/* Called after the network has shut down. The event loop makes no further callbacks. */
 static void node_ended(void *user)
 {
     meshsync_node *node = (meshsync_node *)user;
     if (node->close_async) {
-        msy_node_finish(node); /* No thread waits for the close, so free the node here. */
+        msy_node_finish(node); /* The close is asynchronous, so no other thread will free the
+                                  node. */
     }
 }
 
@@ -528,7 +529,8 @@ meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
         msy_writer_get_stats(&node->writer, &replica);
         msy_network_get_stats(node->network, &mesh);
     }
-    mesh.changes_in = 0; /* The replica's count includes these, and changes from bundles. */
+    mesh.changes_in = 0; /* Avoid double counting: the replica's changes_in already includes the
+                            changes received from peers. */
 #define STATS_SUM(name, kind, help) stats->name += replica.name + mesh.name;
     MESHSYNC_STATS_MAP(STATS_SUM)
     stats->store_map_bytes = store.map_bytes;

@@ -47,8 +47,9 @@ void msy_node_finish(meshsync_node *node);
 
 /*
  * Checks whether the calling thread may block. Returns E_IN_CALLBACK on the writer thread, on the
- * node's own network thread, and in callbacks on the application's loop. Set `peers` if the call
- * would wait for the network. Such a call is refused on any thread that runs the event loop.
+ * node's own network thread, and in callbacks on the application's event loop. Pass true for
+ * `peers` if the caller intends to wait for the network. The check then fails on any thread that
+ * runs the event loop.
  */
 meshsync_status msy_node_may_block(const meshsync_node *node, bool peers, meshsync_error *error);
 /* Like msy_node_may_block(), for a call that waits for an event. Also refuses simulated nodes,

@@ -80,8 +80,8 @@ static void mailbox_free_mail(const struct msy_mailbox *mailbox, struct msy_mail
     }
 }
 
-/* Frees a closed mailbox unless it still has entries reserved for results. The caller must hold the
- * lock. */
+/* Frees the mailbox if it is closed and no commit result is still expected. The caller must hold
+ * the lock. */
 static void mailbox_free_if_unused(struct msy_mailbox *mailbox)
 {
     if (mailbox->closed && mailbox->outstanding == 0) {
@@ -189,7 +189,8 @@ void msy_notices_post(struct msy_notices *notices, const struct msy_notice *noti
         if (notice->type == MESHSYNC_EVENT_LOG && !at->logs) {
             continue;
         }
-        /* After an overflow, notifications are dropped until the queue has returned OVERFLOW. */
+        /* If the mailbox has overflowed, drop all notifications until the application has received
+         * the OVERFLOW event. */
         struct msy_mail *mail =
             at->overflow || mailbox_full(at) ? NULL : mail_new(at, &now, message_len);
         if (mail != NULL) {

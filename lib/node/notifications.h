@@ -21,22 +21,26 @@ struct msy_notice {
     int32_t type;          /* A meshsync_event_type: PEER_UP or a later value. */
     int32_t code;          /* For COMMITTED, the status. For LOG, the level. */
     uint32_t space;        /* Local space number, or 0 for none. */
-    uint32_t version_len;  /* For COMMITTED and GUARD, the length of version. */
+    uint32_t version_len;  /* For COMMITTED and GUARD events, the number of bytes in the `version`
+                              member. */
     uint64_t unix_ms;      /* Set when the notification is posted. */
     uint64_t number;       /* For COMMITTED, the number that the caller passed with the commit. For
                               GUARD, the number of deleted values. */
-    const char *component; /* For LOG, a string literal. For GUARD, points to collection. */
+    const char *component; /* For a LOG event, a string literal that names the component. For a
+                              GUARD event, points to the `collection` member. */
     const char *message;   /* Zero-terminated message, or NULL. */
     uint8_t device[MESHSYNC_NODE_ID_BYTES];
     uint8_t version[MSY_NOTICE_VERSION_BYTES_MAX];
-    char collection[MESHSYNC_NAME_BYTES_MAX + 1]; /* For GUARD, the collection's name. */
+    char collection[MESHSYNC_NAME_BYTES_MAX + 1]; /* For a GUARD event, the name of the collection
+                                                     whose delete guard was triggered. */
 };
 
 /* A mailbox entry: a notification followed by the text of its message. */
 struct msy_mail {
     struct msy_mail *next;
     struct msy_mailbox
-        *mailbox; /* Borrowed. A mailbox is not freed while it has entries reserved for results. */
+        *mailbox; /* Borrowed. The mailbox is not freed while any of its entries is reserved for a
+                     commit result. */
     size_t size;
     struct msy_notice notice;
     char message[];
@@ -48,20 +52,20 @@ struct msy_mailbox {
     struct msy_notices *notices;      /* Borrowed. */
     struct msy_alloc *alloc;
     struct msy_mail *first, **last; /* Owned. */
-    struct msy_mail *taken;         /* Owned. The entry that was taken last. It is kept because the
-                                       caller may still use its message. */
+    struct msy_mail *taken;         /* Owned. The entry that msy_mailbox_take() returned last, kept
+                                       because the caller may still be using its message. */
     uint32_t count;                 /* Number of queued notifications. */
     uint32_t outstanding;           /* Number of entries reserved for results that have not arrived
                                        yet. */
-    bool overflow;                  /* Notifications were dropped since OVERFLOW was last
-                                       returned. */
-    bool woken;                     /* A WOKEN event is pending. */
-    bool closed;                    /* The queue was closed. The mailbox is freed when `outstanding`
-                                       reaches 0. */
-    bool commits;                   /* Commits also make fd readable. */
-    bool logs;                      /* The mailbox receives LOG notifications. */
+    bool overflow;                  /* True if notifications were dropped since the last OVERFLOW
+                                       event was returned. */
+    bool woken;                     /* True if a WOKEN event is pending. */
+    bool closed;                    /* True if the queue was closed. The mailbox is then freed when
+                                       `outstanding` reaches 0. */
+    bool commits;                   /* True if every commit makes `fd` readable. */
+    bool logs;                      /* True if the mailbox receives LOG notifications. */
     int fd;                         /* An eventfd, or a timerfd on a read-only node. */
-    bool polling;                   /* fd is a timer. */
+    bool polling;                   /* True if `fd` is a timerfd. */
 };
 
 struct msy_clock;
@@ -99,9 +103,9 @@ void msy_mailbox_reset(const struct msy_mailbox *mailbox);
 /* Makes the next msy_mailbox_take() return WOKEN. */
 void msy_mailbox_interrupt(struct msy_mailbox *mailbox);
 
-/* Reserves a mailbox entry before a commit begins, so that its result is never dropped. The caller
- * must later call either msy_mail_deliver() or msy_mail_cancel(), even if the mailbox has been
- * closed. Returns E_BUSY if the mailbox is full. */
+/* Reserves a mailbox entry for a commit's result before the commit begins, so that the result is
+ * never dropped. The caller must later call either msy_mail_deliver() or msy_mail_cancel(), even if
+ * the mailbox has been closed. Returns E_BUSY if the mailbox is full. */
 meshsync_status msy_mail_reserve(struct msy_mailbox *mailbox, meshsync_event_type type,
                                  uint64_t number, uint32_t space, struct msy_mail **out,
                                  meshsync_error *error);

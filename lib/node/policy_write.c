@@ -81,16 +81,19 @@ static meshsync_status policy_write(meshsync_space *space, meshsync_bytes name,
     return msy_admin_write(space, &record, NULL, error);
 }
 
-/* Returns true if this device lacks the right to set policies. Normally the writer checks this
- * (replica/access_check.c). This function is used only when the collection does not exist.
- * Reporting the refusal first saves the caller from creating the collection in vain. */
+/*
+ * Returns true if this device lacks the right to set policies. Normally the writer thread makes
+ * this check (replica/access_check.c), so this function is called only if the collection does not
+ * exist. A caller that was told only "not found" would create the collection and then still be
+ * refused.
+ */
 static bool policy_refused(meshsync_space *space, struct msy_store_txn *txn)
 {
     struct msy_space_row_descriptor row;
     struct msy_perms *perms = NULL;
     const bool version2 =
         msy_access_row(txn, space->number, &row) == MESHSYNC_OK && row.version == 2 && !row.joining;
-    msy_wipe(&row, sizeof row); /* The row may hold the secret of an invitation. */
+    msy_wipe(&row, sizeof row); /* The row may contain a ticket's secret. */
     if (!version2 ||
         msy_spaces_copy_perms(space->node, txn, space->number, &perms) != MESHSYNC_OK) {
         return false;

@@ -5,9 +5,9 @@
 
 #include "node/common.h"
 
-/* Sets the policy and waits for the commit. If a later release added elements to the policy record,
- * they are preserved. Fails with E_NOT_FOUND if the collection does not exist, and with E_TYPE if
- * its type does not support a TTL. */
+/* Sets the policy and waits for the commit. Preserves any elements that a newer release has added
+ * to the policy record. Returns E_NOT_FOUND if the collection does not exist, and E_TYPE if a TTL
+ * is requested for a type that cannot expire. */
 meshsync_status msy_policy_set(meshsync_space *space, const char *collection,
                                const meshsync_policy *wanted, meshsync_error *error);
 

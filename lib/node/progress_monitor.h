@@ -27,14 +27,15 @@ struct msy_progress {
 
 meshsync_status msy_progress_init(struct msy_progress *news);
 void msy_progress_fini(struct msy_progress *news);
-/* Signals progress. Skips the wake-up if no caller waits for this kind. */
+/* Reports progress to waiting threads. Does not wake any thread if none is waiting for this kind of
+ * progress. */
 void msy_progress_signal(struct msy_progress *news, enum msy_progress_kind kind);
-/* Returns the current version. Read it before checking a condition, then pass it to
- * msy_progress_wait(). */
+/* Returns the progress counter. Read the counter before checking a condition, then pass the value
+ * to msy_progress_wait(). */
 uint64_t msy_progress_version(struct msy_progress *news);
-/* Waits until the version differs from the given one. Progress of any kind changes the version, so
- * the caller must check its condition again. Returns E_TIMEOUT after the deadline (monotonic ms),
- * and E_CANCELLED if the node is closing. */
+/* Waits until the progress counter differs from `version`. Progress of any kind increments the
+ * counter, so the caller must check its condition again. Returns E_TIMEOUT after the deadline
+ * (monotonic ms), and E_CANCELLED if the node is closing. */
 meshsync_status msy_progress_wait(struct msy_progress *news, enum msy_progress_kind kind,
                                   uint64_t version, uint64_t deadline_ms);
 /* Sleeps for ms milliseconds, ignoring progress. Returns false, without further delay, if the node

@@ -26,8 +26,8 @@ static void recovery_sign(void *user, meshsync_bytes message,
 
 /* ---- Header ---- */
 
-/* Starts a new epoch for the recovery key. If the key has written before, its last epoch becomes
- * the predecessor. */
+/* Starts a new epoch (a run of consecutively numbered changes) for the recovery key. If the key has
+ * signed changes before, the header names the key's last epoch as its predecessor. */
 static meshsync_status recovery_epoch(const struct msy_recovery_change *foreign,
                                       struct msy_change_header *header)
 {
@@ -104,7 +104,7 @@ static meshsync_status recovery_header(const struct msy_recovery_change *foreign
     meshsync_status status = msy_access_row(foreign->txn, foreign->space->number, &row);
     memcpy(header->space, row.id, sizeof header->space);
     msy_wipe(&row, sizeof row);
-    header->version = 2; /* Access decisions need change format 2. */
+    header->version = 2; /* Grants and revocations require change format 2. */
     header->flags = MSY_CHANGE_EXPLICIT;
     if (status == MESHSYNC_OK) {
         status = recovery_epoch(foreign, header);
@@ -128,11 +128,12 @@ static meshsync_status recovery_ops(const struct msy_recovery_change *foreign,
         meshsync_bytes rest = intent.path;
         meshsync_bytes device = {NULL, 0};
         uint32_t index = 0;
-        bool good = msy_path_next(&rest, scratch, &device); /* The path is "access", then the
-                                                               device. */
+        bool good = msy_path_next(&rest, scratch, &device); /* The path has two components: "access"
+                                                               and the device id. */
         good = good && msy_path_next(&rest, scratch, &device);
         if (!good || device.len != MESHSYNC_NODE_ID_BYTES) {
-            return MESHSYNC_E_INTERNAL; /* The library built this request itself. */
+            return MESHSYNC_E_INTERNAL; /* Cannot happen, because the library built this request
+                                           itself. */
         }
         status = msy_query_supersede(foreign->txn, foreign->space->number, device.data, builder);
         if (status == MESHSYNC_OK) {

@@ -143,8 +143,8 @@ static meshsync_status file_begin_stream(struct msy_file *file, meshsync_error *
                : MESHSYNC_OK;
 }
 
-/* Creates the spool file. Tries inside folder, then next to folder (which may not exist yet), then
- * /tmp. */
+/* Creates the temporary file that buffers a stream. Tries three places in order: inside `folder`,
+ * next to `folder` (which may not exist yet), and /tmp. */
 static meshsync_status file_spool(struct msy_file *file, const char *folder, meshsync_error *error)
 {
     char name[FILE_FOLDER_BYTES_MAX];
@@ -233,7 +233,8 @@ meshsync_status msy_file_open(struct msy_file *file, const char *path, meshsync_
     size_t len = file->header_len;
     file->fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     if (file->fd < 0 && file_descriptor(path) >= 0) {
-        /* A socket, or another user's pipe, cannot be reopened by path. */
+        /* If the path names an open descriptor, duplicate that descriptor. A socket or another
+         * user's pipe cannot be reopened by path. */
         file->fd = fcntl(file_descriptor(path), F_DUPFD_CLOEXEC, 3);
     }
     if (file->fd < 0 || fstat(file->fd, &info) != 0) {
@@ -253,7 +254,8 @@ meshsync_status msy_file_open(struct msy_file *file, const char *path, meshsync_
     return status == MESHSYNC_OK && len < file->header_len ? file_no_header(file, error) : status;
 }
 
-/* Copies the rest of the stream to the spool. Stops early once it has more than len bytes. */
+/* Copies the rest of the stream to a temporary file. Stops early once more than `len` bytes have
+ * been copied. */
 static meshsync_status file_receive(struct msy_file *file, uint64_t len, const char *folder,
                                     meshsync_error *error)
 {
@@ -306,16 +308,17 @@ meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const 
 
 /* ---- Writing ---- */
 
-/* Accepts only FIFOs and character devices that belong to this user or to root. Otherwise another
- * user could place a FIFO at the path and read the secret key from a backup. */
+/* Returns true if the file is a FIFO or character device owned by this user or by root. Without the
+ * owner check, another user could place a FIFO at the path and read the secret key from a
+ * backup. */
 static bool file_may_stream(const struct stat *info)
 {
     return (S_ISFIFO(info->st_mode) || S_ISCHR(info->st_mode)) &&
            (info->st_uid == geteuid() || info->st_uid == 0);
 }
 
-/* Called when a file could not be created at `path`. Opens the path instead if it is an acceptable
- * FIFO or device. */
+/* Opens the existing FIFO or device at `path`, if file_may_stream() accepts it. Called after
+ * creating a new file at `path` has failed. */
 static meshsync_status file_open_existing(struct msy_file *file, const char *path,
                                           meshsync_error *error)
 {
@@ -376,7 +379,8 @@ meshsync_status msy_file_seal(const struct msy_file *file, uint64_t len, meshsyn
         status = stream ? file_transfer(file, POLLOUT, hash, &hash_len, error)
                         : msy_file_write(file, hash, hash_len, len, error);
     }
-    /* A stream may be redirected to a file. Pipes and sockets cannot be synced. */
+    /* Sync streams too, because a stream may be redirected to a file. Ignore the errors that pipes
+     * and sockets return from fsync(). */
     if (status == MESHSYNC_OK && fsync(stream ? file->stream_fd : file->fd) != 0 &&
         !(stream && (errno == EINVAL || errno == EROFS))) {
         status = msy_file_fail(file, errno, "sync failed", error);

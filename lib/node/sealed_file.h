@@ -3,10 +3,10 @@
  * Sealed files, as used for backups and bundles. A sealed file ends with a chained hash over all
  * preceding bytes, so readers detect truncation and corruption.
  *
- * A pipe, a device or a descriptor (/dev/stdout, /dev/fd/N) is treated as a stream. Its content
- * passes through an unlinked temporary file, called the spool. Input can thus be verified before it
- * is used, and a slow consumer of output does not keep a store snapshot open. The header stays in
- * memory, because it may hold a secret key.
+ * A pipe, a device or a descriptor (/dev/stdout, /dev/fd/N) is treated as a stream. A stream's
+ * content is buffered in an unlinked temporary file, called the spool. This lets input be verified
+ * before it is used. It also prevents a slow reader of the output from keeping a store snapshot
+ * open. The header stays in memory, because it may hold a secret key.
  */
 #ifndef MSY_NODE_SEALED_FILE_H
 #define MSY_NODE_SEALED_FILE_H
@@ -22,7 +22,8 @@ struct msy_file {
     struct msy_alloc *alloc;
     uint8_t *header; /* The first header_len bytes of the file. Borrowed. */
     size_t header_len;
-    bool is_stream; /* If set, fd is the spool file and stream_fd is open. */
+    bool is_stream; /* True for a pipe or device. `stream_fd` is then the stream, and `fd` is a
+                       temporary file that buffers it. */
     int stream_fd;
 };
 
@@ -39,18 +40,19 @@ meshsync_status msy_file_size(const struct msy_file *file, uint64_t *size, meshs
 
 /* Opens a file and reads its header. Call msy_file_close() afterwards, also after a failure. */
 meshsync_status msy_file_open(struct msy_file *file, const char *path, meshsync_error *error);
-/* Checks that the header is followed by exactly body_len bytes and a matching hash, and returns
- * E_STORE_CORRUPT otherwise. A stream is spooled in or next to folder. */
+/* Checks that the header is followed by exactly `body_len` bytes and a matching hash, and returns
+ * E_STORE_CORRUPT otherwise. If the input is a stream, it is first copied to a temporary file in or
+ * next to `folder`. */
 meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const char *folder,
                                 meshsync_error *error);
 void msy_file_close(struct msy_file *file);
 
-/* Creates a file with mode 0600, or opens a stream and spools it in folder. Returns E_EXISTS if the
- * file exists. */
+/* Creates a file with mode 0600. If `path` names a stream, opens the stream and creates a temporary
+ * file in `folder` to buffer the output. Returns E_EXISTS if the file exists. */
 meshsync_status msy_file_create(struct msy_file *file, const char *path, const char *folder,
                                 meshsync_error *error);
-/* Writes the header and appends the hash of the first len bytes. Then syncs the file or, for a
- * stream, sends the spool's content. */
+/* Writes the header and appends the hash of the first `len` bytes. Then syncs the file or, if the
+ * output is a stream, writes the buffered content to the stream. */
 meshsync_status msy_file_seal(const struct msy_file *file, uint64_t len, meshsync_error *error);
 /* Closes a file made by msy_file_create(). If status is OK, syncs the directory entry; otherwise
  * removes the file. Returns status, or the error from closing or syncing. */

@@ -5,8 +5,8 @@
 
 #include "state/state.h"
 
-/* Fixes the snapshot's time for TTL checks. Values that have already expired are hidden; values
- * that expire later stay visible while the snapshot is open. */
+/* Sets the time against which the snapshot checks TTLs. Values that have expired by this time are
+ * hidden. Values that expire later stay visible while the snapshot is open. */
 static void snapshot_set_time(meshsync_snapshot *snapshot)
 {
     snapshot->view.now_ms = snapshot->of_txn || msy_store_timed(snapshot->txn)
@@ -14,7 +14,7 @@ static void snapshot_set_time(meshsync_snapshot *snapshot)
                                 : 0;
 }
 
-/* Creates the view over snapshot->txn. Ends that transaction on failure. */
+/* Initializes snapshot->view to read from snapshot->txn. On failure, ends that transaction. */
 static meshsync_status snapshot_init_view(meshsync_snapshot *snapshot, struct msy_store_txn *over,
                                           meshsync_error *error)
 {

@@ -11,8 +11,10 @@ struct meshsync_scan {
     struct meshsync_scan *next, **link; /* Links in the snapshot's list of scans. */
     meshsync_snapshot *snapshot;
     void *handle;   /* The application's handle. */
-    bool open;      /* The scanner `walk` is open. False once the snapshot has expired. */
-    uint32_t steps; /* Number of steps taken. Only some steps check the snapshot's age. */
+    bool open;      /* True while the scanner in the `walk` field is open. Becomes false when the
+                       snapshot expires. */
+    uint32_t steps; /* Number of times that the scan has advanced. Used to check the snapshot's age
+                       only occasionally. */
     struct msy_scanner walk;
 };
 
@@ -21,21 +23,24 @@ struct meshsync_snapshot {
     meshsync_space *space;  /* Borrowed. */
     void *handle;           /* The application's handle. */
     struct msy_exclusive exclusive;
-    struct msy_exclusive *user; /* The flag that detects concurrent use: this snapshot's
-                                   `exclusive`, or that of its transaction. */
+    /* The flag that detects concurrent use. Points to the `exclusive` field of this snapshot or, if
+     * it belongs to a transaction, of the transaction. */
+    struct msy_exclusive *user;
     bool of_txn;
-    bool open; /* txn and view are valid. */
+    bool open; /* True if the `txn` and `view` fields are valid. */
     uint64_t opened_ms;
-    const meshsync_snapshot *shares; /* Used only during creation: another snapshot whose state this
-                                        one will show, or NULL for the current state. */
-    _Atomic uint32_t holds;          /* Number of meshsync_snapshot_hold() calls in effect. While it
+    /* An existing snapshot whose state the new snapshot will show, or NULL for the current state.
+     * Used only during creation. */
+    const meshsync_snapshot *shares;
+    _Atomic uint32_t holds; /* Number of meshsync_snapshot_hold() calls in effect. While it
                                         is above 0, the snapshot does not expire. */
     struct msy_store_txn *txn;
     struct msy_view view;
-    bool past;                   /* The snapshot shows an earlier version. */
-    struct msy_cut cut;          /* If past is set, the changes that the version includes. Owned. */
-    struct msy_rewind *rewind;   /* If past is set, computes the earlier state. Owned. NULL after
-                                    expiry. */
+    bool past;                   /* True if the snapshot shows an earlier version. */
+    struct msy_cut cut;          /* Owned. If `past` is true, the set of changes that make up the
+                                    earlier version. */
+    struct msy_rewind *rewind;   /* Owned. If `past` is true, the object that reconstructs the
+                                    earlier state. NULL after the snapshot has expired. */
     struct meshsync_scan *scans; /* Owned. */
 };
 
@@ -48,8 +53,8 @@ void msy_snapshot_unpin(meshsync_snapshot *snapshot);
 /* Creates a snapshot of the same state as other, or of the current state if other is NULL. */
 meshsync_status msy_snapshot_new(meshsync_space *space, const meshsync_snapshot *other,
                                  meshsync_snapshot **snapshot, meshsync_error *error);
-/* Restricts a newly created snapshot to the changes of a cut. The snapshot's log must contain the
- * cut. */
+/* Makes a newly created snapshot show the earlier version given by `cut`. All changes of that
+ * version must be in the log that the snapshot reads. */
 meshsync_status msy_snapshot_rewind(meshsync_snapshot *snapshot, const struct msy_cut *cut,
                                     meshsync_error *error);
 void msy_snapshot_free(meshsync_snapshot *snapshot);

@@ -5,7 +5,8 @@
 #include "node/maintenance_throttle.h"
 #include "secure/recovery_key.h"
 
-/* Submits a space event to the writer and waits for the result. name becomes the event's bytes. */
+/* Submits an event to the writer thread and waits for the result. The string `name` is copied into
+ * the event's `bytes` field. */
 static meshsync_status admin_call(meshsync_node *node, const struct msy_replica_event *event,
                                   const char *name, struct msy_answer *answer,
                                   meshsync_error *error)
@@ -32,7 +33,8 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
                                  const meshsync_space_plan *plan, char *key, meshsync_space **space,
                                  meshsync_error *error)
 {
-    /* In a default space, members have all the rights that they would have in a version 1 space. */
+    /* If the caller does not choose a space version, create a version 2 space whose members have
+     * the same rights as in version 1. */
     const bool is_default = plan == NULL || plan->version == 0;
     const bool version2 = is_default || plan->version == 2;
     const bool keyed = version2 && key != NULL;
@@ -84,8 +86,8 @@ static bool admin_knows_peer(struct msy_addrfile *remember, const char *address)
     return false;
 }
 
-/* Saves the ticket's addresses before joining, so that a node that crashes after the join still
- * knows its peers. If the join fails, the addresses are removed again. */
+/* Joins the ticket's space. Saves the ticket's addresses first, so that the node still knows its
+ * peers if it crashes right after joining. If the join fails, the addresses are removed again. */
 static meshsync_status admin_join_ticket(meshsync_node *node, const struct msy_ticket *ticket,
                                          const char *name, struct msy_answer *answer,
                                          meshsync_error *error)

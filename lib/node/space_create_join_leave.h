@@ -7,9 +7,11 @@
 
 #include "node/common.h"
 
-/* Creates a space. plan may be NULL for the default space. If key is NULL, the space has no
- * recovery key. Otherwise key must hold MESHSYNC_RECOVERY_KEY_BYTES bytes, and receives the text of
- * a new recovery key. It receives "" on failure, and for a version 1 space. */
+/*
+ * Creates a space. If `plan` is NULL, uses the default settings. If `key` is NULL, the space has no
+ * recovery key. Otherwise `key` is a buffer of MESHSYNC_RECOVERY_KEY_BYTES bytes that receives the
+ * text of a new recovery key. The text is empty on failure, and for a version 1 space.
+ */
 meshsync_status msy_admin_create(meshsync_node *node, const char *name,
                                  const meshsync_space_plan *plan, char *key, meshsync_space **space,
                                  meshsync_error *error);

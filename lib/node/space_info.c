@@ -33,7 +33,7 @@ static meshsync_status admin_members(meshsync_node *node, struct msy_store_txn *
         if (status != MESHSYNC_OK) {
             return status;
         }
-        /* The recovery key is not a device. */
+        /* Do not count the recovery key, which has a member's rights but is not a device. */
         *members += access.member && access.why != MSY_ACCESS_RECOVERY ? 1 : 0;
     }
 }

@@ -112,8 +112,8 @@ static meshsync_status spaces_add(meshsync_node *node, uint32_t number,
 }
 
 /* Marks table entries as erased if their space is no longer in the store. `number` is the next
- * space number found in the store, so this applies to the entries from index *at on that have a
- * lower number. Advances *at past these entries. */
+ * space number found in the store. Starting at index *at, every entry with a lower number is
+ * marked, and *at is advanced past it. */
 static void spaces_mark_gone(struct msy_spaces *spaces, uint32_t *at, uint32_t number)
 {
     while (*at < spaces->count && spaces->items[*at]->number < number) {
@@ -122,7 +122,8 @@ static void spaces_mark_gone(struct msy_spaces *spaces, uint32_t *at, uint32_t n
     }
 }
 
-/* Updates the table from the store. Both are ordered by number. The caller must hold the lock. */
+/* Updates the table of spaces from the store. The table and the store are both ordered by space
+ * number. The caller must hold the lock. */
 static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error)
 {
     struct msy_spaces *spaces = &node->spaces;
@@ -133,7 +134,8 @@ static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error
     uint32_t at = node->read_only ? 0 : spaces->count;
     uint32_t number = at == 0 ? 0 : spaces->items[at - 1]->number;
     uint64_t generation = atomic_load(&node->schema_generation);
-    /* A read-only node is not signalled on changes, so it always reads the store. */
+    /* Skip the refresh if nothing has changed. A read-only node is not notified of changes, so it
+     * must always read the store. */
     if (spaces->generation == generation && !node->read_only) {
         return MESHSYNC_OK;
     }
@@ -150,7 +152,7 @@ static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error
             at += 1;
         }
     }
-    msy_wipe(&row, sizeof row); /* The row may hold the secret of an invitation. */
+    msy_wipe(&row, sizeof row); /* The row may contain a ticket's secret. */
     if (txn != NULL) {
         msy_node_end_read(txn);
     }
@@ -223,8 +225,8 @@ void msy_spaces_synced(meshsync_node *node, uint32_t number)
         return;
     }
     /* The initial sync is complete only if this node has received the records that make it a
-     * member. A peer that has itself just joined cannot supply them. If this lookup fails, it is
-     * repeated after the next sync with a peer. */
+     * member. A peer that has only just joined may not have those records yet. If the membership
+     * check fails, it is repeated after the next sync with a peer. */
     (void)msy_spaces_may(node, txn, number, node->id, &access);
     msy_node_end_read(txn);
     if (access.member) {

@@ -26,10 +26,10 @@ struct meshsync_space {
     uint32_t number;     /* Local number of the space. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
-    _Atomic bool synced; /* The initial sync is complete: this node has caught up with a peer
-                            once. */
-    _Atomic bool erased; /* The space was erased. The object remains, so that later calls get an
-                            error. */
+    _Atomic bool synced; /* True if the initial sync is complete, that is, this node has caught up
+                            with a peer once. */
+    _Atomic bool erased; /* True if the space was erased. The object is kept, so that later calls
+                            get an error. */
     struct msy_space_cursor cursor; /* Guarded by the table's lock. */
 };
 
@@ -51,20 +51,21 @@ meshsync_status msy_spaces_by_name(meshsync_node *node, const char *name, meshsy
                                    meshsync_error *error);
 meshsync_status msy_spaces_by_number(meshsync_node *node, uint32_t number, meshsync_space **space,
                                      meshsync_error *error);
-/* Like msy_access_may(), but uses permissions that are cached until the access decisions change. */
+/* Like msy_access_may(), but uses cached permissions. The cache is valid until a grant or
+ * revocation changes. */
 meshsync_status msy_spaces_may(meshsync_node *node, struct msy_store_txn *txn, uint32_t number,
                                const uint8_t device[32], struct msy_access *access);
 /* Like msy_perms_new(), but copies the cached permissions. The caller frees the copy. */
 meshsync_status msy_spaces_copy_perms(meshsync_node *node, struct msy_store_txn *txn,
                                       uint32_t number, struct msy_perms **perms);
-/* Locks the permission cache and borrows its snapshot. *perms is NULL for a version 1 space. Call
- * msy_spaces_return_perms() afterwards, even on failure. Until then, do not call any other function
- * that uses the cache. */
+/* Locks the permission cache and sets *perms to the space's cached permissions, or to NULL for a
+ * version 1 space. Call msy_spaces_return_perms() afterwards, even on failure. Until then, do not
+ * call any other function that uses the cache. */
 meshsync_status msy_spaces_borrow_perms(meshsync_node *node, struct msy_store_txn *txn,
                                         uint32_t number, struct msy_perms **perms);
 void msy_spaces_return_perms(meshsync_node *node);
-/* Called when a peer has nothing more to send. Marks the initial sync of a joined space as
- * complete. */
+/* Marks the initial sync of a joined space as complete. Called when a peer has nothing more to
+ * send. */
 void msy_spaces_synced(meshsync_node *node, uint32_t number);
 /* Finds a space by its index among the spaces that are not erased. Returns E_END past the last
  * one. */

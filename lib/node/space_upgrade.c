@@ -11,7 +11,8 @@ struct upgrade_facts {
     bool done, left, founder;
     uint32_t old_count;               /* Number of connected members that do not support version
                                          2. */
-    char old[MSY_DEVICE_LABEL_BYTES]; /* Name of one of these members. */
+    char old[MSY_DEVICE_LABEL_BYTES]; /* Name of one connected member that does not support version
+                                         2. */
 };
 
 static meshsync_status upgrade_find_old(meshsync_space *space, struct msy_store_txn *txn,
@@ -59,8 +60,9 @@ static meshsync_status upgrade_read_facts(meshsync_space *space, struct upgrade_
 
 meshsync_status msy_upgrade_space(meshsync_space *space, bool anyway, meshsync_error *error)
 {
-    static const uint8_t array[] = {0x93, 1, 2, 1}; /* The record: [1, space version, digests use
-                                                       counter totals]. */
+    /* The upgrade record as a msgpack array: [1, new space version, flag]. The flag means that
+     * digests are computed from counter totals. */
+    static const uint8_t array[] = {0x93, 1, 2, 1};
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
     struct upgrade_facts facts = {.old_count = 0};
@@ -71,9 +73,11 @@ meshsync_status msy_upgrade_space(meshsync_space *space, bool anyway, meshsync_e
     if (facts.left) {
         return msy_fail(error, MESHSYNC_E_STATE, "this node has left space \"%s\"", space->name);
     }
-    if (facts.founder && facts.old_count > 0 && !anyway) { /* Only the founder needs this check,
-                                                              because the writer refuses an upgrade
-                                                              by any other device. */
+    if (facts.founder && facts.old_count > 0 && !anyway) { /* Refuse if the upgrade would disconnect
+                                                              members that run an older release.
+                                                              Only the founder needs this check,
+                                                              because no other device may upgrade
+                                                              the space. */
         return msy_fail(error, MESHSYNC_E_STATE,
                         "%s%s would stop syncing \"%s\": update meshsync there first, or "
                         "upgrade anyway",

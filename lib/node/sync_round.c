@@ -5,7 +5,7 @@
 #include "node/wait_replication.h"
 #include "system/clock.h"
 
-/* Interval at which the request for a round is repeated until the round begins, in ms. A request
+/* Interval in ms at which the request for a sync round is resent until the round begins. A request
  * can be lost if the previous round is still ending or the mesh state machine restarts. */
 enum { ROUND_RETRY_MS = 200 };
 
@@ -24,8 +24,8 @@ static meshsync_status round_storage_full(meshsync_status full, meshsync_error *
 static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_event *event,
                                   struct msy_pace_round *round, meshsync_error *error)
 {
-    /* The mesh state machine enforces the round's timeout. This deadline covers a round that never
-     * begins. */
+    /* Once the round has begun, the mesh state machine enforces its timeout. The deadline here is
+     * needed in case the round never begins. */
     uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), event->lsn_last + ROUND_RETRY_MS);
     bool begun = false;
     atomic_store(&node->writer.receive_refused, MESHSYNC_OK);

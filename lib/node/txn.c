@@ -162,8 +162,8 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
                              meshsync_error *error)
 {
     meshsync_node *node = txn->work.node;
-    /* Read the generation before reading the store. If a schema changes in between, the next call
-     * notices it. */
+    /* Read the schema generation counter before reading the store. If a schema changes in between,
+     * the next call sees a newer generation and reads the store again. */
     uint64_t generation = atomic_load(&node->schema_generation);
     struct msy_store_txn *read = NULL;
     struct msy_schema schema;

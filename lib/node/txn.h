@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Uncommitted transactions. A transaction collects intents (requested writes) for the writer. If
- * the application reads its own writes, the transaction also has a snapshot, and an in-memory
- * overlay that holds these writes. Transaction objects are pooled, so that frequent writes allocate
- * no memory.
+ * Uncommitted transactions. A transaction collects intents (requested writes) for the writer
+ * thread. If the application reads within the transaction, the transaction also gets a snapshot and
+ * an in-memory overlay of its uncommitted writes. Transaction objects are pooled, so that frequent
+ * writes allocate no memory.
  */
 #ifndef MSY_NODE_TXN_H
 #define MSY_NODE_TXN_H
@@ -30,19 +30,21 @@ struct meshsync_txn {
     meshsync_space *space; /* Borrowed. */
     void *handle;          /* The application's handle; a new one each time the object is reused. */
     struct msy_exclusive
-        exclusive;        /* Stays acquired after the transaction ends, until the object is
-                             reused. */
+        exclusive;        /* Detects concurrent use. Remains locked from the end of the transaction
+                             until the object is reused. */
     struct msy_buf value; /* The value being encoded. */
-    struct msy_buf meta;  /* The encoded lineage, which records why the change was made. */
+    struct msy_buf meta;  /* The commit's encoded metadata, which records why the change was
+                             made. */
     struct msy_txn_type types[MSY_TXN_TYPES_MAX];
     uint32_t type_next;
     uint64_t policy_ttl_ms;     /* The default TTL of the collection that was last passed to
                                    msy_txn_type(). */
     uint64_t ttl_ms;            /* Set by meshsync_txn_set_ttl(), or 0. */
     uint64_t due_ms;            /* Expiry time set by meshsync_txn_set_due(), or 0. */
-    bool ttl_applied;           /* A value was put while ttl_ms or due_ms was in effect. */
-    bool ttl_missed;            /* A counter or set was updated while ttl_ms or due_ms was in
-                                   effect. These types cannot expire. */
+    bool ttl_applied;           /* True if a value was written while `ttl_ms` or `due_ms` was
+                                   set. */
+    bool ttl_missed;            /* True if a counter or set was updated while `ttl_ms` or `due_ms`
+                                   was set. Counters and sets cannot expire. */
     meshsync_snapshot snapshot; /* Open after meshsync_txn_snapshot(). */
     bool has_snapshot;
     struct msy_store *over_store; /* In-memory store for the transaction's uncommitted writes. */
@@ -56,8 +58,8 @@ void msy_txn_end(meshsync_txn *txn);
 /* Gets the type of a collection. Returns E_NOT_FOUND if the collection does not exist. */
 meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32_t *type,
                              meshsync_error *error);
-/* Adds an intent to the transaction, and applies it to the overlay if there is one. On failure
- * nothing is added. */
+/* Adds a write to the transaction. If the transaction has a snapshot, also makes the write visible
+ * there. On failure nothing is added. */
 meshsync_status msy_txn_add(meshsync_txn *txn, const struct msy_intent *intent,
                             meshsync_error *error);
 meshsync_status msy_txn_pin(meshsync_txn *txn, meshsync_error *error);
@@ -68,13 +70,15 @@ meshsync_status msy_txn_encode(meshsync_txn *txn, const meshsync_value *value,
  * policy sets one. */
 meshsync_status msy_txn_add_expiry(meshsync_txn *txn, meshsync_bytes *payload,
                                    meshsync_error *error);
-/* Sets the lineage, which records why the change was made. Fails with E_INVALID or E_LIMIT. */
+/* Sets the commit's metadata, which records why the change was made. Fails with E_INVALID or
+ * E_LIMIT. */
 meshsync_status msy_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage,
                                 meshsync_error *error);
 /* Appends the canonical form of a msgpack value to out. Fails with E_INVALID if it is malformed. */
 meshsync_status msy_txn_pack(meshsync_bytes msgpack, struct msy_buf *out, meshsync_error *error);
-/* Invalidates the handle and fills in the event for the writer. The change is marked as an explicit
- * transaction if it has more than one intent. */
+/* Prepares the transaction for commit: invalidates its handle and fills in the event for the writer
+ * thread. If the transaction has more than one write, the change is flagged as an explicit
+ * transaction. */
 void msy_txn_prepare(meshsync_txn *txn);
 
 #endif

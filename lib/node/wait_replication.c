@@ -36,8 +36,8 @@ static meshsync_status wait_here(meshsync_node *node, uint32_t space, const stru
     return status;
 }
 
-/* Gets the results of comparing digests with peers. Only comparisons made after this node received
- * wait->tips count. The node must already have these changes. */
+/* Gets the results of comparing digests with peers. Ignores comparisons that were made before this
+ * node had the changes in wait->tips. The node must have those changes by now. */
 static meshsync_status wait_agreement(meshsync_node *node, uint32_t space,
                                       const struct msy_wait *wait, struct msy_agreement *agreement)
 {
@@ -60,9 +60,12 @@ static meshsync_status wait_agreement(meshsync_node *node, uint32_t space,
     return status;
 }
 
-/* Checks whether this device is admitted to the space. If it is not, peers store its changes but do
- * not apply them, so their acknowledgements must not count. When this device's own records show
- * that it is a member, it ignores a peer that claims otherwise without proof. */
+/*
+ * Checks whether this device has been admitted to the space. Peers store the changes of an
+ * unadmitted device but do not apply them, so the peers' acknowledgements must not count. If the
+ * local records show that this device is a member, a peer's unproven claim to the contrary is
+ * ignored.
+ */
 static meshsync_status wait_admitted(meshsync_node *node, uint32_t space, bool *admitted)
 {
     meshsync_refusal own = {.size = sizeof own};
@@ -73,7 +76,8 @@ static meshsync_status wait_admitted(meshsync_node *node, uint32_t space, bool *
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
-/* Checks whether k peers hold each of the tips. This node must already have the tips. */
+/* Checks whether each change in wait->tips is stored on at least wait->k peers. This node must
+ * already have these changes. */
 static meshsync_status wait_held(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
                                  bool *held)
 {
@@ -95,7 +99,8 @@ static meshsync_status wait_held(meshsync_node *node, uint32_t space, const stru
     if (status == MESHSYNC_OK && *held && k > 0) {
         status = wait_admitted(node, space, held);
     }
-    /* While the mesh state machine restarts, no peer counts as holding a tip. */
+    /* E_UNREACHABLE means that the mesh state machine is restarting. That is not an error: for now,
+     * no peer counts as having the changes. */
     return status == MESHSYNC_E_UNREACHABLE ? MESHSYNC_OK : status;
 }
 
@@ -172,7 +177,7 @@ bool msy_waits_add(meshsync_node *node, struct msy_work *work)
     return taken;
 }
 
-/* Moves the waits that other threads have added into works. */
+/* Moves the waits that other threads have added from waits->added to waits->works. */
 static void waits_adopt(struct msy_waits *waits)
 {
     (void)pthread_mutex_lock(&waits->lock);
@@ -203,9 +208,9 @@ static void wait_end(meshsync_node *node, struct msy_work *work, meshsync_status
     work->release(work);
 }
 
-/* Returns true if the wait's condition is met. If the work item is a commit, it waits for peers to
- * confirm work->tip. Otherwise it waits for a version, whose tips are in work->bytes and may be
- * followed by a peer id. */
+/* Returns true if the condition that `work` waits for is met. A commit waits for peers to confirm
+ * the change work->tip. Any other item waits for the changes listed in work->bytes. A peer id may
+ * follow that list. */
 static bool wait_reached(meshsync_node *node, const struct msy_work *work)
 {
     struct msy_wait wait = {
@@ -215,7 +220,8 @@ static bool wait_reached(meshsync_node *node, const struct msy_work *work)
     meshsync_status status = MESHSYNC_OK;
     if (work->bytes.len > 0) {
         wait.tips = (const struct msy_tip *)(const void *)work->bytes.data;
-        /* The division discards the peer id, which is shorter than a tip. */
+        /* A peer id may follow the array. It is shorter than one element, so the integer division
+         * ignores it. */
         wait.count = (uint32_t)(work->bytes.len / sizeof *wait.tips);
         status = wait_here(node, work->event.space, &wait, &here);
     }
@@ -229,8 +235,8 @@ static void waits_check(meshsync_node *node, uint64_t now_ms)
 {
     struct msy_waits *waits = &node->waits;
     struct msy_work *work = waits->works;
-    /* Callbacks cannot modify the list while it is detached. A commit that a callback starts goes
-     * through the writer and is added later. */
+    /* Detach the list, so that callbacks cannot modify it during the loop. If a callback starts a
+     * commit, the writer thread adds that commit to the list later. */
     waits->works = NULL;
     waits->at_ms = UINT64_MAX;
     waits->version = false;
@@ -313,8 +319,8 @@ static meshsync_status wait_not_agreed(meshsync_space *space, const struct msy_w
                                        meshsync_error *error)
 {
     struct msy_agreement agreement;
-    (void)wait_agreement(space->node, space->number, wait, &agreement); /* The same read has just
-                                                                           succeeded. */
+    /* Ignore errors, because the caller has just made the same read successfully. */
+    (void)wait_agreement(space->node, space->number, wait, &agreement);
     if (agreement.differs) {
         return msy_fail(
             error, MESHSYNC_E_TIMEOUT,
@@ -389,7 +395,8 @@ meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
     struct msy_wait full = *wait;
     struct msy_vector heads;
     meshsync_status status = MESHSYNC_OK;
-    /* A simulated node has peers although its own network is never started. */
+    /* Waiting for peers requires a started network, except in a simulation, where the simulator
+     * connects the nodes. */
     if (wait->k > 0 && node->simulation == NULL && !msy_network_started(node->network)) {
         return msy_fail(error, MESHSYNC_E_UNREACHABLE,
                         "cannot wait for peers: the node is not started");

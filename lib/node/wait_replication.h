@@ -20,36 +20,38 @@ struct msy_work;
 
 /* The asynchronous commits and waits that are waiting for peers or for a version. */
 struct msy_waits {
-    /* Only the network thread uses works, at_ms and version. */
+    /* Only the network thread uses the fields `works`, `at_ms` and `version`. */
     struct msy_work *works; /* Owned. */
-    uint64_t at_ms;         /* The earliest deadline in works. */
-    bool version;           /* At least one item waits for a version to arrive, so check again after
-                               every commit. */
+    uint64_t at_ms;         /* The earliest deadline of the items in `works`. */
+    bool version;           /* True if an item is waiting for a version to arrive. The list must
+                               then be checked after every commit. */
 
-    _Atomic bool due; /* The waits must be checked again, because a peer confirmed more changes or a
-                         wait was added. */
+    _Atomic bool due; /* True if the waits must be checked again, because a peer confirmed more
+                         changes or a wait was added. */
 
     pthread_mutex_t lock; /* Guards the members below. */
-    bool open;            /* The network is running, so waits may be added. */
+    bool open;            /* True while the network is running. Waits may be added only then. */
     uint32_t count;
-    struct msy_work *added; /* Owned. Items not yet moved to works. */
+    struct msy_work *added; /* Owned. New items that have not yet been moved to the `works` list. */
 };
 
 /* A wait condition. It is met when this node and k peers have each of the changes in `tips`. */
 struct msy_wait {
     const struct msy_tip *tips; /* Borrowed for the call. */
-    uint32_t count;             /* Number of tips. 0 selects the current heads. */
+    uint32_t count;             /* Number of elements in `tips`, or 0 to wait for all changes that
+                                   this node has now. */
     uint32_t k;
-    /* If not NULL, the 32-byte id of the one device to wait for, and k must be 1. The device may be
-     * this node. Borrowed for the call. */
+    /* The 32-byte id of the only device to wait for, or NULL for any peers. If an id is given, `k`
+     * must be 1. The device may be this node. Borrowed for the call. */
     const uint8_t *peer;
-    bool agreed; /* Count a peer only if its digest matched this node's after this node received the
-                    tips. */
+    bool agreed; /* If true, a peer counts only if its digest has matched this node's digest since
+                    the changes in `tips` arrived here. */
     uint64_t deadline_ms;
 };
 
-/* Blocks until the condition holds. Checks it once even if the deadline has passed. Fails with
- * E_TIMEOUT, E_CANCELLED, or E_UNREACHABLE if peers are needed and the node is not started. */
+/* Blocks until the wait condition holds. Checks the condition once even if the deadline has passed.
+ * Returns E_TIMEOUT at the deadline, and E_CANCELLED if the node closes. Returns E_UNREACHABLE if
+ * peers are needed and the node is not started. */
 meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
                              meshsync_error *error);
 /* The asynchronous form of msy_wait_for(). wait->count must be at least 1. If this function returns
@@ -75,10 +77,11 @@ meshsync_status msy_wait_progress(meshsync_node *node, enum msy_progress_kind ki
 
 meshsync_status msy_waits_init(struct msy_waits *waits);
 void msy_waits_fini(struct msy_waits *waits);
-/* Lets commits wait for peers. Call this before the network starts. */
+/* Enables msy_waits_add(). Call this before the network starts. */
 void msy_waits_open(struct msy_waits *waits);
-/* Takes ownership of a durable commit or a wait, and delivers its result later. Returns false if
- * the network is not started or too many waits are pending. May be called from any thread. */
+/* Adds a work item to the wait list, which takes ownership and delivers the item's result later.
+ * The item is either a wait or a commit that is already durable locally. Returns false if the
+ * network is not started or too many waits are pending. May be called from any thread. */
 bool msy_waits_add(meshsync_node *node, struct msy_work *work);
 /* Completes the waits that are satisfied or have timed out. Returns the earliest deadline of the
  * remaining waits. Set `committed` if there was a commit since the last call. Runs on the network

@@ -32,7 +32,8 @@ void msy_watch_start(meshsync_node *node, struct meshsync_watch *watch)
 
 void msy_watch_stop(struct meshsync_watch *watch)
 {
-    /* Read this first: the network thread may free the watch as soon as `stopping` is set. */
+    /* Read the network pointer first, because the network thread may free the watch as soon as
+     * `stopping` is set. */
     struct msy_network *net = watch->space->node->network;
     atomic_store(&watch->stopping, true);
     msy_network_wake(net);
@@ -88,7 +89,7 @@ static void watch_run(meshsync_node *node, struct meshsync_watch *watch)
     }
 }
 
-/* Moves the watches that other threads have started into items. */
+/* Moves the watches that other threads have started from watches->added to watches->items. */
 static void watches_adopt(struct msy_watches *watches)
 {
     (void)pthread_mutex_lock(&watches->lock);

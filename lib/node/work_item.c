@@ -59,7 +59,8 @@ void msy_work_answer(struct msy_work *work, meshsync_status status, const struct
         meshsync_token token = {0};
         work->callback = NULL;
         if (tip != NULL && tip->seq > 0) {
-            (void)msy_token_make(tip, 1, &token); /* One tip always fits. */
+            (void)msy_token_make(tip, 1, &token); /* Cannot fail, because a token always has room
+                                                     for one change. */
         }
         msy_call_commit(callback, work->user, status, &token, status == MESHSYNC_OK ? NULL : error);
     }

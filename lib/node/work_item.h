@@ -11,7 +11,7 @@
 /* The result that a blocked caller waits for. It lives on the caller's stack. */
 struct msy_answer {
     atomic_bool done;
-    uint32_t wakeup; /* Index of the writer's wakeup on which the caller waits. */
+    uint32_t wakeup; /* Index of the element of msy_writer.wakeups that the caller sleeps on. */
     meshsync_status status;
     struct msy_tip tip;
     uint32_t space;
@@ -24,12 +24,13 @@ struct msy_answer {
     meshsync_error error;
 };
 
-/* A work item for the writer. The writer owns it from msy_writer_put() until it calls release. */
+/* A work item for the writer thread. The writer owns the item from msy_writer_put() until it calls
+ * the item's `release` function. */
 struct msy_work {
     struct msy_work *next;
     struct msy_replica_event event;  /* The event for the replica state machine. It may point to
                                         `request` and `bytes`. The writer assigns its id. */
-    struct msy_request request;      /* The intents of a COMMIT. */
+    struct msy_request request;      /* For a COMMIT event, the requested writes. */
     struct msy_buf bytes;            /* The payload of CHANGES, CREATE and JOIN. */
     const struct msy_ticket *ticket; /* For JOIN. Owned by the blocked caller. */
     uint64_t submit_id;              /* For CHANGES, the mesh state machine's id for the
@@ -43,7 +44,8 @@ struct msy_work {
     int32_t ack;          /* enum meshsync_ack, or a number of peers. */
     uint64_t deadline_ms; /* Monotonic time until which to wait for peers. */
     const uint8_t *peer;  /* The only peer to wait for (points into bytes), or NULL for any peer. */
-    struct msy_tip tip;   /* The committed change, while the item waits for peers. */
+    struct msy_tip tip;   /* Identifies the committed change while the item waits for peers to
+                             confirm it. */
     /* Returns the item to its creator, who frees or reuses it. */
     void (*release)(struct msy_work *work);
     meshsync_node *node;

@@ -10,15 +10,15 @@
 #include "node/compact_driver.h"
 #include "system/clock.h"
 
-/* Minimum batch size that enables group commit. After such a batch, the same callers will probably
- * commit again soon. The writer therefore delays the next batch until half as many commits have
- * arrived. */
+/* Minimum batch size that enables group commit. After a batch of at least this size, the same
+ * callers will probably commit again soon. The writer therefore delays the next batch until it is
+ * half as large as the previous one. */
 #define MSY_GATHER_COUNT_MIN 8u
 /* Maximum delay for group commit, in microseconds. The delay is also limited to an eighth of the
  * last batch's duration. */
 #define MSY_GATHER_US_MAX 2000
-/* After an unclean shutdown, the node verifies its data by replaying the log. If the store has more
- * log records and leaves than this, the node checks only the store's pages instead. */
+/* After an unclean shutdown, the node verifies its data by replaying the log. If the number of log
+ * records and state entries exceeds this limit, the node checks only the store's pages instead. */
 #define MSY_CHECK_ENTRIES_MAX 20000u
 
 /* Wakes all callers whose result is ready. */
@@ -40,8 +40,8 @@ static bool writer_full(const struct msy_writer *writer, const struct msy_work *
            (writer->inbox_count > 0 && writer->inbox_bytes + work->weight > MSY_INBOX_BYTES_MAX);
 }
 
-/* Adds a work item to the inbox. The caller must hold the lock. Callers that wait for the same
- * batch share a wakeup. */
+/* Adds a work item to the inbox. The caller must hold the lock. All callers that wait for the same
+ * batch sleep on the same futex. */
 static void writer_add(struct msy_writer *writer, struct msy_work *work)
 {
     if (work->answer != NULL) {
@@ -82,14 +82,14 @@ meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
         status = MESHSYNC_E_BUSY;
     } else {
         writer_add(writer, work);
-        /* Do not wake the writer thread while a caller is running a batch. That caller wakes the
-         * thread afterwards. */
+        /* If an application thread is running a batch itself, do not wake the writer thread. The
+         * application thread does that when its batch is done. */
         wake =
             !writer->led && (writer->inbox_count == 1 || writer->inbox_count == writer->inbox_goal);
     }
     if (wake && how == MSY_WRITER_TRY) {
-        /* Signal under the lock. Once the writer has the item, it may run the callback, and the
-         * node may then be closed and freed. */
+        /* Signal before unlocking. After the unlock, the writer may run the item's callback, and
+         * the node may then be closed and freed. */
         (void)pthread_cond_signal(&writer->filled);
     }
     (void)pthread_mutex_unlock(&writer->lock);
@@ -178,8 +178,8 @@ static struct msy_work *writer_work_of(struct msy_writer *writer, uint64_t id)
                : NULL;
 }
 
-/* Forwards an effect to the mesh state machine, if it concerns that machine. work is the item that
- * caused the effect, or NULL. */
+/* Forwards an effect of the replica state machine to the mesh state machine, if the effect is
+ * relevant there. `work` is the item that caused the effect, or NULL. */
 static void writer_notify_mesh(struct msy_writer *writer, const struct msy_replica_effect *effect,
                                const struct msy_work *work)
 {
@@ -190,8 +190,9 @@ static void writer_notify_mesh(struct msy_writer *writer, const struct msy_repli
     }
 }
 
-/* Performs the effects that need not wait for the store's commit. It answers callers that asked for
- * MESHSYNC_ACK_QUEUED, and forwards verified changes to other peers. */
+/* Performs the effects that do not have to wait until the store transaction commits. Returns
+ * results to callers that asked for MESHSYNC_ACK_QUEUED, and forwards verified changes to other
+ * peers. */
 static void writer_early(void *user, const struct msy_replica_effects *early)
 {
     struct msy_writer *writer = (struct msy_writer *)user;
@@ -210,8 +211,9 @@ static void writer_early(void *user, const struct msy_replica_effects *early)
 static void writer_received(struct msy_writer *writer, const struct msy_replica_effect *effect)
 {
     struct msy_work *work = writer_work_of(writer, effect->id);
-    if (work != NULL && work->answer != NULL) { /* The changes came from a blocked caller, not a
-                                                   peer. */
+    if (work != NULL && work->answer != NULL) { /* If a blocked caller submitted the changes, return
+                                                   the result to that caller. Otherwise the changes
+                                                   came from a peer. */
         msy_work_done(work, effect);
     } else {
         writer_notify_mesh(writer, effect, work);
@@ -229,7 +231,8 @@ static void writer_done(struct msy_writer *writer, const struct msy_replica_effe
         work->tip = effect->tip;
         work->event.space = effect->space;
         if (msy_waits_add(writer->node, work)) {
-            writer->works[effect->id - writer->id_first] = NULL; /* The wait list owns it now. */
+            writer->works[effect->id - writer->id_first] = NULL; /* The wait list now owns the
+                                                                    item. */
             return;
         }
         msy_work_answer(work, MESHSYNC_E_TIMEOUT, &effect->tip, effect->space, NULL);
@@ -244,7 +247,7 @@ static void writer_perform_one(struct msy_writer *writer, const struct msy_repli
     switch (effect->type) {
     case MSY_REPLICA_DONE: writer_done(writer, effect); return;
     case MSY_REPLICA_VERIFIED:
-    case MSY_REPLICA_QUEUED: return; /* writer_early() has performed this. */
+    case MSY_REPLICA_QUEUED: return; /* Already handled by writer_early(). */
     case MSY_REPLICA_RECEIVED: writer_received(writer, effect); return;
     case MSY_REPLICA_SPACES: msy_compact_recheck(node, effect->space); break;
     case MSY_REPLICA_COMMITTED:
@@ -371,8 +374,8 @@ static bool writer_is_full(meshsync_status status)
     return status == MESHSYNC_E_STORE_FULL || status == MESHSYNC_E_DISK_FULL;
 }
 
-/* After a batch failed because the store is full, reruns the events that free space. A full store
- * still accepts these events. */
+/* Retries those events of a failed batch that free space. Called if the batch failed because the
+ * store is full, since a full store still accepts such events. */
 static void writer_free_space(struct msy_writer *writer)
 {
     meshsync_error error;
@@ -391,12 +394,12 @@ static void writer_free_space(struct msy_writer *writer)
     }
 }
 
-/* Returns true if the failure loses changes that came from peers. Such changes may be in the batch,
- * or waiting in the replica state machine for their dependencies. */
+/* Returns true if discarding the failed batch loses changes that came from peers. Such changes may
+ * be in the batch, or waiting in the replica state machine for their dependencies. */
 static bool writer_loses_received(const struct msy_writer *writer)
 {
-    /* The statistics date from before the batch. No lock is needed, because only the thread that
-     * runs the batch writes them. */
+    /* writer->stats was last updated before this batch. Reading it needs no lock, because only the
+     * thread that runs the batch updates it. */
     bool loses = writer->stats.changes_pending > 0;
     for (uint32_t i = 0; i < writer->count; i++) {
         loses = loses || (writer->works[i] != NULL && writer->works[i]->submit_id != 0);
@@ -404,9 +407,12 @@ static bool writer_loses_received(const struct msy_writer *writer)
     return loses;
 }
 
-/* Handles a failed step by closing the replica state machine, which is later reopened from the
- * store. Peers may already know of changes that were lost with the step, so all sessions are
- * restarted. Sessions are kept only if the store was full and no changes from peers were lost. */
+/*
+ * Handles a failed batch by closing the replica state machine, which is later reopened from the
+ * store. Peers may already know of changes that were lost with the batch, so all sessions are
+ * restarted. The exception is a full store: if no changes from peers were lost, the sessions
+ * continue.
+ */
 static void writer_failed(struct msy_writer *writer, meshsync_status status, meshsync_error *error)
 {
     const bool loses_received = writer_loses_received(writer);
