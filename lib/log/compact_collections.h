@@ -13,15 +13,16 @@
 #include "log/compact_watermark.h"
 
 /* Special values that can be passed instead of a local collection number. */
-#define MSY_WATERMARKS_SHARED UINT32_C(0)       /* For collections without their own. */
+#define MSY_WATERMARKS_SHARED UINT32_C(0)       /* Shared by default. */
 #define MSY_WATERMARKS_HIGHEST UINT32_MAX       /* The highest watermark. */
 #define MSY_WATERMARKS_LOWEST (UINT32_MAX - 1U) /* The lowest watermark. */
 
-/* Reads the watermark that applies to a collection. The caller must ignore watermark->dead. */
+/* Reads the compaction watermark that applies to a collection. The `dead` field of the result is
+ * not meaningful. */
 meshsync_status msy_watermarks_read(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
                                     struct msy_watermark *watermark);
-/* Checks whether a collection has its own watermark. With MSY_WATERMARKS_SHARED, checks whether any
- * collection has one. */
+/* Checks whether a collection has its own compaction watermark. If `collection` is
+ * MSY_WATERMARKS_SHARED, checks whether any collection has its own. */
 meshsync_status msy_watermarks_has(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
                                    bool *has);
 /* Finds the next collection that has its own watermark, starting at the number *collection. Returns
@@ -31,11 +32,12 @@ meshsync_status msy_watermarks_next(struct msy_store_txn *txn, uint32_t space, u
 /* Gets a number that increases whenever any watermark of the space advances. */
 meshsync_status msy_watermarks_progress(struct msy_store_txn *txn, uint32_t space, uint64_t *moves);
 
-/* Gives a collection its own watermark, starting at the position of the shared watermark. */
+/* Gives a collection its own compaction watermark. The new watermark starts at the position of the
+ * watermark that the other collections share. */
 meshsync_status msy_watermarks_split(struct msy_store_txn *txn, uint32_t space,
                                      uint32_t collection);
-/* Advances a collection's own watermark, or the shared one, and raises the space watermark to
- * match. */
+/* Advances a collection's own compaction watermark, or the shared watermark. The space's watermark
+ * is the highest of all, so it is raised too if necessary. */
 meshsync_status msy_watermarks_advance(struct msy_store_txn *txn, uint32_t space,
                                        uint32_t collection, const struct msy_watermark *watermark);
 /* Records that data versions before the LSN `past` can no longer be read in any collection. */

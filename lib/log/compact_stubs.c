@@ -12,7 +12,8 @@
 #include "log/compact_stubs.h"
 
 enum {
-    STUBS_INTACT = MSY_RECORD_VERSION + 1, /* Differs from every version byte of a full record. */
+    STUBS_INTACT = MSY_RECORD_VERSION + 1, /* Distinct from the version byte of any full log
+                                              record. */
     STUBS_LOSSY = STUBS_INTACT + 1,
     STUBS_LSNS = 32,
     STUBS_SLOT_MASK = STUBS_LSNS - 1, /* Mask for the slot within the row. */
@@ -36,8 +37,8 @@ struct stubs_row {
     } names[STUBS_LSNS];
 };
 
-/* A row can hold stubs of several spaces, so its key uses the space number 0, which no space
- * has. */
+/* Builds the key of the row that holds the stub for `lsn`. A row can hold stubs of several spaces,
+ * so the key uses space number 0, which no space has. */
 static meshsync_bytes stubs_key(uint8_t key[STUBS_KEY_BYTES], uint64_t lsn)
 {
     msy_put_be32(key, 0);
@@ -61,7 +62,8 @@ static void stubs_entry(meshsync_bytes value, uint64_t first, uint32_t i, struct
     memcpy(stub->tip.hash, at + 3, sizeof stub->tip.hash);
 }
 
-/* Validates a row. Slots must be strictly ascending, so a row never has more stubs than slots. */
+/* Validates a row of stubs (compacted changes). The stubs' slot numbers must be strictly ascending,
+ * which also bounds the number of stubs. */
 static bool stubs_valid(meshsync_bytes value)
 {
     if (value.len < STUBS_HEAD_BYTES || value.data[0] < STUBS_INTACT ||
@@ -196,8 +198,8 @@ static meshsync_status stubs_load(struct msy_store_txn *txn, uint64_t lsn, struc
     return status;
 }
 
-/* Returns the index of the writer entry (space, actor, base seq) that a stub can use in the new
- * row. Adds an entry if none fits. *offset receives the stub's seq minus the entry's base seq. */
+/* Finds or adds the writer entry (space, actor, base seq) for a stub in the row being encoded, and
+ * returns its index. *offset receives the stub's seq minus the entry's base seq. */
 static uint8_t stubs_writer(uint8_t *value, const struct stubs_entry *stub, uint8_t *offset)
 {
     uint8_t i = 0;
@@ -261,7 +263,8 @@ meshsync_status msy_stubs_put(struct msy_store_txn *txn, uint32_t space, uint64_
 {
     struct stubs_row row;
     meshsync_status status = stubs_load(txn, lsn, &row);
-    if (status == MESHSYNC_E_STORE_CORRUPT && force) { /* Peers can resend the lost stubs. */
+    if (status == MESHSYNC_E_STORE_CORRUPT && force) { /* Replace the corrupt row. Peers can resend
+                                                          the stubs that it held. */
         row.lossy = true;
     } else if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
         return status;

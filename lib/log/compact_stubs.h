@@ -18,9 +18,12 @@ meshsync_status msy_stubs_get(struct msy_store_txn *txn, uint64_t lsn, struct ms
 meshsync_status msy_stubs_next(struct msy_store_txn *txn, uint64_t *lsn, uint64_t until);
 /* Finds the last LSN that has a stub, or 0 if there are no stubs. */
 meshsync_status msy_stubs_last(struct msy_store_txn *txn, uint64_t *lsn);
-/* Writes a stub, replacing any stub at the same LSN. Returns E_STORE_CORRUPT if the row is corrupt,
- * unless `force` is set. With `force`, a corrupt row is replaced, and reads of the other LSNs in
- * that row keep failing with E_STORE_CORRUPT. */
+/*
+ * Writes a stub (the remains of a compacted change), replacing any stub at the same LSN. Stubs
+ * share table rows. If the row is corrupt and `force` is false, returns E_STORE_CORRUPT. If `force`
+ * is true, the corrupt row is replaced, but reads of its other LSNs still fail with
+ * E_STORE_CORRUPT.
+ */
 meshsync_status msy_stubs_put(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                               const struct msy_tip *tip, uint32_t flags, bool force);
 /* Deletes a stub. Returns E_NOT_FOUND if the LSN has no stub. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stores the progress of compaction in a space: the watermark, the marks on superseded ops, the
- * queue of changes to trim, and several per-actor counters. */
+/* Stores the progress of compaction in a space. This covers the watermark, the flags on superseded
+ * ops, the queue of changes to trim, and several per-actor counters. */
 #include "log/compact_watermark.h"
 
 #include "log/compact_stubs.h"
@@ -10,10 +10,10 @@
 enum {
     PART_OPS = MSY_DEAD_PART_OPS,
     PART_BYTES = MSY_DEAD_PART_BYTES,
-    PARTS_MAX = MSY_CHANGE_OPS_MAX / PART_OPS, /* At most 64, so that a uint64_t has a bit per
-                                                  part. */
-    PART_COUNT = UINT32_MAX,                   /* Part number of the row that holds the total
-                                                  count. */
+    PARTS_MAX = MSY_CHANGE_OPS_MAX / PART_OPS, /* At most 64, so that a uint64_t has one bit for
+                                                  each bitmap of a change. */
+    PART_COUNT = UINT32_MAX,                   /* Special part number for the row that counts a
+                                                  change's superseded ops. */
     COUNT_BYTES = 4
 };
 
@@ -27,7 +27,7 @@ static meshsync_bytes watermark_dead_key(uint8_t key[MSY_DEAD_KEY_BYTES], uint32
     return msy_bytes(key, MSY_DEAD_KEY_BYTES);
 }
 
-/* Reads the number of ops marked dead in the space. */
+/* Reads the number of ops in the space that compaction has marked as superseded. */
 static meshsync_status watermark_dead(struct msy_store_txn *txn, uint32_t space, uint64_t *dead)
 {
     uint8_t key[5];
@@ -103,7 +103,7 @@ meshsync_status msy_watermark_write(struct msy_store_txn *txn, uint32_t space,
                          msy_watermark_pack(watermark, value), MSY_PUT_ANY);
 }
 
-/* Reads one row of dead marks. value->len is 0 if the row does not exist. */
+/* Reads one row of a change's superseded-op bitmap. value->len is 0 if the row does not exist. */
 static meshsync_status watermark_part(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                       uint32_t part, size_t len, meshsync_bytes *value)
 {
@@ -173,7 +173,8 @@ static uint32_t watermark_count_bits(const uint8_t bits[PART_BYTES])
     return count;
 }
 
-/* Reads the number of ops marked dead in a change and in the whole space. */
+/* Reads how many ops compaction has marked as superseded, in one change (*count) and in the whole
+ * space (*dead). */
 static meshsync_status watermark_counts(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                         uint32_t *count, uint64_t *dead)
 {
@@ -230,11 +231,11 @@ meshsync_status msy_watermark_mark_dead(struct msy_store_txn *txn, uint32_t spac
     return msy_watermark_mark_part(txn, space, lsn, index / PART_OPS, bits);
 }
 
-/* Describes the dead marks of one change, so that they can be deleted. */
+/* Locates the superseded-op bitmaps of one change, so that they can be deleted. */
 struct dead_marks {
     uint32_t count;
-    uint64_t dead;  /* Number of dead marks in the whole space. */
-    uint64_t parts; /* One bit for each part that has a row. */
+    uint64_t dead;  /* Number of ops marked as superseded in the whole space. */
+    uint64_t parts; /* Bit n is set if part n of the change's bitmap is stored. */
 };
 
 static meshsync_status dead_marks_find(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
@@ -423,7 +424,7 @@ meshsync_status msy_history_pending(struct msy_store_txn *txn, uint32_t space,
     return watermark_number(txn, watermark_actor_key(key, space, MSY_NAME_ROW_PENDING, actor), seq);
 }
 
-/* Raises the number in an actor's row to seq. The number never decreases. */
+/* Raises the sequence number stored for an actor to `seq`. The stored number never decreases. */
 static meshsync_status watermark_raise(struct msy_store_txn *txn, uint32_t space,
                                        enum msy_name_row kind, const struct msy_actor *actor,
                                        uint64_t seq)

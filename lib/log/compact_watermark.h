@@ -3,19 +3,20 @@
  * Stores the progress of compaction in a space. The rules for how far compaction may advance are in
  * state/compact_retention.h.
  *
- * Compaction replaces a change that has no live values with a stub, which holds only its actor,
- * sequence number and hash (log/compact_stubs.h). With the stub, the node can still recognize a
- * duplicate of the change and accept changes that depend on it.
+ * Compaction replaces a change that has no live values with a stub. A stub holds only the change's
+ * actor, sequence number and hash (log/compact_stubs.h). With the stub, the node can still
+ * recognize a duplicate of the change and accept changes that depend on it.
  *
- * A compacted change may have superseded ops in changes that are still in the log. Those ops are
- * marked dead. A log replay skips dead ops, and so still produces the current state.
+ * A compacted change may have superseded ops in changes that are still in the log. Compaction marks
+ * those ops as superseded ("dead" in identifiers). A log replay skips the marked ops, and so still
+ * produces the current state.
  *
  * The watermark is the position in the log up to which compaction has advanced. This node has
- * compacted nothing at or after it. A collection can have a lower watermark of its own
+ * compacted nothing at or after the watermark. A collection can have a lower watermark of its own
  * (log/compact_collections.h).
  *
  * A change with only a few live values is trimmed: its other ops are dropped or lose their values
- * (wire/change_trim.h). All of those ops are marked dead, even if they never wrote a value.
+ * (wire/change_trim.h). Every trimmed op is marked as superseded, even if it never wrote a value.
  *
  * In a store that was never compacted, each lookup here costs one comparison.
  */
@@ -31,10 +32,11 @@ struct msy_watermark {
     uint64_t past; /* Data versions before this LSN are no longer readable. It is never less than
                       `lsn`. */
     uint64_t hlc;  /* Upper bound on the timestamps of the changes before `past`. */
-    uint64_t dead; /* Number of ops marked dead in the space. Maintained by the functions below. */
+    uint64_t dead; /* Number of ops marked as superseded in the space. Maintained by the functions
+                      below. */
 };
 
-/* Size of a stored watermark, which does not include `dead`. */
+/* Size of a stored watermark. The `dead` field is stored separately. */
 enum { MSY_WATERMARK_BYTES = 24 };
 meshsync_bytes msy_watermark_pack(const struct msy_watermark *watermark,
                                   uint8_t value[MSY_WATERMARK_BYTES]);
@@ -42,95 +44,101 @@ meshsync_status msy_watermark_unpack(meshsync_bytes value, struct msy_watermark 
 
 meshsync_status msy_watermark_read(struct msy_store_txn *txn, uint32_t space,
                                    struct msy_watermark *watermark);
-/* Writes every member except `dead`. */
+/* Stores the compaction watermark of a space, except for its `dead` field. */
 meshsync_status msy_watermark_write(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_watermark *watermark);
 
-/* Sets *dead if an op is marked dead, which means that a compacted change superseded it. *dead is
- * false on failure. */
+/* Sets *dead to true if a compacted change superseded op number `index` of the change at `lsn`.
+ * *dead is false on failure. */
 meshsync_status msy_history_dead(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                  uint32_t index, bool *dead);
-/* Dead marks are stored in parts of 1024 ops. Each part is a bitmap whose lowest bit stands for the
- * first op. */
+/* A change's superseded ops are recorded in bitmaps, called parts, of 1024 ops each. The lowest bit
+ * of a part stands for its first op. */
 enum { MSY_DEAD_PART_OPS = 1024, MSY_DEAD_PART_BYTES = MSY_DEAD_PART_OPS / 8 };
 meshsync_status msy_history_dead_part(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                       uint32_t part, uint8_t bits[MSY_DEAD_PART_BYTES]);
-/* Gets the number of ops of a change that are marked dead. */
+/* Gets the number of ops in a change that compaction has marked as superseded. */
 meshsync_status msy_history_dead_count(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                        uint32_t *count);
 
-/* Marks an op as dead. Idempotent. */
+/* Marks an op as superseded, so that a log replay skips it. Idempotent. */
 meshsync_status msy_watermark_mark_dead(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                         uint32_t index);
-/* Marks several ops in one part as dead. `bits` has a bit set for each op to mark. */
+/* Marks several ops of a change as superseded. `part` selects a range of 1024 ops, and `bits` has a
+ * bit set for each op to mark. */
 meshsync_status msy_watermark_mark_part(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                         uint32_t part, const uint8_t bits[MSY_DEAD_PART_BYTES]);
-/* Deletes the dead marks of a change. */
+/* Deletes the bitmaps that mark a change's ops as superseded. */
 meshsync_status msy_watermark_drop_dead(struct msy_store_txn *txn, uint32_t space, uint64_t lsn);
-/* Stores the stub of a compacted change at an LSN, and deletes the full change and its dead marks
- * if they exist. tip holds the change's actor, sequence number and hash. Does not touch the
- * BY_ACTOR index; the caller adds a row there if one is needed. */
+/* Stores the stub of a compacted change at an LSN. Deletes the full change and its superseded-op
+ * bitmaps, if they exist. `tip` holds the change's actor, sequence number and hash. The BY_ACTOR
+ * index is not updated, so the caller must add any row that is needed there. */
 meshsync_status msy_watermark_put_stub(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                        const struct msy_tip *tip, uint32_t flags);
-/* Stores a stub received from a peer. Unlike msy_watermark_put_stub(), it succeeds even if the
- * other stubs in the row are corrupt. */
+/* Stores the stub of a compacted change that was received from a peer. Unlike
+ * msy_watermark_put_stub(), this succeeds even if the table row that will hold the stub is
+ * corrupt. */
 meshsync_status msy_watermark_accept_stub(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                           const struct msy_tip *tip);
 
-/* These two functions add a change to the trim queue and remove it. Trimming is delayed by this
- * queue because many changes lose their last live value while they wait, and can then be compacted
- * entirely. */
+/* These two functions add a change to, and remove it from, the queue of changes to trim. Trimming
+ * removes a change's obsolete ops. It is delayed because many queued changes soon lose their last
+ * live value, and can then be compacted entirely. */
 meshsync_status msy_watermark_queue_trim(struct msy_store_txn *txn, uint32_t space, uint64_t lsn);
 meshsync_status msy_watermark_dequeue_trim(struct msy_store_txn *txn, uint32_t space, uint64_t lsn);
 /* Gets the first change in the trim queue. Returns E_END if the queue is empty. */
 meshsync_status msy_history_next_trim(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn);
 
-/* Records that compaction spared (skipped) an actor's last change. Such a change is kept even if it
- * has no live values, because the actor's next change will build on it. Compaction examines it
- * again once the watermark has passed that next change. An lsn of 0 removes the record. */
+/*
+ * Records that compaction skipped an actor's last change, which is at `lsn`. Such a change is kept
+ * even if it has no live values, because the actor's next change will build on it. Compaction
+ * revisits the skipped change after it has examined the next one. If `lsn` is 0, the record is
+ * removed.
+ */
 meshsync_status msy_watermark_spare(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_actor *actor, uint64_t lsn);
 meshsync_status msy_history_spared(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_actor *actor, uint64_t *lsn);
 
 /*
- * Records that an actor's stubs up to seq still need to be reconciled. A node that receives stubs
- * does not know which ops the compacted changes superseded. It reconciles by asking a peer which
- * values are live (state/compact_live_set.h). Until it has the answer, it does not compare the
- * digests of the space with its peers.
+ * Records that this node received an actor's changes up to `seq` in compacted form (as stubs), and
+ * must still reconcile them. A stub does not say which ops the change superseded. To reconcile, the
+ * node asks a peer which values are live (state/compact_live_set.h). Until the answer arrives, the
+ * node does not compare the space's digests with its peers.
  */
 meshsync_status msy_watermark_set_pending(struct msy_store_txn *txn, uint32_t space,
                                           const struct msy_actor *actor, uint64_t seq);
-/* Gets the sequence number up to which an actor's stubs need to be reconciled, or 0 if none do. */
+/* Gets the highest sequence number among an actor's compacted changes that still need to be
+ * reconciled with a peer, or 0 if there are none. */
 meshsync_status msy_history_pending(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_actor *actor, uint64_t *seq);
-/* Finds the next actor after `actor` that has unreconciled stubs. Start with an all-zero actor.
- * Returns E_END after the last one. */
+/* Finds the next actor after `actor` whose compacted changes still need to be reconciled with a
+ * peer. Start with an all-zero actor. Returns E_END after the last one. */
 meshsync_status msy_history_next_pending(struct msy_store_txn *txn, uint32_t space,
                                          struct msy_actor *actor, uint64_t *seq);
-/* Records that an actor's stubs up to seq are reconciled. Has no effect if the actor has later
- * unreconciled stubs. */
+/* Records that an actor's compacted changes up to `seq` have been reconciled with a peer. Has no
+ * effect if later changes of the actor still need to be reconciled. */
 meshsync_status msy_watermark_reconciled(struct msy_store_txn *txn, uint32_t space,
                                          const struct msy_actor *actor, uint64_t seq);
 
 /*
  * Records a stub dependency that a peer reported. A stub dependency is a change that superseded the
- * values of a compacted change. A node that receives stubs must wait for their dependencies
- * (log/compact_pending.h). Reported dependencies are stored permanently, so that this node can pass
- * them on with the stubs. Dependencies of locally compacted changes need no record, because they
- * all lie before the watermark.
+ * values of a compacted change (a stub). A node that receives stubs must wait for their
+ * dependencies (log/compact_pending.h). Reported dependencies are stored permanently, so that this
+ * node can pass them on with the stubs. For changes that this node compacted itself, no record is
+ * needed: their dependencies all lie before the compaction watermark.
  */
 meshsync_status msy_watermark_add_stub_dep(struct msy_store_txn *txn, uint32_t space,
                                            const struct msy_actor *actor, uint64_t seq);
-/* Finds the next actor after `actor` that has a recorded stub dependency. Start with an all-zero
- * actor. Returns E_END after the last one. */
+/* Iterates over the dependencies that msy_watermark_add_stub_dep() recorded, one actor per call.
+ * Start with an all-zero actor. Returns E_END after the last one. */
 meshsync_status msy_history_next_stub_dep(struct msy_store_txn *txn, uint32_t space,
                                           struct msy_actor *actor, uint64_t *seq);
 /*
- * These two functions write and read the LSN of an erasure that is a stub dependency, or 0 if there
- * is none. Compaction treats erased values as dead even before the watermark reaches the erasure. A
- * stub can therefore depend on changes up to this LSN, and not only on changes before the
- * watermark.
+ * These two functions write and read the LSN of an erasure that compacted changes depend on, or 0
+ * if there is none. Compaction treats erased values as superseded even before its watermark reaches
+ * the erasure. A compacted change can therefore depend on changes beyond the watermark, up to this
+ * LSN.
  */
 meshsync_status msy_watermark_set_erased(struct msy_store_txn *txn, uint32_t space, uint64_t lsn);
 meshsync_status msy_history_erased(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stores which changes are excluded, and the mark that tells change feeds about exclusions. */
+/* Stores which changes are excluded from the state as unauthorized. Also stores the marker that
+ * tells change feeds about such exclusions. */
 #include "log/excluded.h"
 
 #include "log/schema.h"

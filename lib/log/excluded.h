@@ -12,19 +12,18 @@
  * excluded changes. *authorized is true on failure. */
 meshsync_status msy_history_authorized(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                        bool *authorized);
-/* The invalidation mark tells change feeds that their earlier events may be wrong. It is updated
- * when a change in the log is excluded or reinstated. */
+/* A marker that tells change feeds that their earlier events may be wrong. It is updated whenever a
+ * change in the log becomes unauthorized, or becomes authorized again. */
 struct msy_invalidation {
-    uint64_t at;   /* Increases with each update. It is never less than the log's last LSN at that
-                      time. */
+    uint64_t at;   /* Increases with each update, to at least the log's last LSN. */
     uint64_t from; /* LSN of the earliest change that was ever affected. */
 };
-/* Reads the invalidation mark. marked->at is 0 if there is none. Costs almost nothing in a store
- * without excluded or compacted changes. */
+/* Reads the marker that invalidates earlier change feed events. marked->at is 0 if there is none.
+ * Costs almost nothing in a store without unauthorized or compacted changes. */
 meshsync_status msy_history_invalidation(struct msy_store_txn *txn, uint32_t space,
                                          struct msy_invalidation *marked);
-/* Updates the invalidation mark. `from` is the LSN of the first affected change, and `last` is the
- * current last LSN of the log. */
+/* Tells change feeds that their events from LSN `from` onward may be wrong. `last` is the current
+ * last LSN of the log. */
 meshsync_status msy_excluded_invalidate(struct msy_store_txn *txn, uint32_t space, uint64_t from,
                                         uint64_t last);
 /* Records whether a change is authorized. Only replica/rebuild_leaves.c may call this, because the

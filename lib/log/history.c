@@ -61,8 +61,8 @@ meshsync_status msy_history_tips(struct msy_store_txn *txn, enum msy_table table
     return row.status;
 }
 
-/* Reads the tips or heads of a space, and replaces each local index path with its chain id (see
- * lookup_forks.c). */
+/* Reads the version vector or the heads of a space. The local ids of forked actors are translated
+ * to the chain ids that all nodes share (see lookup_forks.c). */
 static meshsync_status history_chains(struct msy_store_txn *txn, enum msy_table table,
                                       uint32_t space, struct msy_vector *vector)
 {
@@ -123,14 +123,14 @@ meshsync_status msy_history_last_lsn(struct msy_store_txn *txn, uint64_t *lsn)
     uint64_t stub_lsn = 0;
     status = msy_stubs_last(txn, &stub_lsn);
     *lsn = stub_lsn > *lsn ? stub_lsn : *lsn;
-    /* Ignore a corrupt stub row so that the rest of the log stays readable. Readers that need those
-     * stubs report the error. */
+    /* If a row of compacted changes is corrupt, ignore it so that the rest of the log stays
+     * readable. Readers that need those changes report the error. */
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
-/* Converts E_STORE_CORRUPT to E_NOT_FOUND if the LSN has not been assigned yet. A corrupt row of
- * stubs makes lookups fail for its whole range of LSNs, including those beyond the end of the
- * log. */
+/* Converts E_STORE_CORRUPT to E_NOT_FOUND if the LSN has not been assigned yet. Compacted changes
+ * are stored in rows that each cover a range of LSNs. A corrupt row fails lookups for its whole
+ * range, even beyond the end of the log. */
 static meshsync_status history_unassigned(struct msy_store_txn *txn, uint64_t lsn,
                                           meshsync_status status)
 {
@@ -167,7 +167,8 @@ meshsync_status msy_history_record(struct msy_store_txn *txn, uint64_t lsn,
     return status;
 }
 
-/* Reads the first full record (not a stub) at or after *lsn. Returns E_END if there is none. */
+/* Reads the first log record at or after *lsn, skipping compacted changes. Returns E_END if there
+ * is none. */
 static meshsync_status history_full_from(struct msy_store_txn *txn, uint64_t *lsn,
                                          struct msy_record *record)
 {
@@ -209,7 +210,7 @@ meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn
     if (!msy_store_has_compacted(txn) || (status != MESHSYNC_OK && status != MESHSYNC_E_END)) {
         return status;
     }
-    /* A stub may come before the full record that was found. */
+    /* A compacted change, which is stored separately, may come before the record just found. */
     meshsync_status next =
         msy_stubs_next(txn, &stub_lsn, status == MESHSYNC_OK ? *lsn : UINT64_MAX);
     if (next == MESHSYNC_OK) {
@@ -266,7 +267,7 @@ meshsync_status msy_history_find(struct msy_store_txn *txn, uint32_t space,
                : status;
 }
 
-/* Reads the epoch from the first change of an actor. */
+/* Reads an actor's device, epoch number and predecessor from the actor's first change. */
 static meshsync_status history_first(struct msy_store_txn *txn, uint32_t space,
                                      const struct msy_actor *actor, struct msy_epoch *epoch)
 {
@@ -331,7 +332,8 @@ meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
     struct msy_epoch epoch;
     *includes = exact != NULL && exact->seq >= seq;
     if (exact != NULL) {
-        return MESHSYNC_OK; /* No other tip in the vector can imply later changes of this actor. */
+        return MESHSYNC_OK; /* No other entry of the version vector can cover later changes of this
+                               actor. */
     }
     meshsync_status status = history_first(txn, space, actor, &target);
     if (status != MESHSYNC_OK) {
@@ -342,7 +344,7 @@ meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
         for (;;) {
             status = history_first(txn, space, &at.actor, &epoch);
             if (status == MESHSYNC_E_NOT_FOUND) {
-                break; /* A tip of an unknown actor implies no change that this node has. */
+                break; /* An entry for an unknown actor covers no change that this node has. */
             }
             if (status != MESHSYNC_OK) {
                 return status;
@@ -361,8 +363,9 @@ meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
     return MESHSYNC_OK;
 }
 
-/* Sets *covers if `tip` implies the change `at`. Follows the device's chains backwards from the tip
- * until it reaches the chain of `at`. */
+/* Sets *covers to true if the change `at` is `tip` or precedes it in their device's history.
+ * Follows the device's chains of changes backwards from `tip` until it reaches the chain of
+ * `at`. */
 static meshsync_status history_leads(struct msy_store_txn *txn, uint32_t space, struct msy_tip tip,
                                      const struct msy_epoch *target, const struct msy_tip *at,
                                      bool *covers)
@@ -370,7 +373,8 @@ static meshsync_status history_leads(struct msy_store_txn *txn, uint32_t space, 
     struct msy_epoch epoch;
     meshsync_status status = msy_history_epoch(txn, space, &tip.actor, &epoch);
     if (status == MESHSYNC_E_NOT_FOUND) {
-        /* The tip's chain id is unknown. It may come from a peer that knows of more forks. */
+        /* This node does not know the chain id in `tip`. The id may come from a peer that knows of
+         * more forks. */
         uint64_t lsn = 0;
         status = msy_history_find(txn, space, &at->actor, tip.seq, tip.hash, &lsn);
         if (status == MESHSYNC_OK) {
@@ -382,7 +386,7 @@ static meshsync_status history_leads(struct msy_store_txn *txn, uint32_t space, 
         }
     }
     while (status == MESHSYNC_OK && !msy_actor_equal(&tip.actor, &at->actor)) {
-        /* A fork line has the same epoch ordinal as the actor that forked. */
+        /* A branch of a fork has the same epoch number as the actor that forked. */
         bool later = epoch.ordinal > target->ordinal ||
                      (epoch.ordinal == target->ordinal && epoch.fork_line);
         if (memcmp(target->device, epoch.device, sizeof epoch.device) != 0 || !later ||
@@ -407,8 +411,9 @@ meshsync_status msy_history_covers(struct msy_store_txn *txn, uint32_t space,
     meshsync_status status = msy_history_resolve_seq(txn, space, &at);
     const struct msy_tip *exact = msy_vector_get(vector, &at.actor);
     *covers = exact != NULL && exact->seq >= seq;
-    /* If the vector has a tip for this chain, no other tip can imply later changes of the chain.
-     * The exception is a vector that was built before a fork became known. */
+    /* If the version vector has an entry for this chain, that entry decides: no other entry can
+     * cover later changes of the chain. The exception is a vector that was built before a fork
+     * became known. */
     if (status != MESHSYNC_OK || *covers || (exact != NULL && !msy_store_forked(txn))) {
         return status;
     }

@@ -20,7 +20,7 @@ struct msy_change_header; /* wire/change.h */
 struct msy_join_claim {
     const uint8_t *device; /* 32 bytes. */
     const uint8_t *invite; /* Public key of the invitation, 32 bytes. */
-    const uint8_t *proof;  /* The invitation's signature over the device, 64 bytes. */
+    const uint8_t *proof;  /* Signature over the device id by the invitation's key, 64 bytes. */
     uint64_t at_ms;        /* Unix time at which the invitation must still be valid. */
 };
 
@@ -28,14 +28,16 @@ struct msy_join_claim {
  * one. */
 meshsync_status msy_history_next_space(struct msy_store_txn *txn, uint32_t *space,
                                        struct msy_space_row_descriptor *row);
-/* Replaces `vector` with the version vector of a space. The tips carry chain ids. */
+/* Replaces `vector` with the version vector of a space. Each entry is identified by its chain id,
+ * which is the actor id unless the actor has forked. */
 meshsync_status msy_history_vector(struct msy_store_txn *txn, uint32_t space,
                                    struct msy_vector *vector);
-/* Replaces `vector` with the heads of a space. The heads carry chain ids. */
+/* Replaces `vector` with the heads of a space. Each head is identified by its chain id, which is
+ * the actor id unless the actor has forked. */
 meshsync_status msy_history_heads(struct msy_store_txn *txn, uint32_t space,
                                   struct msy_vector *vector);
-/* Reads the tips (table CLOCK) or the heads (table HEADS) of a space as they are stored, with index
- * paths instead of chain ids. */
+/* Reads the version vector (table CLOCK) or the heads (table HEADS) of a space as stored. Branches
+ * of a fork keep their local ids, and are not translated to the ids that all nodes share. */
 meshsync_status msy_history_tips(struct msy_store_txn *txn, enum msy_table table, uint32_t space,
                                  struct msy_vector *vector);
 /* Gets the LSN of the last record, or 0 if the log is empty. */
@@ -52,30 +54,32 @@ meshsync_status msy_history_record_raw(struct msy_store_txn *txn, uint64_t lsn,
 meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn,
                                         struct msy_record *record);
 /*
- * Finds the LSN of a change. `actor` can be an actor id, a chain id or an index path. If the actor
- * has forked, hash_prefix (8 bytes) selects among its changes with this sequence number. If
- * hash_prefix is NULL, the id alone selects the change. Returns E_NOT_FOUND if this node does not
- * have the change.
+ * Finds the LSN of a change. `actor` can be an actor id, or the shared or local id of a branch of a
+ * fork. If the actor has forked, hash_prefix (8 bytes) selects among its changes with this sequence
+ * number. If hash_prefix is NULL, the id alone selects the change. Returns E_NOT_FOUND if this node
+ * does not have the change.
  */
 meshsync_status msy_history_find(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_actor *actor, uint64_t seq,
                                  const uint8_t *hash_prefix, uint64_t *lsn);
-/* Describes the start of a chain. The device and the ordinal come from the actor's first change.
- * For a fork line, the predecessor is the last change before the fork. */
+/* Describes the start of a chain (a sequence of one actor's changes without a fork). The `device`
+ * and `ordinal` fields come from the actor's first change. For a branch of a fork, `predecessor` is
+ * the last change before the fork. */
 struct msy_epoch {
     uint8_t device[32];
     uint64_t ordinal;
     uint64_t first_seq;
     bool fork_line;
-    bool has_predecessor; /* False if no earlier chain leads to this one. */
+    bool has_predecessor; /* True if this chain continues an earlier chain. */
     struct msy_tip predecessor;
 };
-/* Reads the start of a chain. Returns E_NOT_FOUND, with *epoch empty, if the chain is unknown. */
+/* Reads the device and predecessor of a chain of changes. Returns E_NOT_FOUND, with *epoch empty,
+ * if the chain is unknown. */
 meshsync_status msy_history_epoch(struct msy_store_txn *txn, uint32_t space,
                                   const struct msy_actor *chain, struct msy_epoch *epoch);
-/* Sets *covers if the tips of `vector` imply the change (actor, seq). A tip that this node does not
- * have implies only changes of the same chain. If the actor has forked, pass an index path or a
- * chain id as `actor`. */
+/* Sets *covers to true if the version vector includes the change (actor, seq). If this node lacks
+ * the change that a vector entry names, that entry covers only its own chain. If the actor has
+ * forked, pass the shared or local id of the branch as `actor`. */
 meshsync_status msy_history_covers(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_vector *vector, const struct msy_actor *actor,
                                    uint64_t seq, bool *covers);
@@ -87,25 +91,30 @@ meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
 
 /* Forks (lookup_forks.c). In a store without forks, these functions add only one comparison. */
 
-/* Finds a fork line by its id. Returns E_NOT_FOUND if the id is an actor's or is unknown. */
+/* Finds a branch of a fork by its id. Returns E_NOT_FOUND if the id is unknown or is an actor
+ * id. */
 meshsync_status msy_history_fork_line(struct msy_store_txn *txn, uint32_t space,
                                       const struct msy_actor *id, struct msy_fork_line *fork_line);
-/* Gets the actor of a chain or index path. Changes refer only to actors, never to chains. */
+/* Maps the shared or local id of a fork's branch to the actor that forked. This is needed because
+ * changes refer only to actors, never to branches. */
 meshsync_status msy_history_actor(struct msy_store_txn *txn, uint32_t space,
                                   const struct msy_actor *id, struct msy_actor *actor);
-/* Gets the index path of a change. `tip` holds its actor or chain, its seq, and 8 bytes of its
- * hash. Returns E_NOT_FOUND if this node does not have the change. */
+/* Gets the local id (index path) under which this node indexes a change. `tip` holds the change's
+ * actor or chain id, its seq, and 8 bytes of its hash. Returns E_NOT_FOUND if this node does not
+ * have the change. */
 meshsync_status msy_history_path(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_tip *tip, struct msy_actor *path);
-/* Gets the chain to which an index path belongs at seq. */
+/* Gets the chain id, which all nodes share, of the change indexed under the local id `path` and
+ * `seq`. */
 meshsync_status msy_history_chain(struct msy_store_txn *txn, uint32_t space,
                                   const struct msy_actor *path, uint64_t seq,
                                   struct msy_actor *chain);
-/* Replaces tip->actor with the id of the tip's chain, if this node has the change. */
+/* Replaces tip->actor with the id of the chain (the actor, or a branch of its fork) that contains
+ * the change. Does nothing if this node lacks the change. */
 meshsync_status msy_history_resolve_tip(struct msy_store_txn *txn, uint32_t space,
                                         struct msy_tip *tip);
-/* Like msy_history_resolve_tip(), for a tip without a hash. Uses the index path or chain in
- * tip->actor. */
+/* Like msy_history_resolve_tip(), for a tip without a hash. The change is identified by tip->seq
+ * and the local id or chain id in tip->actor. */
 meshsync_status msy_history_resolve_seq(struct msy_store_txn *txn, uint32_t space,
                                         struct msy_tip *tip);
 /* Applies msy_history_resolve_tip() to every tip of a vector received from another node. */
@@ -114,20 +123,22 @@ meshsync_status msy_history_resolve_vector(struct msy_store_txn *txn, uint32_t s
 /* Like msy_history_resolve_tip(), for a received change that is possibly not in the log yet. */
 meshsync_status msy_history_expect(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_change_header *header, struct msy_tip *tip);
-/* Gets the chain id of the other branch of a fork. That is the branch whose first change reached
- * this node first. */
+/* Gets the chain id of the branch that `fork_line` competes with in a fork. The result is the
+ * branch that reached this node first. */
 meshsync_status msy_history_twin(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_fork_line *fork_line, struct msy_actor *twin);
-/* Looks up a change by index path, in the BY_ACTOR table only. A NULL hash_prefix matches any
- * hash. */
+/* Looks up a change in the BY_ACTOR table only, under the local id `path`. A NULL hash_prefix
+ * matches any hash. */
 meshsync_status msy_history_indexed(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_actor *path, uint64_t seq,
                                     const uint8_t *hash_prefix, uint64_t *lsn);
-/* Continues msy_history_find() for a change whose index path differs from `actor`. */
+/* Continues msy_history_find() for a change that a fork caused to be indexed under an id other than
+ * `actor`. */
 meshsync_status msy_history_find_forked(struct msy_store_txn *txn, uint32_t space,
                                         const struct msy_actor *actor, uint64_t seq,
                                         const uint8_t *hash_prefix, uint64_t *lsn);
-/* Checks whether this node has a change with this actor and sequence number, on any fork line. */
+/* Checks whether this node has a change with this actor and sequence number, on any branch of a
+ * fork. */
 meshsync_status msy_history_has(struct msy_store_txn *txn, uint32_t space,
                                 const struct msy_actor *actor, uint64_t seq, bool *has);
 
@@ -135,61 +146,63 @@ meshsync_status msy_history_has(struct msy_store_txn *txn, uint32_t space,
 enum msy_rank { MSY_RANK_CRITICAL = 0, MSY_RANK_NORMAL = 1, MSY_RANK_BULK = 2, MSY_RANK_COUNT = 3 };
 
 /*
- * A stream produces the changes that a peer lacks. The caller names the tips that the peer wants.
- * The stream contains each device's changes up to its tip, except those that the peer's version
- * vector implies. Changes are produced in LSN order, which is a causal order. The stream holds no
- * transaction, so the caller can continue it in a later one.
+ * A stream produces the changes that a peer lacks. The caller names the latest changes (tips) that
+ * the peer wants. The stream contains each device's changes up to its tip, except those that the
+ * peer's version vector covers. Changes are produced in LSN order, which is a causal order. The
+ * stream holds no transaction, so the caller can continue it in a later transaction.
  */
 struct msy_stream_segment {
-    struct msy_actor actor; /* Actor or fork line. */
+    struct msy_actor actor; /* Id of the actor, or of a branch of its fork. */
     uint64_t first_seq;
     uint64_t next_seq;
     uint64_t last_seq;
     uint64_t next_lsn;
-    uint64_t lifted[MSY_RANK_BULK]; /* Highest seq to send with critical priority, and highest to
-                                       send with normal priority or better. */
+    uint64_t lifted[MSY_RANK_BULK]; /* For critical and for normal priority: the highest seq that is
+                                       sent with at least that priority. */
 };
 struct msy_stream {
     uint32_t space;
-    struct msy_stream_segment *segments; /* Owned. A min-heap ordered by rank, then next_lsn. */
+    struct msy_stream_segment *segments; /* Owned. A min-heap ordered by priority, then next_lsn. */
     uint32_t count;
     uint32_t cap;
     uint64_t changes_left;
-    bool can_retry; /* The peer is able to request missing changes again. */
-    bool insists;   /* Makes the next msy_stream_plan() send the wanted tips even if the peer's
-                       vector implies them. */
+    bool can_retry; /* True if the peer can request missing changes again. */
+    bool insists;   /* True if the next msy_stream_plan() must include the wanted changes, even if
+                       the peer's version vector covers them. */
     struct msy_alloc *alloc;
 };
 
 void msy_stream_init(struct msy_stream *stream, struct msy_alloc *alloc);
 void msy_stream_fini(struct msy_stream *stream);
-/* Adds the changes that lead up to the wanted tips to the stream. Ignores tips that this node
- * lacks. The function can be called again with more tips, and no change is streamed twice. */
+/* Adds the `wanted` changes to the stream, along with their predecessors that the peer lacks.
+ * Wanted changes that this node lacks are ignored. The function can be called again for more
+ * changes, and no change is streamed twice. */
 meshsync_status msy_stream_plan(struct msy_stream *stream, struct msy_store_txn *txn,
                                 uint32_t space, const struct msy_vector *theirs,
                                 const struct msy_tip *wanted, uint32_t wanted_count);
-/* Adds the changes of a chain from `first` to `last`, even if they are already in the stream.
- * Returns E_NOT_FOUND if this node lacks the first one. */
+/* Adds one chain's changes, from sequence number `first` to the change `last`, even if they are
+ * already in the stream. Returns E_NOT_FOUND if this node lacks the first change. */
 meshsync_status msy_stream_span(struct msy_stream *stream, struct msy_store_txn *txn,
                                 uint32_t space, const struct msy_tip *last, uint64_t first);
 /* Copies a stream into the uninitialized `to`. The two streams then advance independently. */
 meshsync_status msy_stream_copy(struct msy_stream *to, const struct msy_stream *from);
-/* Reorders the stream by priority. The changes implied by lifted[MSY_RANK_CRITICAL] come first,
- * then those implied by lifted[MSY_RANK_NORMAL], then the rest. Each vector must also imply the
- * dependencies of its changes. */
+/* Reorders the stream by priority. Changes covered by the version vector lifted[MSY_RANK_CRITICAL]
+ * come first, then those covered by lifted[MSY_RANK_NORMAL], then the rest. Each vector must be
+ * causally closed. */
 void msy_stream_prioritize(struct msy_stream *stream,
                            const struct msy_vector lifted[MSY_RANK_BULK]);
 /* Returns the priority of the next record. It is MSY_RANK_BULK unless msy_stream_prioritize() was
  * called. */
 enum msy_rank msy_stream_rank(const struct msy_stream *stream);
 /* Reads the next record without removing it from the stream. The record is valid until the
- * transaction ends, and may be a stub (msy_record_is_stub()). Returns E_END at the end of the
- * stream. */
+ * transaction ends, and may be a compacted change (msy_record_is_stub()). Returns E_END at the end
+ * of the stream. */
 meshsync_status msy_stream_peek(struct msy_stream *stream, struct msy_store_txn *txn, uint64_t *lsn,
                                 struct msy_record *record);
-/* Removes the record that msy_stream_peek() returned from the stream. */
+/* Advances the stream past the record that msy_stream_peek() returned. */
 meshsync_status msy_stream_advance(struct msy_stream *stream, struct msy_store_txn *txn);
-/* Removes the next record and the rest of its segment from the stream. */
+/* Skips the next record of the stream and all later records in the same range of sequence numbers
+ * (segment). */
 void msy_stream_cut(struct msy_stream *stream);
 
 #endif

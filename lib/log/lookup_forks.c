@@ -61,7 +61,7 @@ meshsync_status msy_history_actor(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Finds the index path of a change on a fork line, where the index path differs from the actor
+/* Finds the local id under which a change of a forked actor is indexed, if that id is not the actor
  * id. */
 static meshsync_status forks_stray(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_actor *actor, uint64_t seq,
@@ -74,8 +74,8 @@ static meshsync_status forks_stray(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_OK ? forks_get_path(value, path) : status;
 }
 
-/* Sets *has if the actor has a change with this sequence number whose index path differs from the
- * actor id. */
+/* Sets *has to true if a fork caused the actor's change number `seq` to be indexed under an id
+ * other than the actor id. */
 static meshsync_status forks_has_stray(struct msy_store_txn *txn, uint32_t space,
                                        const struct msy_actor *actor, uint64_t seq, bool *has)
 {
@@ -181,7 +181,8 @@ meshsync_status msy_history_resolve_tip(struct msy_store_txn *txn, uint32_t spac
     }
     meshsync_status status = msy_history_path(txn, space, tip, &path);
     if (status == MESHSYNC_E_NOT_FOUND) {
-        return MESHSYNC_OK; /* The fork line of a missing change is unknown. */
+        return MESHSYNC_OK; /* This node lacks the change, so it cannot tell which branch the change
+                               is on. */
     }
     return status == MESHSYNC_OK ? msy_history_chain(txn, space, &path, tip->seq, &tip->actor)
                                  : status;

@@ -48,7 +48,7 @@ enum msy_space_row {
     MSY_SPACE_ROW_CHANGES = 2, /* be64: number of the space's changes in the log. */
     MSY_SPACE_ROW_WATERMARK =
         3, /* struct msy_watermark (log/compact_watermark.h); absent until the first compaction. */
-    MSY_SPACE_ROW_DEAD = 4,   /* be64: number of ops marked dead. */
+    MSY_SPACE_ROW_DEAD = 4,   /* be64: number of ops that compaction marked as superseded. */
     MSY_SPACE_ROW_ACCESS = 6, /* be64: the log's last LSN at the latest access update. Version 2
                                  spaces only. */
     MSY_SPACE_ROW_REFUSAL =
@@ -57,14 +57,17 @@ enum msy_space_row {
 
 /* Row types of the NAMES table. The key starts with be32 space, then the type. */
 enum msy_name_row {
-    MSY_NAME_ROW_COLLECTION = 0, /* name -> be32 number */
-    MSY_NAME_ROW_NUMBER = 1,     /* be32 number -> name */
-    MSY_NAME_ROW_FORK_LINE = 2,  /* fork line id -> struct msy_fork_line */
-    MSY_NAME_ROW_POINT = 3,      /* index path, be64 seq -> id of the fork line starting there */
-    MSY_NAME_ROW_STRAY = 4,    /* actor, be64 seq, hash prefix -> index path (log/lookup_forks.c) */
-    MSY_NAME_ROW_EXCLUDED = 5, /* be64 LSN of an excluded change -> u8 1 */
+    MSY_NAME_ROW_COLLECTION = 0,   /* name -> be32 number */
+    MSY_NAME_ROW_NUMBER = 1,       /* be32 number -> name */
+    MSY_NAME_ROW_FORK_LINE = 2,    /* id of a fork's branch -> struct msy_fork_line */
+    MSY_NAME_ROW_POINT = 3,        /* local index id, be64 seq -> id of the branch that starts
+                                    there */
+    MSY_NAME_ROW_STRAY = 4,        /* actor, be64 seq, hash prefix -> local index id
+                                  (log/lookup_forks.c) */
+    MSY_NAME_ROW_EXCLUDED = 5,     /* be64 LSN of an excluded change -> u8 1 */
     MSY_NAME_ROW_INVALIDATION = 6, /* -> struct msy_invalidation */
-    MSY_NAME_ROW_DEAD = 7,         /* be64 LSN, be32 part -> dead marks (log/compact_watermark.h) */
+    MSY_NAME_ROW_DEAD = 7,         /* be64 LSN, be32 part -> bitmap of superseded ops
+                                      (log/compact_watermark.h) */
     MSY_NAME_ROW_PENDING = 8,      /* actor -> be64 seq (log/compact_watermark.h) */
     MSY_NAME_ROW_SPARED = 9,       /* actor -> be64 LSN of its last change, if compaction skipped
                                       it */
@@ -73,20 +76,21 @@ enum msy_name_row {
     MSY_NAME_ROW_TTL = 12,         /* be64 Unix ms, be64 LSN -> u8 1 (log/ttl_queue.h) */
     MSY_NAME_ROW_TRIM = 13,        /* be64 LSN of a change queued for trimming -> u8 1 */
     MSY_NAME_ROW_WATERMARK = 14,   /* be32 collection -> watermark (log/compact_collections.h) */
-    MSY_NAME_ROW_ERASED = 15       /* -> be64 LSN of an erasure that is a stub dependency */
+    MSY_NAME_ROW_ERASED = 15       /* -> be64 LSN of an erasure that compacted changes depend on */
 };
 
 enum msy_record_flag {
     MSY_RECORD_LOCAL = 1,    /* Committed by this store. */
-    MSY_RECORD_EXACT = 2,    /* Committed by this store; its ops list no dots that were already
-                                superseded. */
+    MSY_RECORD_EXACT = 2,    /* Committed by this store. Its ops supersede only values that were
+                                still live. */
     MSY_RECORD_RETAINED = 4, /* Must not be compacted, because its ops are still needed. */
-    MSY_RECORD_EXCLUDED = 8, /* The change was excluded when compaction examined it, so the ops that
-                                it superseded were not marked dead. */
+    /* The change was unauthorized when compaction examined it. Compaction therefore did not mark
+     * any op as superseded by this change. */
+    MSY_RECORD_EXCLUDED = 8,
     MSY_RECORD_TRIMMED = 16, /* Compaction removed obsolete ops or values from the change. */
     MSY_RECORD_PARTIAL = 32, /* Compaction dropped whole ops, which leaves gaps in path
                                 histories. */
-    MSY_RECORD_ERASED = 64   /* An erasure that this node has carried out. */
+    MSY_RECORD_ERASED = 64   /* The change is an erasure that this node has carried out. */
 };
 
 /* LOG: be64 LSN. */
@@ -124,7 +128,7 @@ static inline meshsync_bytes msy_key_by_actor(uint8_t key[MSY_BY_ACTOR_KEY_BYTES
     return msy_bytes(key, MSY_BY_ACTOR_KEY_BYTES);
 }
 
-/* NAMES: be32 space, u8 row, id of a fork line. */
+/* NAMES: be32 space, u8 row, id of a fork's branch. */
 static inline meshsync_bytes msy_key_fork_line(uint8_t key[MSY_FORK_LINE_KEY_BYTES], uint32_t space,
                                                const struct msy_actor *id)
 {
@@ -189,8 +193,8 @@ static inline meshsync_bytes msy_key_digest(uint8_t key[8], uint32_t space, uint
 }
 
 /* PEERS: be32 space, device 32. The value describes up to two version vectors that both this node
- * and the peer once had, newest first. Each entry is be64 LSN, hash 32, and a u8 that is 1 if the
- * peer reported the vector. */
+ * and the peer once had, newest first. Each entry is be64 LSN, hash 32, u8 flag. The flag is 1 if
+ * the peer reported the vector. */
 enum { MSY_PEER_KEY_BYTES = 36, MSY_PEER_BASE_BYTES = 41 };
 
 static inline meshsync_bytes msy_key_peer(uint8_t key[MSY_PEER_KEY_BYTES], uint32_t space,
@@ -210,12 +214,13 @@ static inline void msy_tip_value(uint8_t value[MSY_TIP_VALUE_BYTES], const struc
     memcpy(value + 8, tip->hash, sizeof tip->hash);
 }
 
-/* NAMES fork line value: actor 16, path 16, be64 seq, hash 32, hash 32 of the change before. */
+/* NAMES value for a branch of a fork: actor 16, path 16, be64 seq, hash 32, hash 32 of the last
+ * change before the fork. */
 struct msy_fork_line {
     struct msy_actor actor; /* Actor that forked. */
-    struct msy_actor path;  /* Index path of its changes in BY_ACTOR. */
-    uint64_t seq;           /* Sequence number of its first change. */
-    uint8_t hash[32];       /* Hash of its first change. */
+    struct msy_actor path;  /* Local id of the branch in the BY_ACTOR index. */
+    uint64_t seq;           /* Sequence number of the branch's first change. */
+    uint8_t hash[32];       /* Hash of the branch's first change. */
     uint8_t before[32];     /* Hash of the last change before the fork; zero if seq is 1. */
 };
 
@@ -228,17 +233,18 @@ struct msy_space_row_descriptor {
     uint8_t discovery[32];
     uint8_t invite_seed[32]; /* Secret of the invitation while joining; wiped afterwards. */
     uint64_t created_lsn;
-    bool joining; /* Joined with a ticket; the member record is not written yet. */
+    bool joining; /* True after joining with a ticket, until the member record is written. */
     bool left;
-    bool totals; /* The stored digests cover counter totals instead of individual increments. */
+    bool totals; /* True if the stored digests hash counter totals instead of individual
+                    increments. */
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
 
 void msy_space_row_write(const struct msy_space_row_descriptor *row, struct msy_buf *out);
 meshsync_status msy_space_row_read(meshsync_bytes value, struct msy_space_row_descriptor *row);
 
-/* SPACES value: this device's last change in the space. The device's next epoch names it as its
- * predecessor. */
+/* SPACES value: this device's last change in the space. The first change of the device's next epoch
+ * references this change as its predecessor. */
 struct msy_own_row {
     struct msy_tip last;
     uint64_t ordinal; /* Ordinal of the epoch that contains `last`. */
@@ -267,13 +273,14 @@ static inline bool msy_record_has_checksum(const struct msy_record *record)
 {
     return record->all.data[0] >= MSY_RECORD_VERSION;
 }
-/* True if the record is the stub of a compacted change. Its change and trailer are then empty. */
+/* True if the record is the stub of a compacted change. The `change` and `trailer` fields are then
+ * empty. */
 static inline bool msy_record_is_stub(const struct msy_record *record)
 {
     return record->all.data[0] > MSY_RECORD_VERSION;
 }
-/* True if compaction has dropped some or all ops of the change. It is then unknown what those ops
- * superseded. */
+/* True if compaction has dropped some or all ops of the change. The log then no longer shows which
+ * values the dropped ops superseded. */
 static inline bool msy_record_lacks_ops(const struct msy_record *record)
 {
     return msy_record_is_stub(record) || (record->flags & MSY_RECORD_PARTIAL) != 0;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Records which releases can read the store. A new store has format MSY_SCHEMA_VERSION, which
- * earlier releases can read. When it first uses one of the features below, it gets format
- * MSY_SCHEMA_VERSION_MAX. */
+ * earlier releases can read. When the store first uses one of the features below, its format
+ * becomes MSY_SCHEMA_VERSION_MAX. */
 #ifndef MSY_LOG_STORE_VERSION_H
 #define MSY_LOG_STORE_VERSION_H
 
@@ -9,9 +9,10 @@
 
 /* Bits of the MSY_META_NEEDS row. A library refuses to open a store with an unknown bit. */
 enum msy_need {
-    MSY_NEED_SPACE = 0, /* Raises only the format: the store has a version 2 space. */
+    MSY_NEED_SPACE = 0, /* The store has a version 2 space. This raises the format version but sets
+                           no bit. */
     MSY_NEED_COMPACTED = MSY_META_NEEDS_COMPACTED, /* Some changes were compacted to stubs. */
-    MSY_NEED_EXCLUDED = MSY_META_NEEDS_EXCLUDED,   /* Some changes are excluded. */
+    MSY_NEED_EXCLUDED = MSY_META_NEEDS_EXCLUDED,   /* Some changes are unauthorized. */
     MSY_NEED_TRIMMED = 16,                         /* Compaction removed ops from some changes. */
     MSY_NEED_WATERMARKS = 32,                      /* Collections have their own watermarks. */
     MSY_NEED_TOTALS = 64,                          /* Some space hashes counter totals instead of

@@ -71,7 +71,8 @@ static void stream_sift_up(struct msy_stream *stream, uint32_t at)
     }
 }
 
-/* Returns the unfinished segment of the tip's chain that starts at or before the tip, or NULL. */
+/* Finds an unfinished range of changes (segment) in the stream that is on the same chain as `tip`
+ * and starts no later. Returns NULL if there is none. */
 static struct msy_stream_segment *stream_segment(struct msy_stream *stream,
                                                  const struct msy_tip *tip)
 {
@@ -99,11 +100,11 @@ static meshsync_status stream_push(struct msy_stream *stream,
 }
 
 /*
- * Estimates how much of a chain the peer has. This is needed when this node does not have the
- * change that the peer's vector lists for the chain. Usually the peer is simply ahead. However, the
- * peer is on another branch of a fork in two cases:
- * - It requests a change that its own tip should imply.
- * - This node has a different change with the tip's sequence number.
+ * Estimates how many changes of a chain the peer has, when the peer's version vector names a change
+ * that this node lacks. Usually the peer is simply ahead. However, the peer is on another branch of
+ * a fork in two cases:
+ * - The peer requests a change that its own version vector should cover.
+ * - This node has a different change with the sequence number in the peer's vector.
  *
  * Only the peer knows where its branch begins. If the peer can repeat its request, this node starts
  * one change early, and goes back twice as far on each further request. Otherwise this node sends
@@ -123,19 +124,20 @@ static uint64_t stream_guess(const struct msy_stream *stream, const struct msy_t
     return from > back ? from - back : 0;
 }
 
-/* Finds the highest seq of a chain that the peer's vector implies, as far as this node can tell.
- * `first` is the chain's first seq. */
+/* Finds the highest sequence number in a chain that the peer's version vector covers, as far as
+ * this node can tell. `first` is the chain's first sequence number. */
 static meshsync_status stream_known(const struct msy_stream *stream, struct msy_store_txn *txn,
                                     const struct msy_vector *theirs, const struct msy_tip *tip,
                                     uint64_t first, uint64_t *known)
 {
-    /* Binary search works, because a vector always implies a prefix of a chain. */
+    /* Binary search works, because a version vector always covers a prefix of a chain. */
     uint64_t low = first - 1;
     uint64_t high = tip->seq;
     uint64_t lsn = 0;
     bool covers = false;
     const struct msy_tip *exact = msy_vector_get(theirs, &tip->actor);
-    if (exact != NULL) { /* No other tip in the vector can imply later changes of this chain. */
+    if (exact != NULL) { /* If the peer's vector has an entry for this chain, no other entry can
+                            cover later changes. */
         static const uint8_t zero_hash[8];
         bool no_hash = memcmp(exact->hash, zero_hash, sizeof zero_hash) == 0;
         meshsync_status found = msy_history_find(txn, stream->space, &exact->actor, exact->seq,
@@ -166,8 +168,8 @@ static meshsync_status stream_known(const struct msy_stream *stream, struct msy_
     return status;
 }
 
-/* Adds the needed changes of one chain. Sets *whole if the chain is needed from its first
- * change. */
+/* Adds to the stream the changes of one chain that the peer lacks. Sets *whole to true if the peer
+ * lacks even the chain's first change. */
 static meshsync_status stream_add_chain(struct msy_stream *stream, struct msy_store_txn *txn,
                                         const struct msy_vector *theirs, const struct msy_tip *tip,
                                         bool *whole)
@@ -201,8 +203,8 @@ static meshsync_status stream_add_chain(struct msy_stream *stream, struct msy_st
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Adds the needed changes of a tip's chain. If the peer lacks the whole chain, continues with the
- * chain before it. */
+/* Adds to the stream the changes up to `tip` that the peer lacks. If the peer lacks the whole chain
+ * of `tip`, continues with the device's preceding chain. */
 static meshsync_status stream_add_tip(struct msy_stream *stream, struct msy_store_txn *txn,
                                       const struct msy_vector *theirs, struct msy_tip tip)
 {

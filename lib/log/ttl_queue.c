@@ -22,8 +22,8 @@ meshsync_status msy_ttl_queue_add(struct msy_store_txn *txn, struct msy_ttl_entr
     uint8_t key[TTL_KEY_BYTES];
     const meshsync_bytes mark = msy_bytes(ttl_mark, sizeof ttl_mark);
     meshsync_bytes value;
-    /* Read the META row instead of calling msy_store_timed(), because that flag stays set even if
-     * the transaction that set it was aborted. */
+    /* Read the META row instead of calling msy_store_timed(). That function reports an in-memory
+     * flag, which stays set even if the transaction that set it was aborted. */
     meshsync_status status =
         msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_TIMED), &value);
     if (status == MESHSYNC_E_NOT_FOUND) {
@@ -47,7 +47,7 @@ meshsync_status msy_ttl_queue_first(struct msy_store_txn *txn, struct msy_ttl_en
         return status;
     }
     status = msy_store_seek(iter, ttl_key(first, (struct msy_ttl_entry){0, 0}), &key, &value);
-    /* Return a corrupt row too, so that the caller can delete it and reach the later rows. */
+    /* Even a corrupt row is returned, so that the caller can delete it and reach the later rows. */
     if (key.len == TTL_KEY_BYTES && memcmp(key.data, first, TTL_PREFIX_BYTES) == 0) {
         entry->at_ms = msy_get_be64(key.data + TTL_PREFIX_BYTES);
         entry->lsn = msy_get_be64(key.data + TTL_PREFIX_BYTES + 8);

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A persistent queue of changes to check for expired values, ordered by time and shared by all
- * spaces. An entry only schedules a check; each value carries its own expiry time. */
+/* A persistent queue of changes whose values may have expired. The queue is ordered by time and
+ * shared by all spaces. An entry only schedules a check; each value carries its own expiry time. */
 #ifndef MSY_LOG_TTL_QUEUE_H
 #define MSY_LOG_TTL_QUEUE_H
 
 #include "store/store.h"
 
 struct msy_ttl_entry {
-    uint64_t at_ms; /* When to check the change, in Unix time. */
+    uint64_t at_ms; /* Unix time at which to look for expired values in the change. */
     uint64_t lsn;
 };
 
