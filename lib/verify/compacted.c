@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Verification of compacted stores. Defines which differences between leaves are allowed, and
- * checks the marks on ops that compacted changes have superseded (dead marks). */
+/* Verification of compacted stores. Defines how a stored leaf (the state of one path) may differ
+ * from a replay of the log. Also checks the bitmaps of ops that compacted changes have
+ * superseded. */
 #include "verify/compacted.h"
 
 #include "state/state.h"
 #include "wire/change.h"
 
 enum { COMPACTED_COUNTER = 0x80 }; /* Flag in a leaf's version byte (docs/internals/storage.md). */
-static const uint32_t compacted_part_count = UINT32_MAX; /* Part number of the row with the total
-                                                            count. */
+static const uint32_t compacted_part_count = UINT32_MAX; /* Special part number for the row that
+                                                            counts a change's superseded ops. */
 
 /* A stored leaf, split into its version byte, last LSN and remaining bytes. */
 struct compacted_parts {
@@ -34,8 +35,8 @@ static bool compacted_is_empty(const struct compacted_parts *parts)
            parts->rest.data[0] == 0;
 }
 
-/* Sets *name if the record at lsn belongs to this space and compaction has dropped some or all of
- * its ops. */
+/* Sets *name to true if the change at `lsn` belongs to this space and has lost some or all of its
+ * ops to compaction. */
 static meshsync_status compacted_lacks_ops(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                            bool *name)
 {
@@ -72,7 +73,7 @@ meshsync_status msy_compacted_same(struct msy_store_txn *txn, meshsync_bytes key
         return msy_compacted_leaf(txn, key, stored, same);
     }
     if (!compacted_read(replayed, &expected)) {
-        return MESHSYNC_E_INTERNAL; /* The replay itself encoded this leaf. */
+        return MESHSYNC_E_INTERNAL; /* Cannot happen: the log replay encoded this value itself. */
     }
     if (stored.len == 0) {
         meshsync_status status = msy_watermark_read(txn, msy_get_be32(key.data), &watermark);
@@ -88,9 +89,9 @@ meshsync_status msy_compacted_same(struct msy_store_txn *txn, meshsync_bytes key
     return compacted_lacks_ops(txn, msy_get_be32(key.data), actual.last_lsn, same);
 }
 
-/* ---- Dead marks ---- */
+/* ---- Bitmaps of superseded ops ---- */
 
-/* Summary of the dead-mark rows of one change that have been read so far. */
+/* Running summary of one change's superseded-op bitmaps, while their rows are read. */
 struct compacted_marks {
     uint64_t lsn; /* 0 before the first row. */
     uint32_t count;
@@ -98,9 +99,9 @@ struct compacted_marks {
     uint32_t index_max;
 };
 
-/* Checks the dead marks of one change, and increments *damaged if they are wrong. The change must
- * be in this space and must not be a stub. The marks must match their stored count and refer only
- * to existing ops. */
+/* Checks the bitmaps that mark one change's ops as superseded, and increments *damaged if they are
+ * wrong. The change must be in this space and must not be fully compacted. The set bits must match
+ * the stored count and refer only to existing ops. */
 static meshsync_status compacted_end(struct msy_store_txn *txn, uint32_t space,
                                      const struct compacted_marks *marks, struct msy_change *change,
                                      uint64_t *damaged)
@@ -112,7 +113,7 @@ static meshsync_status compacted_end(struct msy_store_txn *txn, uint32_t space,
     meshsync_status status = msy_history_record(txn, marks->lsn, &record);
     bool good = status == MESHSYNC_OK && record.space == space && marks->count > 0 &&
                 marks->count == marks->stored_count;
-    if (good) { /* A stub fails to parse. */
+    if (good) { /* A fully compacted change fails to parse, and so counts as damage. */
         status = msy_change_parse(change, record.change, NULL);
         good = status == MESHSYNC_OK && marks->index_max < change->ops_count;
     }

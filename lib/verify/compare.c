@@ -53,13 +53,13 @@ static meshsync_status replay_numbers(struct msy_model *at)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Replays the ops of one change that belong to this pass. */
+/* Replays those ops of one change whose paths are in the partition being verified. */
 static meshsync_status replay_some(struct msy_model *at, const struct msy_record *record,
                                    uint32_t count)
 {
     const struct msy_op_place *places = at->pass_ops.places;
     meshsync_status status = msy_change_parse_some(at->change, record->change, places, count);
-    if (status != MESHSYNC_OK) { /* The same change was parsed successfully before. */
+    if (status != MESHSYNC_OK) { /* The change parsed earlier, so a failure now means corruption. */
         return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_E_STORE_CORRUPT;
     }
     msy_buf_reset(&at->hashes);
@@ -107,15 +107,15 @@ static meshsync_status replay_change(struct msy_model *at, const struct msy_reco
     return status;
 }
 
-/* Adds each op of a change to the list of its pass. Only the group of passes that starts at `first`
- * is considered. */
+/* Appends each op of a change to the list of the verification pass that will replay it. Ops are
+ * skipped if their pass is outside the group that starts at pass number `first`. */
 static meshsync_status replay_assign_ops(struct msy_model *at, const struct msy_record *record,
                                          uint32_t first)
 {
     meshsync_status status = msy_change_parse(at->change, record->change, NULL);
     if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK; /* The log check has counted
-                                                                         this damage. */
+        /* The earlier log check already reported this damaged change. */
+        return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK;
     }
     status = replay_numbers(at);
     for (uint32_t i = 0; i < at->change->ops_count && status == MESHSYNC_OK; i++) {
@@ -124,7 +124,8 @@ static meshsync_status replay_assign_ops(struct msy_model *at, const struct msy_
         uint8_t bytes[MSY_KEY_BYTES_MAX];
         uint32_t pass = msy_model_pass_of(
             at, msy_key_state(bytes, at->space, at->numbers[op->collection], op->path));
-        uint32_t from = op->kind == MSY_OP_CLEAR ? first : pass; /* A CLEAR affects every pass. */
+        uint32_t from = op->kind == MSY_OP_CLEAR ? first : pass; /* A CLEAR op can affect paths in
+                                                                    every pass. */
         uint32_t end = op->kind == MSY_OP_CLEAR ? first + at->pass_ops.lists_count : pass + 1;
         for (; from < end && op->form != MSY_OP_DROPPED && status == MESHSYNC_OK; from++) {
             if (from >= first && from - first < at->pass_ops.lists_count) {
@@ -135,7 +136,8 @@ static meshsync_status replay_assign_ops(struct msy_model *at, const struct msy_
     return status;
 }
 
-/* Builds the op lists for the group of passes that starts at `first`. */
+/* Scans the log and lists the ops to replay in each verification pass, for the group that starts at
+ * pass number `first`. */
 static meshsync_status replay_build_lists(struct msy_model *at, uint32_t first)
 {
     uint32_t left = at->passes - first;
@@ -181,7 +183,7 @@ static meshsync_status replay_listed(struct msy_model *at, struct msy_verify_wat
 
 /* ---- Comparing ---- */
 
-/* Adds the live dots of a replayed leaf to the digest of its collection. */
+/* Adds the live values of one replayed path to the digest of its collection. */
 static meshsync_status replay_count_leaf(struct msy_model *at, meshsync_bytes key,
                                          meshsync_bytes value)
 {
@@ -198,8 +200,8 @@ static meshsync_status replay_count_leaf(struct msy_model *at, meshsync_bytes ke
     return status == MESHSYNC_OK ? msy_model_count_totals(at, key) : status;
 }
 
-/* Compares one replayed leaf with the store. Increments *known if the store has a leaf for this
- * path. An empty leaf left by compaction does not count. */
+/* Compares the replayed state of one path with its stored state. Increments *known if the store has
+ * an entry for the path, other than an empty entry left by compaction. */
 static meshsync_status replay_compare_leaf(struct msy_model *at, meshsync_bytes key,
                                            meshsync_bytes value, uint64_t *known)
 {
@@ -224,7 +226,8 @@ static meshsync_status replay_compare_leaf(struct msy_model *at, meshsync_bytes 
                                                                  : got;
 }
 
-/* Compares all replayed leaves of the pass. *known receives how many of them the store has. */
+/* Compares every path replayed in this pass with the store. *known receives the number of these
+ * paths that the store has. */
 static meshsync_status replay_compare_model(struct msy_model *at, uint64_t *known)
 {
     uint8_t prefix[4];
@@ -239,7 +242,8 @@ static meshsync_status replay_compare_model(struct msy_model *at, uint64_t *know
     return row.status;
 }
 
-/* Deletes the stored leaves of this pass that the replay did not produce. */
+/* Deletes the stored state of each path that belongs to this pass but that the log replay did not
+ * produce. */
 static meshsync_status replay_drop_stored(struct msy_model *at)
 {
     uint8_t from[MSY_KEY_BYTES_MAX];
@@ -275,7 +279,7 @@ static meshsync_status replay_drop_stored(struct msy_model *at)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Counts the stored leaves that belong to each pass. */
+/* Counts the stored paths that belong to each verification pass. */
 static meshsync_status replay_count_stored(struct msy_model *at)
 {
     uint8_t prefix[4];
@@ -324,8 +328,8 @@ static meshsync_status replay_put_digest(struct msy_model *at,
     return msy_sums_write(at->txn, at->space, digest->collection, digest->entries, &digest->sum);
 }
 
-/* Ensures that every collection has a digest to compare. A collection without live data has the
- * empty digest. */
+/* Gives every collection an expected digest to compare with the stored one. A collection without
+ * live data gets the empty digest. */
 static meshsync_status replay_all_digests(struct msy_model *at)
 {
     uint8_t key[9];
@@ -348,8 +352,8 @@ static meshsync_status replay_compare_digests(struct msy_model *at)
         uint64_t entries = 0;
         struct msy_model_digest *digest = at->digests[i];
         status = msy_sums_read(at->txn, at->space, digest->collection, &entries, &digest->stored);
-        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* A missing sum is
-                                                                           empty. */
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* A missing digest is
+                                                                           treated as empty. */
         bool same = status == MESHSYNC_OK && entries == digest->entries &&
                     memcmp(&digest->stored, &digest->sum, sizeof digest->sum) == 0;
         if (!same && at->mode == MSY_VERIFY_REPAIR) {

@@ -13,12 +13,12 @@
 
 enum msy_verify_mode {
     MSY_VERIFY_CHECK = 0,
-    MSY_VERIFY_REPAIR = 1 /* Rewrite leaves and digests to match the log. Needs a write
+    MSY_VERIFY_REPAIR = 1 /* Rewrite the state and digests to match the log. Needs a write
                              transaction. */
 };
 
-/* Progress is reported in thousandths. Checking the log takes it up to this value, and checking the
- * state takes it to 1000. */
+/* Progress is reported in thousandths. The log check covers the range from 0 to this value, and the
+ * state check covers the rest. */
 enum { MSY_VERIFY_LOG_PERMILLE = 300 };
 
 /* A progress callback and its state. */
@@ -50,30 +50,32 @@ struct msy_verify_job {
  * differ are counted in report->damaged_indexes. */
 meshsync_status msy_verify_state(const struct msy_verify_job *job);
 
-/* An incremental form of the same replay, for repairing the state while writes continue. Each pass
- * replays one hash partition of the paths into the model, which is an in-memory store. The LtHash
- * sums of the live dots accumulate over all passes. */
+/* An incremental replay of the log, for repairing the state while writes continue. Each pass
+ * replays one hash partition of the paths into an in-memory store. The digests (LtHash sums of the
+ * live values) accumulate over all passes. */
 struct msy_replay; /* Opaque. */
 meshsync_status msy_replay_open(struct msy_alloc *alloc, uint32_t space, uint32_t passes,
                                 struct msy_replay **replay);
-/* replay may be NULL. */
+/* Accepts NULL. */
 void msy_replay_close(struct msy_replay *replay);
-/* Begins a pass with an empty model. */
+/* Begins a replay pass with an empty in-memory store. */
 meshsync_status msy_replay_pass(struct msy_replay *replay, uint32_t pass);
-/* Replays the next record of the space and sets *ops to its number of ops. Here and below, txn is a
- * transaction on the real store. */
+/* Replays the space's next log record, and sets *ops to the number of ops in it. In this and the
+ * following functions, `txn` is a transaction on the real store. */
 meshsync_status msy_replay_record(struct msy_replay *replay, struct msy_store_txn *txn,
                                   uint64_t lsn, const struct msy_record *record, uint32_t *ops);
-/* Returns the model's transaction, which is valid until the next pass. */
+/* Returns the transaction on the in-memory store that holds the replayed state. It is valid until
+ * the next pass begins. */
 struct msy_store_txn *msy_replay_model(const struct msy_replay *replay);
 /* Returns true if the state key belongs to the current pass. */
 bool msy_replay_has(const struct msy_replay *replay, meshsync_bytes key);
-/* Adds the live dots of a model leaf to the sums. */
+/* Adds the live values of one replayed path to the digest of its collection. */
 meshsync_status msy_replay_count(struct msy_replay *replay, struct msy_store_txn *txn,
                                  meshsync_bytes key, meshsync_bytes value);
-/* Freezes the sums: records replayed later in this pass do not change them. */
+/* Freezes the computed digests, so that records replayed later in this pass do not change them. */
 void msy_replay_counted(struct msy_replay *replay);
-/* Gets the sum of the collection at this index. Returns false if index is out of range. */
+/* Gets the computed digest of the collection at `index`. Returns false if `index` is out of
+ * range. */
 bool msy_replay_digest(const struct msy_replay *replay, uint32_t index, uint32_t *collection,
                        uint64_t *entries, struct msy_lthash *sum);
 

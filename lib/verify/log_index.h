@@ -14,7 +14,7 @@ struct msy_log_index_entry {
 struct msy_log_index {
     struct msy_log_index_entry *steps; /* Owned; sorted by space, then LSN. */
     uint32_t count, cap;
-    bool known; /* The index is valid. If false, every record must be examined. */
+    bool known; /* True if the index is valid. Otherwise every record must be examined. */
 };
 
 /* Builds the index in one scan of the log. If a record is damaged, its space is unknown and the

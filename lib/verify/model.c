@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Applies ops one at a time to the reference model that verification compares with the stored
- * state. */
+/* Applies ops one at a time to an in-memory reference model. Verification compares this model with
+ * the stored state. */
 #include "verify/model.h"
 
 #include "base/dynamic_array.h"
@@ -160,8 +160,8 @@ static meshsync_status model_save(struct msy_model *at, meshsync_bytes key)
     return status;
 }
 
-/* Builds the key for a dot that was superseded before it arrived: be64 LSN, be32 index, CRC of the
- * state key. */
+/* Builds the key that records that an op was superseded before it arrived. The key is be64 LSN,
+ * be32 op index, CRC of the state key. */
 static meshsync_bytes model_kill_key(uint8_t key[16], uint64_t lsn, uint32_t index,
                                      meshsync_bytes state)
 {
@@ -212,12 +212,12 @@ static meshsync_status model_entry(struct msy_model *at, meshsync_bytes state,
                                    .payload_len = (uint32_t)op->payload.len};
     meshsync_status status = msy_history_dead(at->txn, at->space, at->lsn, index, &dead);
     if (status != MESHSYNC_OK || dead) {
-        return status; /* A compacted change superseded the dot. */
+        return status; /* Skip the op if a compacted change superseded it. */
     }
     status = msy_store_get(at->model, MSY_TABLE_KILLS, model_kill_key(key, at->lsn, index, state),
                            &mark);
     if (status != MESHSYNC_E_NOT_FOUND) {
-        return status; /* The dot was superseded before it arrived. */
+        return status; /* Skip the op if it was superseded before it arrived. */
     }
     memcpy(entry.op_hash, op_hash, sizeof entry.op_hash);
     if (entry.payload_len > MSY_LEAF_INLINE_BYTES_MAX) {
@@ -228,7 +228,8 @@ static meshsync_status model_entry(struct msy_model *at, meshsync_bytes state,
     return msy_leaf_add(&at->leaf, &entry);
 }
 
-/* Builds the key for an excluded increment: 8-byte hash of the state key, be64 LSN, be32 index. */
+/* Builds the key under which an unauthorized counter increment is saved. The key is an 8-byte hash
+ * of the state key, be64 LSN, be32 op index. */
 static meshsync_bytes model_excluded_key(uint8_t key[20], meshsync_bytes state, uint64_t lsn,
                                          uint32_t index)
 {
@@ -239,7 +240,8 @@ static meshsync_bytes model_excluded_key(uint8_t key[20], meshsync_bytes state, 
     return msy_bytes(key, 20);
 }
 
-/* Saves an excluded increment. It must still be added to the sums once a reset covers it. */
+/* Saves an unauthorized counter increment for later. If a counter reset includes the increment, the
+ * increment must be added to the counter's totals after all. */
 static meshsync_status model_save_excluded(struct msy_model *at, meshsync_bytes state,
                                            const struct msy_op *op, uint32_t index)
 {
@@ -265,9 +267,9 @@ static meshsync_status model_save_excluded(struct msy_model *at, meshsync_bytes 
                          msy_bytes(value, sizeof value), MSY_PUT_ANY);
 }
 
-/* Sets *knew if a reset covers the saved increment. If the store has forks, another change can have
- * the same actor and seq. The increment must then also be a causal ancestor of the current
- * change. */
+/* Sets *knew to true if a counter reset includes the saved unauthorized increment. If the store has
+ * forks, another change can have the same actor and seq. The increment must then also be a causal
+ * ancestor of the current change. */
 static meshsync_status model_reset_covers(struct msy_model *at, meshsync_bytes key,
                                           meshsync_bytes value, bool *knew)
 {
@@ -289,8 +291,8 @@ static meshsync_status model_reset_covers(struct msy_model *at, meshsync_bytes k
     return status;
 }
 
-/* Moves the first saved increment that the leaf's resets cover into the sums. Returns E_END if
- * there is none. */
+/* Finds the first saved unauthorized increment that a reset of this counter includes. Adds the
+ * increment to the counter's totals and deletes the saved copy. Returns E_END if there is none. */
 static meshsync_status model_apply_excluded(struct msy_model *at, meshsync_bytes state)
 {
     uint8_t key[20];
@@ -360,8 +362,8 @@ static meshsync_bytes model_undone_key(uint8_t key[20], meshsync_bytes state)
     return msy_bytes(key, 8);
 }
 
-/* Sets *undone if the replay has seen an undo of this counter, up to and including this op. In that
- * case, also sets *reset if the current change has a reset at the op's path. */
+/* Sets *undone to true if this op or an earlier op is an undo of this counter. In that case, *reset
+ * tells whether the current change also resets the counter. */
 static meshsync_status model_check_undo(struct msy_model *at, meshsync_bytes state,
                                         const struct msy_op *op, bool *reset, bool *undone)
 {
@@ -390,7 +392,8 @@ static meshsync_status model_check_undo(struct msy_model *at, meshsync_bytes sta
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Rebuilds the counter from the history of its path, including the whole current change. */
+/* Recomputes a counter from all changes that wrote its path, up to and including the whole current
+ * change. */
 static meshsync_status model_counter(struct msy_model *at, meshsync_bytes state)
 {
     struct msy_rewind rewind;
@@ -413,7 +416,7 @@ static meshsync_status model_counter(struct msy_model *at, meshsync_bytes state)
     return status;
 }
 
-/* ---- CLEAR: all leaves of this pass at the path and its descendants ---- */
+/* ---- CLEAR ops, which affect a path and all paths below it ---- */
 
 static meshsync_status model_clear_leaf(struct msy_model *at, meshsync_bytes key,
                                         const struct msy_vector *vector, struct msy_clear *past)
@@ -458,8 +461,8 @@ static meshsync_status model_clear_vector(struct msy_model *at, meshsync_bytes p
     return status;
 }
 
-/* Finds the model's first leaf at or after `from` that has the prefix. Returns E_END if there is
- * none. */
+/* Finds the first key in the replayed state that is at or after `from` and starts with `prefix`.
+ * Returns E_END if there is none. */
 static meshsync_status model_next(struct msy_model *at, meshsync_bytes prefix, meshsync_bytes from,
                                   uint8_t found[MSY_KEY_BYTES_MAX], size_t *found_len)
 {
@@ -505,7 +508,8 @@ static meshsync_status model_clear(struct msy_model *at, meshsync_bytes prefix,
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Applies an op's own effect to the leaf at its path. */
+/* Applies the value, increment or reset that an op writes to at->leaf. The caller has already
+ * removed the values that the op supersedes. */
 static meshsync_status model_effect(struct msy_model *at, meshsync_bytes key,
                                     const struct msy_op *op, uint32_t index, const uint8_t *op_hash)
 {
@@ -551,8 +555,8 @@ static meshsync_status model_op(struct msy_model *at, meshsync_bytes key, const 
     return status == MESHSYNC_OK ? model_save(at, key) : status;
 }
 
-/* Replays an op of an excluded change. The op only updates the path's last LSN. If it is an
- * increment, it is also saved in case a later reset covers it. */
+/* Replays an op of an unauthorized change. The op only updates the path's last LSN. A counter
+ * increment is also saved, in case a later reset includes it. */
 static meshsync_status model_excluded_op(struct msy_model *at, meshsync_bytes key,
                                          const struct msy_op *op, uint32_t index)
 {

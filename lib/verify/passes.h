@@ -20,7 +20,7 @@ struct msy_passes {
     struct msy_passes_list *lists; /* Owned. */
     uint32_t lists_count;
     struct msy_cursor cursor; /* Position in the list being read. */
-    uint64_t lsn;             /* Last LSN read from that list. */
+    uint64_t lsn;             /* Last LSN read through `cursor`. */
     uint64_t step;
     struct msy_op_place *places; /* Owned. Positions of the ops in the current change. */
     uint32_t places_cap;
@@ -32,8 +32,8 @@ void msy_passes_close(struct msy_passes *passes);
 meshsync_status msy_passes_add(struct msy_passes *passes, uint32_t list, uint64_t lsn,
                                struct msy_op_place place);
 void msy_passes_begin(struct msy_passes *passes, uint32_t list);
-/* Reads the list's next change, and stores the positions of its *count ops in passes->places.
- * Returns E_END after the last. */
+/* Reads the next change from the list selected by msy_passes_begin(). passes->places receives the
+ * positions of the listed ops, and *count their number. Returns E_END after the last change. */
 meshsync_status msy_passes_next(struct msy_passes *passes, uint64_t *lsn, uint32_t *count);
 
 #endif

@@ -19,18 +19,18 @@ struct verify_log {
     const struct msy_log_index *log_index; /* Borrowed; may be NULL. */
     struct msy_verify_watch *watch;        /* Borrowed; may be NULL. */
     struct msy_sig_cache *verified;        /* Borrowed; may be NULL. */
-    bool skip_signatures;                  /* Skip signature checks. */
+    bool skip_signatures;                  /* True to skip signature checks. */
     struct msy_change *change;
     struct msy_buf hashes;
     struct msy_buf message;
     struct msy_vector tips;
     struct msy_vector heads;
-    struct msy_vector maybe; /* Changes that may be heads. It is unknown whether a compacted change
-                                depended on them. */
+    struct msy_vector maybe; /* Changes that may or may not be heads, because a compacted change may
+                                have depended on them. */
 };
 
-/* Missing or corrupt data is a finding to report, so the check continues. Any other error aborts
- * it. */
+/* Converts errors for missing or corrupt data to MESHSYNC_OK, so that verification can report the
+ * damage and continue. Any other error aborts verification. */
 static meshsync_status verify_finding(meshsync_status status)
 {
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
@@ -86,7 +86,8 @@ static meshsync_status verify_successors(struct verify_log *at, struct msy_tip t
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Sets *good if the causal dependency is in the log before before_lsn and has the expected hash. */
+/* Sets *good to true if the change `cause` is in the log with the expected hash, at an LSN below
+ * before_lsn. */
 static meshsync_status verify_cause(struct verify_log *at, const struct msy_tip *cause,
                                     size_t hash_len, uint64_t before_lsn, bool *good)
 {
@@ -122,9 +123,8 @@ static meshsync_status verify_causes(struct verify_log *at, uint64_t lsn, bool *
     return status;
 }
 
-/* Returns the key under which a change is kept in the sets of expected tips and heads. The key is
- * the first bytes of the change's hash. The check thus does not rely on the fork line ids in the
- * store. */
+/* Returns the key of a change in the expected version vector and heads. The key is a prefix of the
+ * change's hash, so verification need not trust the stored ids of fork branches. */
 static struct msy_actor verify_set_key(const uint8_t hash[MSY_HEAD_HASH_BYTES])
 {
     struct msy_actor mark;
@@ -139,7 +139,8 @@ static void verify_builds_on(struct verify_log *at, const uint8_t hash[MSY_HEAD_
     msy_vector_drop(&at->maybe, &mark);
 }
 
-/* Adds a change to the expected tips and heads. before is the hash of its predecessor, or NULL. */
+/* Adds a change to the expected version vector and heads. `before` is the hash of the change's
+ * predecessor, or NULL. */
 static meshsync_status verify_add_tip(struct verify_log *at, const struct msy_tip *tip,
                                       const uint8_t *before)
 {
@@ -167,9 +168,9 @@ static meshsync_status verify_update_tips(struct verify_log *at, const struct ms
     return verify_add_tip(at, tip, before);
 }
 
-/* If the store has forks, checks that the change has the correct chain id. The change must either
- * continue its predecessor's chain or start a fork line. No other change on that chain is allowed
- * to have the same seq. */
+/* If the store has forks, checks that a change is assigned to the correct branch. The change must
+ * either continue its predecessor's branch or start a new one. No other change on its branch may
+ * have the same sequence number. */
 static meshsync_status verify_chain(struct verify_log *at, const struct msy_tip *tip, uint64_t lsn,
                                     bool *good)
 {
@@ -223,8 +224,8 @@ static meshsync_status verify_authentic(struct verify_log *at, const struct msy_
                                           : verify_successors(at, *tip, epoch.device, good);
 }
 
-/* Sets *same if the parsed change belongs to the space and matches both its record's hash and its
- * Merkle root. tip receives the change's actor, seq and hash. */
+/* Sets *same to true if the parsed change belongs to the space, and its hash and Merkle root are
+ * correct. `tip` receives the change's actor, seq and hash. */
 static meshsync_status verify_content(struct verify_log *at, const struct msy_record *record,
                                       struct msy_tip *tip, bool *same)
 {
@@ -295,9 +296,9 @@ static bool verify_has(const struct msy_vector *marked, const struct msy_tip *ti
            memcmp(other->hash, tip->hash, sizeof other->hash) == 0;
 }
 
-/* Compares the stored tips with the expected set `follows`, and counts the differences as damaged
- * index entries. A tip with a wrong id also counts. `maybe` lists tips that are allowed but not
- * required, or is NULL. */
+/* Compares a stored version vector or set of heads with the expected one, given by `follows`. Each
+ * difference, including an entry with a wrong id, counts as a damaged index entry. `maybe` lists
+ * entries that are allowed but not required, or is NULL. */
 static meshsync_status verify_vector_differs(struct verify_log *at, const struct msy_vector *stored,
                                              const struct msy_vector *follows,
                                              const struct msy_vector *maybe)
@@ -320,9 +321,10 @@ static meshsync_status verify_vector_differs(struct verify_log *at, const struct
     return status;
 }
 
-/* ---- Stubs ---- */
+/* ---- Compacted changes (stubs) ---- */
 
-/* Gets the hash of a stub's predecessor in its chain, which must be in the log. */
+/* Gets the hash of the same actor's change just before the compacted change `tip`. That earlier
+ * change must be in the log. */
 static meshsync_status verify_before(struct verify_log *at, uint64_t lsn, const struct msy_tip *tip,
                                      uint8_t hash[MSY_CHANGE_HASH_BYTES], bool *good)
 {
@@ -356,8 +358,8 @@ static meshsync_status verify_before(struct verify_log *at, uint64_t lsn, const 
     return status == MESHSYNC_E_STORE_CORRUPT ? status : verify_finding(status);
 }
 
-/* Verifies a stub's position in its chain and its index entry. Its other dependencies cannot be
- * checked, because compaction has discarded them. */
+/* Verifies that a compacted change has a predecessor and a correct index entry. The change's other
+ * dependencies cannot be checked, because compaction has discarded them. */
 static meshsync_status verify_stub(struct verify_log *at, uint64_t lsn,
                                    const struct msy_record *record, bool *good)
 {
@@ -367,7 +369,7 @@ static meshsync_status verify_stub(struct verify_log *at, uint64_t lsn,
     uint64_t indexed = 0;
     *good = false;
     msy_record_stub_tip(record, &tip);
-    if (tip.seq < 2 || tip.seq > MSY_SEQ_MAX) { /* A first change is never compacted. */
+    if (tip.seq < 2 || tip.seq > MSY_SEQ_MAX) { /* An actor's first change is never compacted. */
         return MESHSYNC_OK;
     }
     meshsync_status status =
@@ -390,9 +392,9 @@ static meshsync_status verify_stub(struct verify_log *at, uint64_t lsn,
     return status == MESHSYNC_OK ? verify_add_tip(at, &tip, before) : status;
 }
 
-/* Checks that this device's last recorded change is in the log, because the next epoch will
- * reference it. Later changes may exist too: a node restored from a backup receives its own newer
- * changes from peers. */
+/* Checks that the log contains the change recorded as this device's last, because the device's next
+ * epoch will reference it. Later changes may exist too: a node restored from a backup receives its
+ * own newer changes from peers. */
 static meshsync_status verify_own(struct verify_log *at)
 {
     uint8_t key[5];
@@ -449,7 +451,7 @@ static meshsync_status verify_tables(struct verify_log *at)
     if (status != MESHSYNC_OK && verify_finding(status) != MESHSYNC_OK) {
         return status;
     }
-    /* A space without changes need not have the row. */
+    /* The row with the change count may be absent if the space has no changes. */
     uint64_t counted = status == MESHSYNC_OK && value.len == 8 ? msy_get_be64(value.data) : 0;
     at->report->damaged_indexes += counted != at->report->changes ? 1 : 0;
     return verify_own(at);
@@ -532,9 +534,11 @@ static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *t
                                        .log_index = at->log_index,
                                        .watch = at->watch,
                                        .report = at->report};
-    if (status == MESHSYNC_OK && bad_marks == 0) { /* The replay needs intact dead marks. */
+    if (status == MESHSYNC_OK && bad_marks == 0) { /* Replay the log only if the bitmaps of
+                                                      superseded ops are intact. */
         status = msy_verify_state(&job);
-        /* If a damaged change stopped the replay, the log check has already counted it. */
+        /* If a damaged change stopped the replay, ignore the error, because the report already
+         * counts that change. */
         status = at->report->damaged_changes > 0 ? verify_finding(status) : status;
     }
     if (status != MESHSYNC_OK) {

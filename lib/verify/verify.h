@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Verifies the main invariant of a store, replay(log) == state. The replay is deliberately naive,
- * independent of the replica's apply path, and runs in passes with bounded memory. Every hash,
- * signature, index, version vector, head and digest is also checked against the log. */
+/*
+ * Verifies the main invariant of a store, replay(log) == state. The replay is deliberately naive,
+ * and independent of the code that normally applies changes. It runs in several passes to bound
+ * memory use. Every hash, signature, index, version vector, head and digest is also checked against
+ * the log.
+ */
 #ifndef MSY_VERIFY_VERIFY_H
 #define MSY_VERIFY_VERIFY_H
 
@@ -26,9 +29,9 @@ meshsync_status msy_verify_space_once(struct msy_alloc *alloc, struct msy_store_
                                       meshsync_verify_report *report, meshsync_error *error);
 /*
  * Verifies all spaces of a store that was not closed cleanly. Signatures are skipped, because the
- * change hashes cover them. If the log is intact, leaves and digests that differ from it are
- * rewritten and counted in *repaired, so txn must be a write transaction. Returns E_STORE_CORRUPT
- * if the log or its indexes are damaged.
+ * change hashes cover them. If the log is intact, state entries and digests that disagree with it
+ * are rewritten and counted in *repaired. `txn` must therefore be a write transaction. Returns
+ * E_STORE_CORRUPT if the log or its indexes are damaged.
  */
 meshsync_status msy_verify_opening(struct msy_alloc *alloc, struct msy_store_txn *txn,
                                    uint64_t *repaired, meshsync_error *error);
