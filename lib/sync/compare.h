@@ -21,10 +21,11 @@ struct msy_sketching; /* Defined in compare_sketch_local.h. */
 struct msy_learning {
     enum msy_learn_state state;
     uint64_t waiting_ms;           /* When we started to wait for the peer's sketch comparison. */
-    bool waited;                   /* We have already waited for the peer's sketch comparison
-                                      once. */
-    bool since_asked;              /* We have already requested a delta from a common base. */
-    bool assumed;                  /* The peer omitted the hashes of some tips. */
+    bool waited;                   /* True if we have already waited once for the peer's sketch
+                                      comparison. */
+    bool since_asked;              /* True if we have already requested a delta from a common
+                                      base. */
+    bool assumed;                  /* True if the peer omitted the hashes of some tips. */
     struct msy_sketching *seeking; /* Owned sketch comparison that we started, or NULL. */
 };
 
@@ -32,11 +33,12 @@ struct msy_learning {
 struct msy_advertising {
     enum msy_advertise_state state;
     uint8_t clock[MSY_CLOCK_BYTES];  /* The vector digest that we last sent. */
-    bool vector_due;                 /* Send our full vector once the send backlog allows it. */
-    bool since_sent;                 /* We have sent a full-size SINCE, which is allowed only
-                                        once. */
-    bool since_none;                 /* We sent no SINCE, or the peer may lack the base that it
-                                        used. */
+    bool vector_due;                 /* True if our full vector must be sent once the send backlog
+                                        shrinks. */
+    bool since_sent;                 /* True if we have sent a full-size delta, which is allowed
+                                        only once. */
+    bool since_none;                 /* True if we sent no delta, or the peer may lack our delta's
+                                        base. */
     struct msy_sketching *sketching; /* Owned sketch comparison that the peer started, or NULL. */
 };
 
@@ -44,7 +46,7 @@ struct msy_compare_channel {
     struct msy_learning learn;
     struct msy_advertising show;
     uint64_t advertised_ms;    /* When the peer's last VECTOR or NOTE arrived. */
-    struct msy_vector early;   /* Changes exchanged by early push; see compare_forwarded_tips.h. */
+    struct msy_vector early;   /* Tips exchanged with the peer before they were durable. */
     struct msy_vector pending; /* Tips that we have not yet announced to the peer. */
     uint64_t pending_ms;       /* When the oldest tip in `pending` was queued. */
     uint64_t noted_ms;
@@ -55,31 +57,31 @@ struct msy_compare_channel {
     uint32_t digest_differs;  /* Number of consecutive mismatches. */
     uint64_t digest_again_ms; /* When to resend our DIGEST after a mismatch. */
     uint64_t agreed_lsn;      /* Our last LSN when the digests last matched, or 0 if they do not. */
-    bool digest_waits;        /* digest_theirs holds a DIGEST that we have not yet compared. */
+    bool digest_waits;        /* True if digest_theirs holds a digest that is not yet compared. */
     uint8_t digest_theirs[2][32];
 };
 
 struct msy_compare_link {
-    bool vectors_due; /* Some channel may have vector_due set. */
+    bool vectors_due; /* True if some channel may have vector_due set. */
 };
 
 struct msy_compare_space {
-    struct msy_vector fresh;     /* Tips that became durable since the last NOTEs. */
+    struct msy_vector fresh;     /* Tips that became durable since we last sent NOTE messages. */
     struct msy_vector fork_tips; /* Recent tips on the branches of forked actors; announced to all
                                     peers. */
     uint64_t changed_ms;
     uint64_t compared_ms;
     uint64_t noted_ms;
     uint64_t scanned_ms; /* When we last scanned the peers' vectors for unknown forks. */
-    uint32_t scan_next;  /* Index in the peers' vectors at which that scan resumes. */
-    uint32_t scanned_to; /* Index that the current scan reached, or 0 if it reached the end. */
+    uint32_t scan_next;  /* Index in the peers' vectors at which the fork scan resumes. */
+    uint32_t scanned_to; /* Index that the current fork scan reached, or 0 if it finished. */
 };
 
 /* A common base: a version vector that this node and a peer both once had. */
 struct msy_base {
     uint64_t lsn;     /* Our last LSN when we had the vector, or 0 if this entry is unused. */
     uint8_t hash[32]; /* Vector hash, as in DIGEST. */
-    bool confirmed;   /* The peer is known to remember this base too. */
+    bool confirmed;   /* True if the peer is known to remember this base too. */
 };
 
 /* The last known version vector of a device in one space. It outlives the device's sessions. */

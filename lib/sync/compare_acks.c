@@ -33,7 +33,8 @@ meshsync_status msy_acks_imply(struct msy_store_txn *txn, uint32_t space, struct
         struct msy_tip before = epoch.predecessor;
         const struct msy_tip *entry = msy_vector_get(vector, &before.actor);
         if (entry != NULL) {
-            /* The vector has no redundant entries, so there is no entry for an even older epoch. */
+            /* Stop here. The vector has no redundant entries, so it cannot contain an even older
+             * epoch. */
             if (entry->seq <= before.seq) {
                 msy_vector_drop(vector, &before.actor);
             }
@@ -67,8 +68,8 @@ meshsync_status msy_acks_is_new(struct msy_store_txn *txn, const struct msy_mesh
         *is_new = true;
         return MESHSYNC_OK;
     }
-    /* The vector alone is not enough: the change may be from an earlier epoch or from a fork. Look
-     * it up in the log. */
+    /* Look the change up in the log. Our vector does not list changes from earlier epochs or from
+     * forks. */
     meshsync_status status =
         msy_history_find(txn, space->number, &tip->actor, tip->seq, tip->hash, &lsn);
     *is_new = status == MESHSYNC_E_NOT_FOUND;
@@ -248,8 +249,9 @@ static meshsync_status holders_cover(const struct msy_mesh *mesh, const struct h
     if (status != MESHSYNC_OK || !*holds || exact == NULL) {
         return status;
     }
-    /* A peer cannot have a change of ours that we lack. If its entry for our actor is unknown here,
-     * a clone of this device wrote that change, so the entry is not an acknowledgement. */
+    /* Check that the peer's entry names a change that we have. An unknown change under our own
+     * actor was written by a clone of this device. Such an entry does not count as an
+     * acknowledgement. */
     status =
         msy_history_find(query->txn, query->space, &exact->actor, exact->seq, exact->hash, &lsn);
     if (status == MESHSYNC_E_NOT_FOUND) {
@@ -260,8 +262,8 @@ static meshsync_status holders_cover(const struct msy_mesh *mesh, const struct h
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Checks the sessions with a device. Sets *told if we know the device's vector for the space from
- * any of them. Sets *holds if such a vector covers the tip. */
+/* Checks all sessions with a device. Sets *told if any session has supplied the device's version
+ * vector for the space. Sets *holds if that vector covers the queried tip. */
 static meshsync_status holders_check_sessions(const struct msy_mesh *mesh,
                                               const struct holders_query *query,
                                               const uint8_t device[MSY_DEVICE_BYTES], bool *told,
@@ -336,7 +338,8 @@ meshsync_status msy_acks_count(struct msy_mesh *mesh, uint32_t space, const stru
         if (kept == NULL || !holders_counts(mesh, known->device, peer)) {
             continue;
         }
-        /* The vector from a current session takes precedence over the cached one. */
+        /* If the device is connected, use the vector from its session instead of the cached
+         * vector. */
         status = holders_check_sessions(mesh, &query, known->device, &told, &holds);
         if (status == MESHSYNC_OK && !told) {
             status = holders_cover(mesh, &query, &kept->durable, &holds);

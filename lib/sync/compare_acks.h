@@ -20,15 +20,15 @@ static inline bool msy_tip_lacks_hash(const struct msy_tip *tip)
     static const uint8_t none[MSY_TIP_PREFIX_BYTES] = {0};
     return memcmp(tip->hash, none, sizeof none) == 0;
 }
-/* Advances a peer's vector to a tip. Drops the entries for earlier epochs of the same device,
- * because the tip implies them. */
+/* Advances a peer's vector to `tip`. Drops the entries for earlier epochs of the same device,
+ * because a peer that has the tip also has those epochs. */
 meshsync_status msy_acks_raise(struct msy_store_txn *txn, uint32_t space, struct msy_vector *vector,
                                const struct msy_tip *tip);
-/* Drops the entries for the epochs that precede `actor`, because the actor's own entry implies
- * them. */
+/* Drops the vector's entries for the epochs that precede `actor`. A peer that has a change of
+ * `actor` also has those epochs. */
 meshsync_status msy_acks_imply(struct msy_store_txn *txn, uint32_t space, struct msy_vector *vector,
                                const struct msy_actor *actor);
-/* Sets *is_new if we lack the change. Never clears it. */
+/* Sets *is_new to true if we lack the change `tip`. Otherwise leaves *is_new unchanged. */
 meshsync_status msy_acks_is_new(struct msy_store_txn *txn, const struct msy_mesh_space *space,
                                 const struct msy_tip *tip, bool *is_new);
 /* Caches the peer's vector, so that it remains available after the channel closes. */

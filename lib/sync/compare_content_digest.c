@@ -57,7 +57,8 @@ static bool digest_equal(const struct msy_vector *a, const struct msy_vector *b)
     return true;
 }
 
-/* Handles the status of reading our digest. A damaged digest is recomputed from the log. */
+/* Handles any error from reading our content digest. If the digest is damaged, has it recomputed
+ * from the log. */
 static void digest_check_read(struct msy_mesh *mesh, uint32_t space, meshsync_status status)
 {
     if (status == MESHSYNC_E_STORE_CORRUPT) {
@@ -66,9 +67,9 @@ static void digest_check_read(struct msy_mesh *mesh, uint32_t space, meshsync_st
     msy_mesh_fail(mesh, status);
 }
 
-/* Handles a DIGEST whose vector hash differs from ours. The peer's vector may still look equal to
- * ours, because the peer omitted some change hashes. One of those tips must then be a different
- * change, so we request the full vector to find it. */
+/* Handles a DIGEST message whose vector hash differs from ours. If the peer omitted some change
+ * hashes, our copy of its vector may still look equal to our own. In that case one of the tips is
+ * really a different change. We request the peer's full vector to find that tip. */
 static meshsync_status digest_recheck_vector(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                              struct msy_channel *channel)
 {
@@ -106,8 +107,8 @@ static void digest_differs(struct msy_mesh *mesh, const struct msy_mesh_link *li
     }
 }
 
-/* Compares the peer's last DIGEST with ours, or defers that if the previous comparison was too
- * recent. */
+/* Compares the peer's last content digest with ours. Defers the comparison if the previous one was
+ * too recent. */
 static meshsync_status digest_compare(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                       struct msy_channel *channel, struct msy_mesh_space *space)
 {
@@ -138,8 +139,8 @@ static meshsync_status digest_compare(struct msy_mesh *mesh, struct msy_mesh_lin
     return MESHSYNC_OK;
 }
 
-/* Compares the DIGESTs that were deferred, for example during live-set reconciliation. They must
- * not be dropped, because a peer sends each DIGEST only once. */
+/* Compares the peers' content digests whose comparison was deferred. A deferred digest must not be
+ * dropped, because a peer sends each digest only once. */
 static void digest_compare_deferred(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     uint32_t at = 0;
@@ -217,9 +218,9 @@ void msy_digest_session_end(struct msy_mesh *mesh, const struct msy_mesh_link *l
             !digest_equal(&channel->durable, &space->vector)) {
             continue;
         }
-        /* Record the current vector as a common base. The peer is known to have this base too if it
-         * advertised after our last change. The same holds if we are stopping, because we have then
-         * sent all our NOTEs. */
+        /* Record the current vector as a common base. If the peer advertised its vector after our
+         * last change, then the peer has this base too. The peer also has the base if we are
+         * stopping, because we have then announced all our changes. */
         struct msy_base base = {.confirmed = mesh->stopping || channel->compare->advertised_ms >=
                                                                    space->compare->changed_ms};
         if ((txn != NULL || msy_store_begin(mesh->store, MSY_TXN_READ, &txn) == MESHSYNC_OK) &&
@@ -248,8 +249,8 @@ meshsync_status msy_digest_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
     memcpy(channel->compare->digest_theirs, theirs, sizeof theirs);
     channel->compare->digest_waits = true;
-    /* Defer the comparison during live-set reconciliation, because our state may still include
-     * superseded values. */
+    /* If stubs (compacted changes) still await reconciliation, defer the comparison. Until then,
+     * our state may include superseded values. */
     return msy_want_unreconciled(space) ? MESHSYNC_OK : digest_compare(mesh, link, channel, space);
 }
 
@@ -258,8 +259,8 @@ static bool digest_agrees(const struct msy_channel *channel, uint64_t lsn)
     return channel->compare->agreed_lsn >= lsn;
 }
 
-/* Returns true if this link's agreement counts. Each device counts once, however many sessions it
- * has. Clones of this device do not count. */
+/* Returns true if this link should be counted among the peers whose digest matches ours. Each
+ * device counts once, however many sessions it has. Clones of this device do not count. */
 static bool digest_counts(struct msy_mesh *mesh, uint32_t space, const struct msy_mesh_link *link,
                           uint64_t lsn)
 {

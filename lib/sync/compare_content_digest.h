@@ -7,9 +7,9 @@
 #include "sync/compare.h"
 
 void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
-/* When a session ends, records the version vector of each space that is in sync as a common base
- * (see compare_vector_delta.h). The session may have been too short for the DIGEST exchange that
- * normally does this. */
+/* Called when a session ends. For each space that is in sync with the peer, saves the current
+ * version vector as a common base (see compare_vector_delta.h). The DIGEST exchange normally saves
+ * the base, but the session may have been too short for that exchange. */
 void msy_digest_session_end(struct msy_mesh *mesh, const struct msy_mesh_link *link);
 meshsync_status msy_digest_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
                               meshsync_bytes content);

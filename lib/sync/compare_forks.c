@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Keeps the version vectors of peers correct when an actor forks (docs/internals/protocol.md,
- * section 6). A fork splits an actor's changes into branches, called fork lines. Each line gets its
- * own id in version vectors, so stored entries must be renamed. A peer that does not know of the
- * fork still uses the old id, so its line can be mistaken for ours. A periodic scan finds such
- * lines.
+ * section 6). A fork splits an actor's changes into branches, called fork lines. Each branch gets
+ * its own id in version vectors, so stored entries must be renamed. A peer that does not know of
+ * the fork still uses the old id. We could then mistake the peer's branch for ours, so a periodic
+ * scan looks for such branches.
  */
 #include "sync/compare_forks.h"
 #include "peer/peer.h"
@@ -88,8 +88,8 @@ meshsync_status msy_fork_committed(struct msy_mesh *mesh, struct msy_store_txn *
         }
         id = tip->actor;
     }
-    /* A peer that knew of fewer forks used the id of a parent branch, so rename the entries for
-     * those ids too. */
+    /* Also rename the entries for the parent branches. A peer that knew of fewer forks listed this
+     * branch under a parent's id. */
     for (uint32_t i = 0; i < FORK_DEPTH_MAX && status == MESHSYNC_OK; i++) {
         status = msy_history_epoch(txn, space, &id, &epoch);
         if (status != MESHSYNC_OK || !epoch.fork_line || epoch.first_seq == 1) {
@@ -125,9 +125,8 @@ void msy_fork_fresh(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy
     }
 }
 
-/* Requests the tips in the peer's vector that we lack. We may lack a tip although we have a later
- * one with the same id, if the two are on different fork lines. Resumes where the previous scan
- * stopped. */
+/* Requests the tips in the peer's vector that we lack, resuming where the previous scan stopped.
+ * After a fork, we may lack a tip even though we have a higher seq for the same actor id. */
 static meshsync_status fork_scan(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  struct msy_mesh_space *space, const struct msy_channel *channel)
 {

@@ -6,16 +6,16 @@
 
 #include "peer/peer.h"
 
-/* Call this after committing a change on a fork line. Renames the affected entries of all stored
- * vectors. tip->actor must be the id of the fork line. */
+/* Renames the affected entries of all stored vectors after a change was committed on a branch of a
+ * fork. tip->actor must be the id of that branch. */
 meshsync_status msy_fork_committed(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_tip *tip,
                                    const struct msy_fork_line *fork_line);
-/* Queues a NOTE for a change on a fork line. If the change starts the line, `twin` is the other
- * branch of the fork, and its tip is announced too. Otherwise `twin` is NULL. */
+/* Queues a NOTE message for a change on a branch of a fork. If the change starts the branch, `twin`
+ * is the other branch, whose tip is announced too. Otherwise `twin` is NULL. */
 void msy_fork_fresh(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_space *space,
                     const struct msy_tip *tip, const struct msy_actor *twin);
-/* Scans the peers' vectors for fork lines that we lack. */
+/* Scans the peers' vectors for fork branches that we lack. */
 void msy_fork_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
 
 #endif

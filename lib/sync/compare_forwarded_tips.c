@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tracks which changes a peer has received by early push, to avoid sending them twice. */
+/* Tracks the changes that were forwarded to a peer before they were durable here, to avoid sending
+ * them twice. */
 #include "sync/compare_forwarded_tips.h"
 #include "peer/peer.h"
 #include "sync/compare.h"
@@ -11,8 +12,8 @@ uint64_t msy_early_peer_seq(const struct msy_channel *channel, const struct msy_
     return early != NULL && early->seq > seq ? early->seq : seq;
 }
 
-/* Drops the entries that are no longer needed, because the peer has acknowledged the change or we
- * have sent it as durable. */
+/* Drops obsolete entries from the `early` vector. An entry is obsolete once the peer has
+ * acknowledged the change or we have sent the change as durable. */
 static void early_sweep(struct msy_channel *channel)
 {
     for (uint32_t i = channel->compare->early.count; i > 0; i--) {
@@ -36,8 +37,8 @@ bool msy_early_can_track(struct msy_channel *channel, const struct msy_actor *ac
 void msy_early_add(struct msy_channel *channel, const struct msy_tip *tip)
 {
     if (msy_early_can_track(channel, &tip->actor)) {
-        (void)msy_vector_raise(&channel->compare->early, tip); /* Failure only causes a
-                                                                  duplicate. */
+        /* If this fails, the change may be sent twice, which is harmless. */
+        (void)msy_vector_raise(&channel->compare->early, tip);
     }
 }
 

@@ -30,8 +30,8 @@
 #include "sync/compare_vector_receive.h"
 #include "sync/fetch_missing.h"
 
-/* Maximum number of SEEKs before the full vector is requested. Each SEEK costs a pass over the
- * vector. */
+/* Maximum number of SEEK messages (requests for sketch symbols) before we request the full vector
+ * instead. Each SEEK costs a pass over the vector. */
 #define MSY_SKETCH_ROUNDS_MAX 12u
 
 /* Context for handling a SWAP. */
@@ -155,7 +155,8 @@ meshsync_status msy_sketch_on_seek(struct msy_mesh *mesh, struct msy_mesh_link *
     if (space == NULL) {
         return status;
     }
-    /* We may have sent a new digest while the peer is still continuing the previous comparison. */
+    /* Decide whether this request starts a new comparison. The peer may still be continuing the
+     * previous comparison, even if we have sent a new digest. */
     bool begins = channel->compare->show.state == MSY_SHOW_DIGEST &&
                   (numbers[1] == 0 || channel->compare->show.sketching == NULL);
     if (begins) {
@@ -183,9 +184,9 @@ meshsync_status msy_sketch_on_seek(struct msy_mesh *mesh, struct msy_mesh_link *
 
 /* --- exchanging differences ------------------------------------------------------------------- */
 
-/* Appends our vector entries for some of the rows. If `pairs` is set, encodes the rows for actors
- * that both sides have, and `rows` must be sorted by id. Otherwise encodes the remaining rows in
- * full, and `rows` must be sorted by actor. */
+/* Encodes some of `rows` into `out`. If `pairs` is true, encodes the rows for actors that both
+ * sides have; `rows` must then be sorted by id. Otherwise encodes the other rows in full; `rows`
+ * must then be sorted by actor. */
 static meshsync_status sketch_put_rows(const struct msy_sketching *side,
                                        const struct msy_sketch_row *rows, uint32_t count,
                                        bool pairs, bool with_id, struct msy_buf *out)
@@ -202,8 +203,8 @@ static meshsync_status sketch_put_rows(const struct msy_sketching *side,
     return status;
 }
 
-/* Sends a SWAP. The scratch buffer must already hold the requested ids; this function appends the
- * pairs and the full entries. The rows are sorted by id on entry and on return. */
+/* Sends a SWAP message with our differing vector entries. mesh->scratch must already hold the ids
+ * of the actors whose entries we request. `rows` is sorted by id on entry and on return. */
 static meshsync_status sketch_put_swap(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                        const struct msy_channel *channel,
                                        const struct msy_sketching *side,
@@ -251,7 +252,8 @@ static meshsync_status sketch_swap(struct msy_mesh *mesh, struct msy_mesh_link *
         seeking->rows_cap = count;
     }
     msy_buf_reset(&mesh->scratch);
-    meshsync_status status = msy_buf_reserve(&mesh->scratch, 1); /* Keeps data from being NULL. */
+    meshsync_status status = msy_buf_reserve(&mesh->scratch, 1); /* Ensures that scratch.data is not
+                                                                    NULL. */
     if (status == MESHSYNC_OK) {
         status = msy_sketching_rows(seeking, items, count, &mesh->scratch, good);
     }
@@ -326,7 +328,8 @@ meshsync_status msy_sketch_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
 
 /* --- receiving differences -------------------------------------------------------------------- */
 
-/* Requests the changes that we lack, according to the peer's differing entries. */
+/* Requests the changes that the peer's differing vector entries name, unless we already have
+ * them. */
 static meshsync_status sketch_want(const struct sketch_at *at, const struct msy_sketching *side,
                                    const struct msy_sketch_row *rows, uint32_t count,
                                    const struct msy_swap *swap)
@@ -351,8 +354,8 @@ static meshsync_status sketch_want(const struct sketch_at *at, const struct msy_
     return status;
 }
 
-/* Derives the peer's vector from a SWAP, and accepts it if the digest matches. Then merges in the
- * tips that the peer has announced since the comparison began. */
+/* Derives the peer's vector from a SWAP message, and accepts the result if its digest matches. Then
+ * adds the tips that the peer has announced since the comparison began. */
 static meshsync_status sketch_learn(const struct sketch_at *at, const struct msy_sketching *side,
                                     const struct msy_sketch_row *rows, uint32_t count,
                                     const struct msy_swap *swap, bool *good)
@@ -395,7 +398,7 @@ static meshsync_status sketch_on_reply(const struct sketch_at *at, const struct 
     struct msy_sketching *seeking = at->channel->compare->learn.seeking;
     struct msy_cursor pairs;
     struct msy_tip tip;
-    uint32_t id = 0; /* A reply has no ids; its pairs are in the order of our request. */
+    uint32_t id = 0; /* Unused: a reply omits the actor ids and keeps the order of our request. */
     bool good = true;
     msy_cursor_init(&pairs, swap->pairs);
     for (uint32_t i = 0; i < seeking->rows_count && good; i++) {
@@ -415,8 +418,9 @@ static meshsync_status sketch_on_reply(const struct sketch_at *at, const struct 
     return status == MESHSYNC_OK && !good ? msy_learn_ask(at->mesh, at->link, at->channel) : status;
 }
 
-/* Replies with our entries. Also derives the peer's vector, unless it is already known or the
- * inbound direction is closed. Clears *good if the derived vector is wrong. */
+/* Replies to a SWAP message with our differing entries. Also derives the peer's vector, unless that
+ * vector is already known or the inbound direction is closed. Clears *good if the derived vector is
+ * wrong. */
 static meshsync_status sketch_answer(const struct sketch_at *at, const struct msy_swap *swap,
                                      struct msy_sketch_row *rows, uint32_t count, bool *good)
 {

@@ -12,7 +12,8 @@
 struct msy_sketch_row {
     uint32_t id;
     uint32_t index; /* Index in our vector, or UINT32_MAX if not yet located. */
-    bool pair;      /* The peer has a different entry for the actor; see seq and prefix. */
+    bool pair;      /* True if the peer has a different entry for the actor, given by seq and
+                       prefix. */
     uint64_t seq;
     uint8_t prefix[MSY_TIP_PREFIX_BYTES];
 };
@@ -42,25 +43,26 @@ void msy_sketching_expire(struct msy_mesh *mesh, struct msy_sketching **sketchin
 /* Returns the sketch item for a tip. */
 uint64_t msy_sketching_item(const uint8_t key[16], const struct msy_tip *tip);
 
-/* These sort rows by id or by index. */
+/* Sort `rows` by the `id` field or by the `index` field. */
 void msy_sketching_by_id(struct msy_sketch_row *rows, uint32_t count);
 void msy_sketching_by_index(struct msy_sketch_row *rows, uint32_t count);
 /* Finds the vector index of each decoded item that only we have. Returns false if the items are
  * inconsistent with our vector. */
 bool msy_sketching_locate(const struct msy_sketching *seeking, struct msy_sketch_item *items,
                           uint32_t count);
-/* Converts decoded items to rows in seeking->rows, which must have enough capacity. Appends to
- * `out` the ids of the actors that only the peer has. Items of one actor are adjacent and share an
- * id. Clears *good if an id has more than one item from either side. */
+/* Converts decoded sketch items to rows in seeking->rows, which must have enough capacity. For each
+ * actor that only the peer has, appends the actor's id to `out`. The items of one actor must be
+ * adjacent. Clears *good if either side has two items with the same id. */
 meshsync_status msy_sketching_rows(struct msy_sketching *seeking,
                                    const struct msy_sketch_item *items, uint32_t count,
                                    struct msy_buf *out, bool *good);
-/* Converts the peer's SWAP to rows for the entries that are missing or different at the peer.
- * Returns false if an id is repeated, or does not match exactly one of our actors. */
+/* Fills `rows` from the peer's SWAP message. Each row is one of our vector entries that the peer
+ * lacks or has with another value. Returns false if an id is repeated, or does not match exactly
+ * one of our actors. */
 bool msy_sketching_read(const struct msy_sketching *side, const struct msy_swap *swap,
                         struct msy_sketch_row *rows, uint32_t count);
-/* Derives the peer's vector from ours. `rows`, sorted by index, are the entries that are missing or
- * different at the peer. swap->tips are the entries that only the peer has. */
+/* Derives the peer's vector from ours. `rows` lists our entries that are missing or different at
+ * the peer, sorted by index. swap->tips lists the entries that only the peer has. */
 meshsync_status msy_sketching_merge(const struct msy_sketching *side,
                                     const struct msy_sketch_row *rows, uint32_t count,
                                     const struct msy_swap *swap, struct msy_vector *out);

@@ -26,14 +26,14 @@ enum msy_advertise_state {
     MSY_SHOW_STATE_COUNT = 3
 };
 
-/* These change a state and assert that the transition is allowed. */
+/* These two functions move a state machine to `next`, and assert that the transition is allowed. */
 void msy_learn_move(struct msy_channel *channel, enum msy_learn_state next);
 void msy_advertise_move(struct msy_channel *channel, enum msy_advertise_state next);
 
 /* Returns true if the transition is allowed. */
 bool msy_learn_may(enum msy_learn_state from, enum msy_learn_state to);
-/* Returns true if we expect a reply that will give us the peer's complete vector. Further digests
- * from the peer can then be ignored. */
+/* Returns true if we are waiting for a reply with the peer's complete vector. Further digests from
+ * the peer can then be ignored. */
 bool msy_learn_is_pending(const struct msy_channel *channel);
 
 #endif

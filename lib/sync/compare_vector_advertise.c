@@ -100,9 +100,9 @@ void msy_advertise_drop_fresh(struct msy_mesh_space *space, const struct msy_tip
     advertise_drop_implied(&space->compare->fresh, before);
 }
 
-/* Adds to mesh->tips the tips that must be announced to the peer. Changes that we sent to the peer
- * need no announcement. The tips of a forked actor are announced anyway, because a peer that did
- * not know of the fork may have confused its branches. */
+/* Adds to mesh->tips the tips that must be announced to the peer. Skips changes that we have
+ * already sent to the peer, unless their actor has forked. A peer that did not know of the fork may
+ * have confused the branches. */
 static meshsync_status advertise_select(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                                         const struct msy_vector *tips,
                                         const struct msy_channel *channel)
@@ -142,7 +142,8 @@ static void advertise_note(struct msy_mesh *mesh, struct msy_mesh_space *space,
                            struct msy_mesh_link *link, struct msy_channel *channel, bool now)
 {
     if (msy_session_backlog(link) > MSY_PUSH_OUT_BYTES_MAX) {
-        channel->compare->show.vector_due = true; /* A later full vector replaces the NOTEs. */
+        channel->compare->show.vector_due = true; /* Skip the NOTE, and send the full vector later
+                                                     instead. */
         link->compare->vectors_due = true;
     }
     if (channel->compare->show.vector_due) {

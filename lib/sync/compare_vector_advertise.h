@@ -9,8 +9,8 @@
 /* Minimum time for which new tips are batched into one NOTE. */
 #define MSY_NOTE_MS 5u
 
-/* Delay of a NOTE if the peer has already received the announced changes by early push. Such a peer
- * needs the NOTE only as an acknowledgement. */
+/* Delay of a NOTE message if the announced changes already reached the peer before they were
+ * durable here. The peer then needs the NOTE only as an acknowledgement. */
 #define MSY_NOTE_EARLY_MS 250u
 
 /* Sends our full vector. */
@@ -18,12 +18,13 @@ void msy_advertise_vector(struct msy_mesh *mesh, struct msy_mesh_link *link,
                           struct msy_channel *channel);
 /* Sends the link's pending full vectors, as far as the send backlog allows. */
 void msy_advertise_vectors(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Schedules the full vector, instead of NOTEs, for all peers of the space. */
+/* Schedules our full vector to be sent to all peers of the space, in place of NOTE messages. */
 void msy_advertise_all(struct msy_mesh *mesh, struct msy_mesh_space *space);
 /* Queues a NOTE for a tip that has become durable here. */
 void msy_advertise_tip(struct msy_mesh *mesh, struct msy_mesh_space *space,
                        const struct msy_tip *tip);
-/* These drop the queued NOTE for the last change of an epoch, because the next epoch implies it. */
+/* These two functions cancel the queued announcement of `before`, the last change of an epoch.
+ * Announcing the next epoch tells the peer that we have `before` too. */
 void msy_advertise_drop_fresh(struct msy_mesh_space *space, const struct msy_tip *before);
 void msy_advertise_drop_pending(struct msy_channel *channel, const struct msy_tip *before);
 /* Sends the NOTEs that are due. */

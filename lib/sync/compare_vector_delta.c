@@ -91,9 +91,10 @@ void msy_since_note(struct msy_mesh *mesh, const struct msy_mesh_link *link, uin
 }
 
 /*
- * Gets the tip that a record added to the vector, and the tip that it replaced (*before). *before
- * is the actor's previous change or the last change of the previous epoch. Its seq is 0 if there is
- * neither. A stub has no header, but always has a previous change, whose record supplies the hash.
+ * Reads a log record. Sets *tip to the record's change, and *before to the vector entry that the
+ * change replaced. *before is the actor's previous change, or else the last change of the previous
+ * epoch. If neither exists, before->seq is 0. A stub has no header, so the hash for *before is read
+ * from the previous change's record.
  */
 static meshsync_status since_read(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                   const struct msy_record *record, struct msy_tip *tip,
@@ -141,7 +142,8 @@ static meshsync_status since_roll_back(struct msy_mesh *mesh, struct msy_store_t
     struct msy_tip before;
     meshsync_status status = msy_history_record_raw(txn, lsn, &record);
     if (status != MESHSYNC_OK || record.space != space) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Its space was dropped. */
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* The record is missing if
+                                                                         its space was dropped. */
     }
     status = since_read(mesh, txn, &record, &tip, &before);
     if (status != MESHSYNC_OK || msy_vector_get(seen, &tip.actor) != NULL) {
@@ -155,7 +157,7 @@ static meshsync_status since_roll_back(struct msy_mesh *mesh, struct msy_store_t
     return status == MESHSYNC_OK && had ? msy_vector_raise(vector, &before) : status;
 }
 
-/* Reconstructs the vector of a base. Sets *known on success. */
+/* Reconstructs the version vector that we had when `base` was recorded. Sets *known on success. */
 static meshsync_status since_rebuild(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      const struct msy_mesh_space *space,
                                      const struct msy_base *base, struct msy_vector *vector,
@@ -208,8 +210,8 @@ bool msy_since_met(struct msy_mesh *mesh, struct msy_store_txn *txn,
 
 /* --- sending ---------------------------------------------------------------------------------- */
 
-/* Encodes the entries of the base that have advanced or disappeared. Clears *good if an entry
- * changed in any other way, or if the output exceeds bytes_max. */
+/* Encodes the entries of `base` that have since advanced or disappeared in `own`. Clears *good if
+ * an entry changed in any other way, or if the output exceeds bytes_max. */
 static meshsync_status since_put_grown(const struct msy_vector *base, const struct msy_vector *own,
                                        size_t bytes_max, struct msy_buf *out, bool *good)
 {
@@ -234,7 +236,7 @@ static meshsync_status since_put_grown(const struct msy_vector *base, const stru
     return status;
 }
 
-/* Encodes the entries that are not in the base. */
+/* Encodes the entries of `own` whose actors are not in `base`. */
 static meshsync_status since_put_tips(const struct msy_vector *base, const struct msy_vector *own,
                                       size_t bytes_max, struct msy_buf *out, bool *good)
 {
@@ -306,8 +308,8 @@ meshsync_status msy_since_make(struct msy_mesh *mesh, struct msy_store_txn *txn,
 
 /* --- receiving -------------------------------------------------------------------------------- */
 
-/* Adds an entry to the peer's vector. The peer omitted the entry's hash. If we have a change with
- * that actor and seq, we assume that it is the same change and use its hash. Otherwise *whole is
+/* Adds to the peer's vector an entry that was sent without its hash. If we have a change with the
+ * same actor and seq, we assume that it is the same change and use its hash. Otherwise *whole is
  * cleared. */
 static meshsync_status since_add(const struct msy_since_at *at, struct msy_tip *tip, bool *whole)
 {
@@ -337,8 +339,8 @@ void msy_since_committed(struct msy_channel *channel, const struct msy_tip *tip)
     }
 }
 
-/* Applies a delta to a base, and leaves the peer's vector in mesh->tips. Sets *good on success, and
- * *whole if all hashes are known. */
+/* Applies the peer's delta to `base`, and stores the resulting vector in mesh->tips. Sets *good on
+ * success. Sets *whole if all change hashes are known. */
 static meshsync_status since_apply(const struct msy_since_at *at, const struct msy_vector *base,
                                    const struct msy_since *since, bool *good, bool *whole)
 {
@@ -384,8 +386,8 @@ static meshsync_status since_apply(const struct msy_since_at *at, const struct m
     return status;
 }
 
-/* Builds a candidate for the peer's vector in mesh->tips, from the base and the delta, if any.
- * Clears *good if the candidate does not match the peer's digest. */
+/* Builds a candidate for the peer's vector in mesh->tips. The candidate is `base` plus the peer's
+ * delta, if the peer sent one. Clears *good if the candidate does not match the peer's digest. */
 static meshsync_status since_try(const struct msy_since_at *at, const struct msy_vector *base,
                                  const struct msy_since *since, bool *good)
 {
@@ -404,7 +406,8 @@ static meshsync_status since_try(const struct msy_since_at *at, const struct msy
     return status;
 }
 
-/* The peer has used this base, so we prefer it from now on. */
+/* Moves the common base at `index` to the front and marks it confirmed. Called when the peer has
+ * used that base. */
 static void since_prefer(struct msy_known_space *known, uint32_t index, struct msy_channel *channel)
 {
     struct msy_base base = known->bases[index];
@@ -466,8 +469,8 @@ meshsync_status msy_since_learn(const struct msy_since_at *at, const struct msy_
     for (uint32_t i = 0; i < at->channel->durable.count && status == MESHSYNC_OK; i++) {
         const struct msy_tip *tip = &at->channel->durable.tips[i];
         if (msy_tip_lacks_hash(tip)) {
-            /* Read the actor's first change, which the replica will need to verify the fetched
-             * ones. If that record is damaged, reading it now starts the repair early. */
+            /* Read the actor's first change, because the replica will need it to verify the changes
+             * that we fetch. If the record is damaged, this read starts its repair early. */
             struct msy_epoch epoch;
             (void)msy_history_epoch(at->txn, at->space->number, &tip->actor, &epoch);
             status = msy_want_add(mesh, at->txn, at->space, tip, mesh->now_ms, false);

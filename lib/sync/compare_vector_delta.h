@@ -16,7 +16,7 @@ struct msy_since_at {
     struct msy_mesh_space *space; /* space->vector must be up to date. */
 };
 
-/* Records a common base. */
+/* Saves `base` as the newest version vector that both this node and the peer have had. */
 void msy_since_note(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space,
                     const struct msy_base *base);
 /* Loads the peer's bases from the store. Returns true if a base exists, which means that both sides
@@ -30,10 +30,11 @@ bool msy_since_may(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint
 meshsync_status msy_since_make(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                const struct msy_mesh_link *link, const struct msy_mesh_space *space,
                                size_t bytes_max, bool *made);
-/* Fills in a hash that the peer omitted, once the change has arrived. */
+/* Called when the change `tip` is committed. If the peer's vector lists that change without a hash,
+ * fills in the hash. */
 void msy_since_committed(struct msy_channel *channel, const struct msy_tip *tip);
-/* Tries to derive the peer's vector from its digest and, if since->base is set, its delta. Sets
- * *good on success. */
+/* Tries to derive the peer's vector from the digest in `since`. If since->base is set, also uses
+ * the delta in `since`. Sets *good on success. */
 meshsync_status msy_since_learn(const struct msy_since_at *at, const struct msy_since *since,
                                 bool *good);
 /* Returns our last LSN at the time of the newest common base, or 0 if there is no base. */

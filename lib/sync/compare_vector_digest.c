@@ -22,8 +22,8 @@
 /* Minimum number of tips for sending a digest. A smaller version vector is sent in full, because it
  * is no larger than its digest. */
 #define MSY_CLOCK_TIPS_MIN 2u
-/* Maximum size of a vector delta that is sent unrequested. The delta and its digest then fit in 64
- * bytes, which is the budget for comparing two equal vectors. */
+/* Maximum size of a vector delta that is sent unrequested. With this limit, the delta and the
+ * digest fit in 64 bytes, our budget for comparing two equal vectors. */
 #define MSY_SINCE_SHOWN_BYTES_MAX 42u
 /* Maximum size of a vector delta that is sent on request. */
 #define MSY_SINCE_BYTES_MAX 4096u
@@ -94,8 +94,8 @@ void msy_clock_advertise(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
 }
 
-/* Handles ASK, which means that the peer could not derive our vector from its digest. Each kind of
- * request is answered once; repeated requests are ignored. */
+/* Handles an ASK message, which the peer sends if our digest was not enough to derive our vector.
+ * Each kind of request is answered only once. */
 meshsync_status msy_clock_on_ask(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  meshsync_bytes content)
 {
@@ -140,11 +140,10 @@ void msy_clock_expire(struct msy_mesh *mesh, struct msy_mesh_link *link)
 }
 
 /*
- * Chooses the next cheapest method after a digest was not enough to derive the peer's vector.
- * Normally the side that accepted the link runs the sketch comparison, and both sides learn the
- * result. The dialling side waits for that comparison only if it is sure that the peer will run
- * one. That requires that our vector is unchanged since we sent its digest, and that the peer
- * cannot derive our vector.
+ * Chooses how to learn the peer's vector when its digest was not enough. Normally the side that
+ * accepted the link runs a sketch comparison, and both sides learn the result. The dialling side
+ * waits only if it is sure that the peer will start that comparison. It is sure if its own vector
+ * is unchanged since it sent the digest, and the peer cannot derive that vector.
  */
 static meshsync_status clock_differs(const struct msy_since_at *at, bool since,
                                      const uint8_t ours[MSY_CLOCK_BYTES])
@@ -213,8 +212,8 @@ static bool clock_get(const struct msy_mesh_link *link, enum msy_message_type ty
     return msy_message_get_clock(content, &since->channel, digest);
 }
 
-/* Sends our delta after we have found a common base, unless we already sent a delta from that base.
- * This saves the peer a request. */
+/* Sends our vector delta after we have found a common base, so that the peer need not request it.
+ * Does nothing if we already sent a delta from that base. */
 static meshsync_status clock_send_delta(const struct msy_since_at *at)
 {
     struct msy_channel *channel = at->channel;
@@ -261,7 +260,8 @@ static meshsync_status clock_on(struct msy_mesh *mesh, struct msy_mesh_link *lin
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, since.channel, MSY_DIR_IN, &at.channel);
-    /* If we already expect the peer's vector in another form, only a SINCE is still useful. */
+    /* If we are already waiting for the peer's complete vector, ignore a bare digest. A delta
+     * (SINCE) is still useful. */
     if (status != MESHSYNC_OK || at.channel == NULL || at.channel->vector_known ||
         (since.base == NULL && msy_learn_is_pending(at.channel))) {
         return status;

@@ -57,8 +57,8 @@ static meshsync_status clock_hash(struct msy_mesh *mesh, const struct msy_vector
                      MSY_TIP_PREFIX_BYTES, hash);
 }
 
-/* Binds the digest to the handshake hash, to which both sides contributed. An attacker therefore
- * cannot precompute two vectors with the same digest. */
+/* Mixes the session's handshake hash into a vector's digest. Both sides contributed to the
+ * handshake hash, so an attacker cannot precompute two vectors with the same digest. */
 static void clock_bind(const struct msy_mesh_link *link, const uint8_t hash[32],
                        uint8_t digest[MSY_CLOCK_BYTES])
 {

@@ -46,10 +46,10 @@ meshsync_status msy_learn_stop_waiting(struct msy_mesh *mesh, struct msy_mesh_li
 /* --- receiving -------------------------------------------------------------------------------- */
 
 /*
- * Returns how long to wait for the push of an announced change before requesting it. When a push is
- * late, many nodes hear of the change at about the same time. With jitter, one of them requests the
- * change first and forwards it to the others. The jitter depends on the node and the change, so it
- * is the same for all NOTEs of one change.
+ * Returns how long to wait for an announced change to be pushed before we request it. The wait
+ * includes jitter, because many nodes hear of a change at about the same time. One node then
+ * requests the change first and forwards it to the others. The jitter depends only on the node and
+ * the change, so repeated announcements get the same jitter.
  */
 static uint64_t learn_push_wait_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                    const struct msy_tip *tip)
@@ -102,7 +102,8 @@ void msy_learn_updated(struct msy_mesh *mesh, struct msy_mesh_space *space)
     msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
 }
 
-/* Starts receiving the peer's full vector, which supersedes its earlier NOTEs. */
+/* Starts receiving the peer's full vector. Discards the tips from the peer's earlier NOTE
+ * messages. */
 static void learn_begin(struct msy_channel *channel)
 {
     if (!channel->vector_known && channel->compare->learn.state != MSY_LEARN_PARTIAL) {

@@ -6,12 +6,13 @@
 
 #include "peer/peer.h"
 
-/* Minimum wait for the push of an announced change before we request it. The normal wait is two
- * round trips, plus jitter. */
+/* Minimum time to wait for an announced change to be pushed before we request it. The normal wait
+ * is two round trips, plus jitter. */
 #define MSY_PUSH_WAIT_MS_MIN 20u
-/* Upper limit of the wait for the push of an announced change, before jitter is added. */
+/* Maximum time to wait for an announced change to be pushed, not counting jitter. */
 #define MSY_PUSH_WAIT_MS_MAX 200u
-/* Maximum jitter, as a multiple of that wait. The jitter differs for each node and change. */
+/* Maximum jitter added to the wait for a push, as a multiple of the wait. The jitter differs for
+ * each node and change. */
 #define MSY_PUSH_WAIT_SPREAD 3u
 
 struct msy_store_txn;

@@ -15,34 +15,34 @@ struct msy_pull {
     uint32_t limit;            /* Number of parts to request at a time; 0 means MSY_PULL_MIN. */
     uint64_t part_ms;          /* Moving average of the time per part. */
     uint64_t done_ms;          /* When the peer completed its last part. */
-    uint64_t backoff_until_ms; /* No parts are requested before this time, because the peer was too
-                                  slow. */
+    uint64_t backoff_until_ms; /* If the peer was too slow, the time when it may be asked for parts
+                                  again. */
 };
 
 struct msy_fetch_channel {
-    bool fetched_all;     /* Nothing is left to fetch from the peer. */
-    bool synced;          /* Fetching and reconciliation are complete, and SYNCED was emitted. */
+    bool fetched_all;     /* True if nothing is left to fetch from the peer. */
+    bool synced;          /* True if we have caught up with the peer and emitted SYNCED. */
     uint64_t asked;       /* Serial number of our last WANT; never decreases. */
     uint64_t window;      /* Flow-control window in bytes, or 0 before the first request. */
     uint64_t processed;   /* Bytes processed since the window last grew. */
     int64_t fetch_credit; /* Bytes that the peer may still send. */
-    uint64_t credit_due;  /* Processed bytes whose credit we have not yet returned. */
+    uint64_t credit_due;  /* Bytes that we have processed but not yet returned as credit. */
     uint32_t in_flight;   /* Number of streamed batches that the replica is still processing. */
     uint32_t wants_count; /* Number of wanted tips that are assigned to this peer. */
     uint64_t progress_ms;
     uint64_t failed_ms; /* When the peer last failed to deliver a wanted tip, or 0 if never. */
     struct msy_pull pull;
     struct msy_pruned_set pruned; /* Devices whose changes we asked the peer not to push. */
-    struct msy_buf tips;          /* Dependencies of stubs, saved from a NAMES message with no new
+    struct msy_buf tips;          /* Stub dependencies, saved from a NAMES message that had no new
                                      stubs. */
-    bool rolling;                 /* A live-set request to the peer is outstanding. */
+    bool rolling;                 /* True if a live-set request to the peer is outstanding. */
     uint32_t roll_fails;   /* Number of consecutive reconciliations that failed with this peer. */
     uint64_t roll_rest_ms; /* No live-set request is sent to the peer before this time. */
 };
 
 struct msy_fetch_link {
     uint64_t push_in_flight_bytes; /* Pushed bytes that the replica is still processing. */
-    bool repairing;                /* A MEND request to the peer is outstanding. */
+    bool repairing;                /* True if a repair request (MEND) to the peer is outstanding. */
 };
 
 struct msy_want {
@@ -51,11 +51,12 @@ struct msy_want {
     uint32_t link;  /* The link on which the request was sent, or 0. */
     uint32_t avoid; /* A link that failed to deliver the change, or 0. */
     uint32_t tries;
-    uint64_t later_ms; /* The replica rejects the change until then, so it is not requested. */
-    uint32_t waits;    /* Number of delays while the replica applied this actor's changes. */
-    bool cause;        /* The tip is known only as a dependency; no peer has advertised it. */
-    bool fresh;        /* The request is to be sent in this step. */
-    bool also;         /* This is an additional wanted tip of the same actor. */
+    uint64_t later_ms; /* Time until which the replica rejects the change and we do not request
+                          it. */
+    uint32_t waits;    /* Number of times the request was deferred because the replica was busy. */
+    bool cause;        /* True if the tip is only a dependency and no peer has advertised it. */
+    bool fresh;        /* True if the request must be sent in this step. */
+    bool also;         /* True if this tip is wanted in addition to the actor's highest tip. */
 };
 
 struct msy_fetch_space {
@@ -66,7 +67,7 @@ struct msy_fetch_space {
     uint32_t wants_cap;
     struct msy_fetch_parallel *parts; /* Owned state of the parallel fetch, or NULL. */
     uint64_t parts_backoff_ms;        /* Earliest time for the next parallel fetch. */
-    bool unreconciled;                /* Some stubs await live-set reconciliation. */
+    bool unreconciled;                /* True if some stubs await live-set reconciliation. */
     struct msy_fetch_roll *roll;      /* Owned state of the running reconciliation, or NULL. */
 };
 
@@ -80,9 +81,9 @@ struct msy_submit {
     bool one_actor;
     struct msy_actor actor;
     uint32_t count; /* Number of changes in the batch. */
-    bool early;     /* The changes may be forwarded before they are durable here. */
+    bool early;     /* True if the changes may be forwarded before they are durable here. */
     enum msy_mesh_load load;
-    /* The batch replaces a damaged record with a trimmed (partly compacted) change. Live-set
+    /* True if the batch replaces a damaged record with a partly compacted change. Live-set
      * reconciliation may then be needed, although the log has not grown. */
     bool may_reconcile;
 };
@@ -90,13 +91,13 @@ struct msy_submit {
 /* The repair of one damaged log record. */
 struct msy_log_repair {
     uint64_t lsn;
-    bool identified; /* The change was identified from the index, so space and tip are valid. */
+    bool identified; /* True if the index identified the change, so `space` and `tip` are valid. */
     uint32_t space;
     struct msy_tip tip; /* Has only the prefix of the change hash. */
     uint32_t link;      /* The link on which the request was sent, or 0. */
     uint32_t avoid;     /* A link that failed to deliver the change, or 0. */
     uint32_t tries;
-    bool waits;     /* The repair is waiting for a link without an outstanding MEND. */
+    bool waits;     /* True if waiting for a link with no outstanding repair request. */
     uint64_t at_ms; /* When to process this repair next. */
 };
 
@@ -105,14 +106,13 @@ struct msy_fetch {
     uint32_t submits_count;
     uint32_t submits_cap;
     uint64_t submit_next;
-    uint64_t full_until_ms; /* The store was full: nothing is fetched or submitted before this
-                               time. */
+    uint64_t full_until_ms; /* After the store was full, the time at which fetching resumes. */
     struct msy_log_repair repairs[MSY_STORE_DAMAGED_MAX];
     uint32_t repairs_count;
     uint64_t repair_at_ms; /* Timer for repairs; MSY_NEVER if there are none. */
     uint8_t repair_key[MSY_BY_ACTOR_KEY_BYTES]; /* Key at which the index scan resumes. */
-    struct msy_buf whole;                       /* Scratch space for pushed changes with their
-                                                   omitted prefix restored. */
+    struct msy_buf whole;                       /* Scratch space for restoring the omitted prefix of
+                                                   pushed changes. */
 };
 
 #endif

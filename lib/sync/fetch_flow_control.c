@@ -13,11 +13,9 @@ meshsync_status msy_want_put_credit(struct msy_mesh_link *link, struct msy_chann
     return msy_message_put_numbers(&link->plain, MSY_MESSAGE_CREDIT, numbers, 2);
 }
 
-/*
- * Doubles the flow-control window each time a full window has been processed, so that a long
- * catch-up uses larger batches. Larger batches are cheaper, because in a large store a small commit
- * writes almost as many pages as a large one. A larger window also hides long round trips.
- */
+/* Doubles the flow-control window each time a full window has been processed, so that a long
+ * catch-up uses larger batches. Larger batches are cheaper: in a large store, even a small commit
+ * writes many pages. A larger window also hides long round trips. */
 static void want_grow_window(struct msy_channel *channel, uint64_t bytes)
 {
     channel->fetch->processed += bytes;

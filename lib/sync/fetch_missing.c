@@ -20,20 +20,20 @@
 
 /* Maximum number of wanted tips in one space. */
 #define MSY_WANTS_MAX 65536u
-/* Maximum number of additional wanted tips per actor, besides the highest one. They are needed
- * after a fork, when each branch is requested separately. */
+/* Maximum number of additional wanted tips per actor, besides the highest one. Additional tips are
+ * needed after a fork, because each branch is requested separately. */
 #define MSY_WANTS_ACTOR_MAX 16u
 /* Maximum number of attempts to fetch a dependency that no peer has advertised. After that, the
  * dependency is requested again only if another change refers to it. */
 #define MSY_WANT_TRIES_MAX 10
-/* Delay before a dependency is requested separately. It gives an existing request time to deliver
- * the dependency. */
+/* Delay before a dependency is requested separately. During the delay, an existing request may
+ * still deliver the dependency. */
 #define MSY_WANT_ALSO_MS 1000u
-/* Maximum number of times to defer a request for a tip while the replica is still applying that
- * actor's changes. The delays grow and total about 7 s, to allow for a slow disk. */
+/* Maximum number of times a request for a tip is deferred because the replica is still applying
+ * that actor's changes. The delays grow and total about 7 s, to allow for a slow disk. */
 #define MSY_WANT_WAITS_MAX 16u
 
-/* --- table of wants --------------------------------------------------------------------------- */
+/* --- table of wanted tips --------------------------------------------------------------------- */
 
 static int want_order(const void *item, const void *key)
 {
@@ -56,7 +56,8 @@ static bool want_is_of(const struct msy_mesh_space *space, uint32_t at,
            msy_actor_equal(&space->fetch->wants[at].tip.actor, actor);
 }
 
-/* Returns the primary want for an actor, or NULL if it has none or only additional wants. */
+/* Returns the entry for an actor's highest wanted tip, or NULL if there is none. Ignores entries
+ * with the `also` flag. */
 static struct msy_want *want_find(struct msy_mesh_space *space, const struct msy_actor *actor)
 {
     uint32_t at = want_lower(space, actor);
@@ -71,7 +72,8 @@ static bool want_same(const struct msy_tip *wanted, const struct msy_tip *tip)
                                        memcmp(wanted->hash, tip->hash, MSY_TIP_PREFIX_BYTES) == 0);
 }
 
-/* Unassigns the want from its link, and avoids that link next time. */
+/* Unassigns a wanted tip from its link, and records that the next request should avoid that
+ * link. */
 static void want_unassign(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                           struct msy_want *want)
 {
@@ -94,7 +96,7 @@ static void want_remove(struct msy_mesh *mesh, struct msy_mesh_space *space, uin
     space->fetch->wants_count -= 1;
 }
 
-/* Records that the assigned peer failed to deliver, and unassigns the want. */
+/* Records that the assigned peer failed to deliver a wanted tip, and unassigns the tip. */
 static void want_fail(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                       struct msy_want *want)
 {
@@ -182,8 +184,9 @@ meshsync_status msy_want_add(struct msy_mesh *mesh, struct msy_store_txn *txn,
         return want_insert(mesh, space, want_lower(space, &tip->actor), &first);
     }
     if (cause && tip->seq <= want->tip.seq && !want_same(&want->tip, tip)) {
-        /* The dependency normally arrives with the wanted tip. Request it separately later, in case
-         * the wanted tip is on another branch of a fork or does not exist. */
+        /* This dependency normally arrives together with the actor's later tip, which we already
+         * want. That later tip may be on another branch of a fork, or may not exist. So also
+         * request the dependency separately, after a delay. */
         return msy_want_also(mesh, txn, space, tip, mesh->now_ms + MSY_WANT_ALSO_MS, true);
     }
     if (tip->seq > want->tip.seq) {
@@ -208,7 +211,8 @@ meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *
     while (status == MESHSYNC_OK && want_is_of(space, at, &tip->actor)) {
         const struct msy_tip *wanted = &space->fetch->wants[at].tip;
         bool here = want_same(wanted, tip);
-        if (wanted->seq < tip->seq) { /* We have the earlier change too, unless it is on a fork. */
+        if (wanted->seq < tip->seq) { /* We now have the earlier wanted change too, unless it is on
+                                         another branch of a fork. */
             status = want_is_here(txn, space, wanted, &here);
         }
         struct msy_want *want = &space->fetch->wants[at];
@@ -241,8 +245,8 @@ void msy_want_missing(struct msy_mesh *mesh, const struct msy_mesh_event *event)
         space->fetch->wants[at].later_ms = 0; /* The replica now accepts the change. */
     }
     if (status == MESHSYNC_OK) {
-        /* Wait briefly, because concurrent pushes arrive over different links and the change may be
-         * in flight. */
+        /* Wait briefly before requesting the change. It may already be in flight, because
+         * concurrent pushes arrive over different links. */
         status =
             msy_want_add(mesh, txn, space, &event->tip, mesh->now_ms + MSY_PUSH_WAIT_MS_MIN, true);
     }
@@ -259,8 +263,8 @@ void msy_want_later(struct msy_mesh *mesh, const struct msy_mesh_event *event)
         return;
     }
     uint32_t at = want_lower(space, &event->tip.actor);
-    if (!want_is_of(space, at, &event->tip.actor)) { /* Add a delayed want, so that a NOTE does not
-                                                        trigger a request. */
+    if (!want_is_of(space, at, &event->tip.actor)) { /* Add a delayed entry, so that a NOTE message
+                                                        does not trigger an immediate request. */
         const struct msy_want want = {.tip = event->tip, .at_ms = later_ms};
         status = want_insert(mesh, space, at, &want);
     }
@@ -284,9 +288,14 @@ static bool want_advertised(const struct msy_channel *channel, const struct msy_
     return entry != NULL && entry->seq >= tip->seq;
 }
 
-/* Returns true if `link` is a better source than best_link. In order of importance, we prefer a
- * peer that has advertised the change, has not failed recently, is not yet streaming to us, and has
- * a shorter round trip. */
+/*
+ * Returns true if `link` is a better source for the wanted change than best_link. The criteria,
+ * most important first, are:
+ * 1. The peer has advertised the change.
+ * 2. The peer has not failed recently.
+ * 3. The peer is not yet streaming to us.
+ * 4. The round trip is shorter.
+ */
 static bool want_prefers(const struct msy_want *want, const struct msy_mesh_link *link,
                          const struct msy_channel *channel, const struct msy_mesh_link *best_link,
                          const struct msy_channel *best)
@@ -332,8 +341,8 @@ static struct msy_channel *want_choose(struct msy_mesh *mesh, const struct msy_m
     return best;
 }
 
-/* Handles a wanted change that no peer advertises, and that may be lost forever. Requests the same
- * actor's latest earlier change that a peer does have. Sets *here if there is nothing to fetch. */
+/* Handles a wanted change that no peer advertises. That change may be lost forever, so we request
+ * the actor's latest earlier change that some peer has. Sets *here if there is nothing to fetch. */
 static meshsync_status want_fall_back(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       const struct msy_mesh_space *space, struct msy_want *want,
                                       bool *here)
@@ -369,15 +378,16 @@ static uint64_t want_backoff(const struct msy_want *want)
     return msy_min_u64(wait_ms, MSY_WANT_BACKOFF_MS_MAX);
 }
 
-/* Handles a request that has timed out. If its stream is still making progress, extends the timeout
- * and returns true. Otherwise unassigns the want. */
+/* Handles a request that has timed out. If the peer's stream is still making progress, extends the
+ * timeout and returns true. Otherwise unassigns the wanted tip from the peer. */
 static bool want_is_moving(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                            struct msy_want *want)
 {
     struct msy_mesh_link *link = msy_mesh_link_find(mesh, want->link);
     struct msy_channel *channel = link != NULL ? msy_channel_find(link, space->number) : NULL;
     if (channel != NULL && msy_channel_is(channel, MSY_DIR_IN) && channel->fetching) {
-        /* While the replica is writing earlier batches, the peer may be waiting for credit. */
+        /* If the replica is still writing earlier batches, count that as progress, because the peer
+         * may be waiting for credit. */
         uint64_t moved_ms =
             channel->fetch->in_flight > 0 ? mesh->now_ms : channel->fetch->progress_ms;
         if (moved_ms + MSY_WANT_PROGRESS_MS > mesh->now_ms) {
@@ -407,8 +417,8 @@ static bool want_is_applying(const struct msy_mesh_space *space, const struct ms
            (channel != NULL && !channel->fetching && (own == NULL || own->seq < flying->seq));
 }
 
-/* Processes a want whose timer has expired: assigns it to a peer, or defers it. Sets *remove if the
- * change is no longer wanted. */
+/* Processes a wanted tip whose timer has expired, by assigning the tip to a peer or deferring it.
+ * Sets *remove if the change is no longer wanted. */
 static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    const struct msy_mesh_space *space, struct msy_want *want,
                                    bool *remove)
@@ -425,7 +435,8 @@ static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *
         return MESHSYNC_OK;
     }
     if (space->fetch->parts != NULL) {
-        want->at_ms = mesh->now_ms + MSY_WANT_PROGRESS_MS; /* The parallel fetch should bring it. */
+        want->at_ms = mesh->now_ms + MSY_WANT_PROGRESS_MS; /* The parallel fetch should deliver the
+                                                              change. */
         return MESHSYNC_OK;
     }
     if (want->cause && want->tries > MSY_WANT_TRIES_MAX) {
@@ -484,8 +495,8 @@ meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  : status;
 }
 
-/* Sends one WANT with the tips that were newly assigned to a peer. A message lists each actor only
- * once, so a second want for the same actor is left for the next message. */
+/* Sends one WANT message with the tips that were newly assigned to a peer. A message lists each
+ * actor only once, so a second tip of the same actor is left for the next message. */
 static meshsync_status want_ask_some(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                                      struct msy_mesh_link *link, struct msy_channel *channel)
 {
@@ -602,8 +613,8 @@ void msy_want_now(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t 
     msy_space_wake(mesh, &space->wants_at_ms, mesh->now_ms);
 }
 
-/* A peer has stopped streaming. Wakes the parallel fetch, so that it reassigns that peer's
- * parts. */
+/* Wakes the parallel fetch after a peer has stopped streaming, so that the peer's parts are
+ * reassigned. */
 static void want_wake_parts(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     if (space->fetch->parts != NULL) {

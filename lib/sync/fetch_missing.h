@@ -17,7 +17,7 @@
 #define MSY_WANT_BACKOFF_MS_MAX 30000u
 struct msy_store_txn;
 
-/* Adds a want for a tip, to be requested at at_ms, unless we already have the change. Set `cause`
+/* Schedules a request for `tip` at at_ms, unless we already have the change. `cause` must be true
  * if the tip is known only as a dependency of another change. */
 meshsync_status msy_want_add(struct msy_mesh *mesh, struct msy_store_txn *txn,
                              struct msy_mesh_space *space, const struct msy_tip *tip,
@@ -29,41 +29,45 @@ meshsync_status msy_want_also(struct msy_mesh *mesh, struct msy_store_txn *txn,
                               uint64_t at_ms, bool cause);
 /* Returns true if the actor has a wanted tip, and no request for that tip has failed yet. */
 bool msy_want_is_underway(struct msy_mesh_space *space, const struct msy_actor *actor);
-/* Removes the wants that a newly committed change satisfies. */
+/* Removes the wanted tips that we have now that `tip` is committed. */
 meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_space *space, const struct msy_tip *tip);
-/* Sends requests for the wants that are due. */
+/* Requests the wanted tips whose timers have expired. */
 void msy_want_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
 /* Immediately requests the wanted tips that the peer has advertised, unless they are assigned to a
  * peer already. */
 void msy_want_again(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Unassigns the wants that are assigned to the channel, and schedules them again for at_ms. */
+/* Unassigns the wanted tips that are assigned to the channel, and schedules new requests for
+ * at_ms. */
 void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       struct msy_channel *channel, uint64_t at_ms);
 meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                 meshsync_bytes content);
-/* Updates the sync status of the space's channels, and emits SYNCED for each one that has just
- * caught up. */
+/* Updates the sync status of the space's channels. Emits a SYNCED effect for each channel that has
+ * just caught up. */
 void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space);
 void msy_want_missing(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 void msy_want_later(struct msy_mesh *mesh, const struct msy_mesh_event *event);
-/* Sends a WANT or FETCH. The first request on a channel is preceded by the initial credit. */
+/* Sends a WANT or FETCH message. Before the first request on a channel, also sends the initial
+ * flow-control credit. */
 meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                              struct msy_channel *channel, enum msy_message_type type,
                              const struct msy_tip *tips, uint32_t count);
 /* Returns how long a single peer streams before a parallel fetch may start. */
 uint64_t msy_want_alone_ms(const struct msy_mesh *mesh, uint64_t rtt_us);
-/* Makes all wants of the space due now. `avoid` is a link that failed to deliver them, or 0. */
+/* Schedules all wanted tips of the space to be requested now. `avoid` is a link that failed to
+ * deliver the tips, or 0. */
 void msy_want_now(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t avoid);
 /* Returns true if the channel has caught up, as of the last msy_want_update_status(). */
 bool msy_want_is_synced(const struct msy_channel *channel);
 /* Returns true if stubs in the space await live-set reconciliation. */
 bool msy_want_unreconciled(const struct msy_mesh_space *space);
-/* Returns true if the space has no wants and no batches that await the replica. */
+/* Returns true if the space has no wanted tips, and the replica is not processing any batch of the
+ * space. */
 bool msy_want_is_idle(const struct msy_mesh_space *space);
-/* Call this when this device has just been admitted to the space. The next msy_want_update_status()
- * then emits SYNCED again. That is needed because callers that wait for the initial sync ignore any
- * SYNCED from before the admission. */
+/* Makes the next msy_want_update_status() emit SYNCED again. Call this when this device has just
+ * been admitted to the space. Callers that wait for the initial sync ignore any SYNCED from before
+ * the admission. */
 void msy_want_admitted(struct msy_mesh *mesh, const struct msy_mesh_space *space);
 
 #endif

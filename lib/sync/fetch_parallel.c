@@ -20,18 +20,18 @@
 #include "sync/fetch_submit.h"
 #include "sync/pace_metered.h"
 
-/* Maximum total size of the requested parts. It bounds the buffer in which parts wait for earlier
- * ones. The first part is requested even if it is larger. */
+/* Maximum total size of the requested parts of a parallel fetch. This limits the memory for parts
+ * that arrive out of order. The first part is requested even if it exceeds the limit. */
 #define MSY_PARTS_BYTES_MAX (8u << 20)
 /* Maximum number of spaces with a parallel fetch. Other spaces fetch from a single peer
  * meanwhile. */
 #define MSY_FETCH_PARTS_MAX 2u
-/* Assumed request latency. A peer is asked for as many parts at a time as it delivers in this
- * period. */
+/* Assumed request latency. The number of parts requested from a peer at once is the number that the
+ * peer can deliver in this time. */
 #define MSY_PULL_MS 250u
 /* Interval between progress checks during a parallel fetch. */
 #define MSY_FETCH_PARTS_CHECK_MS 250u
-/* Time for which a peer that was too slow gets no requests for parts. */
+/* How long we stop requesting parts from a peer that was too slow. */
 #define MSY_PULL_BACKOFF_MS 10000u
 /* A parallel fetch is abandoned after this long without progress. */
 #define MSY_FETCH_PARTS_STUCK_MS 6000u
@@ -46,15 +46,15 @@ struct fetch_span {
     uint64_t last;
 };
 
-/* A piece of a part: the bytes up to offset `end` that one link delivered. If the replica rejects
- * the piece, that link is closed. */
+/* The section of a part that one link delivered, ending at offset `end`. If the replica rejects
+ * this section, the link is closed. */
 struct fetch_piece {
     uint32_t link;
     size_t end;
 };
 
-/* Maximum number of pieces per part, and maximum number of failed requests per part. Each
- * reassignment can add a piece. Beyond either limit, we fall back to fetching from a single
+/* Limits on the pieces and on the failed requests of one part. Each time a part is reassigned to
+ * another peer, it can gain a piece. Beyond either limit, we fall back to fetching from a single
  * peer. */
 enum { PART_PIECES_MAX = 8, PART_TRIES_MAX = 8 };
 
@@ -71,18 +71,18 @@ struct fetch_part {
     struct msy_buf bytes;
     struct fetch_piece pieces[PART_PIECES_MAX];
     uint32_t pieces_count;
-    bool submitted;  /* The part was submitted to the replica. */
+    bool submitted;  /* True if the part was submitted to the replica. */
     uint64_t submit; /* Id of the last batch submitted for the part. */
 };
 
 struct msy_fetch_parallel {
-    uint32_t planner;    /* The planner's link, or 0 if it has finished or is gone. */
+    uint32_t planner;    /* Link of the peer that plans the parts, or 0 if it is done or gone. */
     uint32_t expected;   /* Number of parts that the planner may still announce. */
     uint64_t planned_ms; /* When we last got a part from the planner, or started to expect one. */
     uint32_t failed;     /* The link of a planner that timed out, or 0. */
     uint64_t moved_ms;   /* When data last arrived or was committed. */
-    bool stuck;          /* The parallel fetch cannot continue. */
-    bool any;            /* The planner has announced at least one part. */
+    bool stuck;          /* True if the parallel fetch cannot continue. */
+    bool any;            /* True if the planner has announced at least one part. */
     uint32_t count;
     struct fetch_part items[MSY_PARTS_MAX]; /* In the planner's order. */
 };
@@ -141,8 +141,8 @@ static void part_unassign(struct fetch_part *part)
     part->link = 0;
 }
 
-/* Returns the space's channel on the link `number` if its inbound direction is open, or else
- * NULL. */
+/* Returns the space's channel on the link with the given number. Returns NULL unless the channel's
+ * inbound direction is open. */
 static struct msy_channel *parts_channel(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                                          uint32_t number)
 {
@@ -151,8 +151,7 @@ static struct msy_channel *parts_channel(struct msy_mesh *mesh, const struct msy
     return channel != NULL && msy_channel_is(channel, MSY_DIR_IN) ? channel : NULL;
 }
 
-/* Unassigns the parts of peers that have disconnected or ended their stream without delivering
- * them. */
+/* Unassigns each incomplete part whose peer has disconnected or ended its stream. */
 static void parts_reclaim(struct msy_mesh *mesh, const struct msy_mesh_space *space)
 {
     struct msy_fetch_parallel *parts = space->fetch->parts;
@@ -233,8 +232,8 @@ meshsync_status msy_fetch_parallel_on_part(struct msy_mesh *mesh, struct msy_mes
 
 /* --- receiving changes ------------------------------------------------------------------------ */
 
-/* Updates the peer's statistics after it has completed a part. We request more parts at a time
- * until the peer needs MSY_PULL_MS to deliver them all. */
+/* Updates a peer's statistics after it has delivered a part. Raises the number of parts requested
+ * at once, until delivering that many takes MSY_PULL_MS. */
 static void parts_completed(struct msy_mesh *mesh, struct msy_mesh_space *space,
                             struct msy_channel *channel, const struct fetch_part *part)
 {
@@ -250,7 +249,8 @@ static void parts_completed(struct msy_mesh *mesh, struct msy_mesh_space *space,
     msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms);
 }
 
-/* Appends a change to its part, if it is the next expected one and comes from the assigned link. */
+/* Appends a received change to its part. Ignores the change unless it is the next expected one and
+ * arrived on the part's assigned link. */
 static meshsync_status parts_add(struct msy_mesh *mesh, struct msy_mesh_space *space,
                                  const struct msy_mesh_link *link, struct msy_channel *channel,
                                  meshsync_bytes change)
@@ -361,7 +361,7 @@ static meshsync_status parts_submit(struct msy_mesh *mesh, struct msy_mesh_space
             continue;
         }
         if (mesh->fetch->submits_count + part->pieces_count > MSY_SUBMITS_MAX) {
-            break; /* Continue when the replica has answered some batches. */
+            break; /* Continue after the replica has processed some of the pending batches. */
         }
         for (uint32_t k = 0; k < part->pieces_count && status == MESHSYNC_OK; k++) {
             const struct fetch_piece *piece = &part->pieces[k];
@@ -380,7 +380,7 @@ static meshsync_status parts_submit(struct msy_mesh *mesh, struct msy_mesh_space
     return status;
 }
 
-/* Frees the leading parts that have become durable. */
+/* Frees the parts at the front of the list whose changes are all durable here. */
 static meshsync_status parts_free_durable(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                           const struct msy_mesh_space *space)
 {
@@ -416,9 +416,9 @@ static uint32_t parts_asked(const struct msy_fetch_parallel *parts, uint32_t lin
     return asked;
 }
 
-/* Returns true if the peer's vector shows that it lacks some changes of the part. A missing entry
- * proves nothing, because an entry for a later epoch may imply it. If the peer does lack such
- * changes, its stream simply ends without them. */
+/* Returns true if the peer's version vector shows that the peer lacks some changes of the part. A
+ * missing entry proves nothing, because vectors omit a device's earlier epochs. Asking a peer for
+ * changes that it lacks is harmless: its stream ends without them. */
 static bool parts_lacks(const struct msy_channel *channel, const struct fetch_part *part)
 {
     for (uint32_t i = 0; i < part->spans_count; i++) {
@@ -492,8 +492,8 @@ static meshsync_status parts_fetch(struct msy_mesh *mesh, struct fetch_part *par
     return status;
 }
 
-/* Returns true if the assigned peer is much slower with this part than the idle peer would be. The
- * slow peer then gets no parts for a while. */
+/* Returns true if the peer assigned to `part` is much slower than the peer `idle` would be. In that
+ * case, also stops assigning parts to the slow peer for a while. */
 static bool parts_slow(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                        const struct fetch_part *part, const struct msy_channel *idle)
 {
@@ -530,8 +530,8 @@ static void parts_stall(struct msy_mesh *mesh, const struct msy_mesh_space *spac
     }
 }
 
-/* Requests unassigned parts, within the buffer limit. If `slow` is set, reassigns the parts of slow
- * peers instead. */
+/* Requests the unassigned parts that fit in the buffer limit. If `slow` is true, moves parts from
+ * slow peers to other peers instead. */
 static void parts_ask(struct msy_mesh *mesh, const struct msy_mesh_space *space, bool slow)
 {
     struct msy_fetch_parallel *parts = space->fetch->parts;
@@ -583,8 +583,9 @@ static bool parts_helps(const struct msy_mesh_space *space, const struct msy_cha
     return false;
 }
 
-/* Chooses the planner: a peer that has been streaming to us for long enough. Returns NULL if there
- * is none, or if no other peer has wanted changes. Sets *again if the caller should retry later. */
+/* Chooses the peer that will split the remaining changes into parts. That peer must have been
+ * streaming to us for long enough. Returns NULL if there is no such peer, or if no other peer has
+ * changes that we want. Sets *again if the caller should retry later. */
 static struct msy_channel *parts_choose_planner(struct msy_mesh *mesh,
                                                 const struct msy_mesh_space *space,
                                                 struct msy_mesh_link **chosen, bool *again)
@@ -658,7 +659,7 @@ static void parts_end(struct msy_mesh *mesh, struct msy_mesh_space *space, bool 
     msy_want_now(mesh, space, failed);
 }
 
-/* Requests more parts from the planner, or drops a planner that has timed out. */
+/* Asks the planning peer to announce more parts. If that peer has timed out, stops using it. */
 static void parts_drive_planner(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     struct msy_fetch_parallel *parts = space->fetch->parts;
@@ -668,7 +669,8 @@ static void parts_drive_planner(struct msy_mesh *mesh, struct msy_mesh_space *sp
     if (channel == NULL) {
         return;
     }
-    /* The first PART is queued behind the changes that were already streamed. */
+    /* Until the first part is announced, count streamed data as progress. The planner's first PART
+     * message is queued behind that data. */
     uint64_t told_ms = parts->any ? parts->planned_ms : channel->fetch->progress_ms;
     parts->moved_ms = told_ms > parts->moved_ms ? told_ms : parts->moved_ms;
     if (parts->expected > 0 && told_ms + MSY_WANT_PROGRESS_MS <= mesh->now_ms) {

@@ -27,10 +27,10 @@
 #define MSY_PULL_MIN 2u
 /* Maximum number of parts that may be requested from one peer at a time. */
 #define MSY_PULL_MAX 8u
-/* Factor in the timeout for reassigning a part to an idle peer. The timeout is this factor times
- * the idle peer's usual time per part, plus MSY_PULL_SLOW_MS. */
+/* A part is reassigned to an idle peer after this many times that peer's usual time per part, plus
+ * MSY_PULL_SLOW_MS. */
 #define MSY_PULL_SLOW_TIMES 4u
-/* Fixed part of the timeout after which a part is reassigned to an idle peer. */
+/* Constant term of the timeout after which a part is reassigned to an idle peer. */
 #define MSY_PULL_SLOW_MS 500u
 
 struct msy_mesh;
@@ -48,7 +48,7 @@ meshsync_status msy_fetch_parallel_on_part(struct msy_mesh *mesh, struct msy_mes
 bool msy_fetch_parallel_take(struct msy_mesh *mesh, struct msy_mesh_link *link,
                              struct msy_channel *channel, struct msy_mesh_space *space,
                              meshsync_bytes list);
-/* Call this when changes have become durable, because they may complete parts. */
+/* Wakes the parallel fetch after a commit, because the committed changes may complete a part. */
 void msy_fetch_parallel_committed(struct msy_mesh *mesh, struct msy_mesh_space *space);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends PRUNE for duplicate pushes, and tracks which devices are pruned on each channel. */
+/* Asks a peer that pushes duplicates to stop pushing that device's changes (the PRUNE message).
+ * Tracks these requests for each channel. */
 #include "sync/fetch_prune.h"
 
 #include <string.h>
@@ -41,7 +42,8 @@ bool msy_prune_expects_push(struct msy_mesh *mesh, struct msy_store_txn *txn,
     struct msy_mesh_link *link = NULL;
     const struct msy_channel *channel = NULL;
     if (msy_history_epoch(txn, space->number, &tip->actor, &epoch) != MESHSYNC_OK) {
-        return true; /* An unknown device cannot have been pruned. */
+        return true; /* The device is unknown, so we cannot have asked any peer to stop pushing its
+                        changes. */
     }
     while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
         if (!msy_pruned_has(&channel->fetch->pruned, epoch.device, NULL)) {

@@ -28,10 +28,10 @@
 /* Properties of a received batch of changes. */
 struct intake_list {
     struct msy_submit submit;
-    bool durable; /* The sender stores the changes durably. */
-    bool is_new;  /* We lack at least one of the changes. */
-    bool trimmed; /* The batch may contain changes trimmed by compaction or erasure. */
-    bool partial; /* At least one change has had ops removed. */
+    bool durable; /* True if the sender stores the changes durably. */
+    bool is_new;  /* True if we lack at least one of the changes. */
+    bool trimmed; /* True if the batch may contain compacted or erased changes. */
+    bool partial; /* True if ops were removed from at least one change. */
 };
 
 /* Inspects one received change. Checks whether it is new, and records that the sender has it. Also
@@ -73,7 +73,8 @@ static meshsync_status intake_inspect(struct msy_mesh *mesh, struct msy_store_tx
         return status;
     }
     if (!list->durable) {
-        msy_early_add(channel, &tip); /* We can fetch it only after the peer's NOTE. */
+        msy_early_add(channel, &tip); /* Not yet durable at the peer, so we cannot fetch it until
+                                         the peer announces it. */
         return status;
     }
     if (status == MESHSYNC_OK) {
@@ -141,9 +142,8 @@ static meshsync_status intake_complete(struct msy_mesh *mesh, const struct msy_m
     return status;
 }
 
-/* Closes the session because the peer sent compacted changes without having the delete permission.
- * This is not a protocol violation, because either side may not yet know the peer's current
- * permissions. */
+/* Closes the session because the peer sent compacted changes but lacks the delete permission. We do
+ * not treat this as a protocol violation, because either side may have outdated permissions. */
 static void intake_refuse(struct msy_mesh *mesh, struct msy_mesh_link *link,
                           const struct msy_mesh_space *space)
 {
@@ -155,11 +155,9 @@ static void intake_refuse(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_mesh_link_close(mesh, link, MESHSYNC_E_REFUSED, "compacted data needs delete permission");
 }
 
-/*
- * Submits a streamed batch. An earlier NAMES message may have listed the dependencies of stubs that
- * we already had. Those dependencies were saved, because they are needed only for reconciliation.
- * If ops are missing from this batch, reconciliation is needed, so they are submitted first.
- */
+/* Submits a streamed batch to the replica. If ops are missing from the batch, the replica will need
+ * live-set reconciliation. In that case, first submits the stub dependencies that we saved from an
+ * earlier NAMES message. Only reconciliation needs those dependencies. */
 static meshsync_status intake_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                   struct msy_channel *channel, struct msy_mesh_space *space,
                                   const struct intake_list *list, meshsync_bytes bytes)
@@ -167,8 +165,9 @@ static meshsync_status intake_put(struct msy_mesh *mesh, struct msy_mesh_link *l
     struct msy_buf *tips = &channel->fetch->tips;
     const struct msy_submit before = {.load = MSY_MESH_LOAD_STUBS}; /* Credit already returned. */
     uint64_t id = 0;
-    /* A new node trusts all peers until it has caught up. If its ticket is old, the node is
-     * admitted long before it has read the current delete permissions. */
+    /* Accept compacted changes only from a peer with the delete permission, unless this node is
+     * still in its initial sync. A node with an old ticket is admitted long before it receives the
+     * current permissions. */
     if (list->trimmed && !space->newcomer && !msy_space_trusts(mesh, NULL, space, link->device)) {
         intake_refuse(mesh, link, space);
         return MESHSYNC_OK;

@@ -43,7 +43,8 @@ static struct msy_log_repair *repair_find(struct msy_mesh *mesh, uint64_t lsn)
     return NULL;
 }
 
-/* Newly found damage is processed immediately, even while other repairs are waiting to retry. */
+/* Schedules an immediate repair if a newly damaged record was found, even while other repairs are
+ * waiting to retry. */
 void msy_fetch_repair_check(struct msy_mesh *mesh)
 {
     uint64_t lsns[MSY_STORE_DAMAGED_MAX];
@@ -163,8 +164,8 @@ static meshsync_status repair_identify_all(struct msy_mesh *mesh, struct msy_sto
         }
         if (more && status == MESHSYNC_OK) {
             repair->at_ms = mesh->now_ms + MSY_LOG_REPAIR_SCAN_MS;
-        } else { /* No row refers to the record: its space was dropped, or the index is damaged
-                    too. */
+        } else { /* No index row refers to the damaged record. Either its space was dropped, or the
+                    index is damaged too. */
             repair_back_off(mesh, repair);
             memset(mesh->fetch->repair_key, 0, sizeof mesh->fetch->repair_key);
         }
@@ -202,8 +203,8 @@ static struct msy_channel *repair_choose_peer(struct msy_mesh *mesh,
         if ((link->features & MSY_FEATURE_MEND) == 0 || link->fetch->repairing) {
             continue;
         }
-        /* Any peer may have the change, even without a vector entry for it, because vectors omit
-         * earlier epochs. */
+        /* Prefer a peer whose vector lists the change, but accept any peer. Vectors omit earlier
+         * epochs, so any peer may have the change. */
         if (best == NULL || (*chosen)->number == repair->avoid ||
             (knows && !best_knows && link->number != repair->avoid)) {
             best = channel;
@@ -236,7 +237,8 @@ static void repair_request(struct msy_mesh *mesh, struct msy_log_repair *repair)
     msy_session_wrote(mesh, link, status);
 }
 
-/* Re-evaluates the peers' access, because the repaired record may be a member record. */
+/* Schedules a new check of the peers' access, because the repaired record may grant or revoke
+ * membership. */
 static void repair_recheck_access(struct msy_mesh *mesh, uint32_t number)
 {
     struct msy_mesh_space *space = msy_space_find(mesh, number);
@@ -279,7 +281,7 @@ void msy_fetch_repair_due(struct msy_mesh *mesh)
     }
     msy_store_abort(txn);
     msy_mesh_fail(mesh, status);
-    /* The next run removes the entries of repaired records. */
+    /* The next call to this function removes the repaired records from the list. */
     mesh->fetch->repair_at_ms =
         next_ms == MSY_NEVER || next_ms > mesh->now_ms + MSY_LOG_REPAIR_SCAN_MS
             ? next_ms
@@ -365,7 +367,7 @@ static bool repair_matches(struct msy_mesh *mesh, const struct msy_log_repair *r
            memcmp(hash, repair->tip.hash, MSY_TIP_PREFIX_BYTES) == 0;
 }
 
-/* Wakes the repairs that were waiting for a free link. */
+/* Wakes the repairs that were waiting for a link with no outstanding repair request. */
 static void repair_wake_waiting(struct msy_mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->fetch->repairs_count; i++) {

@@ -15,11 +15,12 @@ bool msy_submit_is_full(const struct msy_mesh *mesh);
 meshsync_status msy_submit_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                struct msy_channel *channel, struct msy_mesh_space *space,
                                const struct msy_submit *submit, meshsync_bytes list);
-/* Submits a batch that was buffered. The sender's session may have ended since. */
+/* Submits a buffered batch to the replica. The session that delivered the batch may already have
+ * ended. */
 meshsync_status msy_submit_late(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
                                 meshsync_bytes list);
-/* Submits the dependencies of stubs, or a result of live-set reconciliation. Sets *id to the id of
- * the replica's future RECEIVED event. */
+/* Submits stub dependencies, or a result of live-set reconciliation, to the replica. *id receives
+ * the batch's id, which the replica's RECEIVED event will carry. */
 meshsync_status msy_submit_load(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
                                 const struct msy_submit *about, meshsync_bytes list, uint64_t *id);
 /* Removes a batch from the table when the replica has answered. Returns false if the id is

@@ -18,8 +18,8 @@
 #include "sync/serve_priority_scan.h"
 #include "sync/serve_push.h"
 
-/* A new epoch has started. Drops the entries of the peer's vector for earlier epochs, which the new
- * epoch implies. */
+/* Called when `actor` starts a new epoch. If the peer's vector lists the new epoch, drops the now
+ * redundant entries for earlier epochs. */
 static void commit_imply(struct msy_mesh *mesh, struct msy_store_txn *txn,
                          struct msy_channel *channel, const struct msy_actor *actor)
 {
@@ -51,15 +51,16 @@ static void commit_push(struct msy_mesh *mesh, struct msy_store_txn *txn,
                 msy_push_to(mesh, txn, link, channel, item);
             }
         } else {
-            /* The change may be the invitation or member record that admits the peer. */
+            /* The peer has no access yet. Check again soon, because this change may be the
+             * invitation or member record that admits the peer. */
             msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + MSY_RECHECK_MS);
         }
     }
 }
 
-/* Advances the cached local vector. When a new epoch starts, the vector is marked stale and
- * reloaded later. A change on a fork line updates the vector in place, because such changes may be
- * numerous and the vector already has an entry under the line's id. */
+/* Updates our cached version vector for a committed change. If the change starts a new epoch, marks
+ * the vector for reloading instead. A change on a branch of a fork always updates the vector in
+ * place, because such changes may be numerous. */
 static void commit_raise_own(struct msy_store_txn *txn, struct msy_mesh_space *space,
                              const struct msy_push *item)
 {
@@ -74,8 +75,8 @@ static void commit_raise_own(struct msy_store_txn *txn, struct msy_mesh_space *s
     }
 }
 
-/* If any actor has forked, replaces each actor id in the item's tips with a chain id. After a fork,
- * each branch of the actor's changes is a chain with its own id. */
+/* Replaces the actor ids in `item` with branch ids, if the actor has forked. After a fork, each
+ * branch of the actor's changes has its own id. */
 static meshsync_status commit_resolve_chain(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                             uint32_t space, struct msy_push *item)
 {
@@ -106,8 +107,8 @@ static meshsync_status commit_resolve_chain(struct msy_mesh *mesh, struct msy_st
                                  : status;
 }
 
-/* Fills in `item` from a log record. Stubs and trimmed changes (the remains of compacted or erased
- * changes) are announced but never pushed. item->change is empty for them. */
+/* Fills in `item` from a log record. If the change was compacted or erased, leaves item->change
+ * empty, so that the change is announced but not pushed. */
 static meshsync_status commit_read(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_space *space, const struct msy_record *record,
                                    struct msy_push *item)

@@ -11,8 +11,8 @@ struct msy_pace_link {
 };
 
 struct msy_pace_space {
-    uint64_t fresh_changes; /* Number of changes since the last NOTEs. */
-    uint64_t changes_per_s; /* Moving average. */
+    uint64_t fresh_changes; /* Number of changes since we last sent NOTE messages. */
+    uint64_t changes_per_s; /* Moving average of the rate of changes. */
     uint64_t pace_ms;       /* Extra batching time for NOTEs. */
 };
 

@@ -6,7 +6,7 @@
 #include "sync/compare_vector_advertise.h"
 #include "sync/pace.h"
 
-/* The NOTE batching time in ms grows by the number of changes per second divided by this value. */
+/* NOTE messages are batched for 1 ms longer per this many changes per second. */
 #define MSY_NOTE_CHANGES_PER_MS 500u
 /* Upper limit of the NOTE batching time at high rates of changes. */
 #define MSY_NOTE_BUSY_MS_MAX 40u
@@ -65,8 +65,8 @@ uint64_t msy_pace_batch_ms(const struct msy_mesh_space *space)
 uint64_t msy_pace_note_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           uint32_t tips)
 {
-    /* Wait an eighth of a round trip, or longer if NOTEs would use more than 2% of the link's
-     * throughput. */
+    /* The interval is an eighth of a round trip. It is longer if NOTE messages would otherwise use
+     * more than 2% of the link's throughput. */
     uint64_t ms = link->rtt_us / PACE_US_PER_MS / 8;
     uint64_t bytes = MSY_NOTE_BYTES + (uint64_t)tips * MSY_NOTE_TIP_BYTES;
     if (msy_link_is_metered(mesh, link)) {

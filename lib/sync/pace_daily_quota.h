@@ -8,7 +8,7 @@
 #include <meshsync/node.h>
 
 /* Maximum interval between checks while sending is paused by the allowed hours or the daily quota.
- * The checks notice when the wall clock has been set. */
+ * We check periodically because the wall clock may be changed. */
 #define MSY_QUOTA_CHECK_MS 60000u
 
 struct msy_quota {

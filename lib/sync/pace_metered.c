@@ -9,8 +9,8 @@
 /* Delay before we request changes again from a peer that has reached its metering limit. */
 #define MSY_METERED_ASK_MS 600000u
 
-/* Returns how many priority levels this node syncs outside a sync round, counting from the
- * highest. */
+/* Returns the number of priority levels that this node's metering mode allows, counting from the
+ * highest. A sync round may send lower priorities too. */
 static uint32_t terms_ranks(const struct msy_mesh *mesh)
 {
     if (mesh->metered == MESHSYNC_METERED_NOT) {
@@ -106,7 +106,7 @@ bool msy_pace_metered_may_request(const struct msy_mesh *mesh, const struct msy_
     if (mesh->metered == MESHSYNC_METERED_NOT || msy_pace_metered_is_round(mesh, link)) {
         return true;
     }
-    /* Do not ask a peer that lacks the TERMS message, because it would ignore our limits and send
-     * everything. */
+    /* Request changes only if the peer supports the TERMS message. Any other peer would ignore our
+     * metering limits and send everything. */
     return terms_supported(link) && terms_ranks(mesh) > 0;
 }

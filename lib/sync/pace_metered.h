@@ -24,12 +24,13 @@ struct msy_pace_metered {
     uint64_t asked_ms;   /* When we last asked the peer to repeat its requests. */
     uint64_t got_bytes;  /* Bytes received in messages that carry changes. */
     uint64_t sent_bytes; /* Bytes of changes sent, after compression. */
-    bool cut;            /* We ended a stream early because of a metering limit. */
+    bool cut;            /* True if we ended a stream early because of a metering limit. */
     uint64_t round;      /* Id of the last sync round that included the peer. */
-    bool answered;       /* The peer has answered the round's PING, so its requests have arrived. */
+    bool answered;       /* True if the peer has answered this round's PING, so its requests have
+                            arrived. */
 };
 
-/* The byte limit of an unlimited round. */
+/* Byte budget that stands for "unlimited" in a sync round. */
 #define MSY_PACE_ROUND_ALL ((uint64_t)1 << 40)
 
 /* A sync round: a metered node syncs with one peer after another until it has spent its byte
@@ -45,14 +46,14 @@ struct msy_pace_round {
     uint64_t in_before, out_before;
     uint64_t in_bytes, out_bytes; /* Bytes spent with the previous peers of this round. */
     uint32_t peers;
-    bool more; /* The round left some changes unsynced. */
+    bool more; /* True if the round left some changes unsynced. */
 };
 
 /* Call this when a session starts. */
 void msy_pace_metered_start(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Sends our metering limits in a TERMS message. The peer may then send the priorities that our
- * metering mode allows, plus `bytes` of any priority. If `again` is set, the peer also repeats its
- * unanswered requests. */
+/* Sends our metering limits to the peer in a TERMS message. The peer may then send changes of the
+ * priorities that our metering mode allows. It may also send up to `bytes` bytes of any other
+ * priority. If `again` is true, the peer repeats its unanswered requests. */
 void msy_pace_metered_send_terms(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t bytes,
                                  bool again);
 /* Returns true if the limits of both sides allow sending a change of this priority. */
@@ -60,12 +61,12 @@ bool msy_pace_metered_may(const struct msy_mesh *mesh, const struct msy_mesh_lin
                           enum msy_rank rank);
 void msy_pace_metered_spend(struct msy_mesh_link *link, uint64_t bytes);
 void msy_pace_metered_refund(struct msy_mesh_link *link, uint64_t bytes);
-/* The first records that the peer has answered a PING. The second counts bytes of changes received
- * from the peer. */
+/* msy_pace_metered_answered() records that the peer has answered a PING. msy_pace_metered_got()
+ * counts the bytes of changes received from the peer. */
 void msy_pace_metered_answered(struct msy_mesh_link *link);
 void msy_pace_metered_got(struct msy_mesh_link *link, uint64_t bytes);
-/* Resumes our requests. Call this when the peer advertises tips, because its limits may allow it to
- * send some of them. */
+/* Resumes our requests to a metered peer. Call this when the peer advertises new tips, because its
+ * limits may allow it to send those changes. */
 void msy_pace_metered_resume(struct msy_mesh_link *link);
 /* Records that the peer ended a stream without all requested changes. On a metered link this pauses
  * our requests. */

@@ -76,7 +76,8 @@ static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
     link->pace->terms.out_bytes = (int64_t)round_left(round->bytes_max, round->out_bytes);
     msy_advertise_flush(mesh, link);
     msy_pace_metered_send_terms(mesh, link, round_left(round->bytes_max, round->in_bytes), true);
-    link->ping_out = false; /* Force a new PING, whose PONG follows the peer's requests. */
+    link->ping_out = false; /* Force a new PING. Its PONG will show that the peer's requests have
+                               all arrived. */
     if (link->state == MSY_LINK_LIVE) {
         msy_session_ping(mesh, link);
     }
@@ -84,8 +85,8 @@ static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
 }
 
-/* Returns true if the peer's turn is complete: we know its vector on every inbound channel, and
- * nothing is in flight. */
+/* Returns true if the peer's turn in the sync round is complete. That requires that we know the
+ * peer's vector on every inbound channel, and that nothing is in flight. */
 static bool round_turn_complete(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     bool complete = link->pace->terms.answered && !msy_roll_is_under_way(mesh, link);
@@ -97,8 +98,9 @@ static bool round_turn_complete(struct msy_mesh *mesh, const struct msy_mesh_lin
     return complete;
 }
 
-/* Returns a peer that has a space to sync and has not had its turn, or NULL. If a peer was skipped
- * because it was asked too recently, *soon_ms receives the time at which it becomes eligible. */
+/* Returns the next peer for the sync round, or NULL. The peer must have a space to sync and must
+ * not have had its turn. If a peer is skipped because we asked it too recently, *soon_ms receives
+ * the time when it becomes eligible. */
 static struct msy_mesh_link *round_next(struct msy_mesh *mesh, uint64_t *soon_ms)
 {
     *soon_ms = MSY_NEVER;
@@ -133,8 +135,8 @@ void msy_pace_round_start(struct msy_mesh *mesh, const struct msy_mesh_event *ev
         .id = event->id, .bytes_max = event->out_bytes, .ends_ms = mesh->now_ms + event->lsn_last};
 }
 
-/* Ends the current peer's turn if it is complete or `late` is set. Returns false if the turn
- * continues. */
+/* Ends the current peer's turn in the sync round if the turn is complete or `late` is true. Returns
+ * false if the turn continues. */
 static bool round_try_end_turn(struct msy_mesh *mesh, bool late)
 {
     struct msy_pace_round *round = &mesh->pace->round;
@@ -204,7 +206,8 @@ void msy_pace_round_on_meter(struct msy_mesh *mesh, const struct msy_mesh_event 
         if (link->state != MSY_LINK_LIVE) {
             continue;
         }
-        link->heard_ms = mesh->now_ms; /* The old heartbeat interval may have been longer. */
+        link->heard_ms = mesh->now_ms; /* Restart the silence timeout, because the old heartbeat
+                                          interval may have been longer. */
         link->pace->terms.paused_ms = 0;
         msy_pace_metered_send_terms(mesh, link, 0, true);
         msy_want_again(mesh, link);

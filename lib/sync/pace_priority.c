@@ -10,8 +10,9 @@
  * normal priority. */
 #define MSY_RANKED_MAX 1024u
 
-/* The minimum interval between two reloads is 1 ms per RANKS_PER_MS schemas. Otherwise an
- * application that creates many collections would reload all schemas after each one. */
+/* Collection priorities are reloaded at limited intervals: we wait 1 ms for every RANKS_PER_MS
+ * schemas. Without the wait, an application that creates many collections would cause a full reload
+ * after each one. */
 enum { RANKS_PER_MS = 16 };
 
 void msy_ranks_fini(struct msy_ranks *ranks, struct msy_alloc *alloc)

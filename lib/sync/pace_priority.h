@@ -20,10 +20,10 @@ struct msy_ranked {
 
 /* The cached collection priorities of a space. */
 struct msy_ranks {
-    bool stale;               /* The schemas must be reloaded. */
+    bool stale;               /* True if the schemas must be reloaded. */
     uint64_t again_ms;        /* Earliest time for the next reload. */
-    bool mixed;               /* Priorities differ. If false, every change has the priority
-                                 `whole`. */
+    bool mixed;               /* True if priorities differ. Otherwise the `whole` field gives the
+                                 priority of every change. */
     enum msy_rank whole;      /* Priority of the collections that are not in `items`. */
     struct msy_ranked *items; /* Owned, sorted by name. */
     uint32_t count;
@@ -42,10 +42,10 @@ enum msy_rank msy_rank_of(const struct msy_ranks *ranks, meshsync_bytes body, bo
 /* --- fair queuing ----------------------------------------------------------------------------- */
 
 /*
- * Bytes sent at each priority, for fair queuing. Each link or channel has its own counters (`own`).
- * Competing senders also share a set of counters (`all`), and a sender's count is never taken to be
- * below the shared one. A sender that was idle therefore cannot claim the bandwidth that it did not
- * use.
+ * Counts the bytes sent at each priority, for fair queuing. Each link or channel has its own
+ * counters, and competing senders also share one set of counters. If a sender's own count is below
+ * the shared count, the shared count is used. An idle sender therefore cannot save up bandwidth for
+ * later.
  */
 struct msy_turns {
     uint64_t bytes[MSY_RANK_COUNT];

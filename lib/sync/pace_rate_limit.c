@@ -22,7 +22,8 @@ void msy_rate_init(struct msy_rate *rate, uint64_t bytes_per_s, uint64_t burst_b
     rate->filled_at_ms = now_ms;
 }
 
-/* Refills the bucket. One byte per second equals one thousandth of a byte per millisecond. */
+/* Refills the token bucket. The level is in thousandths of a byte, so each millisecond adds exactly
+ * bytes_per_s. */
 static void rate_fill(struct msy_rate *rate, uint64_t now_ms)
 {
     uint64_t passed_ms = now_ms > rate->filled_at_ms ? now_ms - rate->filled_at_ms : 0;

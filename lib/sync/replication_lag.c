@@ -24,7 +24,7 @@ bool msy_sync_is_complete(const struct msy_mesh_link *link)
 /* Context for computing the lag from the store, which may be ahead of the cached vectors. */
 struct lag_query {
     struct msy_store_txn *txn;
-    bool cached; /* The cached vectors are as recent as the store. */
+    bool cached; /* True if the cached vectors are as recent as the store. */
     struct msy_vector own;
 };
 

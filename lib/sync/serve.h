@@ -11,21 +11,24 @@
 
 struct msy_serve_order; /* The priority scan of a stream; defined in serve_priority_scan.c. */
 
-/* Our state as the planner of a peer's parallel fetch. */
+/* State for splitting a stream into parts, which the peer then fetches from several nodes in
+ * parallel. */
 struct msy_serve_parallel {
     struct msy_stream stream; /* The changes that are not yet assigned to a part. */
-    bool begun;               /* The channel's stream has been copied to `stream`. */
+    bool begun;               /* True if the channel's stream has been copied to `stream`. */
     uint32_t requested;       /* Number of parts that we may still announce. */
 };
 
 struct msy_serve_channel {
-    bool introduced;                  /* We have sent our introduction: the change by which we
+    bool introduced;                  /* True if we have sent the change by which this device
                                          joined. */
-    bool revocation_sent;             /* We have sent the peer the change that revoked it. */
-    bool heard_introduction;          /* We have received the change by which the peer joined. */
+    bool revocation_sent;             /* True if we have sent the peer the change that revoked
+                                         it. */
+    bool heard_introduction;          /* True if we have received the change by which the peer
+                                         joined. */
     struct msy_tip revocation;        /* The change that the peer says revoked us; seq is 0 if
                                          none. */
-    bool disputed;                    /* We have disputed the peer's refusal. */
+    bool disputed;                    /* True if we have disputed the peer's refusal. */
     struct msy_serve_parallel *parts; /* Owned planner state, or NULL. */
     uint64_t heard_want;              /* Serial number of the last WANT received. */
     uint64_t held_again_ms; /* When we may next resend a change that the peer cannot apply yet. */
@@ -33,14 +36,14 @@ struct msy_serve_channel {
     struct msy_stream stream;
     struct msy_vector served;          /* The tips at which the stream ends. */
     struct msy_serve_order *order;     /* Owned state of the priority scan, or NULL. */
-    bool order_due;                    /* A new priority scan is needed. */
-    bool unordered;                    /* Nothing may be streamed until the priority scan ends. */
-    bool cut;                          /* The peer lacks compacted changes and does not support
+    bool order_due;                    /* True if a new priority scan is needed. */
+    bool unordered;                    /* True if streaming must wait for the priority scan to
+                                          end. */
+    bool cut;                          /* True if the peer needs stubs but does not support them. */
+    bool told_tips;                    /* True if we have sent the dependencies of this stream's
                                           stubs. */
-    bool told_tips;                    /* We have sent the dependencies of the stubs in this
-                                          stream. */
-    uint64_t told_past;                /* Sum of the compaction watermark and the last erasure
-                                          position when told_tips was set. */
+    uint64_t told_past;                /* The compaction watermark plus the position of the last
+                                          erasure, at the time when told_tips was set. */
     struct msy_turns turns;            /* The channel's share of the link, for fair queuing. */
     struct msy_pruned_set pruned;      /* Devices whose changes the peer asked us not to push. */
     struct msy_compressor *compressor; /* Owned compressor for output, or NULL. */
@@ -49,14 +52,14 @@ struct msy_serve_channel {
 };
 
 struct msy_serve_link {
-    bool serves;                /* Some channel may have an active stream. */
-    bool plans_parts;           /* Some channel may have parts to announce. */
-    bool orders;                /* Some channel may need a priority scan. */
+    bool serves;                /* True if some channel may have an active stream. */
+    bool plans_parts;           /* True if some channel may have parts to announce. */
+    bool orders;                /* True if some channel may need a priority scan. */
     uint32_t serve_next;        /* Index of the channel to consider first. */
     struct msy_rate rate;       /* Rate limit for changes sent to this peer. */
     struct msy_turns turns;     /* The link's share of the node's rate, for fair queuing. */
     struct msy_turns turns_all; /* Fair queuing state that the link's channels share. */
-    bool rate_waits;            /* The link is blocked only by the node's rate limit. */
+    bool rate_waits;            /* True if only the node's rate limit blocks the link. */
     enum msy_rank rate_rank;    /* Priority of the blocked change. */
     uint32_t compressors_count;
     uint32_t decompressors_count;
@@ -68,11 +71,11 @@ struct msy_serve_space {
 
 struct msy_serve {
     struct msy_quota quota;
-    bool ranked;                  /* Some collection has a priority other than normal. */
+    bool ranked;                  /* True if some collection has a priority other than normal. */
     struct msy_rate rate;         /* Rate limit for changes sent to all peers together. */
     struct msy_turns turns_all;   /* Fair queuing state that all links share. */
-    uint32_t rate_turn;           /* The link that sent last under the rate limit; it is served
-                                     last. */
+    uint32_t rate_turn;           /* The link that sent most recently, which is served last next
+                                     time. */
     struct msy_change served;     /* Scratch space for verifying a change before sending it. */
     struct msy_buf served_hashes; /* Scratch space for the op hashes of `served`. */
     struct msy_buf packing;       /* Scratch space for compressed output or decompressed input. */

@@ -22,8 +22,8 @@
 /* Minimum interval between retransmissions of a change that the peer cannot apply yet, such as a
  * change with a future timestamp. */
 #define MSY_SERVE_HELD_MS 600000
-/* When links compete for the node's rate limit, one link can send this many bytes more than the
- * others before it must yield. */
+/* Number of bytes by which one link may get ahead of the others when links compete for the node's
+ * rate limit. */
 #define MSY_TURN_BYTES 65536u
 /* Maximum number of bytes read from the store for one peer in one turn. */
 #define MSY_SERVE_TURN_BYTES (256u << 10)
@@ -68,9 +68,9 @@ static meshsync_status serve_find(struct msy_store_txn *txn, uint32_t space, str
     return status;
 }
 
-/* Sets *holds if we already sent this tip in this session, but its timestamp is too far in the
- * future for the peer to apply it. Some peers keep requesting such a change, so we limit how often
- * we resend it. */
+/* Sets *holds if we should not resend a requested change yet. This applies if we already sent the
+ * change in this session, and its timestamp is too far in the future for the peer. Some peers keep
+ * requesting such a change, so we limit how often we resend it. */
 static meshsync_status serve_is_held_back(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                           const struct msy_channel *channel,
                                           const struct msy_tip *tip, bool *holds)
@@ -98,9 +98,9 @@ static meshsync_status serve_is_held_back(struct msy_mesh *mesh, struct msy_stor
     return MESHSYNC_OK; /* Damage is reported when the record is streamed. */
 }
 
-/* Collects in mesh->tips the requested tips that we have. Also resumes pushing the changes of the
- * devices that wrote them. The request shows that the peer does not get those changes from anyone
- * else. */
+/* Collects in mesh->tips the requested tips that we have. Also resumes pushing the changes of each
+ * device that wrote one of these tips. The request shows that no other node pushes that device's
+ * changes to the peer. */
 static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      struct msy_channel *channel, struct msy_tips *tips)
 {
@@ -188,7 +188,8 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
     }
     msy_store_abort(txn);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        /* End the stream but keep the session, because the repair may need it. */
+        /* End the stream but keep the session, because we may need this peer to repair the damaged
+         * record. */
         channel->serve->stream.count = 0;
         channel->serve->stream.changes_left = 0;
         status = MESHSYNC_OK;
@@ -211,8 +212,9 @@ meshsync_status msy_serve_replan(struct msy_store_txn *txn, struct msy_channel *
                            channel->serve->served.tips, channel->serve->served.count);
 }
 
-/* Extends the stream with the changes that its actors have committed since it was planned. Pushing
- * can then continue where the stream ends, so a peer can catch up with a busy writer. */
+/* Extends the stream with the changes that were committed since it was planned, for the actors
+ * already in the stream. Pushes can then continue where the stream ends, so a peer can catch up
+ * with a busy writer. */
 static meshsync_status serve_extend(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                     struct msy_channel *channel)
 {
@@ -232,7 +234,7 @@ static meshsync_status serve_extend(struct msy_mesh *mesh, struct msy_store_txn 
             status = msy_vector_copy(&mesh->tips, &channel->durable);
         }
         const struct msy_tip *sent = msy_vector_get(&channel->sent, &served->actor);
-        if (status == MESHSYNC_OK) { /* The first of these changes may have been pushed. */
+        if (status == MESHSYNC_OK) { /* Start after any changes that we have already pushed. */
             status = msy_vector_raise(&mesh->tips,
                                       sent != NULL && sent->seq > served->seq ? sent : served);
         }
@@ -264,8 +266,8 @@ static void serve_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
 }
 
-/* Verifying records before sending them keeps damage from spreading. If the record's checksum was
- * verified when it was read, its hashes need not be computed. */
+/* Verifies a record before it is sent, so that damage does not spread to peers. Skips computing the
+ * hashes if the record's checksum was verified when it was read. */
 meshsync_status msy_serve_check(struct msy_mesh *mesh, const struct msy_record *record,
                                 const struct msy_tip *tip)
 {
@@ -303,8 +305,8 @@ void msy_serve_spend(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t
     mesh->serve->rate_turn = mesh->serve->rate.bytes_per_s > 0 ? link->number : 0;
 }
 
-/* Schedules the link's next turn for when the rate limits and the quota allow it. The peer is not
- * notified. */
+/* Schedules the link's next turn to send, at the time when the rate limits and the daily quota
+ * allow it. The peer is not told of the delay. */
 static void serve_wait(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     uint64_t peer_ms = msy_rate_at_ms(&link->serve->rate, mesh->now_ms);
@@ -500,8 +502,8 @@ static void serve_failed(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_mesh_link_close(mesh, link, status, "cannot send changes");
 }
 
-/* Updates the link's flags that summarize its channels. With many spaces, most turns have no work.
- * link->serve->serves lets such turns skip the loop over all channels. */
+/* Recomputes the link's flags that say whether any channel has work. With many spaces, there is
+ * usually no work, and the flags avoid a loop over all channels. */
 static void serve_channels(struct msy_mesh_link *link)
 {
     bool serves = false;
@@ -529,7 +531,7 @@ static bool serve_may_send(struct msy_mesh *mesh, struct msy_mesh_link *link, en
     return true;
 }
 
-/* Returns true if this step's output may still be compressed. The bytes saved would then be
+/* Returns true if this step's output may still be compressed. Bytes saved by compression are
  * refunded to the metering budget. */
 static bool serve_packs(const struct msy_mesh_link *link)
 {

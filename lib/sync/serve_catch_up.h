@@ -19,14 +19,14 @@ meshsync_status msy_serve_check(struct msy_mesh *mesh, const struct msy_record *
 /* Replans the stream once the peer's vector is known, so that it holds only changes that the peer
  * lacks. */
 meshsync_status msy_serve_replan(struct msy_store_txn *txn, struct msy_channel *channel);
-/* Call this when the space has a new critical change, because the channel's stream may need
- * reordering. */
+/* Call this when the space has a new change of critical priority, because the channel's stream may
+ * need reordering. */
 void msy_serve_urgent(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       struct msy_channel *channel);
 /* Returns the index of the link to serve first. Under a node-wide rate limit, links take turns: the
  * link that sent most recently is served last. */
 uint32_t msy_serve_first_link(const struct msy_mesh *mesh);
-/* Serves the channels of a link for one turn. */
+/* Sends the next portion of the streams on a link's channels. */
 void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link);
 /* Returns true if the quota and the rate limits of the link and the node allow sending changes
  * now. */

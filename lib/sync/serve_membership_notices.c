@@ -19,8 +19,8 @@
 #include "sync/serve.h"
 #include "sync/serve_catch_up.h"
 
-/* Maximum number of epochs to walk back to this device's first change, and maximum size of that
- * change when it is sent as an introduction. */
+/* Limits on sending the change by which this device joined. The first is the number of epochs
+ * searched to find that change. The second is the size of the change. */
 enum { INTRODUCE_EPOCHS_MAX = 1 << 16, INTRODUCE_BYTES_MAX = 64 << 10 };
 
 /* Finds the actor of this device's earliest epoch in the log. Returns E_NOT_FOUND if there is
@@ -95,8 +95,8 @@ meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *
         record.change.len <= INTRODUCE_BYTES_MAX) {
         status = msy_session_change(link, channel, MSY_CHANGES_INTRODUCTION, record.change);
     }
-    /* Keep the session if the change is missing or damaged, because the repair may need this
-     * session. */
+    /* If the change is missing or damaged, keep the session open. We may need this peer to repair
+     * the record. */
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
                                                                                 : status;
 }
@@ -215,7 +215,8 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
         }
         *removal = (struct msy_tip){.actor = header->actor, .seq = header->seq};
         msy_change_hash(&msy_hasher_default, header_bytes, signature, removal->hash);
-        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms); /* We may have to dispute it. */
+        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms); /* We may have to dispute the
+                                                                      revocation. */
         return introduce_is_new(mesh, space, removal->hash, is_new);
     }
     if (header->seq != 1 || header->has_predecessor || header->heads_count != 0 ||

@@ -9,8 +9,9 @@
 #include "sync/fetch_parallel.h"
 #include "sync/serve.h"
 
-/* Maximum number of stream segments queued on a channel. It allows one segment per entry of a full
- * version vector, plus the segments of twice as many parts as a peer may request at a time. */
+/* Maximum number of stream segments queued on a channel. The first term allows one segment per
+ * entry of a full version vector. The second term allows for twice the number of parts that a peer
+ * may request at once. */
 enum { PARTS_SPANS_MAX = MSY_PEER_TIPS_MAX + 2 * MSY_PULL_MAX * MSY_PART_ACTORS_MAX };
 
 void msy_serve_parallel_free(struct msy_mesh *mesh, struct msy_channel *channel)
@@ -77,9 +78,9 @@ static void parts_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
     parts_put(mesh, link, channel, 0);
 }
 
-/* Returns true if we can act as the planner. We cannot if priorities differ, the link is metered,
- * an actor has forked, or we have compacted changes. After a fork, different nodes may use
- * different ids for the same branch. */
+/* Returns true if we can split our stream into parts for a parallel fetch. We cannot if priorities
+ * differ, the link is metered, or our log contains compacted changes. We also cannot if an actor
+ * has forked, because nodes may then use different ids for the same branch. */
 static bool parts_may(struct msy_mesh *mesh, struct msy_store_txn *txn,
                       const struct msy_mesh_link *link, const struct msy_channel *channel)
 {
@@ -89,9 +90,9 @@ static bool parts_may(struct msy_mesh *mesh, struct msy_store_txn *txn,
            !msy_store_has_compacted(txn) && channel->serving && channel->serve->stream.count > 0;
 }
 
-/* Announces the next part of the channel's stream. The first part also stops the ordinary stream.
- * If one part would hold everything, a parallel fetch is not worthwhile and the stream
- * continues. */
+/* Announces the next part of the channel's stream to the peer. Announcing the first part also stops
+ * the ordinary stream. If all remaining changes fit in one part, the ordinary stream continues
+ * instead. */
 static meshsync_status parts_announce(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       struct msy_mesh_link *link, struct msy_channel *channel)
 {
@@ -192,9 +193,9 @@ meshsync_status msy_serve_parallel_on_share(struct msy_mesh *mesh, struct msy_me
     return MESHSYNC_OK;
 }
 
-/* Sets *has if we can send all requested ranges of changes in full. *has is false if we have
- * compacted changes. It is also false if an actor has forked, because nodes may then use different
- * ids for the same branch. */
+/* Sets *has if we can send all requested ranges of changes in full. *has is false if our log
+ * contains compacted changes. It is also false if an actor has forked, because nodes may then use
+ * different ids for the same branch. */
 static meshsync_status parts_has(struct msy_store_txn *txn, uint32_t space, struct msy_tips spans,
                                  bool *has)
 {

@@ -17,8 +17,8 @@
 #define MSY_SERVE_ORDER_RECORDS_MAX 4096u
 /* Minimum pause between two priority scans of a stream. */
 #define MSY_SERVE_ORDER_MS_MIN 50u
-/* The pause between priority scans grows by 1 ms for this many scanned records. Scanning then takes
- * no more than a fifth of the time. */
+/* The pause between two priority scans grows by 1 ms each time this many records are scanned. This
+ * limits scanning to a fifth of the time. */
 #define MSY_SERVE_ORDER_RECORDS_PER_MS 256u
 
 struct msy_serve_order {
@@ -28,7 +28,8 @@ struct msy_serve_order {
     uint64_t scanned;  /* Number of records scanned in this pass. */
     uint64_t again_ms; /* Earliest time for the next pass. */
     struct msy_vector needs[MSY_RANK_BULK];
-    bool all[MSY_RANK_BULK]; /* All earlier changes must be sent with this priority. */
+    bool all[MSY_RANK_BULK]; /* For each priority, true if all earlier changes must be sent with
+                                it. */
 };
 
 void msy_serve_order_free(struct msy_mesh *mesh, struct msy_channel *channel)
@@ -83,8 +84,8 @@ static meshsync_status order_raise(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_OK ? msy_vector_raise(needs, &named) : status;
 }
 
-/* Adds a change and its direct dependencies to `needs`. Each tip also stands for the earlier
- * changes of its actor. */
+/* Adds a change and its direct dependencies to the vector `needs`. An entry in `needs` also covers
+ * the earlier changes of the same actor. */
 static meshsync_status order_need(struct msy_store_txn *txn, uint32_t space,
                                   struct msy_vector *needs, const struct msy_change_header *header,
                                   const struct msy_tip *own)
@@ -112,8 +113,9 @@ static bool order_needs(const struct msy_serve_order *order, enum msy_rank rank,
     return order->all[rank] || (need != NULL && need->seq >= tip->seq);
 }
 
-/* Scans a stub of a compacted change. A stub does not list its dependencies. If the stub must be
- * sent with a high priority, all earlier changes therefore get that priority too. */
+/* Scans the stub of a compacted change. If the stub must be sent with a high priority, gives that
+ * priority to all earlier changes too. This is necessary because a stub does not list its
+ * dependencies. */
 static meshsync_status order_stub(struct msy_store_txn *txn, uint32_t space,
                                   struct msy_serve_order *order, const struct msy_record *record)
 {

@@ -64,8 +64,8 @@ static bool push_follows(const struct msy_channel *channel, const struct msy_pus
            (item->fork_line && msy_channel_peer_seq(channel, &item->twin) >= item->tip.seq);
 }
 
-/* Returns true if the metering limits, the send backlog and the rate limits allow the push.
- * Critical changes have the most headroom, and bulk changes the least. */
+/* Returns true if the metering limits, the send backlog and the rate limits allow the push. The
+ * limits are loosest for critical changes and strictest for bulk changes. */
 static bool push_fits(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       const struct msy_push *item)
 {
@@ -158,10 +158,11 @@ static bool push_is_small(struct msy_store_txn *txn, const struct msy_mesh_space
 }
 
 /*
- * Pushing the missing changes saves a request and a round trip. It is skipped in these cases:
- * - The peer has other sessions, so it would get the same changes from each of them.
- * - Priorities differ or the link is metered, so the peer must request the changes.
- * - We dialled the link, so the peer has already sent its request.
+ * Pushes the changes that a reconnecting peer lacks, which saves a request and a round trip. Does
+ * nothing in these cases:
+ * - The peer has other sessions, because it would get the same changes from each session.
+ * - Priorities differ or the link is metered, because the peer must then request the changes.
+ * - We dialled the link, because the peer has then already sent its request.
  */
 void msy_push_missing(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
                       struct msy_channel *channel, struct msy_mesh_space *space, uint64_t lsn)
@@ -227,7 +228,8 @@ static meshsync_status push_early(struct msy_mesh *mesh, struct msy_store_txn *t
     memcpy(item.device, mesh->header.device, sizeof item.device);
     if (!item.first) {
         if (msy_history_epoch(txn, space->number, &item.tip.actor, &epoch) != MESHSYNC_OK) {
-            return MESHSYNC_OK; /* The epoch's first change is not committed yet either. */
+            return MESHSYNC_OK; /* Skip the change, because its epoch's first change is not yet
+                                   committed. */
         }
         memcpy(item.device, epoch.device, sizeof item.device);
     }

@@ -33,7 +33,8 @@
 
 enum { SYNC_SCRATCH_BYTES_MAX = 8 << 20 };
 
-/* The components share one allocation for each mesh, space, link and channel. */
+/* Each of the following structs combines the state of all sync components, so that a mesh, space,
+ * link or channel needs only one allocation. */
 struct sync_mesh {
     struct msy_compare compare;
     struct msy_fetch fetch;
@@ -228,7 +229,7 @@ void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_buf_fini(&channel->fetch->tips);
     msy_sketching_free(mesh, &compare->learn.seeking);
     compare->learn = (struct msy_learning){.state = MSY_LEARN_NEW};
-    /* WANT serial numbers never decrease. */
+    /* Keep `asked`, because the serial numbers of WANT messages must never decrease. */
     *channel->fetch = (struct msy_fetch_channel){.asked = channel->fetch->asked};
     msy_buf_init(&channel->fetch->tips, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
 }

@@ -23,7 +23,7 @@
 
 extern const struct msy_subsystem msy_sync_subsystem;
 
-/* These allocate and free the sync state of a space, a session and a channel. */
+/* These functions allocate and free the sync state of a space, a session or a channel. */
 meshsync_status msy_sync_open_space(struct msy_mesh *mesh, struct msy_mesh_space *space);
 void msy_sync_close_space(struct msy_mesh *mesh, struct msy_mesh_space *space);
 meshsync_status msy_sync_open_link(struct msy_mesh *mesh, struct msy_mesh_link *link);
@@ -35,7 +35,8 @@ void msy_sync_close_channel(struct msy_mesh *mesh, struct msy_mesh_link *link,
 /* Releases scratch memory after a link's output has been flushed. */
 void msy_sync_flushed(struct msy_mesh *mesh);
 
-/* These reset the sync state of a channel's inbound or outbound direction when it closes. */
+/* These two functions reset a channel's sync state when its inbound or outbound direction
+ * closes. */
 void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
                        struct msy_channel *channel);
 void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel);
