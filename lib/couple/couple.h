@@ -19,8 +19,8 @@ struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *perms_cache);
 /*
  * Converts an effect of the replica state machine to an event for the mesh state machine. Returns
  * false if the effect produces no event. `cause` is the replica event that led to the effect, or
- * NULL if no event from a session did. `event` borrows the bytes of `cause`. `submit_id` is the id
- * of the SUBMIT that produced `cause`.
+ * NULL if the effect did not originate in a session. `event` borrows the bytes of `cause`.
+ * `submit_id` is the id of the SUBMIT effect that produced `cause`.
  */
 bool msy_couple_to_mesh(const struct msy_replica_effect *effect,
                         const struct msy_replica_event *cause, uint64_t submit_id,
@@ -45,9 +45,9 @@ bool msy_couple_notice(const struct msy_mesh_effect *effect, struct msy_couple_n
  * replica step. */
 void msy_couple_time(struct msy_replica *replica, const struct msy_peer_time *at_peers,
                      uint64_t unix_ms, uint64_t mono_ms);
-/* Returns true if most connected peers lack `tip`, a future-dated local change from an
- * MSY_REPLICA_AHEAD effect. The caller must then call msy_replica_recover_clock(). mesh may be
- * NULL. */
+/* Returns true if most connected peers lack `tip`. `tip` is a local change with a future timestamp,
+ * as reported by MSY_REPLICA_AHEAD. If the result is true, the caller must call
+ * msy_replica_recover_clock(). `mesh` may be NULL. */
 bool msy_couple_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip);
 
 #endif

@@ -78,8 +78,8 @@ void msy_mesh_link_up(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     msy_handshake_limit(mesh);
 }
 
-/* Returns the size that link->in must reach next: the preamble, a length prefix or a whole record.
- * Returns 0 if the record length is invalid. */
+/* Returns the number of bytes that link->in must hold before it can be processed. That is the size
+ * of the preamble, a length prefix or a whole record. Returns 0 if the record length is invalid. */
 static size_t link_need(const struct msy_mesh_link *link)
 {
     if (!link->greeted) {
@@ -199,8 +199,8 @@ static void link_flush(struct msy_mesh *mesh, struct msy_mesh_link *link)
         link->sent_ms = mesh->now_ms;
         mesh->stats.bytes_out += n;
     } else if (n > 0 || status != MESHSYNC_OK) {
-        /* The output could not be emitted, so close the link. The cipher and compressor have
-         * already advanced, and the peer could not decode any later output. */
+        /* The output could not be emitted, so close the link. The peer could not decode any later
+         * output, because our cipher and compressor have already advanced. */
         msy_mesh_fail(mesh, MESHSYNC_E_NO_MEMORY);
         msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "out of memory");
         msy_buf_reset(&link->plain);

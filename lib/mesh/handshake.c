@@ -28,13 +28,13 @@ enum {
                          MSY_FEATURE_TRIMMED | MSY_FEATURE_REASONS
 };
 
-/* The Noise prologue includes both plaintext preambles. It can be constant, because any other
- * preamble closes the link first. */
+/* The Noise prologue, which includes the plaintext preambles of both sides. It can be a constant,
+ * because a link with any other preamble is closed before the handshake. */
 static const char handshake_prologue[] = "meshsync link 1 msy\x01msy\x01";
 
 /* Returns MSY_FEATURE_ALONE if we have no session. The flag asks our first peer to push the changes
- * that we lack. We omit it while the log is damaged, because new changes may depend on records that
- * must be repaired first. */
+ * that we lack. The flag is omitted while the log is damaged, because new changes may depend on the
+ * damaged records. */
 static uint64_t handshake_alone(const struct msy_mesh *mesh)
 {
     uint64_t damaged[MSY_STORE_DAMAGED_MAX];
@@ -51,8 +51,8 @@ static bool handshake_brief(const struct msy_mesh_link *link)
                : (link->features & MSY_FEATURE_SHORT) != 0;
 }
 
-/* Writes our next handshake message. `greet` includes our greeting, and must be set only if the
- * payload is encrypted. */
+/* Writes our next handshake message. If `greet` is true, the message includes our greeting. `greet`
+ * may be true only if the payload is encrypted. */
 static meshsync_status handshake_write(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                        bool greet)
 {
@@ -162,7 +162,8 @@ static bool handshake_greeting(struct msy_mesh *mesh, struct msy_mesh_link *link
         msy_mesh_link_close(mesh, link, status, "malformed greeting");
         return false;
     }
-    if (greeting.brief) { /* The derived key is checked like a transmitted one. */
+    if (greeting.brief) { /* A short greeting omits the device key. Derive the key, then check it as
+                             usual. */
         msy_identity_of_dh(link->noise.rs, greeting.device);
     }
     const char *problem = handshake_check(mesh, link, &greeting, &status);

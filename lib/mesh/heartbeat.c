@@ -37,9 +37,9 @@ void msy_heartbeat_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
     uint64_t ask_ms = beat_ms > MSY_PEER_TIME_ASK_MS ? beat_ms : MSY_PEER_TIME_ASK_MS;
     bool ask = mesh->clock_ahead_ms_max > 0 && !link->ping_out && now_ms - link->ping_ms >= ask_ms;
     if (next_ms <= now_ms || ask) {
-        /* Send a heartbeat whenever we have sent nothing for a while, even if we hear from the
-         * peer. Otherwise a peer whose PINGs are stuck in its send backlog would hear nothing from
-         * us. */
+        /* Send a heartbeat whenever we have sent nothing for a while, even if the peer is sending
+         * to us. The peer's own PINGs may be stuck in its send backlog, and it would then hear
+         * nothing from us. */
         msy_session_ping(mesh, link);
         next_ms = now_ms + beat_ms;
     }

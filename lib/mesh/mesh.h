@@ -38,8 +38,8 @@ meshsync_status msy_mesh_lacking(struct msy_mesh *mesh, uint32_t space, const st
                                  bool *lacking);
 /* Gets information about the peer at `index`. Returns E_END after the last peer. */
 meshsync_status msy_mesh_peer_at(struct msy_mesh *mesh, uint32_t index, meshsync_peer_info *info);
-/* Gets one of the access refusals between this node and the device refusal->peer. Fills in the
- * reason, direction and space of the refusal at `index`. Returns E_END after the last refusal. */
+/* Gets the access refusal at `index` between this node and the device in refusal->peer. Fills in
+ * the refusal's reason, direction and space. Returns E_END after the last refusal. */
 meshsync_status msy_mesh_refusal_at(struct msy_mesh *mesh, uint32_t index, uint32_t *space,
                                     meshsync_refusal *refusal);
 /* Gets the known member of the mesh at `index`, in id order. Returns E_END after the last

@@ -34,8 +34,8 @@ static int32_t query_state(const struct msy_mesh_link *link)
     return link->channels_count == 0 ? MESHSYNC_PEER_LIVE : MESHSYNC_PEER_REFUSED;
 }
 
-/* Returns why we refuse the peer, or 0. If both nodes are still joining, we cannot verify the
- * peer's changes even though the channel is open. That case is reported as a refusal too. */
+/* Returns why we refuse the peer, or 0 if we do not. Also reports a refusal if both nodes are still
+ * joining. The channel is then open, but we cannot verify the peer's changes. */
 static int32_t query_refusal(struct msy_mesh *mesh, const struct msy_channel *channel)
 {
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);

@@ -7,16 +7,16 @@
 #include "secure/ticket_format.h"
 
 /*
- * While this node is joining a space, it cannot always tell whether a peer is a member. Returns
- * true if we may serve such a peer anyway. Some cases require that our store is blank, that is, has
- * no data from members of the space. We serve the peer if:
- * - it issued our ticket;
- * - it has the same ticket as we do, and our store is blank or the space has version 1;
- * - our store is blank, and the peer has an unlimited ticket that we issued;
- * - our store is blank, and the peer has any ticket for a space of version 1 (such spaces have no
- *   revocation);
- * - our store is blank, and we have switched to a new ticket. The peer then needs our earlier
- *   changes, because our new member record depends on them.
+ * Returns true if we may serve a peer whose membership we cannot check, because this node is still
+ * joining the space. We serve the peer if it issued our ticket. In a space of version 1, we also
+ * serve a peer that has the same ticket as we do.
+ *
+ * While our store has no data from members of the space, we also serve the peer in these cases:
+ * - The peer has the same ticket as we do.
+ * - The peer has an unlimited ticket that we issued.
+ * - The peer has any ticket, and the space has version 1, which has no revocation.
+ * - We have switched to a new ticket. The peer then needs our earlier changes, because our new
+ *   member record depends on them.
  */
 static bool refusals_trusts(const struct msy_mesh_space *space, const struct msy_channel *channel,
                             const struct msy_join_claim *claim,
@@ -65,8 +65,8 @@ meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_tx
         status = ports->may_join(ports->user, txn, space->number, &claim, &may);
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        /* The member records are damaged. If the peer already has access, it keeps access, because
-         * the repair may need this session. The peer is evaluated again after the repair. */
+        /* The member records are damaged. A peer that already has access keeps it, because we may
+         * need that peer to repair the records. Access is checked again after the repair. */
         msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
                       "link %u: cannot read members of space %u: %s", link->number, space->number,
                       meshsync_strerror(status));
@@ -83,7 +83,8 @@ meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_tx
     } else if (space->joining && *reason == MESHSYNC_REFUSAL_UNKNOWN_DEVICE) {
         *reason = MESHSYNC_REFUSAL_STILL_JOINING;
     }
-    /* A ticket can expire without any change to the space, so check a non-member again later. */
+    /* If the peer is not a member, check its access again later. Its ticket can expire without any
+     * change to the space. */
     if (!member) {
         uint64_t wait_ms = MSY_RECONSIDER_MS;
         if (verdict.expires_ms != 0 && verdict.expires_ms >= mesh->unix_ms) {
@@ -103,8 +104,8 @@ bool msy_refusals_noted(struct msy_store_txn *txn, const struct msy_mesh_space *
                          &row) != MESHSYNC_E_NOT_FOUND;
 }
 
-/* Returns true if the peer's refusal says something about this device, for example that it is
- * revoked. Returns false if the peer merely lacks information. */
+/* Returns true if the peer refuses us because of this device's status, such as a revocation.
+ * Returns false if the peer refuses only because it lacks information. */
 static bool refusals_concern(const struct msy_mesh_space *space, const struct msy_channel *channel)
 {
     if (!space->joining) {
@@ -130,8 +131,8 @@ void msy_refusals_report(struct msy_mesh *mesh, struct msy_store_txn *txn,
             memcpy(report + 1, link->device, MSY_DEVICE_BYTES);
         }
     }
-    /* A refusal cannot be verified, so we disregard refusals once any member grants us access. If
-     * no peer grants or refuses access, the stored refusal is kept. */
+    /* If any member grants us access, disregard all refusals, because refusals cannot be verified.
+     * If no peer grants or refuses access, keep the stored refusal. */
     report[0] = admitted ? MESHSYNC_REFUSAL_NONE : report[0];
     if (report[0] == MESHSYNC_REFUSAL_NONE && !(admitted && msy_refusals_noted(txn, space))) {
         return;

@@ -19,8 +19,8 @@ meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_tx
                                       struct msy_mesh_space *space, int32_t *reason);
 /* Returns true if the store records that a peer refused this device. */
 bool msy_refusals_noted(struct msy_store_txn *txn, const struct msy_mesh_space *space);
-/* Asks the replica to store why connected peers refuse this device, or to clear the stored
- * reason. */
+/* Asks the replica to store the reason why connected peers refuse this device, or to clear the
+ * stored reason. */
 void msy_refusals_report(struct msy_mesh *mesh, struct msy_store_txn *txn,
                          const struct msy_mesh_space *space);
 

@@ -15,7 +15,8 @@
 /* Delay before a duplicate session is resolved. It gives the peer time to answer a PING on the
  * older session. */
 #define MSY_DUPLICATE_SESSION_MS 500u
-/* Delay of the messages that only a long-lived session needs, when two known peers reconnect. */
+/* When two known peers reconnect, messages that only a long-lived session needs are delayed by this
+ * time. */
 #define MSY_DEFERRED_MS 250u
 /* Maximum size of a message in bytes, if the peer does not support trimmed changes (changes with
  * ops removed by compaction or erasure). */
@@ -210,7 +211,8 @@ void msy_session_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if (session_timer_expired(mesh, link, &link->addresses_at_ms) &&
         link->deferred_at_ms == MSY_NEVER) {
         msy_mesh_address_advertise(
-            mesh, link); /* If deferred, session_send_deferred() resets the timer. */
+            mesh, link); /* If addresses are deferred, session_send_deferred() restarts the
+                            timer. */
     }
     if (session_timer_expired(mesh, link, &link->serve_at_ms)) {
         msy_serve_turn(mesh, link);
@@ -257,7 +259,8 @@ static meshsync_status session_message(struct msy_mesh *mesh, struct msy_mesh_li
         msy_pace_metered_got(link, content.len);
     }
     if (type == MSY_MESSAGE_MEMBERS || type == MSY_MESSAGE_SIGHT || type == MSY_MESSAGE_TALLY) {
-        session_send_deferred(mesh, link); /* Membership gossip implies a long-lived session. */
+        session_send_deferred(mesh, link); /* The peer is gossiping about members, so the session is
+                                              long-lived. */
     }
     msy_on_message on = msy_subsystems_message(type);
     if (on != NULL) {

@@ -19,9 +19,9 @@
 
 enum {
     SPACES_LIST_MIN = 8, /* Lists are padded to a power of two of at least this size. */
-    /* The minimum interval between two sends of the list is 1 ms per SPACES_PER_MS spaces.
-     * Otherwise an application that creates many spaces would send the whole list after each
-     * one. */
+    /* The list of spaces is resent at limited intervals: we wait 1 ms for every SPACES_PER_MS
+     * spaces. Without the wait, an application that creates many spaces would send the whole list
+     * after each one. */
     SPACES_PER_MS = 16
 };
 
@@ -171,8 +171,8 @@ static int spaces_compare_ids(const void *a, const void *b)
     return memcmp(a, b, MSY_BLIND_BYTES); /* struct msy_expected also starts with the id. */
 }
 
-/* Returns true if the peer has the features that the space requires. A peer without them gets no
- * data of the space, but we still accept its changes. */
+/* Returns true if the peer supports the features that the space requires. If it does not, we send
+ * the peer no data of the space, but still accept its changes. */
 static bool spaces_supported(const struct msy_mesh_link *link, const struct msy_mesh_space *space)
 {
     return (link->features & space->needs) == space->needs;
@@ -233,8 +233,8 @@ void msy_spaces_offer(struct msy_mesh *mesh, struct msy_mesh_link *link)
             spaces_blind(link, mesh->spaces[i], !link->accepted, id);
             continue;
         }
-        /* The padding ids are constant within a session, so a peer cannot identify them by
-         * comparing two lists. */
+        /* Keep the padding ids constant within a session. Otherwise a peer could tell them from
+         * real space ids by comparing two lists. */
         const meshsync_bytes parts[2] = {
             {(const uint8_t *)spaces_pad_label, sizeof spaces_pad_label - 1}, {index, 4}};
         msy_hash_keyed(id, MSY_BLIND_BYTES, (meshsync_bytes){link->pad_key, sizeof link->pad_key},
@@ -281,13 +281,14 @@ static uint64_t spaces_revocation(const struct msy_mesh *mesh, struct msy_store_
 }
 
 /*
- * Opens or closes the inbound direction. We accept data from a peer that grants us access, unless
- * the peer is revoked or is joining with a ticket that may be invalid. The timestamp of the peer's
- * member record is not considered. We accept such a peer anyway in three cases:
- * - The peer disputes its revocation, or our claim that its ticket is unknown. It then has records
- *   that we lack.
- * - The peer's ticket is unknown to us, but we are still joining and know few tickets.
- * - The peer's admission is pending. Its member record must reach a member that can admit it.
+ * Opens or closes the channel's inbound direction. We normally accept data from a peer that grants
+ * us access. We do not if the peer is revoked, or is joining with a ticket that may be invalid. The
+ * timestamp of the peer's member record is not considered. As exceptions, we still accept the
+ * peer's data in three cases:
+ * - The peer disputes our claim that it is revoked or that its ticket is unknown. The peer then has
+ *   records that we lack.
+ * - We do not know the peer's ticket, but we are still joining and know few tickets.
+ * - The peer's admission is pending. Its member record must reach a member that can admit the peer.
  */
 static void spaces_update_inbound(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                   struct msy_channel *channel, const struct msy_mesh_space *space,
@@ -339,8 +340,8 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
     msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: %s in space %u", link->number,
                   may ? "admitted" : "refused", space->number);
     if (may && !was && channel->was_granted) {
-        /* Access is being granted again. Requests from before we withdrew access may still be in
-         * flight. Ignore them, because the peer no longer expects replies. */
+        /* We are granting access again after withdrawing it. Ignore any requests still in flight
+         * from before the withdrawal, because the peer no longer expects replies. */
         channel->fence = msy_session_fence(mesh, link);
     }
     meshsync_status status = spaces_put_open(mesh, link, channel, space,
@@ -362,8 +363,8 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
     return MESHSYNC_OK;
 }
 
-/* Decides whether to serve the peer and whether to accept its data. Sends OPEN if `again` is set,
- * or if the message would differ from our last OPEN. */
+/* Decides whether to serve the peer and whether to accept its data. Sends an OPEN message if it
+ * would differ from our last one, or if `again` is true. */
 static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                        struct msy_mesh_link *link, struct msy_channel *channel,
                                        struct msy_mesh_space *space, bool again)
@@ -397,8 +398,9 @@ static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_t
     return again ? spaces_announce(mesh, txn, link, channel, space, objects) : MESHSYNC_OK;
 }
 
-/* Returns true if the peer's ticket may be out of date. Releases before 0.3 do not report when they
- * finish joining. The caller then reopens the channel, which makes the peer send a new OPEN. */
+/* Returns true if our record of the peer's ticket may be out of date. This happens with peers older
+ * than release 0.3, which do not report when they finish joining. The caller then reopens the
+ * channel, so that the peer sends a new OPEN message. */
 static bool spaces_is_stale(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                             const struct msy_channel *channel)
 {
@@ -450,8 +452,8 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
         if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE && space->joining &&
             channel->refused == MESHSYNC_REFUSAL_PENDING && channel->state == MSY_CHANNEL_REFUSED &&
             mesh->now_ms - channel->opened_ms >= MSY_RECONSIDER_MS) {
-            /* Resend our introduction (the change by which we joined). A busy peer may have dropped
-             * it, and has no other way to get our member record. */
+            /* Resend the change by which we joined. A busy peer may have dropped that change, and
+             * has no other way to get our member record. */
             channel->opened_ms = mesh->now_ms;
             status = msy_introduce_pending(mesh, txn, channel, space);
             if (status == MESHSYNC_OK) {
@@ -602,8 +604,8 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
     if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE) {
         status = spaces_evaluate(mesh, txn, link, channel, space, false);
     }
-    /* Send our introduction (the change by which we joined) now. A joining node may be unable to
-     * serve it until the node has caught up, and the ticket could expire in the meantime. */
+    /* Send the change by which we joined now. While this node is still joining, it may be unable to
+     * serve that change on request. The ticket could expire before this node has caught up. */
     if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE && (!open.grant || space->joining)) {
         status = msy_introduce_send(mesh, txn, link, channel, space);
     }

@@ -10,7 +10,8 @@ extern const struct msy_subsystem msy_mesh_subsystem;
 
 meshsync_status msy_subsystems_open(struct msy_mesh *mesh, const struct msy_mesh_options *options);
 void msy_subsystems_end(struct msy_mesh *mesh);
-/* These return the handler for an event type or a message type, or NULL if there is none. */
+/* These two functions return the handler for an event type or a message type, or NULL if there is
+ * none. */
 msy_on_event msy_subsystems_event(enum msy_mesh_event_type type);
 msy_on_message msy_subsystems_message(uint8_t type);
 void msy_subsystems_due(struct msy_mesh *mesh);

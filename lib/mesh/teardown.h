@@ -10,7 +10,7 @@
  * Returns NULL if out of memory or if the link has too many channels. */
 struct msy_channel *msy_channel_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      uint32_t space);
-/* These stop the inbound or outbound direction of a channel and discard its state. */
+/* These two functions stop the inbound or outbound direction of a channel and discard its state. */
 void msy_channel_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
                           struct msy_channel *channel);
 void msy_channel_close_out(struct msy_mesh *mesh, struct msy_channel *channel);

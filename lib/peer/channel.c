@@ -136,14 +136,16 @@ meshsync_status msy_channel_set_slot(struct msy_mesh *mesh, struct msy_mesh_link
                                      struct msy_channel *channel, uint64_t number)
 {
     if (channel != NULL && channel->has_theirs && channel->theirs != number) {
-        return MESHSYNC_E_PROTOCOL; /* A space keeps its number for the whole session. */
+        return MESHSYNC_E_PROTOCOL; /* The peer must not change a space's channel number during a
+                                       session. */
     }
     if (number < link->slots_count) {
         if (channel != NULL && link->slots[number] != channel) {
             if (link->slots[number] != NULL) {
                 return MESHSYNC_E_PROTOCOL;
             }
-            link->slots[number] = channel; /* We lacked the space at the peer's first OPEN. */
+            link->slots[number] = channel; /* We did not yet have the space when the peer first sent
+                                              OPEN. */
             channel->has_theirs = true;
             channel->theirs = (uint32_t)number;
         }

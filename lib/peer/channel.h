@@ -23,9 +23,9 @@ meshsync_status msy_channel_slot(const struct msy_mesh_link *link, uint64_t numb
                                  enum msy_channel_dir way, struct msy_channel **channel);
 meshsync_status msy_channel_set_slot(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      struct msy_channel *channel, uint64_t number);
-/* Returns the highest seq of the actor that the peer has acknowledged or that we have sent to it.
- * Returns 0 if the peer's vectors have no entry for the actor, even if an entry for a later epoch
- * implies the actor's changes. */
+/* Returns the actor's highest seq that the peer has acknowledged or that we have sent to the peer.
+ * Returns 0 if neither vector lists the actor. The peer may still have the actor's changes, because
+ * vectors omit earlier epochs. */
 uint64_t msy_channel_peer_seq(const struct msy_channel *channel, const struct msy_actor *actor);
 /* Iterates, in link order, over the channels of a space that are open in the given directions. Set
  * *at to 0 before the first call. Returns NULL at the end. */

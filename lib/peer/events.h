@@ -33,9 +33,9 @@ struct msy_mesh_live_set {
 /* The result of evaluating a device that is not a member of the space. */
 struct msy_mesh_verdict {
     int32_t reason;      /* enum meshsync_refusal_reason, or 0 if the ticket is sufficient. */
-    bool blank;          /* The store has no change of the space, not even the first. */
-    bool recorded;       /* The store has a record of the device's ticket. */
-    bool limited;        /* The ticket has a limited number of uses. */
+    bool blank;          /* True if the store has no change of the space at all. */
+    bool recorded;       /* True if the store has a record of the device's ticket. */
+    bool limited;        /* True if the ticket has a limited number of uses. */
     uint64_t expires_ms; /* Expiry time of the ticket, or 0 if it has none or is unknown. */
 };
 
@@ -55,8 +55,8 @@ struct msy_mesh_ports {
      * callback is NULL, no device is considered revoked. */
     meshsync_status (*revocation)(void *user, struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], uint64_t *lsn);
-    /* Checks whether a device has the delete permission. We believe claims about compacted changes
-     * only from such devices. If this callback is NULL, we believe all devices. */
+    /* Checks whether a device has the delete permission. Only such a device is trusted when it says
+     * that changes were compacted. If this callback is NULL, all devices are trusted. */
     meshsync_status (*may_delete)(void *user, struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], bool *may);
     /* Gets the content digest of the space. Peers compare digests when their version vectors are
@@ -85,7 +85,8 @@ struct msy_mesh_offer {
     uint64_t lacks;           /* Feature bits not to offer. */
     uint32_t sketch_tips_min; /* Minimum number of tips for comparing vectors by sketch. */
     uint32_t part_bytes;      /* If not 0, every fetch is parallel and uses parts of this size. */
-    bool unknown;             /* Also send message types and elements that this release ignores. */
+    bool unknown;             /* If true, also send message types and fields unknown to this
+                                 release. */
 };
 
 struct msy_mesh_options {
@@ -107,7 +108,8 @@ struct msy_mesh_options {
                                     hours. */
     uint64_t compression;        /* enum meshsync_compression, or a zstd level. */
     uint64_t exchange;           /* enum meshsync_exchange. */
-    uint64_t full_until_ms;      /* The store was full: accept no changes before this time. */
+    uint64_t full_until_ms;      /* After the store was full, the time at which changes are accepted
+                                    again. */
     struct msy_mesh_offer offer;
     struct msy_sig_cache *verified; /* Borrowed; may be NULL. */
 };
@@ -120,8 +122,9 @@ enum msy_mesh_event_type {
     MSY_MESH_LINK_DRAINED = 5, /* `link` sent data; `out_bytes` are still unsent. */
     MSY_MESH_COMMITTED = 6,    /* Log records `lsn_first` to `lsn_last` are durable. */
     MSY_MESH_RECEIVED = 7,     /* The replica has processed the SUBMIT with this `id`. */
-    /* The membership of `space` changed. If `space` is 0, the list of spaces changed instead.
-     * `lsn_first` is then the number of the affected space, or 0 if there may be several. */
+    /* The membership of `space` changed. If `space` is 0, the list of spaces changed instead. In
+     * that case `lsn_first` holds the number of the affected space, or 0 if several may be
+     * affected. */
     MSY_MESH_SPACES = 8,
     MSY_MESH_MISSING = 9,      /* Fetch `tip` in `space`: the replica needs it as a dependency. */
     MSY_MESH_PEER_ADD = 10,    /* Dial the address `text`, and redial it indefinitely. */
@@ -131,8 +134,8 @@ enum msy_mesh_event_type {
     MSY_MESH_STOP = 13,        /* Send BYE on all sessions and close them. */
     MSY_MESH_FOUND = 14,       /* A peer may listen at `text`: dial it if there are few peers. */
     MSY_MESH_LAN = 15,         /* LAN beacons can be sent and received from now on. */
-    /* Reply to BEACON_DUE. Build a beacon to send from the local IP address `text`. `id` is the
-     * listening port, or 0 for the port from the LISTENING event. */
+    /* The host's reply to a BEACON_DUE effect. It asks for a beacon to send from the local IP
+     * address `text`. `id` is the listening port, or 0 to use the port from the LISTENING event. */
     MSY_MESH_BEACON_FROM = 16,
     MSY_MESH_BEACON_IN = 17, /* The datagram `bytes` arrived from the host `text`. */
     MSY_MESH_OUTSIDE = 18,   /* A router forwards the external address `text` to this node. If
@@ -140,14 +143,15 @@ enum msy_mesh_event_type {
     /* The changes in `bytes` are valid and about to be committed to `space`. Sent only for a SUBMIT
      * with `early` set. A RECEIVED event follows. */
     MSY_MESH_VERIFIED = 19,
-    MSY_MESH_LATER = 20, /* The replica will not accept `tip` in `space` for `lsn_last` ms. Neither
-                            the tip nor its successors are requested until then. */
-    MSY_MESH_KNOWN = 21, /* The device whose key is in `bytes` listened at `text`, according to a
-                            SAVE_ADDRESS effect from an earlier run. */
+    MSY_MESH_LATER = 20, /* The replica will reject `tip` in `space` for a time. `lsn_last` holds
+                            that time in ms. Until then, neither the tip nor its successors are
+                            requested. */
+    MSY_MESH_KNOWN = 21, /* An address that an earlier run saved. `bytes` holds the device's key,
+                            and `text` holds its address. */
     MSY_MESH_METER = 30, /* Set the metering mode to `id` (enum meshsync_metered). */
-    MSY_MESH_ROUND = 31  /* Start a sync round on metered links, limited to `out_bytes` in each
-                            direction and to `lsn_last` ms. `id` must be nonzero and unique. Ignored
-                            while another round is running. */
+    MSY_MESH_ROUND = 31  /* Start a sync round on metered links. `out_bytes` holds the byte budget
+                            for each direction, and `lsn_last` the time limit in ms. `id` must be
+                            nonzero and unique. Ignored while another round is running. */
 };
 
 struct msy_mesh_event {
@@ -209,7 +213,7 @@ struct msy_mesh_effect {
     const char *text;
     meshsync_status status;
     uint8_t device[32];
-    bool early;              /* For SUBMIT: a VERIFIED event is requested. */
+    bool early;              /* For SUBMIT: true if a VERIFIED event is requested. */
     enum msy_mesh_load load; /* For SUBMIT and REMEMBER. */
 };
 
@@ -244,7 +248,7 @@ struct msy_mesh_stats {
 /* The result of comparing content digests with the connected peers. */
 struct msy_agreement {
     uint32_t agree;     /* Number of devices with the same content. */
-    bool differs;       /* A peer has the same changes but different content. */
+    bool differs;       /* True if a peer has the same changes but different content. */
     uint8_t device[32]; /* The differing peer, if `differs` is set. */
 };
 

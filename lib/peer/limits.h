@@ -11,7 +11,7 @@
 /* Size of the send backlog at which a session is closed. The limit protects against a peer that
  * sends requests but does not read the replies. */
 #define MSY_SESSION_OUT_BYTES_HARD (MSY_SESSION_OUT_BYTES_MAX + MSY_MESSAGE_BYTES_MAX)
-/* After a space changes, peers that were refused access are re-evaluated after this delay. */
+/* Delay between a change to a space and the next access check of the peers that we refused. */
 #define MSY_RECHECK_MS 50u
 /* A session is closed when nothing has been received for this many heartbeat intervals. */
 #define MSY_SILENT_KEEPALIVES 4u
@@ -21,11 +21,13 @@
 #define MSY_SERVE_OUT_BYTES_LOW (256u << 10)
 /* Timeout for a peer's reply during live-set reconciliation. */
 #define MSY_ROLL_ANSWER_MS 10000u
-/* Maximum time to keep a live-set reply while we wait for the changes that it depends on. */
+/* Maximum time to keep a peer's list of live values while we wait for the changes that the list
+ * depends on. */
 #define MSY_ROLL_WAIT_MS 3000u
 /* Maximum number of times a live-set request is repeated after MSY_ROLL_WAIT_MS has expired. */
 #define MSY_ROLL_REPEATS_MAX 8u
-/* Delay between the arrival of new changes and the next check of a waiting live-set reply. */
+/* Delay after new changes arrive before we check again whether a peer's saved list of live values
+ * can be used. */
 #define MSY_ROLL_LOOK_MS 20u
 /* Initial backoff for a peer that could not help with reconciliation. It doubles with each
  * failure. */

@@ -44,27 +44,30 @@ struct msy_channel {
     uint32_t theirs; /* Channel number in the peer's messages, if has_theirs is set. */
     bool has_ours;
     bool has_theirs;
-    bool was_granted; /* We have granted and then withdrawn access on this channel. */
-    uint64_t fence;   /* The peer's requests are ignored until it answers the PING with this number.
-                         Earlier requests date from before we withdrew its access. */
-    bool grants;      /* The peer's last OPEN granted us access. */
-    bool has_invite;  /* The peer is joining and has presented an invitation. */
-    bool ignored;     /* We accept no data from the peer: it is revoked or its ticket is invalid. */
-    bool disputes;    /* The peer disputes our refusal, because it has records that we lack. */
-    bool rejoined;    /* We joined again with a new ticket, and the peer awaits our new member
+    bool was_granted; /* True if we granted access on this channel and later withdrew it. */
+    /* Number of a PING that acts as a barrier. Until the peer answers it, we ignore the peer's
+     * requests, because they were sent before we withdrew access. */
+    uint64_t fence;
+    bool grants;        /* True if the peer's last OPEN granted us access. */
+    bool has_invite;    /* True if the peer is joining and has presented an invitation. */
+    bool ignored;       /* True if we accept no data because the peer is revoked or its ticket is
+                         invalid. */
+    bool disputes;      /* True if the peer disputes our refusal because it has records that we
+                         lack. */
+    bool rejoined;      /* True if we rejoined with a new ticket and the peer awaits our new member
                          record. */
-    uint8_t refuses;  /* Why we refuse the peer (enum meshsync_refusal_reason), or 0. */
-    uint8_t refused;  /* Why the peer refuses us according to its last OPEN, or 0. */
-    uint32_t ticket;  /* The space's `ticket` counter when we sent our last OPEN. */
+    uint8_t refuses;    /* Why we refuse the peer (enum meshsync_refusal_reason), or 0. */
+    uint8_t refused;    /* Why the peer refuses us according to its last OPEN, or 0. */
+    uint32_t ticket;    /* The space's `ticket` counter when we sent our last OPEN. */
     uint64_t opened_ms; /* When the peer's last OPEN arrived. */
     uint8_t invite[32];
     uint8_t proof[64];
     /* Sync state that all components may read. */
-    bool vector_known;         /* `durable` holds the peer's complete version vector. */
+    bool vector_known;         /* True if `durable` holds the peer's complete version vector. */
     struct msy_vector durable; /* The changes that the peer has reported as durable. */
     struct msy_vector sent;    /* The changes that we sent to the peer in this session. */
-    bool fetching;             /* We sent a WANT and have not received its END. */
-    bool serving;              /* We received a WANT and have not sent its END. */
+    bool fetching;             /* True if we sent a WANT message and have not received its END. */
+    bool serving;              /* True if we received a WANT message and have not sent its END. */
     /* Private state of the components; owned by the channel. */
     struct msy_compare_channel *compare;
     struct msy_fetch_channel *fetch;
@@ -98,13 +101,13 @@ struct msy_mesh_link {
     enum msy_mesh_link_state state;
     uint32_t number;
     bool accepted;
-    bool lost;    /* The connection is already gone, so no CLOSE is needed. */
-    bool greeted; /* The peer's preamble has arrived. */
-    bool hello;   /* The peer's HELLO has arrived, or the session needs none. */
-    bool bye;     /* The peer's BYE has arrived, so we send none. */
-    bool opened;  /* The peer has proved that it knows one of our spaces. */
-    bool listed;  /* The peer's SPACES has arrived. */
-    bool alone;   /* The peer had no other session at the handshake. */
+    bool lost;    /* True if the connection is already gone, so no CLOSE is needed. */
+    bool greeted; /* True if the peer's preamble has arrived. */
+    bool hello;   /* True if the peer's HELLO has arrived, or the session needs none. */
+    bool bye;     /* True if the peer's BYE has arrived, so we need not send one. */
+    bool opened;  /* True if the peer has proved that it knows one of our spaces. */
+    bool listed;  /* True if the peer's SPACES message has arrived. */
+    bool alone;   /* True if the peer had no other session at the handshake. */
     uint64_t greet_by_ms;
     uint64_t live_ms;  /* When the handshake completed. */
     uint64_t heard_ms; /* When we last received bytes (monotonic). */
@@ -129,8 +132,9 @@ struct msy_mesh_link {
     struct msy_buf message; /* Decrypted bytes that do not yet form a complete message. */
     struct msy_buf plain;   /* Outgoing messages of this step, before encryption. */
     struct msy_buf out;     /* Outgoing bytes of this step, as sent on the wire. */
-    size_t changes_start;   /* Offset in `plain` of the last CHANGES message. More changes can be
-                               appended to that message while it is the last one in `plain`. */
+    /* Offset of the last CHANGES message in the `plain` buffer. More changes can be appended to
+     * that message until another message follows it. */
+    size_t changes_start;
     size_t changes_end;
     uint64_t out_bytes; /* Bytes that the host has not yet reported as sent. */
     uint64_t bytes_in;
@@ -144,7 +148,8 @@ struct msy_mesh_link {
     bool ping_out;
     uint64_t
         peer_heartbeat_ms; /* Heartbeat interval that the peer announced, or 0 for the default. */
-    bool heartbeat_announced; /* We have announced the longer, metered heartbeat interval. */
+    bool heartbeat_announced; /* True if we have announced the longer, metered heartbeat
+                                 interval. */
     uint64_t clock_at_ms;     /* From this time on, a PING also requests the peer's clock. */
     uint64_t rtt_us;
     struct msy_channel **channels; /* Owned, sorted by space. */
@@ -160,8 +165,8 @@ struct msy_mesh_link {
     uint8_t pad_key[32];        /* Key for the padding ids that hide how many spaces we have. */
     meshsync_status end_status; /* Why the link was closed. */
     const char *end_reason;     /* The reason as text; valid until the end of the step. */
-    bool was_live;              /* The link was a session before it was closed. */
-    bool close_notified;        /* The subsystems have been notified of the close. */
+    bool was_live;              /* True if the link was a session before it was closed. */
+    bool close_notified;        /* True if the subsystems have been notified of the close. */
     /* Private state of the components; owned, and allocated when the session starts. */
     struct msy_compare_link *compare;
     struct msy_fetch_link *fetch;
@@ -178,12 +183,12 @@ struct msy_mesh_space {
     uint32_t needs;  /* Feature bits that a peer must have before we send it data. */
     uint32_t ticket; /* Incremented whenever the ticket that we present changes. */
     bool joining;
-    bool newcomer; /* This node joined the space and has not yet caught up. */
-    bool seen;     /* Set for each space that is found when the list is reloaded. */
+    bool newcomer; /* True if this node joined the space and has not yet caught up. */
+    bool seen;     /* True if the last reload of the space list found this space. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     uint8_t discovery[32];
     uint8_t invite_seed[32];
-    bool stale;               /* `vector` must be reloaded from the store. */
+    bool stale;               /* True if `vector` must be reloaded from the store. */
     struct msy_vector vector; /* The changes that are durable here. */
     bool has_clock;
     uint8_t clock[32]; /* Cached hash of `vector`, if has_clock is set. */
@@ -193,10 +198,10 @@ struct msy_mesh_space {
     uint64_t note_at_ms;
     uint64_t recheck_at_ms;
     uint64_t digest_at_ms;
-    bool touched;                        /* The current commit has records of this space. */
+    bool touched;                        /* True if the current commit has records of this space. */
     struct msy_mesh_space *touched_next; /* Next in the list of touched spaces. */
-    uint32_t kept_count;                 /* Number of needed sessions in which this space is
-                                            open. */
+    uint32_t kept_count;                 /* Number of sessions that we need to keep and that have
+                                            this space open. */
     /* Private state of the components; owned by the space. */
     struct msy_compare_space *compare;
     struct msy_fetch_space *fetch;
@@ -228,17 +233,19 @@ struct msy_mesh {
     uint64_t now_ms;
     uint64_t unix_ms;
     bool stopping;
-    bool offer_due;                   /* The list of spaces has changed since it was last sent. */
+    bool offer_due;                   /* True if the list of spaces has changed since it was last
+                                         sent. */
     uint64_t offer_at_ms;             /* When the list of spaces may be sent again. */
     uint64_t offered_ms;              /* When the list of spaces was last sent. */
-    bool acked;                       /* This step must emit MSY_MESH_ACKED. */
+    bool acked;                       /* True if this step must emit MSY_MESH_ACKED. */
     meshsync_status failed;           /* The first failure of this step, which the step returns. */
     struct msy_mesh_effects *effects; /* The effect list of this step. */
     struct msy_mesh_link **links;     /* Owned, sorted by number. */
     uint32_t links_count;
     uint32_t links_cap;
     uint32_t link_next;             /* Number for the next dialled link; always odd. */
-    bool links_ended;               /* A link was closed and the subsystems are not yet notified. */
+    bool links_ended;               /* True if a link was closed and the subsystems are not yet
+                                       notified. */
     struct msy_mesh_space **spaces; /* Owned, sorted by number. */
     uint32_t spaces_count;
     uint32_t spaces_cap;

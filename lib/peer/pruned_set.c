@@ -8,7 +8,7 @@
 #include "base/dynamic_array.h"
 #include "peer/machine.h"
 
-/* Maximum number of pruned devices per channel. Their changes are announced instead of pushed. */
+/* Maximum number of devices per channel whose changes are only announced, not pushed. */
 #define MSY_PRUNED_MAX 1024u
 
 /* Returns the index of the first entry that is not less than device. */

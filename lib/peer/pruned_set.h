@@ -8,7 +8,7 @@
 
 struct msy_mesh;
 
-/* A pruned device, and the time at which it was last added to the set. */
+/* A device whose changes are not pushed, and the time when it was last added to the set. */
 struct msy_pruned {
     uint8_t device[MSY_DEVICE_BYTES];
     uint64_t at_ms;

@@ -78,7 +78,8 @@ void msy_session_ping(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 uint64_t msy_session_fence(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    link->ping_out = false; /* Force a new PING number: the old PONG may be in flight. */
+    link->ping_out = false; /* Force a new PING number, because the previous PONG may be in
+                               flight. */
     msy_session_ping(mesh, link);
     return link->ping_number;
 }

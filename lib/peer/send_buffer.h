@@ -9,8 +9,8 @@
 void msy_buf_trim(struct msy_buf *buf);
 /* Returns the number of bytes waiting to be sent to the peer. */
 uint64_t msy_session_backlog(const struct msy_mesh_link *link);
-/* Call this after writing a message, with the status of the write. Closes the link if the write
- * failed or the send backlog is over its limit. */
+/* Checks the result of writing a message; call it after each write. Closes the link if `status` is
+ * an error or the send backlog exceeds its limit. */
 void msy_session_wrote(struct msy_mesh *mesh, struct msy_mesh_link *link, meshsync_status status);
 void msy_session_numbers(struct msy_mesh *mesh, struct msy_mesh_link *link,
                          enum msy_message_type type, const uint64_t *numbers, uint32_t count);
@@ -18,8 +18,8 @@ void msy_session_numbers(struct msy_mesh *mesh, struct msy_mesh_link *link,
 meshsync_status msy_session_change(struct msy_mesh_link *link, const struct msy_channel *channel,
                                    uint32_t flags, meshsync_bytes change);
 void msy_session_ping(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Sends a new PING as a barrier and returns its number. Until the matching PONG arrives, the peer's
- * messages cannot be reactions to anything that we sent after the PING. */
+/* Sends a new PING as a barrier, and returns its number. Any message that arrives before the
+ * matching PONG was sent before the peer saw the PING. */
 uint64_t msy_session_fence(struct msy_mesh *mesh, struct msy_mesh_link *link);
 
 #endif

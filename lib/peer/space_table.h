@@ -8,9 +8,9 @@
 struct msy_store_txn;
 
 struct msy_mesh_space *msy_space_find(struct msy_mesh *mesh, uint32_t number);
-/* Returns true if we believe the device's claims about compacted changes. Such claims (stubs and
- * live-set replies) are unsigned and can make values disappear, so the device must have the delete
- * permission. If txn is NULL, the function opens its own transaction. */
+/* Returns true if we trust the device when it says that changes were compacted. The device must
+ * have the delete permission, because such claims are unsigned and can make values disappear. If
+ * txn is NULL, the function opens its own transaction. */
 bool msy_space_trusts(struct msy_mesh *mesh, struct msy_store_txn *txn,
                       const struct msy_mesh_space *space, const uint8_t device[32]);
 /* Adds a space whose number is not yet in the table. Returns NULL if out of memory. */

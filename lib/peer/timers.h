@@ -9,8 +9,8 @@
 void msy_mesh_fail(struct msy_mesh *mesh, meshsync_status status);
 /* If the timer has expired, clears it and returns true. */
 bool msy_timer_expired(const struct msy_mesh *mesh, uint64_t *timer_ms);
-/* These make a link timer or a space timer fire no later than at_ms. They also update the mesh's
- * earliest deadline for that kind of timer. */
+/* These two functions make a link timer or a space timer fire no later than at_ms. They also update
+ * the mesh's earliest deadline for that kind of timer. */
 void msy_mesh_link_wake(struct msy_mesh *mesh, uint64_t *timer_ms, uint64_t at_ms);
 void msy_space_wake(struct msy_mesh *mesh, uint64_t *timer_ms, uint64_t at_ms);
 
