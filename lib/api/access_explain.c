@@ -28,7 +28,7 @@ static const char *access_verb(uint64_t action)
     }
 }
 
-/* Lists the actions that the rights allow, for example "read, write". */
+/* Formats the actions in the bit mask `rights` as text, for example "read, write". */
 static const char *access_verbs(uint64_t rights, char *out, size_t size)
 {
     size_t len = 0;
@@ -84,8 +84,8 @@ static void access_format_reason(struct msy_store_txn *txn, const meshsync_space
     }
 }
 
-/* Writes the explanation into access->words. collection is NULL for the whole space, and action is
- * 0 for all actions. */
+/* Writes a readable explanation of the device's rights into access->words. Pass NULL as
+ * `collection` to cover the whole space, and 0 as `action` to cover all actions. */
 static void access_format(struct msy_store_txn *txn, const meshsync_space *space,
                           const char *collection, uint64_t action, meshsync_access *access)
 {

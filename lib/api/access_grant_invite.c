@@ -11,7 +11,8 @@
 _Static_assert(MESHSYNC_LEVEL_MAX == MSY_RULES_LEVELS - 1,
                "all levels except the one for non-administrators");
 
-/* Begins a blocking write call on a space. Replaces the handle in *space with the object. */
+/* Begins an API call that writes to a space and may block. On entry *space is the application's
+ * handle, and on success it is the space object. */
 static meshsync_status decide_enter(meshsync_space **space, meshsync_error *error)
 {
     meshsync_status status = msy_check_space(*space, space, error);
@@ -248,8 +249,8 @@ meshsync_status meshsync_access_invited(meshsync_space *space, const uint8_t *de
     return meshsync_access_explain(space, &question, access, error);
 }
 
-/* Advances to the next older decision about the same device. If there is none, advances to the
- * newest decision about the next device. */
+/* Advances to the next older grant or revocation for the same device. If there is none, advances to
+ * the newest grant or revocation for the next device. */
 static meshsync_status decide_next(struct msy_store_txn *txn, uint32_t space,
                                    meshsync_decision *decision, struct msy_query_past *past)
 {

@@ -55,7 +55,8 @@ meshsync_status meshsync_array_pack(const meshsync_array *array, uint8_t *out,
                         (unsigned)full.dims_count, (int)full.dtype);
     }
     if (full.data.len > 0) {
-        memmove(out + head_len, full.data.data, full.data.len); /* The elements may overlap out. */
+        /* Use memmove(), because the source elements may overlap `out`. */
+        memmove(out + head_len, full.data.data, full.data.len);
     }
     memcpy(out, head, head_len);
     *value =
@@ -164,7 +165,7 @@ meshsync_status meshsync_row_pack(const meshsync_row *row, uint8_t *out, size_t 
                                   meshsync_value *value, meshsync_error *error)
 {
     meshsync_row full = {.size = sizeof full};
-    struct msy_alloc alloc; /* There is no node to supply an allocator. */
+    struct msy_alloc alloc; /* This function has no node whose allocator it could use. */
     struct msy_buf packed;
     meshsync_status status = row_check(row, out, len, value, &full, error);
     if (status != MESHSYNC_OK) {

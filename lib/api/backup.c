@@ -15,7 +15,8 @@ meshsync_status meshsync_node_backup(meshsync_node *node, const char *file, mesh
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_node_may_write(node, error); /* A read-only node has not loaded the secret key. */
+    status = msy_node_may_write(node, error); /* A backup contains the secret key, which a read-only
+                                                 node has not loaded. */
     if (status != MESHSYNC_OK) {
         return status;
     }

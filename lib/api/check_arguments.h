@@ -6,12 +6,14 @@
 #include "base/error.h"
 #include "node/node.h"
 
-/* Maximum number of tips in a version token. */
+/* Maximum number of changes that a version token can name. */
 enum { MSY_TOKEN_TIPS_MAX = 10 };
 
-/* Copies a struct from the application into `full`, which holds the defaults. Both structs begin
+/*
+ * Copies a struct from the application into `full`, which holds the defaults. Both structs begin
  * with a size_t field that gives their size. Returns E_INVALID if the application did not set the
- * size. Returns E_UNSUPPORTED if it set a field that exists only in later releases. */
+ * size. Returns E_UNSUPPORTED if the application set a field that only a newer release supports.
+ */
 meshsync_status msy_check_read_sized(const void *given, void *full, size_t full_size,
                                      const char *what, meshsync_error *error);
 /* Copies `full` into the application's struct, up to the size given in that struct's first field.
@@ -40,13 +42,13 @@ meshsync_status msy_check_space_here(const meshsync_space *space, meshsync_error
  * E_INVALID or E_LIMIT. */
 meshsync_status msy_check_path(const meshsync_path *path, uint8_t *encoded, meshsync_bytes *out,
                                meshsync_error *error);
-/* Reads the tips of a token into tips, which must hold MSY_TOKEN_TIPS_MAX entries. A NULL or empty
- * token has no tips. Returns E_INVALID for a malformed token. */
+/* Decodes a version token into `tips`, an array of MSY_TOKEN_TIPS_MAX elements that each identify
+ * one change. A NULL or empty token yields no elements. Returns E_INVALID for a malformed token. */
 meshsync_status msy_check_token(const meshsync_token *token, struct msy_tip *tips, uint32_t *count,
                                 meshsync_error *error);
-/* Some internal functions fail without setting an error message. msy_check_inner() prepares a
- * temporary error for such a function. msy_check_forward() then passes its message on to the
- * application, or builds a generic message from `what` and the status. */
+/* Prepares a temporary error struct for an internal function that may fail without setting a
+ * message. Afterwards, msy_check_forward() copies the message to the application's error struct. If
+ * there is no message, it builds one from `what` and the status. */
 static inline meshsync_error *msy_check_inner(meshsync_error *inner)
 {
     inner->status = MESHSYNC_OK;
@@ -59,17 +61,17 @@ static inline meshsync_status msy_check_forward(meshsync_status status, const me
 {
     return status == MESHSYNC_OK ? status : msy_check_failed(status, inner, what, error);
 }
-/* Begins a blocking write call. Checks that the call is allowed, and keeps the node from being
- * freed until msy_progress_leave(). */
+/* Begins an API call that writes and may block. Checks that the call is allowed, and keeps the node
+ * from being freed until msy_progress_leave(). */
 meshsync_status msy_check_enter(meshsync_node *node, meshsync_error *error);
 /* Returns E_INVALID if bytes has a length but no data. */
 meshsync_status msy_check_bytes(meshsync_bytes bytes, const char *what, meshsync_error *error);
 /* Returns E_INVALID if the application passed a result struct without setting its size. Call this
- * before the operation, so that the error is not reported after the operation has taken effect. */
+ * first, so that an operation cannot take effect and then fail on this check. */
 meshsync_status msy_check_result(const void *given, const char *what, meshsync_error *error);
 
-/* Warnings for harmless arguments that have no effect. They are not errors because earlier releases
- * accepted them. */
+/* Warnings about arguments that are harmless but have no effect. Such arguments are not errors,
+ * because earlier releases accepted them. */
 enum msy_warning {
     MSY_WARN_READ_ONLY,
     MSY_WARN_BURST,

@@ -118,18 +118,19 @@ meshsync_status meshsync_collection_set_priority(meshsync_space *space, const ch
     return status;
 }
 
-/* Gets the generation number that decides whether the cached collection cursor is still valid. The
- * number changes whenever schemas change. On a writable node, the caller has already put it in
- * *generation. On a read-only node, this function computes it. */
+/* Gets a number that changes whenever a schema changes. The number is used to check whether the
+ * cached position in the list of collections is still valid. On a writable node, *generation
+ * already holds the number. On a read-only node, this function computes it. */
 static meshsync_status collection_generation(const meshsync_space *space, struct msy_store_txn *txn,
                                              uint64_t *generation)
 {
-    /* A read-only node is not signalled on changes, but every new schema raises the last LSN. */
+    /* A read-only node is not notified of schema changes. It uses the last LSN instead, which
+     * increases with every new schema. */
     return space->node->read_only ? msy_history_last_lsn(txn, generation) : MESHSYNC_OK;
 }
 
-/* Finds a schema by its index in name order. Calls with ascending indexes resume from the cached
- * cursor. */
+/* Finds a collection's schema by its index in name order. If successive calls use ascending
+ * indexes, each search continues from the position cached by the previous call. */
 static meshsync_status collection_find(meshsync_space *space, struct msy_store_txn *txn,
                                        uint32_t index, uint64_t generation,
                                        struct msy_schema *schema)

@@ -12,14 +12,15 @@ struct meshsync_diff {
     void *handle;           /* The application's handle. */
     meshsync_space *space;
     struct msy_exclusive exclusive;
-    struct msy_store_txn *txn; /* The pinned read transaction, or NULL. */
+    struct msy_store_txn *txn; /* The open read transaction, or NULL. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t prefix[MESHSYNC_PATH_BYTES_MAX];
     struct msy_cut before, after; /* Owned. */
     struct msy_diff diff;
 };
 
-/* Releases the read transaction. The next call resumes at the same position. */
+/* Ends the diff's read transaction. The diff keeps its position, so the next read continues from
+ * there. */
 static void diff_unpin(meshsync_diff *diff)
 {
     if (diff->txn != NULL) {
@@ -35,7 +36,8 @@ static meshsync_status diff_pin(meshsync_diff *diff, meshsync_error *error)
     meshsync_node *node = diff->space->node;
     const uint64_t now_ms = msy_node_mono_ms(node);
     if (diff->txn != NULL && now_ms - diff->owned.pinned_ms > node->options.snapshot_ms_max) {
-        diff_unpin(diff); /* A long diff would otherwise keep old store pages pinned. */
+        diff_unpin(diff); /* Renew the read transaction, so that a long diff does not prevent the
+                             store from reusing freed pages. */
     }
     if (diff->txn != NULL) {
         return MESHSYNC_OK;
@@ -70,8 +72,8 @@ static void diff_release(struct msy_owned *owned)
 
 /* ---- Opening ---- */
 
-/* Resolves a version to a cut, the set of changes that the version includes. NULL selects the
- * current version. */
+/* Finds the set of changes that make up `version`, and stores it in *cut. If `version` is NULL,
+ * uses the current version. */
 static meshsync_status diff_resolve(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
                                     const char *version, struct msy_cut *cut, meshsync_error *error)
 {
@@ -208,8 +210,9 @@ static meshsync_status diff_step(meshsync_diff *diff, meshsync_difference *diffe
     if (status == MESHSYNC_OK) {
         return msy_check_write_sized(difference, &full, sizeof full, "difference", error);
     }
-    diff_unpin(diff); /* Release the read transaction at the end and after an error. A retry then
-                         sees any record that was repaired meanwhile. */
+    /* End the read transaction when the diff is complete or has failed. A retry then reads the
+     * current store, in which a damaged record may have been repaired. */
+    diff_unpin(diff);
     return msy_check_forward(status, &inner, "diff", error);
 }
 

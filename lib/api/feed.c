@@ -103,7 +103,8 @@ meshsync_status msy_feed_step(struct msy_feed_reader *reader, meshsync_space *sp
         event->size = sizeof *event;
         status = msy_feed_read(reader, txn, event, msy_check_inner(&inner));
         status = msy_check_forward(status, &inner, "reading the feed", error);
-        /* The event points into the reader's own copy, not into the store. */
+        /* The transaction can end now, because the event points into the reader's buffer and not
+         * into the store. */
         msy_node_end_read(txn);
         event->space = (meshsync_space *)space->handle;
     }
@@ -232,8 +233,8 @@ static meshsync_status feed_now(meshsync_feed *feed, meshsync_event *event, mesh
                                     : status;
 }
 
-/* Waits up to timeout_ms for an event. The feed must be released before msy_progress_leave(),
- * because a closing node may free the feed right after that call. */
+/* Waits up to `timeout_ms` for an event. Clears the feed's in-use flag before calling
+ * msy_progress_leave(), because a closing node may free the feed right after that call. */
 static meshsync_status feed_within(meshsync_feed *feed, uint64_t timeout_ms, meshsync_event *event,
                                    meshsync_error *error)
 {
@@ -326,7 +327,8 @@ meshsync_status meshsync_watch_start(meshsync_space *space, const meshsync_feed_
         msy_free(&space->node->alloc, made, sizeof *made);
         return status;
     }
-    /* Set this before the network thread gets the watch, because that thread may free it. */
+    /* Read the handle before starting the watch, because the network thread may then free the watch
+     * at any time. */
     *watch = (meshsync_watch *)made->handle;
     msy_watch_start(space->node, made);
     return MESHSYNC_OK;

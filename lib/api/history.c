@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Public functions that read the past: snapshots of earlier versions, and the change history of a
- * path. */
+/* Public functions that open snapshots of earlier versions and list the past changes to a path. */
 #include <meshsync/version.h>
 
 #include <string.h>
@@ -160,7 +159,8 @@ static meshsync_status history_step(meshsync_history *history, meshsync_history_
         return status;
     }
     status = msy_keylog_next(&history->trace, txn, &full, msy_check_inner(&inner));
-    msy_node_end_read(txn); /* The change points into history->trace, not into the store. */
+    msy_node_end_read(txn); /* The transaction can end now, because the result points into
+                               history->trace and not into the store. */
     return status == MESHSYNC_OK
                ? msy_check_write_sized(change, &full, sizeof full, "change", error)
                : msy_check_forward(status, &inner, "history", error);

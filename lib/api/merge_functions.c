@@ -50,7 +50,8 @@ struct merge_trial {
     meshsync_merge_fn function;
     void *user;
     struct merge_siblings given;
-    struct merge_siblings passed; /* Copy passed to the function, to detect writes to it. */
+    struct merge_siblings passed; /* A copy of the siblings that is passed to the merge function, to
+                                     detect whether the function modifies its input. */
     struct merge_result first;
     struct merge_result second;
     uint8_t scratch[MERGE_GUARD_BYTES + MERGE_SCRATCH_BYTES + MERGE_GUARD_BYTES];
@@ -80,8 +81,8 @@ static void merge_value(struct msy_prng *prng, meshsync_value *value, uint8_t *t
     }
 }
 
-/* Generates random siblings (concurrent values) from several actors. They are in timestamp order,
- * as in a real read. */
+/* Generates random siblings (concurrent values) from several writers. The siblings are in timestamp
+ * order, as in a real read. */
 static void merge_generate(struct msy_prng *prng, struct merge_siblings *siblings)
 {
     uint64_t hlc = (uint64_t)1700000000000 << 16;
@@ -99,8 +100,8 @@ static void merge_generate(struct msy_prng *prng, struct merge_siblings *sibling
     }
 }
 
-/* Copies the siblings, omitting the one at index `without` if that index exists. The copy shares no
- * memory with the original. */
+/* Copies the siblings, except the one whose index is given by the argument `without`. If that index
+ * is out of range, copies all of them. The copy shares no memory with the original. */
 static void merge_copy(const struct merge_siblings *from, struct merge_siblings *to,
                        uint32_t without)
 {
@@ -179,7 +180,8 @@ static const char *merge_call(struct merge_trial *trial, const struct merge_sibl
         return "it wrote into the siblings";
     }
     if (result->returned != 0) {
-        return NULL; /* The function declined, so a read would show the last writer's value. */
+        return NULL; /* The function declined to merge, which is allowed. A read would then return
+                        the last writer's value. */
     }
     result->value = out.value;
     if (out.value.bytes.len > sizeof result->bytes ||

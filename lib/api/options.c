@@ -83,8 +83,8 @@ static void option_put(meshsync_options *options, const struct msy_option *optio
     }
 }
 
-/* Reads an option as a number. A negative value becomes a huge one, which fails every range
- * check. */
+/* Reads an option as an unsigned number. A negative value is converted to a very large number,
+ * which fails every range check. */
 static uint64_t option_get(const meshsync_options *options, const struct msy_option *option)
 {
     const uint8_t *at = (const uint8_t *)options + option->offset;

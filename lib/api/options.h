@@ -22,7 +22,8 @@ struct msy_option {
     uint64_t initial;
     uint64_t min;
     uint64_t max;
-    bool zero; /* 0 is allowed outside the range and has a special meaning. */
+    bool zero; /* True if 0 is allowed although it is outside the range. The value 0 then has a
+                  special meaning. */
 };
 
 /* Returns all options except the callbacks, which have no text form. */

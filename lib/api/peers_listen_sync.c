@@ -109,14 +109,14 @@ meshsync_status meshsync_peer_at(meshsync_node *node, uint32_t index, meshsync_p
     status = msy_network_peer_at(node->network, index, &full);
     if (status == MESHSYNC_OK && full.state >= MESHSYNC_PEER_LIVE && full.spaces == 0) {
         meshsync_refusal first = {.message = "no space in common"};
-        (void)sync_refusal_at(node, full.id, 0, &first); /* If there is no refusal, the default
-                                                            message stays. */
+        (void)sync_refusal_at(node, full.id, 0, &first); /* If no refusal is found, the default
+                                                            message is kept. */
         full.last_error = MESHSYNC_E_REFUSED;
         memcpy(full.last_error_text, first.message, sizeof full.last_error_text);
         if (full.state == MESHSYNC_PEER_REFUSED &&
             info->size <= offsetof(meshsync_peer_info, refusals)) {
-            /* Hide the REFUSED state from callers built before it existed. They may use the state
-             * as an array index. */
+            /* If the caller was compiled before MESHSYNC_PEER_REFUSED existed, report SYNCING
+             * instead. Such a caller may use the state as an array index. */
             full.state = MESHSYNC_PEER_SYNCING;
         }
     }

@@ -73,8 +73,9 @@ meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char
         return msy_fail(error, MESHSYNC_E_INVALID, "policy: guard_percent %llu exceeds %d",
                         (unsigned long long)full.guard_percent, POLICY_PERCENT_MAX);
     }
-    /* guard_percent is meaningless without guard_keys. Still accept the current percentage, so that
-     * a program can read the policy, clear guard_keys, and write the policy back. */
+    /* Reject guard_percent without guard_keys, because it would have no effect. As an exception,
+     * accept an unchanged percentage. A program can then read the policy, clear guard_keys, and
+     * write the policy back. */
     if (full.guard_keys == 0 && full.guard_percent != 0 &&
         full.guard_percent != old.guard_percent) {
         return msy_fail(

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Public functions for event queues. A queue reads a space's events from the change feed only on
- * demand, so it never drops one. Node notifications wait in a bounded mailbox
+/* Public functions for event queues. A queue reads a space's events from the change feed on demand,
+ * so these events are never dropped. The node's own notifications are buffered in a bounded mailbox
  * (node/notifications.h). */
 #include <meshsync/queue.h>
 
@@ -41,8 +41,8 @@ static meshsync_status queue_open_mailbox(meshsync_queue *queue,
     meshsync_node *node = queue->node;
     meshsync_feed_options full;
     meshsync_status status = msy_feed_options(options, &full, error);
-    /* Without a space only the `log` option is used, so other invalid options merely cause a
-     * warning. */
+    /* If the queue has no space, it uses only the `log` option. Invalid options then cause only a
+     * warning, unless `log` is set. */
     if (status != MESHSYNC_OK && (queue->space != NULL || full.log != 0)) {
         return status;
     }
@@ -129,7 +129,7 @@ static void queue_event(const meshsync_queue *queue, const struct msy_notice *no
     if (notice->space != 0) {
         meshsync_status found =
             msy_spaces_by_number(queue->node, notice->space, &event->space, NULL);
-        /* NULL if this node left the space meanwhile. */
+        /* The event has no space if this node has left the space in the meantime. */
         event->space = found == MESHSYNC_OK ? (meshsync_space *)event->space->handle : NULL;
     }
     if (notice->message != NULL) {
@@ -154,8 +154,8 @@ static void queue_event(const meshsync_queue *queue, const struct msy_notice *no
     }
 }
 
-/* Takes an event without waiting. If there is none, returns E_END and leaves the descriptor not
- * readable. */
+/* Takes an event without waiting. If there is none, returns E_END, and the queue's file descriptor
+ * is no longer readable. */
 static meshsync_status queue_take(meshsync_queue *queue, meshsync_event *event,
                                   meshsync_error *error)
 {
@@ -163,8 +163,8 @@ static meshsync_status queue_take(meshsync_queue *queue, meshsync_event *event,
     struct msy_notice notice;
     for (int attempt = 0; attempt < 2 && status == MESHSYNC_E_END; attempt++) {
         if (attempt == 1) {
-            /* Reset the descriptor before the last attempt, not after it. An event that arrives
-             * later then makes the descriptor readable again. */
+            /* Reset the file descriptor before the final check for events, not after it. If an
+             * event arrives after that check, it makes the descriptor readable again. */
             msy_mailbox_reset(queue->mailbox);
         }
         if (msy_mailbox_take(queue->mailbox, &notice)) {
@@ -187,7 +187,7 @@ static meshsync_status queue_wait(const meshsync_queue *queue, uint64_t deadline
     struct pollfd polled = {.fd = queue->mailbox->fd, .events = POLLIN};
     uint64_t now_ms = msy_clock_mono_ms();
     uint64_t left_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 0;
-    /* Wait in short slices, to notice soon that the node is closing. */
+    /* Wait at most 100 ms at a time, so that the caller soon notices if the node is closing. */
     int slice_ms = left_ms > 100 ? 100 : (int)left_ms;
     if (left_ms == 0) {
         return msy_fail(error, MESHSYNC_E_TIMEOUT, "no event before the timeout");
@@ -243,14 +243,16 @@ meshsync_status meshsync_queue_next(meshsync_queue *queue, uint64_t timeout_ms,
     status = msy_exclusive_acquire(&queue->exclusive, "queue", error);
     if (status == MESHSYNC_OK) {
         status = queue_next(queue, timeout_ms, event, error);
-        /* Release the queue first: a closing node may free it after msy_progress_leave(). */
+        /* Clear the queue's in-use flag first, because a closing node may free the queue after
+         * msy_progress_leave(). */
         msy_exclusive_release(&queue->exclusive);
     }
     msy_progress_leave(&node->progress);
     return status;
 }
 
-/* Resolves a queue handle without acquiring the queue, for calls that take no events. */
+/* Looks up a queue handle without marking the queue as in use. For calls that do not remove events
+ * from the queue. */
 static meshsync_status queue_enter(meshsync_queue **queue, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -310,7 +312,8 @@ meshsync_status meshsync_txn_commit_queued(meshsync_txn *txn,
     return status;
 }
 
-/* Gets the tips to wait for from a token. An empty token selects the current version. */
+/* Gets the changes to wait for from a version token. If the token is empty, uses the current
+ * version. */
 static meshsync_status queue_tips(meshsync_space *space, const meshsync_token *token,
                                   struct msy_tip *tips, uint32_t *count, meshsync_error *error)
 {

@@ -47,8 +47,8 @@ bool msy_read_acquire_or_warn(meshsync_snapshot *snapshot, const char *what)
     return status == MESHSYNC_OK;
 }
 
-/* Returns the error struct to pass to an internal function. That is NULL if the caller wants no
- * message, because formatting a message costs more than a read. */
+/* Returns the error struct to pass to an internal function, or NULL if the caller does not want a
+ * message. Skipping the message matters, because formatting it takes longer than a read. */
 static meshsync_error *read_inner_error(meshsync_error *inner, const meshsync_error *error)
 {
     return error == NULL ? NULL : msy_check_inner(inner);
@@ -183,7 +183,8 @@ meshsync_status meshsync_entry_part(meshsync_bytes key, uint32_t index, uint8_t 
         if (first == 0 || first > MESHSYNC_PATH_BYTES_MAX) {
             return key.len == 0 ? MESHSYNC_E_END : MESHSYNC_E_INVALID;
         }
-        /* A decoded part is never longer than its encoded form. */
+        /* The output fits, because a decoded path component is never longer than its encoded
+         * form. */
         meshsync_bytes head = {key.data, first};
         if (!msy_path_next(&head, out, &part)) {
             return MESHSYNC_E_INVALID;
@@ -305,8 +306,8 @@ meshsync_status meshsync_conflicts_open(meshsync_snapshot *snapshot, meshsync_sc
     return msy_read_release(snapshot, status);
 }
 
-/* Checks that the scan's snapshot has not expired. Only some steps do the check, because reading
- * the clock makes a step 20% slower. */
+/* Checks that the scan's snapshot has not expired. The check runs only once in SCAN_STEPS_PER_CHECK
+ * calls, because reading the clock every time would slow a scan by 20%. */
 static inline meshsync_status scan_check(meshsync_scan *scan, meshsync_error *error)
 {
     if (scan->open && scan->snapshot->open && scan->steps++ % SCAN_STEPS_PER_CHECK != 0) {

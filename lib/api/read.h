@@ -5,14 +5,14 @@
 
 #include "api/check_arguments.h"
 
-/* Resolves a snapshot handle and acquires the snapshot. Returns E_STATE if another call is using
- * it. */
+/* Looks up a snapshot handle and marks the snapshot as in use. Returns E_STATE if another call is
+ * using it. */
 meshsync_status msy_read_acquire(const meshsync_snapshot *handle, meshsync_snapshot **snapshot,
                                  meshsync_error *error);
-/* Acquires a snapshot for a function that cannot return an error. If the snapshot is in use, logs a
- * warning and returns false. */
+/* Marks a snapshot as in use, on behalf of a function that cannot return an error. If the snapshot
+ * is already in use, logs a warning and returns false. */
 bool msy_read_acquire_or_warn(meshsync_snapshot *snapshot, const char *what);
-/* Releases the snapshot and returns status. */
+/* Marks the snapshot as no longer in use, and returns `status`. */
 meshsync_status msy_read_release(meshsync_snapshot *snapshot, meshsync_status status);
 /* Checks the snapshot's age and the collection's name, and stores the name in *name. */
 meshsync_status msy_read_enter(meshsync_snapshot *snapshot, const char *collection,

@@ -7,7 +7,8 @@
 #include "api/check_arguments.h"
 
 enum { TAG_TRIES_MAX = 8, TAG_CONTEXT_BYTES_MAX = 1 << 20 };
-/* Maximum size of a tag record: the tips of a cut, plus the other elements. */
+/* Maximum size of a tag record: the list of changes that identifies the tagged version, plus the
+ * other elements. */
 enum { TAG_RECORD_BYTES_MAX = MSY_CUT_TIPS_MAX * 40 + 4096 };
 
 _Static_assert(sizeof(meshsync_tag) == offsetof(meshsync_tag, clash) + sizeof(int32_t),
@@ -50,8 +51,8 @@ static meshsync_status draft_read(struct tag_draft *draft, struct msy_store_txn 
     meshsync_status status = msy_tag_find(txn, space, name, &draft->old);
     draft->exists = status == MESHSYNC_OK;
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
-        /* Read the causal context even if no tag was found, because a record from a later release
-         * may exist. */
+        /* Read the causal context even if no tag was found. A record may still exist in a format
+         * that only a newer release can parse. */
         status = msy_tag_context(txn, space, name, &draft->context);
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
@@ -59,7 +60,8 @@ static meshsync_status draft_read(struct tag_draft *draft, struct msy_store_txn 
                : msy_fail(error, status, "the tag \"%s\" cannot be read", draft->name);
 }
 
-/* Commits the draft. Returns E_CONFLICT if the record has changed since draft_read(). */
+/* Commits the new tag record. Returns E_CONFLICT if the stored record has changed since
+ * draft_read(). */
 static meshsync_status draft_commit(struct tag_draft *draft, meshsync_token *token,
                                     meshsync_error *error)
 {
@@ -94,8 +96,8 @@ static meshsync_status draft_try(struct tag_draft *draft, draft_fn fill, const v
     return status == MESHSYNC_OK ? draft_commit(draft, token, error) : status;
 }
 
-/* Reads, fills and commits a tag record. Retries if another writer changed the record in the
- * meantime. */
+/* Reads a tag record, calls `fill` to build its replacement, and commits the replacement. Retries
+ * if another writer changed the record in the meantime. */
 static meshsync_status draft_write(meshsync_space *space, const char *name, draft_fn fill,
                                    const void *spec, meshsync_token *token, meshsync_error *error)
 {
@@ -123,8 +125,8 @@ struct tag_spec {
     const char *note;
 };
 
-/* Appends the tips of a version to `out`, encoded as in a tag record. Also gets the space's digest
- * at that version. */
+/* Appends a version to `out`, encoded as in a tag record. Also stores the space's digest at that
+ * version in `digest`. */
 static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store_txn *txn,
                                        const char *version, struct msy_buf *out,
                                        uint8_t digest[MESHSYNC_DIGEST_BYTES], meshsync_error *error)
@@ -235,8 +237,8 @@ meshsync_status meshsync_tag_create(meshsync_space *space, const char *name, con
 
 /* ---- Aliases ---- */
 
-/* Checks that pointing the alias `name` at `of` creates no cycle, and that `of` resolves to a
- * tag. */
+/* Checks that the alias `name` may point to the tag or alias given by the argument `of`. The chain
+ * of aliases must have no cycle and must end at a tag. */
 static meshsync_status alias_check(struct msy_store_txn *txn, uint32_t space, const char *name,
                                    const char *of, meshsync_error *error)
 {
@@ -349,7 +351,8 @@ static meshsync_status list_fill(struct msy_store_txn *txn, uint32_t space,
     }
     const struct msy_tip tip = {.actor = order.actor, .seq = order.seq};
     full->hlc = order.hlc;
-    (void)msy_token_make(&tip, 1, &full->version); /* One tip always fits. */
+    (void)msy_token_make(&tip, 1, &full->version); /* Cannot fail, because a token always has room
+                                                      for one change. */
     status = msy_access_author(txn, space, tag->lsn, full->device, &at_ms);
     return status == MESHSYNC_OK ? msy_device_name(txn, space, full->device, full->device_name)
                                  : status;

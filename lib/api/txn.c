@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Public functions for transactions. The caller's thread validates the writes and collects them as
- * intents, and the writer thread commits them. */
+/* Public functions for transactions. The caller's thread validates and collects the writes, and the
+ * writer thread commits them. */
 #include <stdio.h>
 #include <string.h>
 
@@ -8,7 +8,8 @@
 #include "system/clock.h"
 
 enum { TXN_TIMEOUT_MS = 30000 };
-/* An expiry time below this value was almost certainly given in seconds or as a duration. */
+/* Minimum plausible expiry time, in Unix milliseconds. A smaller value was almost certainly given
+ * in seconds or as a duration by mistake. */
 #define TXN_DUE_MS_MIN UINT64_C(100000000000)
 
 /* ---- Beginning ---- */
@@ -86,7 +87,8 @@ meshsync_status meshsync_txn_snapshot(meshsync_txn *txn, meshsync_snapshot **sna
 
 /* ---- Intents ---- */
 
-/* Begins every write: puts the collection's name into intent, and its type into *type. */
+/* Performs the first step of every write. Stores the collection's name in *intent and the
+ * collection's type in *type. */
 static meshsync_status txn_enter(meshsync_txn *txn, const char *collection,
                                  struct msy_intent *intent, int32_t *type, meshsync_error *error)
 {
@@ -496,7 +498,8 @@ static meshsync_status txn_call(meshsync_txn *txn, const meshsync_commit_options
         return status;
     }
     if (token != NULL && answer.tip.seq > 0) {
-        (void)msy_token_make(&answer.tip, 1, token); /* One tip always fits. */
+        (void)msy_token_make(&answer.tip, 1, token); /* Cannot fail, because a token always has room
+                                                        for one change. */
     }
     if (options->ack >= 1 && answer.tip.seq > 0) {
         const struct msy_wait wait = {.tips = &answer.tip,
@@ -570,7 +573,8 @@ meshsync_status meshsync_txn_commit_async(meshsync_txn *txn, const meshsync_comm
     txn->work.user = user;
     txn->work.deadline_ms = msy_clock_after(msy_clock_mono_ms(), full.timeout_ms);
     msy_txn_prepare(txn);
-    /* Submit even an empty transaction: the callback must always run later, on another thread. */
+    /* Submit the transaction even if it is empty, because the callback must always run later and on
+     * another thread. */
     status = msy_writer_put(&node->writer, &txn->work, MSY_WRITER_TRY);
     if (status != MESHSYNC_OK) {
         msy_txn_end(txn);

@@ -11,29 +11,32 @@
 #include "api/check_arguments.h"
 #include "undo/undo.h"
 
-/* UNDO_TRIES_MAX limits consecutive retries after conflicts with other writers. UNDO_NOTE_BYTES_MAX
- * limits the note that describes the undo in each commit's lineage. */
+/* UNDO_TRIES_MAX is the maximum number of consecutive retries after conflicts with other writers.
+ * UNDO_NOTE_BYTES_MAX is the maximum size of the description of the undo that is stored in each
+ * commit's metadata. */
 enum { UNDO_TRIES_MAX = 64, UNDO_NOTE_BYTES_MAX = 2048 };
 
 struct undo_run {
     meshsync_space *space;
     meshsync_undo_selection selection;
     struct msy_undo_filter choice;
-    struct msy_cut cut; /* The version that selection.to resolves to. */
+    struct msy_cut cut; /* The version given by the field selection.to, as a set of changes. */
     struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
     struct msy_undo undo;
     meshsync_undo_report report;
     char note[UNDO_NOTE_BYTES_MAX];
     size_t note_len;
-    bool guarded;            /* A collection has a delete guard, and selection.mass does not
-                                override it. */
-    bool counting;           /* This pass only counts: steps are computed but not committed. */
-    struct msy_buf removals; /* The deletions found by the counting pass. */
+    bool guarded;            /* True if a collection has a delete guard and the caller has not
+                                overridden it with selection.mass. */
+    bool counting;           /* True during the dry run that counts deletions, in which nothing is
+                                committed. */
+    struct msy_buf removals; /* The deletions that the undo would make, as found by a dry run. */
 };
 
 /* ---- The selection ---- */
 
-/* Appends a keyword and its text to the note. Skips a text that is NULL, too long or not UTF-8. */
+/* Appends `word` and `text` to the description of the undo. Does nothing if `text` is NULL, too
+ * long or not UTF-8. */
 static void undo_note_add(struct undo_run *run, const char *word, const char *text)
 {
     const size_t capacity = sizeof run->note - run->note_len;
@@ -212,8 +215,8 @@ static meshsync_status undo_explain(const struct undo_run *run, meshsync_txn *tx
     return msy_txn_explain(txn, &lineage, error);
 }
 
-/* Computes and commits one step. Sets *more if there may be more to do. Returns E_CONFLICT if
- * another writer changed the data in the meantime. */
+/* Computes and commits the next part of the undo. Sets *more to true if there may be more to do.
+ * Returns E_CONFLICT if another writer changed the data in the meantime. */
 static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_error *error)
 {
     meshsync_txn *txn = NULL;
@@ -230,8 +233,8 @@ static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_erro
     if (status != MESHSYNC_OK || !*more || run->counting) {
         msy_txn_end(txn);
     } else {
-        if (run->report.commits == 0) { /* Pass all deletions with the first commit, so that the
-                                           delete guard checks the undo as a whole. */
+        if (run->report.commits == 0) { /* Attach the list of all deletions to the first commit, so
+                                           that the delete guard checks the undo as a whole. */
             txn->work.request.removals = msy_buf_bytes(&run->removals);
         }
         status =
@@ -255,8 +258,9 @@ static meshsync_status undo_steps(struct undo_run *run, meshsync_error *error)
             msy_undo_retry(&run->undo);
             more = true;
         } else if (status == MESHSYNC_E_REFUSED && run->undo.path_len > 0) {
-            run->undo.path_len = 0; /* Writing the control record that describes the undo needs the
-                                       delete right, so retry without that record. */
+            /* The undo was refused. The cause may be the control record that describes the undo,
+             * which only a device with the delete right may write. Retry without that record. */
+            run->undo.path_len = 0;
             msy_undo_retry(&run->undo);
             more = true;
         } else if (status != MESHSYNC_OK) {
@@ -266,7 +270,7 @@ static meshsync_status undo_steps(struct undo_run *run, meshsync_error *error)
     return MESHSYNC_OK;
 }
 
-/* Checks the deletions against the delete guards without writing. */
+/* Checks whether the undo's deletions would trigger a delete guard. Writes nothing. */
 static meshsync_status undo_check_guard(struct undo_run *run, meshsync_error *error)
 {
     struct msy_answer answer;

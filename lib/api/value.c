@@ -59,7 +59,7 @@ meshsync_value meshsync_value_msgpack(const void *data, size_t len)
 meshsync_status meshsync_value_pack(const void *data, size_t len, uint8_t *out,
                                     meshsync_value *value, meshsync_error *error)
 {
-    struct msy_alloc alloc; /* There is no node to supply an allocator. */
+    struct msy_alloc alloc; /* This function has no node whose allocator it could use. */
     struct msy_buf packed;
     meshsync_status status = msy_check_given(data, "data", error);
     if (status != MESHSYNC_OK) {

@@ -14,8 +14,8 @@
  * rights. */
 meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
                                  uint32_t level, meshsync_error *error);
-/* Revokes a device. If `with_invited` is true, also revokes the devices that are members only
- * because of its invitations, directly or indirectly (MSY_GUESTS_DEPENDENT). */
+/* Revokes a device. If `with_invited` is true, also revokes every member that this device invited
+ * or otherwise admitted, directly or indirectly (MSY_GUESTS_DEPENDENT). */
 meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32],
                                   bool with_invited, meshsync_error *error);
 /* Gives the rights of device `from` to device `to`, and revokes `from`. */
@@ -25,9 +25,9 @@ meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32]
  * `instead` is not NULL, also revokes the device with that id. */
 meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const uint8_t *instead,
                                    meshsync_error *error);
-/* Iterates over the devices that are members only because of invitations by `device`, in ascending
- * order of id. Set `invited` to zeros before the first call. Each call stores the next id there.
- * Returns E_END after the last device. */
+/* Iterates, in ascending order of id, over the members that `device` invited or otherwise admitted,
+ * directly or indirectly. Set `invited` to zeros before the first call. Each call stores the next
+ * id there. Returns E_END after the last member. */
 meshsync_status msy_decide_next_dependent(meshsync_space *space, const uint8_t device[32],
                                           uint8_t invited[32], meshsync_error *error);
 

@@ -465,7 +465,8 @@ static void writer_run(struct msy_writer *writer)
     msy_error_clear(&error);
     writer_check_assertions(writer);
     if (writer->frozen != MESHSYNC_OK) {
-        status = writer->frozen; /* Only this thread writes `frozen`. */
+        status = writer->frozen; /* Reading `frozen` needs no lock, because only this thread writes
+                                    it. */
     } else if (writer->replica == NULL) {
         status = writer_open_machine(writer, &error);
     }
@@ -484,10 +485,11 @@ static void writer_run(struct msy_writer *writer)
 /* ---- Callers ---- */
 
 /*
- * Returns true if a caller may lead, that is, run its own commit. No batch may be running, and the
- * inbox must be empty. The last batch must not have had several commits, because then more will
- * soon arrive and should be grouped. A commit with MESHSYNC_ACK_QUEUED never leads, because its
- * caller must return before the batch ends. The caller must hold the lock.
+ * Returns true if the calling thread may run its commit itself instead of queueing it for the
+ * writer thread. This requires an empty inbox and no running batch. If the last batch had several
+ * commits, the result is false, because more commits will soon arrive and should be grouped. It is
+ * also false for MESHSYNC_ACK_QUEUED, because such a caller must return before the batch ends. The
+ * caller must hold the lock.
  */
 static bool writer_may_lead(const struct msy_writer *writer, const struct msy_work *work)
 {
@@ -496,9 +498,9 @@ static bool writer_may_lead(const struct msy_writer *writer, const struct msy_wo
            work->event.type == MSY_REPLICA_COMMIT && work->event.early == 0;
 }
 
-/* Lets a caller run its own commit while the writer thread is idle. This saves two thread wake-ups,
- * which together take as long as the commit itself. Returns false if the item must go through the
- * inbox. */
+/* Runs a commit on the calling thread if the writer thread is idle. This saves two thread wake-ups,
+ * which together take as long as the commit itself. Returns false if the item must be queued in the
+ * inbox instead. */
 static bool writer_lead(struct msy_writer *writer, struct msy_work *work)
 {
     struct msy_thread_guard guard;
@@ -523,7 +525,8 @@ static bool writer_lead(struct msy_writer *writer, struct msy_work *work)
     writer->led = false;
     bool wake = writer->first != NULL || writer->thread_waiting || writer->stopping;
     (void)pthread_mutex_unlock(&writer->lock);
-    if (wake) { /* The writer still exists, because closing waits for this caller. */
+    if (wake) { /* Signalling without the lock is safe, because the node is not freed until this
+                   call returns. */
         (void)pthread_cond_signal(&writer->filled);
     }
     return true;
@@ -563,7 +566,8 @@ static void writer_tick(struct msy_writer *writer)
     uint32_t freed = 0;
     if (now_ms >= writer->sweep_at_ms) {
         writer->sweep_at_ms = now_ms + MSY_WRITER_SWEEP_MS;
-        (void)msy_store_sweep_readers(writer->node->store, &freed); /* The next sweep retries. */
+        (void)msy_store_sweep_readers(writer->node->store, &freed); /* If this fails, the next sweep
+                                                                       tries again. */
     }
     if (writer->quiet) {
         (void)msy_store_flush(writer->node->store); /* The next commit reports any error. */
@@ -571,8 +575,8 @@ static void writer_tick(struct msy_writer *writer)
     writer->quiet = true;
     (void)msy_addrfile_save(writer->node->remember, NULL); /* The next tick retries on failure. */
     writer_check_assertions(writer);
-    /* Reopen the state machine if a full store closed it. It must keep deleting expired values,
-     * because that frees space. */
+    /* If the state machine was closed because the store is full, reopen it. The state machine must
+     * keep deleting expired values, because that frees space. */
     if (writer->replica == NULL && writer->refused_full && writer->frozen == MESHSYNC_OK &&
         msy_store_known_timed(writer->node->store)) {
         (void)writer_open_machine(writer, NULL);
@@ -591,9 +595,9 @@ static void writer_tick(struct msy_writer *writer)
     }
 }
 
-/* Waits briefly for more commits (group commit). Otherwise the first of many commits would get a
- * disk sync of its own, and the others would wait for it. The caller must hold the lock, and the
- * inbox must not be empty. */
+/* Waits briefly for more commits, so that they can share one disk sync (group commit). Without the
+ * wait, the first commit of a burst would be synced alone and delay all the others. The caller must
+ * hold the lock, and the inbox must not be empty. */
 static void writer_gather(struct msy_writer *writer)
 {
     uint32_t goal = writer->last_count / 2;
@@ -607,8 +611,8 @@ static void writer_gather(struct msy_writer *writer)
     writer->inbox_goal = 0;
 }
 
-/* Waits until no caller is running a batch, and prevents callers from starting another. The lock
- * must be held. */
+/* Waits until no application thread is running a batch, and meanwhile prevents any from starting
+ * one. The lock must be held. */
 static void writer_take_turn(struct msy_writer *writer)
 {
     writer->thread_waiting = true;

@@ -35,8 +35,7 @@
 #define MSY_INBOX_BYTES_HIGH (16u << 20)
 /* Interval between TICK events for the replica state machine, in ms. */
 #define MSY_WRITER_TICK_MS 1000
-/* Interval at which the writer frees the store's reader slots that dead processes left behind, in
- * ms. */
+/* Interval in ms at which the writer frees LMDB reader slots that belong to dead processes. */
 #define MSY_WRITER_SWEEP_MS 10000
 /* Maximum number of work items in one batch, that is, in one store transaction. */
 #define MSY_BATCH_COUNT_MAX 4096u
@@ -53,14 +52,14 @@ struct msy_writer {
                                                 simulation. */
     const struct msy_simulation *simulation; /* Borrowed. If not NULL, the simulator does all the
                                                 work. */
-    pthread_t thread;                        /* Must be joined while running is true. */
+    pthread_t thread;                        /* Must be joined if `running` is true. */
     bool running;
-    atomic_bool ended; /* The thread has finished its work and is exiting. */
+    atomic_bool ended; /* True if the thread has finished its work and is exiting. */
     atomic_int
-        receive_refused; /* E_STORE_FULL or E_DISK_FULL if changes from peers were refused for that
-                            reason. Reset when a sync round starts. */
-    bool checked; /* The store's content was checked at the first open, so reopening the state
-                     machine skips the check. */
+        receive_refused; /* E_STORE_FULL or E_DISK_FULL if changes from peers could not be stored
+                            for lack of space. Reset when a sync round starts. */
+    bool checked; /* True once the state machine has been opened successfully. Reopening it then
+                     skips the check of the store's content. */
     _Atomic(pthread_t) self;         /* The thread that runs the state machine or ran it last, or
                                         0. */
     struct msy_helper_thread helper; /* Hashing thread for the state machine. */
@@ -73,13 +72,15 @@ struct msy_writer {
     uint32_t count;
     uint64_t id_first; /* In this batch works[i] has the id id_first + i. */
     uint64_t sweep_at_ms;
-    bool quiet;        /* No batch has run since the last tick. */
-    bool refused_full; /* The last failure was a batch refused by a full store or disk. */
+    bool quiet;        /* True if no batch has run since the last tick. */
+    bool refused_full; /* True if the most recent failure was a batch that failed because the store
+                          or disk was full. */
     struct msy_clock_trust ticking;
     uint32_t last_count; /* Number of work items in the last batch. last_us is that batch's
                             duration. */
     uint64_t last_us;
-    struct msy_replica_stats base; /* Totals from earlier instances of the state machine. */
+    struct msy_replica_stats base; /* Statistics accumulated before the state machine was last
+                                      reopened. */
     uint32_t wakeups_due;          /* Bit i is set if a result is ready for a caller that waits on
                                       wakeups[i]. */
     struct msy_wakeup wakeups[MSY_WRITER_WAKEUPS];
@@ -93,18 +94,21 @@ struct msy_writer {
     size_t inbox_bytes;
     uint32_t inbox_goal;    /* If not 0, signal `filled` when the inbox reaches this many items. */
     uint32_t inbox_waiting; /* Number of callers blocked on a full inbox. */
-    bool idle;              /* The writer thread is waiting for work, so a caller may run its own
-                               commit. */
-    bool led;               /* A caller is running a batch. It has exclusive use of the fields above
-                               `lock`. */
-    bool thread_waiting;    /* The writer thread is waiting for a caller's batch to end. No other
-                               caller may start one. */
+    bool idle;              /* True while the writer thread is waiting for work. A caller may then
+                               run its commit on its own thread. */
+    bool led;               /* True while an application thread is running a batch. That thread then
+                               has exclusive use of the fields above `lock`. */
+    /* True while the writer thread waits for an application thread to finish a batch. No other
+     * application thread may start a batch meanwhile. */
+    bool thread_waiting;
     bool stopping;
-    bool paused;            /* Backpressure: connections are not read (see msy_writer_busy()). */
+    bool paused;            /* True while the network must not read from its connections, as
+                               backpressure (see msy_writer_busy()). */
     uint64_t assertions;    /* The process's count of failed assertions when the node was opened. */
     meshsync_status frozen; /* If not OK, writing has stopped and every write fails with this
                                status. */
-    struct msy_replica_stats stats; /* Published after each batch. */
+    struct msy_replica_stats stats; /* A copy of the statistics for other threads, updated after
+                                       each batch. */
 };
 
 /* Initializes the writer and opens the replica state machine on the caller's thread. */
@@ -130,9 +134,9 @@ meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
  * ownership of work. */
 meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work,
                                 struct msy_answer *answer);
-/* Returns true while the network must not read from its connections. This begins when the inbox
- * exceeds MSY_INBOX_BYTES_HIGH, and ends when the inbox has drained to half of that size. The
- * writer then calls msy_network_wake(). */
+/* Returns true while the network must not read from its connections. The pause begins when the
+ * inbox exceeds MSY_INBOX_BYTES_HIGH, and ends when the inbox has drained to half of that size.
+ * When the pause ends, the writer calls msy_network_wake(). */
 bool msy_writer_busy(struct msy_writer *writer);
 /* Returns true if the thread has ended after msy_writer_stop(). In that case also joins the
  * thread. */
