@@ -13,7 +13,9 @@
 #include "log/compact_watermark.h"
 
 /* Special values that can be passed instead of a local collection number. */
-#define MSY_WATERMARKS_SHARED UINT32_C(0)       /* Shared by default. */
+#define MSY_WATERMARKS_SHARED                                                                      \
+    UINT32_C(0)                                 /* The watermark that collections share by
+                                                   default. */
 #define MSY_WATERMARKS_HIGHEST UINT32_MAX       /* The highest watermark. */
 #define MSY_WATERMARKS_LOWEST (UINT32_MAX - 1U) /* The lowest watermark. */
 

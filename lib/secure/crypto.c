@@ -35,8 +35,9 @@ struct msy_entropy msy_crypto_entropy(void)
     return (struct msy_entropy){.fill = crypto_fill, .user = NULL};
 }
 
-/* Callers must keep lengths within libsodium's bounds, so its functions always return 0 here. The
- * three branches below give the same result, and each is the fastest for its kind of input. */
+/* Computes a keyed BLAKE2b hash of the concatenated parts. The three branches below give the same
+ * result, and each is the fastest for its kind of input. Callers must keep lengths within
+ * libsodium's bounds, so the libsodium calls cannot fail. */
 void msy_hash_keyed(uint8_t *out, size_t out_len, meshsync_bytes key, const meshsync_bytes *parts,
                     size_t parts_count)
 {
@@ -48,7 +49,8 @@ void msy_hash_keyed(uint8_t *out, size_t out_len, meshsync_bytes key, const mesh
     for (size_t i = 0; i < parts_count; i++) {
         len += parts[i].len;
     }
-    if (len <= HASH_STACK_BYTES) { /* Copying is faster than a stream of small updates. */
+    if (len <= HASH_STACK_BYTES) { /* For short input, one copy is faster than many small hash
+                                      updates. */
         uint8_t small[HASH_STACK_BYTES];
         size_t at = 0;
         for (size_t i = 0; i < parts_count; i++) {

@@ -7,8 +7,8 @@
 
 #include "base/error.h"
 
-/* The identity is stored between guard pages by sodium_malloc(), not in memory from the node's
- * allocator. Such a block ends at a page boundary and may be unaligned, so all members are
+/* A device's keys. The structure is allocated between guard pages by sodium_malloc(), not by the
+ * node's allocator. The allocation ends at a page boundary and may be unaligned, so all members are
  * bytes. */
 struct msy_identity {
     uint8_t seed[MSY_SIGN_SEED_BYTES];
@@ -35,9 +35,11 @@ meshsync_status msy_identity_new(const uint8_t seed[MSY_SIGN_SEED_BYTES], struct
     (void)crypto_sign_seed_keypair(identity->public_key, identity->sign_secret, seed);
     (void)crypto_sign_ed25519_sk_to_curve25519(identity->dh_secret, identity->sign_secret);
     (void)crypto_scalarmult_base(identity->dh_public, identity->dh_secret);
-    /* sodium_malloc ignores a failure to lock the memory. Locking again shows whether it worked. */
+    /* sodium_malloc() does not report a failure to lock the memory. Lock it again to find out
+     * whether locking works. */
     identity->locked = sodium_mlock(identity, sizeof *identity) == 0;
-    (void)sodium_mprotect_readonly(identity); /* If this fails, the guard pages still protect it. */
+    (void)sodium_mprotect_readonly(identity); /* On failure, the guard pages still protect the
+                                                 keys. */
     *out = identity;
     return MESHSYNC_OK;
 }
@@ -75,8 +77,8 @@ bool msy_identity_locked(const struct msy_identity *identity)
     return identity->locked;
 }
 
-/* A key and its negation have the same X25519 form. This is harmless, because the owner of one
- * secret key also knows the other. */
+/* Converts an Ed25519 public key to X25519. A key and its negation give the same result. This is
+ * harmless, because the owner of either secret key can derive the other. */
 bool msy_identity_dh_public(const uint8_t public_key[MSY_SIGN_PUBLIC_BYTES],
                             uint8_t dh_public[MSY_DH_BYTES])
 {

@@ -48,9 +48,9 @@ bool msy_identity_locked(const struct msy_identity *identity);
  * the curve and in the main subgroup. */
 bool msy_identity_dh_public(const uint8_t public_key[MSY_SIGN_PUBLIC_BYTES],
                             uint8_t dh_public[MSY_DH_BYTES]);
-/* Converts an X25519 public key back to Ed25519. The caller sets the highest bit of public_key,
- * which is the sign of x, and this function writes all other bits. The result may be invalid, so
- * check it with msy_identity_dh_public(). */
+/* Converts an X25519 public key back to Ed25519. The caller must first set the highest bit of
+ * public_key to the sign of the x coordinate. This function writes all other bits. The result may
+ * be invalid, so check it with msy_identity_dh_public(). */
 void msy_identity_of_dh(const uint8_t dh_public[MSY_DH_BYTES],
                         uint8_t public_key[MSY_SIGN_PUBLIC_BYTES]);
 

@@ -94,7 +94,7 @@ static int key_sync_folder(const char *folder)
     return failure;
 }
 
-/* Gives the new file its final name, unless that name exists. Falls back to renameat2() on file
+/* Renames temp_path to `path`, unless `path` already exists. Uses link(), or renameat2() on file
  * systems without hard links. Returns 0 or an errno. */
 static int key_name(const char *temp_path, const char *path)
 {
@@ -119,7 +119,7 @@ static meshsync_status key_publish(const char *folder, const uint8_t bytes[KEY_F
     char temp_path[KEY_PATH_MAX];
     char name[sizeof prefix + 2 * KEY_TAG_BYTES];
     uint8_t tag[KEY_TAG_BYTES];
-    struct msy_entropy entropy = msy_crypto_entropy(); /* Only for the temporary name. */
+    struct msy_entropy entropy = msy_crypto_entropy(); /* Used only for the temporary name. */
     entropy.fill(entropy.user, tag, sizeof tag);
     memcpy(name, prefix, sizeof prefix);
     msy_hex_encode(name + sizeof prefix - 1, tag, sizeof tag);
@@ -165,7 +165,7 @@ meshsync_status msy_identity_store(const char *folder, const uint8_t seed[MSY_SI
     return status;
 }
 
-/* Reads at most one byte more than a valid file has, so that an overlong file is detected. */
+/* Reads the identity file. Up to one extra byte is read, so that an overlong file is detected. */
 static meshsync_status key_read(int fd, const char *path, uint8_t bytes[KEY_FILE_BYTES + 1],
                                 size_t *len, meshsync_error *error)
 {

@@ -103,7 +103,8 @@ static meshsync_status noise_encrypt(struct msy_noise_cipher *cipher, meshsync_b
 {
     uint8_t nonce[12];
     unsigned long long sealed = 0;
-    /* The last nonce is reserved for rekeys. */
+    /* Fail if there is no key or the nonces are used up. The maximum nonce is reserved for
+     * rekeying. */
     if (!cipher->has_key || cipher->nonce == UINT64_MAX) {
         return MESHSYNC_E_STATE;
     }
@@ -180,8 +181,8 @@ static meshsync_status noise_decrypt_and_hash(struct msy_noise *noise, meshsync_
     return status;
 }
 
-/* Mixes in a Diffie-Hellman result. libsodium rejects a low-order point, which yields no secret,
- * and the handshake then fails. */
+/* Mixes a Diffie-Hellman result into the handshake key. If the peer's key is a low-order point,
+ * libsodium rejects it and the handshake fails. */
 static meshsync_status noise_mix_dh(struct msy_noise *noise, const uint8_t secret[32],
                                     const uint8_t public_key[32])
 {
@@ -206,7 +207,7 @@ void msy_noise_init(struct msy_noise *noise, bool initiator, const struct msy_no
     memcpy(noise->s_public, keys->s_public, sizeof noise->s_public);
     entropy.fill(entropy.user, noise->e_secret, sizeof noise->e_secret);
     (void)crypto_scalarmult_base(noise->e_public, noise->e_secret);
-    /* The name is shorter than h, so it is zero-padded. */
+    /* The protocol name is shorter than the handshake hash h, so it is zero-padded. */
     memcpy(noise->h, noise_name, sizeof noise_name - 1);
     memcpy(noise->ck, noise->h, sizeof noise->ck);
     noise_mix_hash(noise, prologue.data, prologue.len);
@@ -234,7 +235,8 @@ bool msy_noise_done(const struct msy_noise *noise)
     return !noise->failed && noise->message_index == NOISE_MESSAGES;
 }
 
-/* Wipes the secrets but keeps the public values: h identifies the session and rs the peer. */
+/* Wipes the handshake's secrets. Two public values are kept: the handshake hash (h), which
+ * identifies the session, and the peer's static key (rs). */
 static void noise_wipe_secrets(struct msy_noise *noise)
 {
     msy_noise_cipher_wipe(&noise->cipher);
@@ -243,8 +245,8 @@ static void noise_wipe_secrets(struct msy_noise *noise)
     sodium_memzero(noise->e_secret, sizeof noise->e_secret);
 }
 
-/* Finishes a read or write. Either the message takes full effect or the handshake fails
- * permanently. */
+/* Finishes reading or writing a handshake message. Either the message takes full effect, or the
+ * handshake fails permanently. */
 static meshsync_status noise_end(struct msy_noise *noise, meshsync_status status,
                                  struct msy_buf *out, size_t start)
 {
@@ -412,8 +414,8 @@ enum { REKEY_RECORDS = 1 << 20 };
 
 #define REKEY_BYTES (UINT64_C(1) << 30)
 
-/* REKEY (section 4.2): the new key is the first 32 bytes of the encryption of 32 zero bytes under
- * the maximum nonce. */
+/* Replaces the cipher's key (Noise REKEY, section 4.2). It encrypts 32 zero bytes under the maximum
+ * nonce, and takes the first 32 bytes as the new key. */
 static void noise_rekey(struct msy_noise_cipher *cipher)
 {
     static const uint8_t zeros[32];
@@ -428,7 +430,8 @@ static void noise_rekey(struct msy_noise_cipher *cipher)
     sodium_memzero(sealed, sizeof sealed);
 }
 
-/* Counts the bytes of a record that was just sealed or opened, and rekeys at the limits. */
+/* Counts the bytes of a record that was just encrypted or decrypted. Replaces the key once the byte
+ * limit or record limit is reached. */
 static void noise_count(struct msy_noise_cipher *cipher, size_t plain_len)
 {
     cipher->sealed_bytes += plain_len;

@@ -14,8 +14,8 @@ enum {
     MSY_NOISE_PAYLOAD_BYTES_MAX = MSY_NOISE_MESSAGE_BYTES_MAX - MSY_NOISE_TAG_BYTES
 };
 
-/* The cipher state of one transport direction, or of the handshake. It refuses to seal or open
- * without a key. */
+/* The cipher state of one transport direction, or of the handshake. Encryption and decryption fail
+ * while it has no key. */
 struct msy_noise_cipher {
     uint8_t key[32];
     uint64_t nonce;        /* Nonce of the next record; rekeys do not reset it. */
@@ -30,7 +30,7 @@ struct msy_noise {
     uint8_t s_secret[32], s_public[32];
     uint8_t e_secret[32], e_public[32];
     uint8_t rs[32], re[32];
-    uint8_t message_index; /* Index of the next of XX's three messages. */
+    uint8_t message_index; /* Index of the next of the three handshake messages. */
     bool initiator;
     bool failed;
 };
@@ -40,8 +40,9 @@ struct msy_noise_keys {
     const uint8_t *s_secret;
     const uint8_t *s_public;
 };
-/* Starts a handshake, copying the keys and drawing the ephemeral key from entropy. The prologue
- * holds the versions and anything negotiated earlier, so that the handshake authenticates them. */
+/* Starts a handshake. Copies `keys` and generates the ephemeral key from `entropy`. The prologue
+ * holds the protocol versions and anything negotiated earlier, so that the handshake authenticates
+ * them. */
 void msy_noise_init(struct msy_noise *noise, bool initiator, const struct msy_noise_keys *keys,
                     meshsync_bytes prologue, struct msy_entropy entropy);
 /* Sets the highest bit of this side's ephemeral key as a flag for the peer. X25519 ignores that

@@ -38,8 +38,8 @@ void msy_sig_cache_free(struct msy_sig_cache *verified)
     }
 }
 
-/* Computes the cache hash of a signature and returns its slot. The key and signature have fixed
- * lengths, so distinct inputs never concatenate to the same bytes. */
+/* Hashes a signature with its message and public key, and returns the cache slot for that hash. The
+ * key and signature have fixed lengths, so distinct inputs never concatenate to the same bytes. */
 static uint8_t *verified_slot(struct msy_sig_cache *verified, uint8_t hash[MSY_HASH_BYTES],
                               const uint8_t signature[MSY_SIGN_BYTES], meshsync_bytes message,
                               const uint8_t public_key[MSY_SIGN_PUBLIC_BYTES])
@@ -87,8 +87,8 @@ bool msy_dh_public_cached(struct msy_sig_cache *verified,
     uint8_t hash[MSY_HASH_BYTES];
     uint8_t form[MSY_DH_BYTES];
     uint8_t *slot = NULL;
-    if (verified != NULL) { /* This hash input is shorter than a signature's, so the two never
-                               collide. */
+    if (verified != NULL) { /* The hashed input is shorter than for a signature entry, so the two
+                               kinds of entry cannot collide. */
         msy_hash(hash, sizeof hash, parts, 2);
         slot = verified->slots[msy_get_be32(hash) & (verified->slots_count - 1)];
         if (memcmp(slot, hash, sizeof hash) == 0) {

@@ -54,8 +54,8 @@ static const char *ticket_name_error(meshsync_bytes name)
                : "its name must be UTF-8 without NUL bytes";
 }
 
-/* Checks an address. It goes into logs and to the resolver, so control characters are not
- * allowed. */
+/* Validates an address in a ticket. Control characters are rejected, because the address is logged
+ * and passed to the DNS resolver. */
 static const char *ticket_address_error(meshsync_bytes address)
 {
     bool good = address.len > 0 && msy_utf8_valid(address);
@@ -76,7 +76,7 @@ static const char *ticket_space_error(const struct msy_ticket *ticket)
                : "its space id does not match its founder and nonce";
 }
 
-/* ---- Encoding (into a fixed buffer, so that no reallocation leaves a secret behind) ---- */
+/* ---- Encoding (uses a fixed buffer, since reallocation could leave copies of secrets) ---- */
 
 static void ticket_put(uint8_t *bytes, size_t *len, const void *data, size_t n)
 {
@@ -164,8 +164,8 @@ static bool ticket_get_text(struct msy_cursor *cursor, meshsync_bytes *text)
     return msy_cursor_be16(cursor, &len) && msy_cursor_bytes(cursor, len, text);
 }
 
-/* Reads the fields. Strings are not copied or validated yet, because the checksum must be verified
- * first. Returns false if the input is truncated. */
+/* Reads the fields of a binary ticket. Strings are not copied or validated yet, because the
+ * checksum must be verified first. Returns false if the input is truncated. */
 static bool ticket_read(struct msy_cursor *cursor, struct msy_ticket *ticket, meshsync_bytes *name,
                         meshsync_bytes addresses[MSY_TICKET_ADDRESSES_MAX])
 {
@@ -270,7 +270,8 @@ meshsync_status msy_ticket_decode(const char *text, size_t text_len, struct msy_
 {
     uint8_t bytes[TICKET_BYTES_MAX];
     size_t len = 0;
-    size_t common = sizeof ticket_prefix - 2; /* The last digit is the version of the text form. */
+    size_t common = sizeof ticket_prefix - 2; /* Compare the prefix without its last digit, which is
+                                                 the format version. */
     memset(ticket, 0, sizeof *ticket);
     if (text_len <= common || memcmp(text, ticket_prefix, common) != 0 || text[common] < '0' ||
         text[common] > '9') {

@@ -45,14 +45,14 @@ meshsync_status msy_ticket_encode(const struct msy_ticket *ticket, char *text,
                                   meshsync_error *error);
 /*
  * Decodes a ticket, accepting exactly the strings that msy_ticket_encode() produces. Checks the
- * version, checksum, lengths and UTF-8, and that the space id matches the founder and nonce. The
- * caller must check role, uses_max and expires_ms. Returns E_UNSUPPORTED for an unknown version and
- * E_INVALID for any other error. On failure the ticket is zeroed.
+ * version, checksum, lengths and UTF-8 encoding. Also checks that the space id matches the founder
+ * and nonce. The caller must check role, uses_max and expires_ms. Returns E_UNSUPPORTED for an
+ * unknown version and E_INVALID for any other error. On failure the ticket is zeroed.
  */
 meshsync_status msy_ticket_decode(const char *text, size_t text_len, struct msy_ticket *ticket,
                                   meshsync_error *error);
-/* Creates the proof that device may join: a signature by the invite key. Sessions and member
- * records carry this proof. */
+/* Creates the proof that `device` may join, which is a signature made with the ticket's key. The
+ * proof is sent in sessions and stored in the device's member record. */
 void msy_ticket_prove(const struct msy_ticket *ticket, const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
                       uint8_t proof[MSY_SIGN_BYTES]);
 bool msy_ticket_check(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],

@@ -75,8 +75,8 @@ static struct field field_join(struct field a, uint32_t squarings, const struct 
     return field_multiply(&a, b);
 }
 
-/* Returns the inverse of x, or 0 if x is 0, as x^(p - 2), where p - 2 = (2^250 - 1) * 2^5 + 11. The
- * number in each variable name counts the one bits in its exponent. */
+/* Returns the inverse of x, or 0 if x is 0. The inverse is computed as x^(p - 2), where p - 2 =
+ * (2^250 - 1) * 2^5 + 11. Each variable onesN holds x^(2^N - 1). */
 static struct field field_invert(const struct field *x)
 {
     const struct field ones2 = field_join(*x, 1, x);
