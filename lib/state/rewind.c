@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rewinds a leaf by walking the history of its path backwards and reevaluating each op. Counters
- * are handled in rewind_counter.c. */
+/* Rewinds a leaf, that is, recomputes it as if a different set of changes were in effect. The
+ * rewind scans the path's history backwards and reevaluates each op. Counters are handled in
+ * rewind_counter.c. */
 #include "state/rewind.h"
 
 #include <stdlib.h>
@@ -121,8 +122,8 @@ static struct msy_rewind_dot *rewind_find(const struct msy_rewind *rewind,
     return NULL;
 }
 
-/* Removes a dot from the list when the walk reaches its op, because no older op can supersede it.
- * Returns true if the dot was on the list. */
+/* Removes a dot from the list of superseded dots, and returns true if the dot was on the list.
+ * Called on reaching the op that created the dot, because no older op can supersede the dot. */
 static bool rewind_take(struct msy_rewind *rewind, const struct msy_ref *ref, uint32_t index,
                         bool *dead)
 {
@@ -163,8 +164,8 @@ static meshsync_status rewind_kill(struct msy_rewind *rewind, const struct msy_r
     return rewind_list(rewind, ref, index, counts);
 }
 
-/* Records the dots that an op supersedes. An op before rewind->from only updates dots that are
- * already on the list, unless rewind->all is set. */
+/* Adds the dots that an op supersedes to the list in rewind->names. If the op precedes rewind->from
+ * and rewind->all is false, only existing list entries are updated. */
 static meshsync_status rewind_kills(struct msy_rewind *rewind,
                                     const struct msy_pathlog_change *found,
                                     struct msy_pathlog_decoded *decoded)
@@ -205,8 +206,8 @@ static meshsync_status rewind_cross_break(struct msy_rewind *rewind, meshsync_by
                                : MESHSYNC_OK;
 }
 
-/* Sets *remains if the dot's change is still stored in full and compaction has not marked the dot
- * dead. */
+/* Sets *remains to true if compaction has not removed a dot. Compaction removes a dot by replacing
+ * its change with a stub, or by marking the dot as superseded. */
 static meshsync_status rewind_dot_available(struct msy_rewind *rewind,
                                             const struct msy_rewind_dot *name, bool *remains)
 {
@@ -229,8 +230,9 @@ static meshsync_status rewind_dot_available(struct msy_rewind *rewind,
     return status;
 }
 
-/* Marks each listed dot as dead if compaction has removed it. At a break in the history, this
- * usually settles all dots, so that the log need not be searched for them. */
+/* Sets the `dead` flag of each dot in rewind->names that compaction has removed. Called where
+ * compaction has broken the path's history. Usually no dot is then left to restore, so the log need
+ * not be searched. */
 static meshsync_status rewind_drop_compacted(struct msy_rewind *rewind)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -331,7 +333,8 @@ static meshsync_status rewind_load_ancestors(struct msy_rewind *rewind, meshsync
     }
     memcpy(rewind->above, key.data, above_len);
     rewind->above_len = above_len;
-    rewind->above_down_to = UINT64_MAX; /* The cache is invalid until this succeeds. */
+    rewind->above_down_to = UINT64_MAX; /* Mark the cache as invalid until all ancestors have been
+                                           read. */
     rewind->removals.count = 0;
     rewind->removals.undone = false;
     rewind->removals.done = false;
@@ -347,7 +350,8 @@ static meshsync_status rewind_load_ancestors(struct msy_rewind *rewind, meshsync
 static meshsync_status rewind_read_vector(struct msy_rewind *rewind, meshsync_bytes payload)
 {
     if (rewind->vector_of == payload.data) {
-        return MESHSYNC_OK; /* Adjacent paths often need the same vector. */
+        return MESHSYNC_OK; /* The vector is already parsed. Adjacent paths often need the same
+                               vector. */
     }
     rewind->vector_of = NULL;
     meshsync_status status = msy_clear_read_vector(payload, &rewind->vector);
@@ -381,8 +385,9 @@ static meshsync_status rewind_clears(struct msy_rewind *rewind,
     return status;
 }
 
-/* Sets *cleared if one of these CLEAR ops supersedes the dots of the change at lsn. The oldest
- * CLEAR after that change is the most likely match, so it is tried first. */
+/* Sets *cleared to true if a CLEAR op in `clears` supersedes the dots of the change at lsn. The ops
+ * are tried from oldest to newest, because the first CLEAR after the change is the most likely
+ * match. */
 static meshsync_status rewind_cleared(struct msy_rewind *rewind,
                                       const struct msy_rewind_clears *clears, uint64_t lsn,
                                       const struct msy_tip *tip, bool *cleared)
@@ -396,10 +401,10 @@ static meshsync_status rewind_cleared(struct msy_rewind *rewind,
     return status;
 }
 
-/* ---- The backward walk ---- */
+/* ---- Scanning the history of a path backwards ---- */
 
-/* Sets *removed if a CLEAR at the path or at an ancestor supersedes the dots of the change at
- * lsn. */
+/* Sets *removed to true if a CLEAR op supersedes the dots of the change at lsn. Checks the CLEAR
+ * ops at the current path and at its ancestors. */
 static meshsync_status rewind_removed(struct msy_rewind *rewind, uint64_t lsn,
                                       const struct msy_tip *tip, bool *removed)
 {
@@ -409,7 +414,8 @@ static meshsync_status rewind_removed(struct msy_rewind *rewind, uint64_t lsn,
     if (status != MESHSYNC_OK || *removed) {
         return status;
     }
-    /* A CLEAR before the watermark can only affect changes that are also before it. */
+    /* If the change is newer than the compaction watermark, skip the CLEAR ops before the
+     * watermark. A CLEAR affects only earlier changes. */
     status = rewind_load_ancestors(
         rewind, msy_key_state(key, rewind->pathlog.space, rewind->collection_number, rewind->path),
         lsn < rewind->horizon ? 0 : rewind->horizon);
@@ -424,9 +430,9 @@ struct msy_tip msy_rewind_tip(const struct msy_pathlog_change *found)
     return tip;
 }
 
-/* Restores a dot that the target leaf needs but the source leaf lacks. Either the source omitted
- * the dot's change, or the target omits the op that superseded the dot. The dot is not restored if
- * compaction has removed it, or if a CLEAR in the target covers it. */
+/* Adds a missing dot to the leaf being rebuilt. The dot is missing because its change was omitted
+ * before, or because it was superseded by an op that is now omitted. The dot is not added if
+ * compaction has removed it, or if an included CLEAR op covers it. */
 static meshsync_status rewind_restore(struct msy_rewind *rewind, struct msy_leaf *leaf,
                                       const struct msy_pathlog_change *found, uint32_t index,
                                       const struct msy_pathlog_decoded *decoded)
@@ -436,7 +442,8 @@ static meshsync_status rewind_restore(struct msy_rewind *rewind, struct msy_leaf
                                          .kind = decoded->kind,
                                          .payload = decoded->payload,
                                          .payload_len = (uint32_t)decoded->payload.len};
-    const struct msy_tip tip = msy_rewind_tip(found); /* Later reads may evict `found`. */
+    const struct msy_tip tip = msy_rewind_tip(found); /* Copy the tip now, because later reads may
+                                                         evict `found` from the cache. */
     bool removed = false;
     meshsync_status status =
         msy_history_dead(rewind->pathlog.txn, rewind->pathlog.space, entry.lsn, index, &removed);
@@ -465,8 +472,8 @@ static meshsync_status rewind_dot(struct msy_rewind *rewind, struct msy_leaf *le
                : MESHSYNC_OK;
 }
 
-/* Removes the older dots that ops in the target supersede. The walk can stop before it reaches
- * those dots. */
+/* Removes superseded dots that are still in the leaf being rebuilt. Such dots can remain because
+ * the backward scan of the path's history may stop before reaching them. */
 static meshsync_status rewind_kill_rest(struct msy_rewind *rewind, struct msy_leaf *leaf)
 {
     const bool cleared = rewind->own.done || rewind->removals.done;
@@ -500,13 +507,13 @@ static meshsync_status rewind_op(struct msy_rewind *rewind, struct msy_leaf *lea
     struct msy_pathlog_decoded decoded;
     msy_pathlog_read(found, op, &decoded);
     struct msy_pathlog_decoded names =
-        decoded; /* A copy, because reading the dots consumes them. */
+        decoded; /* Use a copy, because reading the referenced dots advances a cursor. */
     meshsync_status status = rewind_kills(rewind, found, &names);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (decoded.kind == MSY_OP_ADD || decoded.kind == MSY_OP_RESET) {
-        /* An undo may have referenced this op. */
+        /* If an undo referenced this counter op, remove the op from the list of superseded dots. */
         const struct msy_ref ref = msy_pathlog_ref(found);
         bool dead = false;
         (void)rewind_take(rewind, &ref, op->index, &dead);
@@ -612,7 +619,8 @@ static meshsync_status rewind_check_early(struct msy_rewind *rewind)
     return row.status;
 }
 
-/* Lists every dot that an included op has superseded at the path. */
+/* Fills rewind->names with every dot at the current path that is superseded by an op of an included
+ * change. */
 static meshsync_status rewind_list_all(struct msy_rewind *rewind, uint64_t lsn)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -663,18 +671,17 @@ meshsync_status msy_rewind_superseded(struct msy_rewind *rewind, meshsync_bytes 
 
 /* ---- Rewinding a leaf ---- */
 
-/* Returns true if the walk has found omitted counter ops, but no counter op that remains in the
- * target. The sums cannot show this, because an increment can be zero. */
+/* Returns true if the rewind has omitted some counter ops and has not yet found one to keep. The
+ * counter's sums cannot answer this question, because an increment can be zero. */
 static bool rewind_no_counter(const struct msy_rewind *rewind)
 {
     return rewind->counter_undone && !rewind->counter_found;
 }
 
 /*
- * Returns true if the walk has gone far enough to determine the counter's resets. Excluded
- * increments complicate this, because they stay in the sums only while a reset covers them. In a
- * store with excluded changes, the walk therefore reads the whole history whenever source and
- * target differ in a reset.
+ * Returns true if enough of the path's history has been read to determine the counter's resets. If
+ * the store has excluded changes and the rewind adds or removes a reset, the whole history is
+ * needed. The reason is that an excluded increment stays in the sums only while a reset covers it.
  */
 static bool rewind_done_resets(const struct msy_rewind *rewind)
 {
@@ -683,7 +690,8 @@ static bool rewind_done_resets(const struct msy_rewind *rewind)
                : !rewind->resets_undone || rewind->resets_found;
 }
 
-/* Returns true if the walk can stop before visiting the change at lsn. */
+/* Returns true if the backward scan of the path's history can stop without reading the change at
+ * lsn. */
 static bool rewind_done(const struct msy_rewind *rewind, uint64_t lsn)
 {
     return lsn == 0 || (lsn < rewind->from && !rewind->all && rewind->names_open == 0 &&
@@ -691,10 +699,10 @@ static bool rewind_done(const struct msy_rewind *rewind, uint64_t lsn)
 }
 
 /*
- * Continues the walk past a break in the history, where the change at lsn has no link to a previous
- * write. This is necessary if some listed dots are not settled yet, or if the target may include a
- * change beyond the break. Counters are ignored here, because compaction never breaks the history
- * of a counter that still has an op in effect.
+ * Finds the next older change to read when compaction has broken the path's history at lsn. The
+ * search is needed if a dot may still have to be restored, or if an older change may belong in the
+ * rebuilt leaf. Counters need no search, because compaction keeps a counter's history intact while
+ * any of its ops is in effect.
  */
 static meshsync_status rewind_continue(struct msy_rewind *rewind, uint64_t lsn, uint64_t *before)
 {
@@ -715,9 +723,10 @@ meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct
     meshsync_status status = msy_rewind_enter(rewind, key);
     rewind->newest = 0;
     if (status == MESHSYNC_OK && lsn == 0 && rewind->from < rewind->watermark) {
-        status =
-            rewind_cross_break(rewind, rewind->path, rewind->watermark, &lsn); /* Compaction deleted
-                                                                                  the leaf. */
+        status = rewind_cross_break(rewind, rewind->path, rewind->watermark, &lsn); /* The leaf is
+                                                                                  missing, possibly
+                                                                                  because compaction
+                                                                                  deleted it. */
     }
     if (status == MESHSYNC_OK) {
         status = rewind_load_ancestors(rewind, key, rewind->from);

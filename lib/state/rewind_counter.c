@@ -7,21 +7,22 @@
 #include "log/log.h"
 #include "wire/msgpack_check.h"
 
-/* Returns true if the change had been received in the target state, even if it is omitted. A reset
- * can cover an omitted change, but not one that had not been received. */
+/* Returns true if the change at lsn counts as received in the state being rebuilt, even if the
+ * change is omitted. A counter reset can cover an omitted change, but only if that change was
+ * received. */
 static bool rewind_exists(const struct msy_rewind *rewind, uint64_t lsn)
 {
     return lsn < rewind->until &&
            (!rewind->absent || lsn < rewind->from || rewind->counts(rewind->user, lsn, true));
 }
 
-/* A counter op that the backward walk is visiting. */
+/* The counter op that the rewind is currently processing. */
 struct sum_op {
     const struct msy_pathlog_change *found;
     const struct msy_pathlog_decoded *said;
     uint32_t index;
-    bool counts, counted; /* Whether the op is in effect in the target (counts) and in the source
-                             (counted). */
+    bool counts, counted; /* True if the op is in effect after the rewind (`counts`) and before it
+                             (`counted`). */
 };
 
 static meshsync_status rewind_add(struct msy_rewind *rewind, const struct sum_op *op)
@@ -51,9 +52,9 @@ static meshsync_status rewind_add(struct msy_rewind *rewind, const struct sum_op
     return MESHSYNC_OK;
 }
 
-/* Records the range of increments that a reset covers. This is needed only if the store has forks.
- * Two increments can then have the same actor and seq, and the reset covers only the one that its
- * author had seen. */
+/* Records the range of increments that a reset covers. The range is needed only if an actor has
+ * forked. After a fork, two increments can have the same actor and seq. The reset covers only the
+ * increment that its author had seen. */
 static meshsync_status rewind_add_reset_range(struct msy_rewind *rewind, const struct sum_op *op,
                                               const struct msy_leaf_reset *reset)
 {
@@ -75,10 +76,10 @@ static meshsync_status rewind_add_reset_range(struct msy_rewind *rewind, const s
 }
 
 /*
- * Processes a reset, which lists the sums that its author had seen for each actor. A reset that was
- * committed on this node covers all earlier changes in this log, so the walk can ignore older
- * resets. A reset written by an undo is an exception, because it covers only the increments that it
- * references.
+ * Processes a counter reset. For each actor, the reset lists the sums that its author had seen. A
+ * reset committed on this node covers all earlier changes in the local log, so older resets need
+ * not be read. This does not hold for a reset written by an undo, which covers only the increments
+ * that it references.
  */
 static meshsync_status rewind_reset(struct msy_rewind *rewind, const struct sum_op *op)
 {
@@ -144,7 +145,8 @@ static meshsync_status rewind_runs(struct msy_rewind *rewind, const struct sum_o
     if (!op->counts && !op->counted) {
         return MESHSYNC_OK;
     }
-    /* The referenced ops may be older than the point where the walk would otherwise stop. */
+    /* The ops that this undo reverts may be old, so the backward scan of the history may have to go
+     * further. */
     rewind->resets_undone = rewind->resets_undone || !op->counts;
     rewind->resets_done = rewind->resets_done || !op->counted;
     for (uint32_t i = 0; i + 1 < said.kills_count; i += 2) {
@@ -161,8 +163,9 @@ static meshsync_status rewind_runs(struct msy_rewind *rewind, const struct sum_o
     return MESHSYNC_OK;
 }
 
-/* Sets *leads if `found` is the change `high` or one of its ancestors. Both changes have the same
- * actor. Comparing sequence numbers is not enough, because the actor may have forked. */
+/* Sets *leads to true if `found` is the same change as `high`, or an ancestor of `high`. Both
+ * changes have the same actor. Comparing sequence numbers is not enough, because the actor may have
+ * forked. */
 static meshsync_status rewind_is_ancestor(struct msy_rewind *rewind, const struct msy_ref *high,
                                           const struct msy_pathlog_change *found, bool *leads)
 {
@@ -186,7 +189,7 @@ static meshsync_status rewind_is_ancestor(struct msy_rewind *rewind, const struc
     return status;
 }
 
-/* Sets *in if the op belongs to the run. */
+/* Sets *in to true if the op lies in the range of ops given by `run`. */
 static meshsync_status rewind_in_run(struct msy_rewind *rewind, const struct msy_rewind_run *run,
                                      const struct msy_pathlog_change *found, uint32_t index,
                                      bool *in)
@@ -230,7 +233,8 @@ meshsync_status msy_rewind_is_reenabled(struct msy_rewind *rewind,
     return status;
 }
 
-/* Determines whether an op is in effect in the target (*counts) and in the source (*counted). */
+/* Determines whether an op is in effect after the rewind (*counts) and before the rewind
+ * (*counted). */
 static meshsync_status rewind_in_effect(struct msy_rewind *rewind,
                                         const struct msy_pathlog_change *found, uint32_t index,
                                         bool *counts, bool *counted)
@@ -268,8 +272,8 @@ meshsync_status msy_rewind_sum_op(struct msy_rewind *rewind, const struct msy_pa
 
 /* ---- Sums ---- */
 
-/* Sets *takes if a reset of the leaf covers the increment. Considers the resets of the target if
- * `wanted` is set, and those of the source otherwise. */
+/* Sets *takes to true if one of the leaf's resets covers the increment. If `wanted` is true, uses
+ * the resets in effect after the rewind. Otherwise, uses the resets in effect before the rewind. */
 static meshsync_status rewind_reset_covers(struct msy_rewind *rewind, const struct msy_leaf *leaf,
                                            const struct msy_rewind_add *add, bool wanted,
                                            bool *takes)
@@ -318,7 +322,7 @@ meshsync_status msy_rewind_sum(struct msy_rewind *rewind, struct msy_leaf *leaf)
     return status;
 }
 
-/* Selects no changes, so that the source leaf is empty. */
+/* Selects no changes, so that the rewind starts from an empty leaf. */
 static bool rewind_select_none(const void *user, uint64_t lsn, bool holds)
 {
     (void)user;

@@ -31,8 +31,8 @@ struct causality_read {
     struct msy_change_header *header; /* Owned: too large for a stack frame. */
 };
 
-/* Records a causal dependency and sets *number to its number, or to CAUSALITY_NONE if it precedes
- * `from`. */
+/* Records a causal dependency. Sets *number to the dependency's LSN minus seen->from, or to
+ * CAUSALITY_NONE if the dependency is older than seen->from. */
 static meshsync_status causality_add_dependency(const struct causality_read *at,
                                                 const struct msy_tip *cause, int64_t *number)
 {
@@ -54,8 +54,9 @@ static meshsync_status causality_add_dependency(const struct causality_read *at,
     return MESHSYNC_OK;
 }
 
-/* Assigns a change to a line. The change joins the line of its predecessor if the predecessor is
- * still that line's last change. Otherwise it starts a new line. */
+/* Assigns a change to a line, which is a sequence of one device's consecutive changes. If the
+ * change's predecessor is the last change of a line, the change extends that line. Otherwise the
+ * change starts a new line. */
 static meshsync_status causality_assign_line(struct msy_causality *seen, uint32_t number,
                                              int64_t before)
 {
@@ -83,7 +84,7 @@ static meshsync_status causality_change(const struct causality_read *at, uint32_
     meshsync_status status = msy_history_record_raw(at->txn, at->seen->from + number, &record);
     if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && record.space != at->space)) {
         return causality_assign_line(at->seen, number,
-                                     CAUSALITY_NONE); /* The LSN is not in this space. */
+                                     CAUSALITY_NONE); /* No change of this space has this LSN. */
     }
     if (status == MESHSYNC_OK) {
         status = msy_store_suspect(at->txn, at->seen->from + number,
@@ -132,8 +133,9 @@ meshsync_status msy_causality_init(struct msy_causality *seen, struct msy_alloc 
     return status;
 }
 
-/* Computes, for every change, how much of one line its author had seen. Dependencies precede their
- * dependents in the log, so one pass is enough. */
+/* For every change, finds the newest change in `line` that its author had seen. A line is a
+ * sequence of consecutive changes by one device. One pass is enough, because the log is in causal
+ * order. */
 static void causality_pass(const struct msy_causality *seen, uint32_t line, uint32_t *numbers)
 {
     for (uint32_t i = 0; i < seen->count; i++) {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Answers happened-before queries for the changes from one LSN on.
+ * Answers happened-before queries for the changes at or after a given LSN.
  *
  * Changes are grouped into lines. A line is a sequence of one device's changes in which each change
  * depends on the previous one. An author always sees a prefix of a line, so a single number
- * describes how much of the line it had seen. These numbers are computed on demand, one line at a
- * time.
+ * describes how much of the line the author had seen. That number is computed on demand, for one
+ * line at a time.
  */
 #ifndef MSY_UNDO_CAUSALITY_H
 #define MSY_UNDO_CAUSALITY_H
@@ -15,8 +15,9 @@
 
 enum { MSY_CAUSALITY_LINES = 8 };
 
-/* Cached result for one line. seen[i] identifies the last change of the line that the author of
- * change i had seen. It holds that change's number plus 1, or 0 if the author had seen none. */
+/* Cached result for one line (a sequence of one device's consecutive changes). seen[i] identifies
+ * the newest change in the line that the author of change i had seen. The value is a change number
+ * plus 1, or 0 if the author had seen none. */
 struct msy_causality_line {
     uint32_t line;
     uint32_t *seen; /* Owned; NULL if the cache slot is unused. */
@@ -27,10 +28,12 @@ struct msy_causality {
     uint64_t from;
     uint32_t count;   /* Number of changes. A change's number is its LSN minus `from`. */
     uint32_t *first;  /* Owned. Start of each change's entries in `causes`, plus an end marker. */
-    uint32_t *line;   /* Owned. The line of each change. */
-    uint32_t *causes; /* Owned. Numbers of the dependencies, omitting those before `from`. */
+    uint32_t *line;   /* Owned. For each change, the number of the line (per-device sequence) that
+                         contains it. */
+    uint32_t *causes; /* Owned. The dependencies of each change, as change numbers. Dependencies
+                         older than `from` are left out. */
     uint32_t causes_count, causes_cap;
-    uint32_t *tails; /* Owned. The last change of each line. */
+    uint32_t *tails; /* Owned. The last change of each line (per-device sequence of changes). */
     uint32_t tails_count, tails_cap;
     struct msy_causality_line lines[MSY_CAUSALITY_LINES];
     uint32_t next; /* Next cache slot to reuse. */

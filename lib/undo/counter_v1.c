@@ -2,22 +2,22 @@
 /*
  * Undoes changes to a counter in a version 1 space.
  *
- * A reset lists, for each actor, a sum to subtract. Only the greatest reset for an actor takes
- * effect. To cancel increments, an undo therefore writes a new reset whose sums are those of the
- * previous reset plus the undone increments. Two concurrent undos write the same sums, so the
+ * A reset lists, for each actor, the sums to subtract. Only the greatest reset for an actor takes
+ * effect. To cancel increments, an undo therefore writes a new reset. The new sums are the previous
+ * reset's sums plus the undone increments. Two concurrent undos write the same sums, so the
  * increments are cancelled only once.
  *
- * The new reset references the resets that it extends. It also references the first and last op of
- * each run of cancelled increments. A later undo can thus tell which increments are already
- * cancelled.
+ * The new reset references the previous resets whose sums it includes. For each sequence of
+ * consecutive cancelled increments, it also references the first and the last op. A later undo can
+ * thus tell which increments are already cancelled.
  *
- * The new reset keeps the seq of the previous reset, or uses 1 if there is none. It therefore loses
- * to any concurrent ordinary reset, and cannot bring back increments that such a reset has
- * cancelled.
+ * The new reset keeps the seq of the previous reset, or uses 1 if there is none. A concurrent reset
+ * by an application therefore wins over the undo's reset. The undo thus cannot bring back
+ * increments that the application has cancelled.
  *
  * A reset cannot be undone by a smaller reset, because the greater one would still win. The undo
- * adds a compensating increment instead. Two concurrent undos add it twice. The next undo detects
- * the duplicate from its references and cancels it.
+ * adds a compensating increment instead. Two concurrent undos each add this increment. The next
+ * undo sees that both increments reference the same reset, and cancels the duplicate.
  */
 #include "undo/path.h"
 
@@ -26,8 +26,8 @@
 #include "base/dynamic_array.h"
 #include "wire/msgpack_check.h"
 
-/* Position of an actor's last op that a reset covers. If the reset is in the same change, it covers
- * only the ops before itself. */
+/* Position of the last op of an actor that a reset covers. Within its own change, a reset covers
+ * only the ops that precede it. */
 struct counter_end {
     uint64_t seq;
     uint32_t index;
@@ -35,27 +35,30 @@ struct counter_end {
 
 struct counter_actor {
     struct msy_actor actor;
-    struct msy_leaf_reset now, then; /* The effective reset with (now) and without (then) the undone
-                                        changes. */
-    struct counter_end now_end, then_end; /* All increments up to these ops are cancelled. */
-    struct msy_undo_dot now_dot;          /* Dot of the reset `now`; its LSN is 0 until the walk
-                                             finds it. */
+    struct msy_leaf_reset now, then; /* The actor's winning reset before this undo (`now`) and after
+                                        it (`then`). */
+    struct counter_end now_end, then_end; /* Last op that a reset covers, before this undo
+                                             (`now_end`) and after it (`then_end`). */
+    struct msy_undo_dot now_dot;          /* Dot of the reset in the `now` field. The LSN is 0 until
+                                             that reset is found in the history. */
     struct msy_undo_dot said_by;          /* The most recently visited reset that lists this
                                              actor. */
-    bool said_now, said_then;             /* Whether said_by is in effect with and without the
-                                             undone changes. */
-    bool takes, runs;                     /* takes: there are increments to cancel. runs: a run is
-                                             open. */
+    bool said_now, said_then;             /* True if the reset in said_by is in effect before this
+                                             undo (said_now) and after it (said_then). */
+    /* `takes` is true if there are increments to cancel. `runs` is true while consecutive
+     * increments are being collected. */
+    bool takes, runs;
     uint64_t plus, minus;
-    struct msy_undo_dot high, low; /* Last and first op of the open run. */
+    struct msy_undo_dot high, low; /* Last and first op of the consecutive increments being
+                                      collected. */
 };
 
-/* A range of ops referenced by an earlier undo. It is either a run of one actor's increments, or
- * the single reset that the undo extended. */
+/* A range of ops that an earlier undo references. The range holds either consecutive increments of
+ * one actor, or one reset whose sums the earlier undo included. */
 struct counter_span {
     struct msy_ref low, high;
     uint32_t low_index, high_index;
-    bool now, then; /* In effect with (now) and without (then) the undone changes. */
+    bool now, then; /* True if the range applies before this undo (`now`) and after it (`then`). */
 };
 
 /* An increment that an earlier undo added to compensate for resets. */
@@ -63,7 +66,8 @@ struct counter_compensation {
     struct msy_actor actor;
     struct msy_undo_dot dot;
     int64_t delta;
-    bool chosen; /* The current undo also reverts one of the compensated resets. */
+    bool chosen; /* True if the current undo also reverts one of the resets that this increment
+                    compensates for. */
 };
 
 /* A reset that a compensating increment references. */
@@ -84,15 +88,16 @@ struct counter {
     struct counter_reset_ref *names; /* Owned. */
     uint32_t names_count, names_cap;
     struct msy_undo_dots resets; /* The resets being undone. */
-    struct msy_undo_dots runs;   /* First and last op of each run to cancel, in pairs. */
-    uint32_t unmet;              /* Number of actors with increments to cancel whose current reset
-                                    the walk has yet to find. */
-    uint64_t plus, minus;        /* Sums to restore, because they were cancelled by the resets being
-                                    undone. */
+    struct msy_undo_dots runs;   /* The ranges of increments to cancel, each stored as its first and
+                                    last op. */
+    uint32_t unmet;              /* Number of actors that have increments to cancel and whose
+                                    current reset has not been found yet. */
+    uint64_t plus, minus;        /* Sums that the undone resets cancelled, and that must now be
+                                    restored. */
     int64_t back;                /* Amount that earlier undos already restored. */
     bool touched, was_back;
-    bool exists, differs; /* After the undo: whether the counter exists, and whether its sum has
-                             changed. */
+    bool exists, differs; /* `exists` is true if the counter exists after the undo. `differs` is
+                             true if the undo changes its value. */
 };
 
 static void counter_fini(struct counter *counter)
@@ -118,7 +123,7 @@ static void counter_find_reset(const struct msy_leaf *leaf, const struct msy_act
     }
 }
 
-/* Returns the state for an actor, or NULL if the walk has not met the actor yet. */
+/* Returns the state for an actor, or NULL if none has been created yet. */
 static struct counter_actor *counter_known(const struct counter *counter,
                                            const struct msy_actor *actor)
 {
@@ -159,8 +164,8 @@ static bool counter_ref_is(const struct msy_ref *ref, const struct msy_ref *othe
            msy_actor_equal(&ref->actor, &other->actor);
 }
 
-/* Determines whether this reset is extended by a later reset that is in effect. *now is the answer
- * for the current state, and *then the answer without the undone changes. */
+/* Determines whether a reset remains in effect because a later reset includes its sums. Sets *now
+ * to the answer before this undo, and *then to the answer after it. */
 static void counter_chained(const struct counter *counter, const struct msy_ref *ref,
                             uint32_t index, bool *now, bool *then)
 {
@@ -187,8 +192,8 @@ static bool counter_reset_equal(const struct msy_leaf_reset *reset,
     return reset->seq == other->seq && reset->plus == other->plus && reset->minus == other->minus;
 }
 
-/* Records the ranges of ops that an earlier undo's reset references. Each range is a pair of
- * dots. */
+/* Records the ranges of ops that are referenced by a reset from an earlier undo. Each range is
+ * given as a pair of dots. */
 static meshsync_status counter_spans(struct counter *counter, struct msy_undo_op *op, bool now,
                                      bool then)
 {
@@ -212,7 +217,8 @@ static meshsync_status counter_spans(struct counter *counter, struct msy_undo_op
     return MESHSYNC_OK;
 }
 
-/* Records a reset that is being undone, and any earlier compensation for it. */
+/* Records a reset that is being undone. Also adds up the increments that earlier undos wrote to
+ * compensate for this reset. */
 static meshsync_status counter_chosen_reset(struct counter *counter, const struct msy_ref *ref,
                                             const struct msy_undo_dot *dot)
 {
@@ -259,15 +265,15 @@ static meshsync_status counter_reset(struct counter *counter, struct msy_undo_op
             counter->unmet -= of->takes ? 1 : 0;
         }
         of->said_by = self;
-        /* A reset written by an undo is in effect in two cases: it is the actor's greatest reset,
-         * or it is extended by a reset that is in effect. */
+        /* A reset written by an undo is in effect if it is the actor's greatest reset. It is also
+         * in effect if a later, effective reset includes its sums. */
         of->said_now = now || is_now || op->decoded.kills_count == 0;
         of->said_then =
             !op->omitted && (then || of->said_now || counter_reset_equal(&reset, &of->then));
         now_any = now_any || of->said_now;
         then_any = then_any || of->said_then;
-        if (op->decoded.kills_count == 0) { /* An ordinary reset covers every increment that its
-                                               author had seen. */
+        if (op->decoded.kills_count == 0) { /* If the reset was not written by an undo, it covers
+                                               every increment that its author had seen. */
             const bool own = reset.seq == ref.seq && msy_actor_equal(&reset.actor, &ref.actor);
             const struct counter_end end = {reset.seq, own ? self.index : UINT32_MAX};
             of->now_end = of->said_now && !counter_up_to(&of->now_end, end.seq, end.index)
@@ -365,7 +371,8 @@ static meshsync_status counter_increment(struct counter *counter, struct msy_und
     bool now = false;
     bool then = false;
     if (of == NULL && !op->omitted && op->decoded.kills_count == 0) {
-        return MESHSYNC_OK; /* No reset covers the increment, and it stays in effect. */
+        return MESHSYNC_OK; /* Nothing to do: the increment is not being undone, and no reset covers
+                               it. */
     }
     of = of != NULL ? of : counter_actor(counter, &op->change->actor);
     if (of == NULL) {
@@ -519,7 +526,7 @@ static meshsync_status counter_write(struct counter *counter)
     const bool shows_zero = !remains && missing == 0 && counter->plus != 0 && !counter->was_back;
     const bool exists = remains || missing != 0 || shows_zero;
     if (missing == off && (msy_leaf_sum(now) != 0 || exists == counter->exists)) {
-        return MESHSYNC_OK; /* The counter already has the target value. */
+        return MESHSYNC_OK; /* The counter already has the value that the undo would give it. */
     }
     counter->exists = exists;
     counter->differs = missing != off;
@@ -564,8 +571,8 @@ meshsync_status msy_undo_counter(struct msy_undo_path *at)
         at->rewind.undo_by_ref
             ? msy_undo_counter_v2(at, counter.differs || counter.exists != existed)
             : counter_run(&counter);
-    /* Some of the written ops do not alter the counter's value. Report the path as changed only if
-     * a read can see a difference. */
+    /* An undo can write ops that do not alter the counter's value. Report the path as changed only
+     * if a read can see a difference. */
     at->effect.changed =
         changed || (at->effect.changed && (counter.differs || counter.exists != existed));
     at->effect.exists = at->effect.exists || counter.exists;

@@ -2,24 +2,25 @@
 /*
  * Undoes changes to a counter in a version 2 space.
  *
- * The undo references the increments and resets that it reverts, which disables them
- * (state/rewind_counter.h). Two concurrent undos therefore never subtract an increment twice. An
- * undo also never relies on the sums in an earlier reset, which could come from a revoked device.
- * An undo can itself be reverted, which re-enables the ops that it references.
+ * The undo writes an op that references the increments and resets to revert. A referenced op has no
+ * effect (state/rewind_counter.h). Two concurrent undos therefore never subtract an increment
+ * twice. An undo also never relies on the sums in an earlier reset, which could come from a revoked
+ * device. Reverting an undo re-enables the ops that the undo references.
  */
 #include "base/dynamic_array.h"
 #include "state/rewind_counter.h"
 #include "undo/path.h"
 
-/* A run of one actor's consecutive ops at the path, all of which are being undone. */
+/* A sequence of consecutive ops by one actor at the current path. All of these ops are being
+ * undone. */
 struct refs_run {
     struct msy_actor actor;
     struct msy_undo_dot low, high;
 };
 
-/* A range of ops that were undone before the space was upgraded to version 2 (undo/counter_v1.c).
- * Such an undo wrote either a reset that references increments, or an increment that references
- * resets. */
+/* A range of ops that were undone before the space was upgraded to version 2. A version 1 undo
+ * (undo/counter_v1.c) cancels increments by writing a reset, and cancels resets by writing an
+ * increment. */
 struct refs_v1_undone {
     uint32_t kind; /* Op kind of the undone ops. */
     struct msy_ref low, high;
@@ -28,15 +29,16 @@ struct refs_v1_undone {
 
 struct refs {
     struct msy_undo_path *at;
-    struct refs_run *runs; /* Owned. The open runs, at most one per actor. */
+    struct refs_run *runs; /* Owned. The op sequences still being collected, at most one per
+                              actor. */
     uint32_t runs_count, runs_cap;
     struct refs_v1_undone *done; /* Owned. */
     uint32_t done_count, done_cap;
-    /* True if this undo must write an op. It is false if earlier undos already revert exactly the
-     * same ops, for example when an undo is repeated. */
+    /* True if this undo must write an op. False if earlier undos already revert exactly the same
+     * ops, as when an undo is repeated. */
     bool needed;
-    bool switches; /* This undo enables or disables one of the ops. */
-    bool restores; /* The undo reverts a reset or re-enables an increment. */
+    bool switches; /* True if this undo enables or disables one of the counter's ops. */
+    bool restores; /* True if this undo reverts a reset or re-enables an increment. */
 };
 
 static struct refs_run *refs_find(struct refs *refs, const struct msy_actor *actor)
@@ -61,7 +63,8 @@ static meshsync_status refs_end(struct refs *refs, struct refs_run *run)
     return status;
 }
 
-/* Adds an op to its actor's run. The walk goes backwards, so the op becomes the run's first. */
+/* Adds an op to its actor's sequence of ops to undo. Ops are visited newest first, so the op goes
+ * at the start of the sequence. */
 static meshsync_status refs_put(struct refs *refs, const struct msy_pathlog_change *change,
                                 uint32_t index)
 {
@@ -77,7 +80,7 @@ static meshsync_status refs_put(struct refs *refs, const struct msy_pathlog_chan
         refs->runs_count += 1;
     }
     run->low = dot;
-    /* After a fork a seq is ambiguous, so each op is referenced individually. */
+    /* If an actor has forked, sequence numbers are ambiguous, so reference each op individually. */
     return msy_store_forked(refs->at->txn) ? refs_end(refs, run) : MESHSYNC_OK;
 }
 
@@ -130,7 +133,8 @@ static meshsync_status refs_op(struct refs *refs, const struct msy_pathlog_chang
         return MESHSYNC_OK;
     }
     refs->switches = refs->switches || msy_undo_switches(at->undo, change->lsn);
-    /* An undo that stays in effect may already revert this op. */
+    /* Check whether this op is already reverted by an earlier undo that is not itself being
+     * undone. */
     meshsync_status status = msy_rewind_is_undone(&at->rewind, change, op->index, &named);
     if (status == MESHSYNC_OK) {
         status = msy_rewind_is_reenabled(&at->rewind, change, op->index, &freed);
@@ -155,7 +159,8 @@ static meshsync_status refs_op(struct refs *refs, const struct msy_pathlog_chang
     return refs_put(refs, change, op->index);
 }
 
-/* Sets refs->needed if this undo reverts an earlier undo whose targets begin before undo->from. */
+/* Sets refs->needed if this undo re-enables ops that may be older than undo->from. This can happen
+ * when it reverts an earlier undo. */
 static meshsync_status refs_check_older(struct refs *refs)
 {
     const struct msy_undo_path *at = refs->at;

@@ -7,9 +7,9 @@
 #include "base/path_encoding.h"
 #include "leaf/control.h"
 
-/* Estimated encoded sizes of a reference to a change and of a reference to a dot. */
+/* Estimated encoded sizes of a change reference and a dot reference. */
 enum { UNDO_REF_BYTES = 40, UNDO_DOT_BYTES = 10, UNDO_SLACK_BYTES = 1 << 20 };
-/* Maximum size of an undo record without targets. */
+/* Maximum size of an undo record that lists no undone changes. */
 enum { UNDO_RECORD_BYTES = MESHSYNC_PATH_BYTES_MAX + 32 };
 
 uint8_t msy_undo_flags(const struct msy_undo *undo, uint64_t lsn)
@@ -71,7 +71,8 @@ bool msy_undo_has_counter(const struct msy_leaf *leaf)
     return !msy_leaf_empty(&counter);
 }
 
-/* Counts a reference to a change. The count of distinct changes may be an overestimate. */
+/* Counts a reference to a change, so that the size of the request can be checked. The same change
+ * may be counted more than once. */
 static void undo_count_ref(struct msy_undo_path *at, uint64_t lsn)
 {
     uint64_t *slot = &at->refs[lsn % MSY_UNDO_REF_SLOTS];
@@ -85,7 +86,7 @@ static bool undo_fits(const struct msy_undo_path *at)
     const size_t bytes = at->request->bytes.len + (size_t)at->refs_count * UNDO_REF_BYTES +
                          (size_t)at->dots_count * UNDO_DOT_BYTES;
     const uint32_t ops = at->request->intents_count;
-    /* Data ops must leave space for the step's undo record. */
+    /* When writing a data op, leave room in the request for the undo record that is added last. */
     const bool spare =
         at->schema.name[0] == '\0' ||
         (ops < MESHSYNC_TXN_OPS_MAX && at->collections_count < MSY_CHANGE_COLLECTIONS_MAX &&
@@ -108,8 +109,8 @@ meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync
     msy_buf_reset(context);
     const size_t start = msy_buf_begin(context);
     (void)msy_buf_append_varint(context, kind);
-    /* Data ops fail if their path was written after read_lsn. The undo record has no such
-     * precondition, because concurrent records do not conflict. */
+    /* A data op must fail if its path was written after read_lsn. The undo record needs no such
+     * precondition, because concurrent undo records do not conflict. */
     (void)msy_buf_append_varint(context, intent.collection.len > 0 ? at->read_lsn : INT64_MAX);
     for (uint32_t i = 0; i < at->dots.count; i++) {
         (void)msy_buf_append_varint(context, at->dots.items[i].lsn);

@@ -14,9 +14,9 @@ enum { MSY_UNDO_REF_SLOTS = 4096 };
 /* The effect of the undo on the current path. */
 struct msy_undo_effect {
     bool changed, restored, lost, added;
-    bool superseded;      /* A newer write prevented a value from being restored. */
+    bool superseded;      /* True if a newer write prevented a value from being restored. */
     bool existed, exists; /* Whether the path has data before and after the undo. */
-    bool scalar;          /* A scalar value was restored. */
+    bool scalar;          /* True if a scalar value was restored. */
 };
 
 struct msy_undo_path {
@@ -30,12 +30,13 @@ struct msy_undo_path {
     bool has_causality;
     uint32_t collection;       /* Number of the current collection. */
     struct msy_schema schema;  /* Schema of the current collection. */
-    meshsync_bytes key, path;  /* The state key, and the path within it. */
+    meshsync_bytes key, path;  /* The current key in the STATE table, and the part of that key that
+                                  encodes the path. */
     struct msy_leaf now, then; /* The current leaf, and the leaf without the undone changes. */
     struct msy_undo_effect effect;
     uint32_t request_begun;              /* Number of intents written for earlier paths. */
-    uint8_t full_key[MSY_KEY_BYTES_MAX]; /* Key at which the request became full, if full_len >
-                                            0. */
+    uint8_t full_key[MSY_KEY_BYTES_MAX]; /* STATE table key at which the request became full. Valid
+                                            only if full_len > 0. */
     size_t full_len;
     uint8_t scalar[MSY_KEY_BYTES_MAX]; /* Last state key at which a scalar was restored. */
     size_t scalar_len;
@@ -50,34 +51,35 @@ struct msy_undo_path {
                                                        last one written. */
     struct msy_change_header *header;               /* Owned; too large for a stack frame. */
     uint64_t header_lsn;                            /* LSN of the change in `header`, or 0. */
-    uint64_t header_hash;                           /* First bytes of that change's hash. */
+    uint64_t header_hash;                           /* First hash bytes of the change in
+                                                       `header`. */
 };
 
 /* Returns the flags (enum msy_undo_flag) of the change at an LSN. */
 uint8_t msy_undo_flags(const struct msy_undo *undo, uint64_t lsn);
 /* Sets flags on a change, and lowers undo->from to its LSN if necessary. */
 meshsync_status msy_undo_mark(struct msy_undo *undo, uint64_t lsn, uint8_t flags);
-/* Returns true if the replay of the current path omits the change at an LSN. */
+/* Returns true if the change at an LSN is left out when the undo recomputes the current path. */
 bool msy_undo_omits(const struct msy_undo *undo, uint64_t lsn);
-/* Returns true if this undo switches the change at an LSN from enabled to disabled, or the
- * reverse. */
+/* Returns true if this undo disables the change at an LSN, or re-enables it. */
 bool msy_undo_switches(const struct msy_undo *undo, uint64_t lsn);
 meshsync_status msy_undo_dots_add(struct msy_alloc *alloc, struct msy_undo_dots *dots, uint64_t lsn,
                                   uint32_t index);
 
-/* Loads the earlier undos that were committed at or after undo->from. Lowers undo->from to the
- * oldest change that they revert (record.c). */
+/* Loads the earlier undos that were committed at or after undo->from. Then lowers undo->from to the
+ * oldest change that any loaded undo reverts (record.c). */
 meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_pathlog *back, uint64_t watermark);
 /* Computes the MSY_UNDO_OFF and MSY_UNDO_WAS_OFF flags for the current path. */
 void msy_undo_resolve(struct msy_undo_path *at);
-/* Inserts this undo's record at the front of the request. Set `complete` in the last step; the
- * record then lists the undone changes. Returns E_LIMIT if the record does not fit. */
+/* Inserts this undo's record at the front of the request. If `complete` is true, the record lists
+ * the undone changes; pass true only in the undo's last step. Returns E_LIMIT if the record does
+ * not fit. */
 meshsync_status msy_undo_write_record(struct msy_undo_path *at, bool complete);
 
 meshsync_status msy_undo_dot_add(struct msy_undo_path *at, struct msy_undo_dots *dots, uint64_t lsn,
                                  uint32_t index);
-/* Appends an op for the current path to the request. The op references the dots in at->dots, and
- * that list is then emptied. Returns E_LIMIT if the request is full. */
+/* Appends an op for the current path to the request. The op references the dots in at->dots.
+ * Empties at->dots afterwards. Returns E_LIMIT if the request is full. */
 meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync_bytes payload);
 /* Reads the header of a change into at->header. */
 meshsync_status msy_undo_header(struct msy_undo_path *at, uint64_t lsn);
@@ -85,7 +87,7 @@ meshsync_status msy_undo_header(struct msy_undo_path *at, uint64_t lsn);
  * precede undo->from. */
 meshsync_status msy_undo_follows(struct msy_undo_path *at, uint64_t later, uint64_t earlier,
                                  bool *follows);
-/* Sets *wrote if an undo wrote the change at an LSN. */
+/* Sets *wrote to true if the change at an LSN was written by an undo. */
 meshsync_status msy_undo_wrote(struct msy_undo_path *at, uint64_t lsn, bool *wrote);
 
 /* An op in the history of a path. */
@@ -93,10 +95,10 @@ struct msy_undo_op {
     const struct msy_pathlog_change *change;
     const struct msy_pathlog_op *op;
     struct msy_pathlog_decoded decoded;
-    bool omitted; /* The replay omits this op. */
+    bool omitted; /* True if the op is left out when the undo recomputes the path. */
 };
-/* Visitor for the ops of a path. Setting *stop ends the walk. A visitor must not load other changes
- * through at->rewind.pathlog, because that could evict the current change. */
+/* Callback for each op of a path. It can set *stop to end the iteration. The callback must not load
+ * other changes through at->rewind.pathlog, which could evict the current change from the cache. */
 typedef meshsync_status (*msy_undo_visit)(void *user, struct msy_undo_op *op, bool *stop);
 /* Visits the ops of a path, newest first, from lsn back to down_to. Excluded changes are
  * skipped. */
@@ -114,8 +116,8 @@ meshsync_status msy_undo_values(struct msy_undo_path *at);
 bool msy_undo_has_counter(const struct msy_leaf *leaf);
 /* Writes the ops that undo the counter at the current path (counter_v1.c). */
 meshsync_status msy_undo_counter(struct msy_undo_path *at);
-/* The part of msy_undo_counter() for version 2 spaces (counter_v2.c). differs is true if the
- * replayed counter reads differently from the current one. */
+/* Implements msy_undo_counter() for version 2 spaces (counter_v2.c). Pass differs = true if the
+ * undo changes what a read of the counter returns. */
 meshsync_status msy_undo_counter_v2(struct msy_undo_path *at, bool differs);
 
 #endif

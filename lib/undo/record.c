@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads and writes undo records, and derives from them which changes are in effect. An undo record
- * is a control op that lists the undo's targets, which are the changes that it reverts
- * (docs/internals/format.md, section 5). A change is disabled as long as it is the target of an
- * undo that is still in effect.
+ * Reads and writes undo records, and uses them to determine which changes are in effect. An undo
+ * record is a control op that lists the changes that an undo reverts (docs/internals/format.md,
+ * section 5). A reverted change stays disabled until the undo is itself undone.
  *
- * History before undo->from is not replayed. The result is still exact, because `from` is lowered
- * until it includes the targets of every undo after it. An undo whose targets are unknown or
- * compacted is treated as an ordinary write.
+ * History before undo->from is not replayed. The result is still exact, because undo->from is
+ * lowered to include every change that a later undo reverts. If the changes that an undo reverted
+ * are unknown or compacted, that undo is treated as an ordinary write.
  */
 #include "undo/path.h"
 
@@ -22,11 +21,11 @@ struct record_read {
     struct msy_undo *undo;
     struct msy_pathlog *back;
     struct msy_undo_record record;
-    uint64_t oldest; /* LSN of the oldest target. */
+    uint64_t oldest; /* LSN of the oldest change that the undo reverts. */
 };
 
-/* Adds a target to the record. Returns E_NOT_FOUND if the change is missing or not older than the
- * undo. */
+/* Adds a change to the list of changes that an earlier undo reverts. Returns E_NOT_FOUND if the
+ * change is missing or is not older than that undo. */
 static meshsync_status record_target(struct record_read *at, const struct msy_actor *actor,
                                      uint64_t seq, const uint8_t *hash)
 {
@@ -36,7 +35,7 @@ static meshsync_status record_target(struct record_read *at, const struct msy_ac
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* Bound the count, because a faulty record may list a run many times. */
+    /* Limit the count, because a faulty record may list the same changes many times. */
     if (lsn >= at->record.lsn || at->record.count >= at->record.lsn) {
         return MESHSYNC_E_NOT_FOUND;
     }
@@ -52,8 +51,8 @@ static meshsync_status record_from_op(struct record_read *at,
     struct msy_pathlog_decoded said;
     msy_pathlog_read(change, op, &said);
     const meshsync_bytes scope = {said.path.data + word_len, said.path.len - word_len};
-    if (scope.len > 0) { /* The scope is a collection and a key prefix. Their lengths exclude the
-                            2-byte terminators. */
+    if (scope.len > 0) { /* If the undo was limited to a collection or key prefix, get their lengths
+                            without the 2-byte terminators. */
         const size_t len = msy_path_first_bytes(scope);
         at->record.collection_len = (uint16_t)(len - 2);
         at->record.prefix_len = (uint16_t)(scope.len > len ? scope.len - len - 2 : 0);
@@ -74,8 +73,8 @@ static meshsync_status record_from_op(struct record_read *at,
     return status;
 }
 
-/* Finds the targets of an undo by release 0.2, which wrote no undo records. If that undo reverted
- * whole commits, the note in its lineage lists them. */
+/* Finds the changes reverted by an undo from release 0.2, which wrote no undo records. If that undo
+ * reverted whole commits, a note in its commit metadata lists those commits. */
 static meshsync_status record_from_note(struct record_read *at, meshsync_bytes note)
 {
     static const char word[] = "commit ";
@@ -199,8 +198,9 @@ void msy_undo_resolve(struct msy_undo_path *at)
         for (uint32_t k = 0; k < record->count; k++) {
             uint8_t *target = &flags[undo->last - undo->targets.items[record->first + k].lsn];
             *target |= on;
-            /* If this undo re-enables a target, it must write its record. That is so even if
-             * another undo still disables the target. */
+            /* If this undo reverts an earlier undo and thereby re-enables a change, it must write
+             * an undo record. The record is needed even if a third undo still disables the
+             * change. */
             undo->switches =
                 undo->switches || (on == MSY_UNDO_WAS_OFF && (*target & MSY_UNDO_SELECTED) == 0);
         }
@@ -224,7 +224,8 @@ meshsync_status msy_undo_write_record(struct msy_undo_path *at, bool complete)
     if (status == MESHSYNC_OK) {
         status = msy_undo_write(at, MSY_OP_ERASE, msy_bytes(nil, sizeof nil));
     }
-    /* Move the record to the front, because watchers detect the end of a commit by its last op. */
+    /* Move the undo record to the front of the request, because watchers use a commit's last op to
+     * detect its end. */
     msy_buf_reset(&at->payload);
     if (status == MESHSYNC_OK) {
         status = msy_buf_append(&at->payload, bytes->data + data_len, bytes->len - data_len);

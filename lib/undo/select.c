@@ -16,13 +16,14 @@
 
 enum { SELECT_DEVICES = 256, SELECT_HLC_COUNTER_BITS = 16, SELECT_LOG_BYTES_MAX = 1 << 30 };
 
-/* Cache entry for one actor: whether it belongs to the selected device, and its current run of
- * selected changes. */
+/* Cache entry for one actor. It records whether the actor matches the device filter, and which of
+ * the actor's changes was selected last. */
 struct select_device {
     struct msy_actor actor;
     bool known, is;
-    uint32_t run; /* 1 + the index in undo->runs of its last selected change, or 0. */
-    uint64_t seq; /* Sequence number of that change. */
+    uint32_t run; /* Index in undo->runs of the actor's last selected change, plus 1; 0 if there is
+                     none. */
+    uint64_t seq; /* Sequence number of the actor's last selected change. */
 };
 
 struct selector {
@@ -34,7 +35,7 @@ struct selector {
     struct select_device *devices;    /* Owned. Indexed by the last byte of the actor id. */
     uint8_t prefix[MSY_KEY_BYTES_MAX];
     size_t prefix_len;
-    bool overflows; /* There are too many paths to list. */
+    bool overflows; /* True if there are too many paths to list individually. */
 };
 
 void msy_undo_init(struct msy_undo *undo, struct msy_alloc *alloc, uint32_t space)
@@ -110,7 +111,8 @@ static meshsync_status select_matches_device(struct selector *at, bool *is)
     return MESHSYNC_OK;
 }
 
-/* Considers a stub for selection. Its actor is known, but its timestamp is not. */
+/* Selects a stub (a compacted change) if it matches the device filter. The time filter cannot be
+ * applied, because a stub has no timestamp. */
 static meshsync_status select_stub(struct selector *at, uint64_t lsn,
                                    const struct msy_record *record)
 {
@@ -129,14 +131,15 @@ static meshsync_status select_stub(struct selector *at, uint64_t lsn,
     return status;
 }
 
-/* Selects the change at an LSN if it matches. Returns E_END if no earlier change can match. */
+/* Selects the change at an LSN if it matches the undo's filter. Returns E_END if no earlier change
+ * can match. */
 static meshsync_status select_change(struct selector *at, uint64_t lsn)
 {
     const struct msy_undo_filter *choice = at->choice;
     struct msy_record record;
     bool is = true;
     meshsync_status status = msy_history_record_raw(at->txn, lsn, &record);
-    if (status != MESHSYNC_OK) { /* The record belonged to a space that was dropped. */
+    if (status != MESHSYNC_OK) { /* A missing record belonged to a space that was dropped. */
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (lsn < at->watermark.past &&
@@ -155,8 +158,8 @@ static meshsync_status select_change(struct selector *at, uint64_t lsn)
     }
     const uint64_t ms = at->header->hlc >> SELECT_HLC_COUNTER_BITS;
     if (ms < choice->since_ms) {
-        /* If this change is local, all changes before it in the log had arrived by its timestamp.
-         * They are then too old as well, so the search ends. */
+        /* The change is too old. If it is local, every earlier change in the log arrived before it
+         * was written and is also too old. The search then ends. */
         return (record.flags & MSY_RECORD_LOCAL) != 0 ? MESHSYNC_E_END : MESHSYNC_OK;
     }
     if (choice->device != NULL) {
@@ -203,10 +206,10 @@ static meshsync_status select_add_range(struct msy_undo *undo, meshsync_bytes ke
 }
 
 /*
- * Lists the paths that one op affects. In a map, a write also replaces any values at the ancestor
- * paths, and a value replaces the fields below it. The change has no ops for such entries if an
- * earlier undo or delete had already removed them. Their paths are listed anyway, because this undo
- * may have to restore them.
+ * Lists the paths that one op affects. In a map, a write also replaces any values at ancestor
+ * paths, and writing a value replaces all fields below it. If an earlier undo or delete had already
+ * removed those entries, the change contains no ops for them. The ancestor and descendant paths are
+ * listed anyway, because this undo may have to restore their entries.
  */
 static meshsync_status select_path(struct selector *at, const struct msy_schema *schema,
                                    const struct msy_pathlog_decoded *decoded)
@@ -228,8 +231,8 @@ static meshsync_status select_path(struct selector *at, const struct msy_schema 
     return status;
 }
 
-/* Lists the paths that one change touched. Sets *any if one of them matches the collection and
- * prefix. */
+/* Lists the paths that one change touched. Sets *any to true if a path matches the collection and
+ * prefix filters. */
 static meshsync_status select_ops(struct selector *at, const struct msy_pathlog_change *change,
                                   bool *any)
 {
@@ -261,15 +264,15 @@ static meshsync_status select_ops(struct selector *at, const struct msy_pathlog_
     return status;
 }
 
-/* Adds a selected change to the runs that the undo record lists. */
+/* Adds a selected change to undo->runs, the ranges of changes that the undo record will list. */
 static meshsync_status select_extend(struct selector *at, const struct msy_pathlog_change *change)
 {
     struct msy_undo_dots *runs = &at->undo->runs;
     struct select_device *device =
         &at->devices[change->actor.id[sizeof change->actor.id - 1] % SELECT_DEVICES];
     meshsync_status status = MESHSYNC_OK;
-    /* Start a new run. If the store has forks, sequence numbers are ambiguous, so each change gets
-     * its own run. */
+    /* Start a new range unless the change directly follows the actor's last selected change. If the
+     * store has forks, always start a new range, because sequence numbers are ambiguous. */
     if (device->run == 0 || device->seq + 1 != change->seq || msy_store_forked(at->txn) ||
         !msy_actor_equal(&device->actor, &change->actor)) {
         for (int i = 0; i < 2 && status == MESHSYNC_OK; i++) {
@@ -309,8 +312,9 @@ static meshsync_status select_ranges(struct selector *at)
     return status;
 }
 
-/* Builds the path of the undo record: "undo", followed by the collection and the prefix if either
- * is set. No record is written if the path or the list of runs is too long. */
+/* Builds the control path of the undo record. The path is "undo", followed by the collection and
+ * the prefix if either filter is set. If the path or the list of undone changes is too long, the
+ * undo will write no record. */
 static void select_record(struct msy_undo *undo, const struct msy_undo_filter *choice)
 {
     const meshsync_bytes parts[] = {msy_key_name(MSY_UNDO_NOTE), choice->collection,
@@ -322,8 +326,8 @@ static void select_record(struct msy_undo *undo, const struct msy_undo_filter *c
     undo->path_len = fits ? undo->path_len : 0;
 }
 
-/* Replaces the list of paths with one range per matching collection, covering all keys with the
- * prefix. */
+/* Replaces the list of individual paths with one key range per matching collection. Each range
+ * covers all keys that match the prefix filter. */
 static meshsync_status select_whole_collections(struct selector *at)
 {
     struct msy_undo *undo = at->undo;
@@ -434,7 +438,8 @@ static meshsync_status select_run(struct selector *at, meshsync_error *error)
     if (status != MESHSYNC_OK || at->undo->flags.len == 0) {
         return status;
     }
-    /* Reject changes before the watermark: the values that they replaced may be compacted. */
+    /* Refuse to undo changes before the compaction watermark, because the values that they replaced
+     * may be gone. */
     status =
         msy_horizon_check(at->txn, at->undo->space, MSY_WATERMARKS_HIGHEST, at->undo->from, error);
     if (status == MESHSYNC_OK) {

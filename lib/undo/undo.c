@@ -34,8 +34,8 @@ static meshsync_status undo_enter(struct msy_undo_path *at, meshsync_bytes key)
 /* ---- Counters in maps ---- */
 
 /* NOLINTBEGIN(readability-non-const-parameter): the signature is that of msy_undo_visit. */
-/* Collects in at->later the ops that replace a whole subtree: the VALUE and CLEAR ops that stay in
- * effect. */
+/* Adds an op to at->later if it replaces a whole subtree and is not being undone. Only VALUE and
+ * CLEAR ops replace a subtree. */
 static meshsync_status undo_visit_replacing(void *user, struct msy_undo_op *op, bool *stop)
 {
     struct msy_undo_path *at = (struct msy_undo_path *)user;
@@ -45,9 +45,9 @@ static meshsync_status undo_visit_replacing(void *user, struct msy_undo_op *op, 
                : MESHSYNC_OK;
 }
 
-/* Collects in at->killers the undone resets that must stay in the replay. These are the resets that
- * happened before one of the ops in at->later. That op would have reset the counter itself, but
- * wrote no reset because the counter was already empty. */
+/* Adds an undone counter reset to at->killers if the reset must remain in effect. This is the case
+ * if a later write (listed in at->later) replaced the counter. The later write would have reset the
+ * counter too, but skipped the reset because the counter was already empty. */
 static meshsync_status undo_visit_kept(void *user, struct msy_undo_op *op, bool *stop)
 {
     struct msy_undo_path *at = (struct msy_undo_path *)user;
@@ -105,10 +105,10 @@ static meshsync_status undo_counter(struct msy_undo_path *at, meshsync_bytes val
 /* The facts about the current path's history that the report needs. */
 struct undo_history {
     struct msy_undo *undo;
-    uint64_t selected;  /* LSN of the newest selected op, or 0. */
-    uint64_t effective; /* LSN of the newest op that replaces the data and stays in effect. Erasures
-                           are ignored. */
-    bool value;         /* That op wrote a value. */
+    uint64_t selected;  /* LSN of the newest op that is selected for undo, or 0. */
+    uint64_t effective; /* LSN of the newest op that replaces the path's data and is not being
+                           undone. Erasures are ignored. */
+    bool value;         /* True if the op at the LSN in `effective` wrote a value. */
     uint64_t erasure;   /* LSN of the newest erasure. */
 };
 
@@ -140,10 +140,11 @@ static meshsync_status undo_count_removal(struct msy_undo_path *at)
     struct msy_removal removal = {.count = 0};
     if (at->scalar_len > 0 && at->key.len > at->scalar_len &&
         memcmp(at->key.data, at->scalar, at->scalar_len) == 0) {
-        return MESHSYNC_OK; /* The field is replaced by a scalar. A put does not count this
-                               either. */
+        return MESHSYNC_OK; /* Do not count a field that is replaced by a scalar at an ancestor
+                               path. An ordinary put does not count such a field either. */
     }
-    if (removals->len > 0) { /* Paths are processed in collection order. */
+    if (removals->len > 0) { /* Only the last entry can match, because paths are processed in
+                                collection order. */
         memcpy(&removal, removals->data + removals->len - sizeof removal, sizeof removal);
     }
     const bool same = strcmp(removal.collection, at->schema.name) == 0;
@@ -170,8 +171,8 @@ static meshsync_status undo_report(struct msy_undo_path *at, struct msy_undo_rep
             (msy_undo_flags(at->undo, lsn) & MSY_UNDO_ERASURE) != 0 ? &history.erasure : &newest;
         *max = lsn > *max ? lsn : *max;
     }
-    /* True if the undo would restore a value, but the value was erased. The erasure is either one
-     * of the selected changes or later than them. */
+    /* True if the value to restore was erased. The erasure is either among the changes being
+     * undone, or newer than all of them. */
     const bool erased = history.value && newest == history.effective && history.erasure > newest &&
                         ((msy_undo_flags(at->undo, history.erasure) & MSY_UNDO_SELECTED) != 0 ||
                          history.erasure > history.selected);
@@ -195,8 +196,8 @@ static meshsync_status undo_report(struct msy_undo_path *at, struct msy_undo_rep
 
 /* ---- One path ---- */
 
-/* Returns true if the undo affects a CLEAR at an ancestor path. Usually the replay omits that
- * CLEAR. If the CLEAR is an erasure, it is selected but stays in the replay. */
+/* Returns true if a CLEAR op at an ancestor path is being undone. This includes a CLEAR that
+ * belongs to an erasure, although an erasure always remains in effect. */
 static bool undo_removed_above(const struct msy_undo_path *at)
 {
     const struct msy_rewind_clears *removals = &at->rewind.removals;
@@ -221,7 +222,7 @@ static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, m
     status = msy_store_flag_leaf(at->txn, key, msy_leaf_read(&at->now, key, value));
     if (status == MESHSYNC_OK && at->now.last_lsn < at->undo->from &&
         msy_path_first_bytes(at->path) == at->path.len) {
-        return MESHSYNC_OK; /* The path is unchanged and has no ancestors. */
+        return MESHSYNC_OK; /* The path has no ancestors and was not written since undo->from. */
     }
     if (status == MESHSYNC_OK) {
         msy_undo_resolve(at);
@@ -236,7 +237,8 @@ static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, m
     if (status == MESHSYNC_OK && (at->now.has_counter || at->then.has_counter)) {
         status = undo_counter(at, value);
     }
-    if (status == MESHSYNC_E_LIMIT && intents > 0) { /* Defer the whole path to the next step. */
+    if (status == MESHSYNC_E_LIMIT && intents > 0) { /* If the request is full, defer the whole path
+                                                        to the next step. */
         at->request->bytes.len = bytes;
         at->request->intents_count = intents;
         return MESHSYNC_E_END;
@@ -326,9 +328,9 @@ static meshsync_status undo_range(struct msy_undo *undo, struct msy_undo_path *a
     return undo_path(at, key, value, &undo->step);
 }
 
-/* Writes the step's undo record. Every step has one, but only the last step's record lists the
- * selected changes. An interrupted undo therefore leaves those changes enabled. For the same
- * reason, undoing the last step reverts the whole undo. */
+/* Writes the undo record for one step (transaction) of the undo. Only the last step's record lists
+ * the undone changes. If the undo is interrupted, no change is therefore recorded as undone. For
+ * the same reason, undoing the last step reverts the whole undo. */
 static meshsync_status undo_finish_step(struct msy_undo *undo, struct msy_undo_path *at)
 {
     struct msy_request *request = at->request;
@@ -345,11 +347,12 @@ static meshsync_status undo_finish_step(struct msy_undo *undo, struct msy_undo_p
         if (status != MESHSYNC_E_LIMIT || intents == 0) {
             return status;
         }
-        request->bytes.len = bytes; /* The record gets a step of its own. */
+        request->bytes.len = bytes; /* The undo record does not fit, so write it in a separate
+                                       step. */
         request->intents_count = intents;
         undo->finished = false;
     }
-    at->refs_count = 0; /* undo_fits() has left space for a record without targets. */
+    at->refs_count = 0; /* undo_fits() has left room for a record that lists no changes. */
     at->dots_count = 0;
     return intents > 0 ? msy_undo_write_record(at, false) : MESHSYNC_OK;
 }

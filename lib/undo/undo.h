@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Module header of lib/undo. An undo disables a set of changes. It replays the changes that remain
- * in effect, and commits the difference from the current state as an ordinary transaction. Undoing
- * an undo re-enables the changes that it disabled.
+ * Module header of lib/undo. An undo disables a set of changes. It recomputes the state from the
+ * remaining changes, and commits the difference from the current state as an ordinary transaction.
+ * Undoing an undo re-enables the changes that it disabled.
  *
  * The work is divided into steps, each with its own transaction. This keeps read transactions short
- * and changes small. Repeating an undo has no further effect, because each step writes only the
- * difference from the current state, and its ops name the exact dots to remove.
+ * and changes small. Repeating an undo has no further effect. Each step writes only the difference
+ * from the current state, and its ops list the exact dots to remove.
  */
 #ifndef MSY_UNDO_UNDO_H
 #define MSY_UNDO_UNDO_H
@@ -29,7 +29,8 @@ struct msy_undo_filter {
     meshsync_bytes prefix;     /* Only ops whose key has this prefix. */
 };
 
-/* `changes` counts changes; the other fields count paths. */
+/* The result of an undo. The first field is a number of changes; all other fields are numbers of
+ * paths. */
 struct msy_undo_report {
     uint64_t changes;  /* Selected changes that wrote data matching the collection and prefix
                           filters. */
@@ -37,28 +38,32 @@ struct msy_undo_report {
     uint64_t restored; /* Changed paths where data was restored. */
     uint64_t left;     /* Paths left unchanged because of newer writes. */
     uint64_t lost;     /* Paths whose old value is erased, expired or of an unknown kind. */
-    uint64_t added;    /* Changed counters that got back an amount which a reset had cancelled. */
+    uint64_t added;    /* Counters to which the undo added back an amount that a reset had
+                          cancelled. */
 };
 
 /* Per-change flags of an undo. The last three are recomputed for each path. */
 enum msy_undo_flag {
     MSY_UNDO_SELECTED = 1,
-    MSY_UNDO_AFFECTED = 2, /* Selected, or reverted by an earlier undo that has this flag. */
-    MSY_UNDO_RECORDED = 4, /* An earlier undo whose targets are known. The replay omits its ops. */
+    MSY_UNDO_AFFECTED = 2, /* The change is selected, or is reverted by an earlier undo that is
+                              itself MSY_UNDO_AFFECTED. */
+    MSY_UNDO_RECORDED = 4, /* The change is an earlier undo, and the changes that it reverted are
+                              known. Its own ops are not replayed. */
     MSY_UNDO_ERASURE = 8,  /* An erasure, which is never disabled. */
     MSY_UNDO_WAS_OFF = 16, /* Disabled before this undo. */
     MSY_UNDO_OFF = 32,     /* Disabled after this undo. */
-    MSY_UNDO_KEPT = 64     /* Replayed even if disabled, because a later write replaced the counter
-                              that it reset. */
+    MSY_UNDO_KEPT = 64     /* The change reset a counter that a later write replaced. It is replayed
+                              even if it is disabled. */
 };
 
-/* An earlier undo. Its targets are the changes that it reverts. */
+/* An earlier undo and the changes that it reverts. */
 struct msy_undo_record {
     uint64_t lsn;
-    uint32_t first, count; /* Range of its targets in msy_undo.targets. */
-    uint32_t scope_at;     /* Offset of its encoded collection and prefix in msy_undo.scopes. */
+    uint32_t first, count; /* Range in msy_undo.targets of the changes that this undo reverts. */
+    uint32_t scope_at;     /* Offset in msy_undo.scopes of this undo's encoded collection and prefix
+                              filters. */
     uint16_t collection_len, prefix_len;
-    bool applies; /* Its scope includes the current path. */
+    bool applies; /* True if the current path matches this undo's collection and prefix filters. */
 };
 
 struct msy_undo_dot {
@@ -81,23 +86,24 @@ struct msy_undo_place {
 struct msy_undo {
     struct msy_alloc *alloc;
     uint32_t space;
-    uint64_t now_ms;      /* Set by the caller. Values that have expired by then are not
-                             restored. */
+    uint64_t now_ms;      /* Current time, set by the caller. Values that have expired by this time
+                             are not restored. */
     struct msy_buf flags; /* One byte of msy_undo_flag per LSN, descending from `last`. */
-    uint64_t from, last;  /* First LSN of the replay, and the log's last LSN when the changes were
-                             selected. */
+    uint64_t from, last;  /* `from` is the first LSN to replay. `last` was the end of the log when
+                             the changes were selected. */
     struct msy_undo_record *records; /* Owned; newest first. */
     uint32_t records_count, records_cap;
-    struct msy_undo_dots targets; /* Targets of all records; index is unused. */
+    struct msy_undo_dots targets; /* The changes that the earlier undos revert. Only the LSN of each
+                                     item is used. */
     struct msy_buf scopes;
-    bool resolved;             /* MSY_UNDO_OFF and MSY_UNDO_WAS_OFF match the current `applies` of
-                                  all records. */
-    struct msy_undo_dots runs; /* The selected changes, as runs of consecutive changes of one actor.
-                                  Each run is stored as its first and last change. */
+    bool resolved;             /* True if the MSY_UNDO_OFF and MSY_UNDO_WAS_OFF flags need not be
+                                  recomputed. They depend on each record's `applies` field. */
+    struct msy_undo_dots runs; /* The selected changes, as ranges of one actor's consecutive
+                                  changes. Each range is stored as its first and last change. */
     uint8_t path[MESHSYNC_PATH_BYTES_MAX]; /* Path of this undo's record. */
     size_t path_len;                       /* 0 if no record is written. */
-    bool switches; /* The undo enables or disables a change, so its record must list the
-                      selection. */
+    bool switches; /* True if the undo enables or disables a change. The undo record must then list
+                      the selected changes. */
     bool finished, was_finished;
     struct msy_buf removals; /* Array of struct msy_removal, over all steps so far. */
     struct msy_buf keys;
@@ -107,7 +113,8 @@ struct msy_undo {
     uint8_t next[MSY_KEY_BYTES_MAX + 1];
     size_t next_len;       /* Length of `next`, the key at which to resume; 0 starts at the
                               beginning. */
-    uint32_t place_before; /* `place` before the last step. `before` likewise saves `next`. */
+    uint32_t place_before; /* Value of `place` before the last step, saved for a retry. The `before`
+                              field saves `next` in the same way. */
     uint8_t before[MSY_KEY_BYTES_MAX + 1];
     size_t before_len;
     uint32_t ops_max; /* Maximum number of ops in one step. */
@@ -127,8 +134,8 @@ meshsync_status msy_undo_step(struct msy_undo *undo, struct msy_store_txn *txn,
 /* Adds the last step's counts to the report. Call this after the step was committed, or in a dry
  * run. */
 void msy_undo_done(struct msy_undo *undo);
-/* Prepares a retry after a step failed with E_CONFLICT because of a concurrent write. The next step
- * starts at the same position and is smaller. */
+/* Prepares to retry a step that failed with E_CONFLICT because of a concurrent write. The next step
+ * starts at the same position, but writes fewer ops. */
 void msy_undo_retry(struct msy_undo *undo);
 /* Restarts at the first step. Call this after a pass that counted the paths without committing. */
 void msy_undo_restart(struct msy_undo *undo);

@@ -2,13 +2,13 @@
 /*
  * Undoes changes to the values, set elements and markers at one path. The undo removes the entries
  * that the undone changes wrote. If an entry was superseded only by undone changes, the undo
- * restores it by writing a copy. The copy's op references the original dot, so that the original
+ * restores it by writing a copy. The copy's op supersedes the original dot. The original thus
  * cannot reappear if the undone changes are later excluded.
  *
  * A copy has a new timestamp, and would wrongly win under last-writer-wins. The undo therefore also
- * rewrites the siblings that were newer than the original. When the undo sorts siblings, it uses
- * the timestamp of the original for every copy. Repeating the undo thus also corrects the order of
- * siblings that arrived after the first run.
+ * rewrites the siblings that were newer than the original. When the undo sorts siblings, each copy
+ * is sorted by the timestamp of its original. If more siblings arrive later, repeating the undo
+ * puts them in the right order too.
  */
 #include "undo/path.h"
 
@@ -22,24 +22,26 @@
 #include "wire/value_ttl.h"
 
 enum {
-    UNDO_STEPS_MAX = 64,  /* Maximum number of steps from a restored copy back to its original. */
+    UNDO_STEPS_MAX = 64,  /* Maximum length of a chain of restored copies that is followed to find
+                             the original value. */
     UNDO_BELOW_MAX = 4096 /* Maximum number of descendant paths examined for one value. */
 };
 
 struct values_item {
-    struct msy_sibling_order order; /* Sort key of the original value. */
-    struct msy_sibling_order stamp; /* Sort key of the op itself. */
+    struct msy_sibling_order order; /* Sort key of the original value, if this value is a copy
+                                       restored by an undo. */
+    struct msy_sibling_order stamp; /* Sort key of the op that wrote this value. */
     uint64_t lsn;                   /* lsn and index form the value's dot. */
     uint32_t index;
     meshsync_bytes payload;
-    bool back; /* The undo restores or removes this value. */
+    bool back; /* True if the undo restores or removes this value. */
 };
 
 struct values {
     struct msy_undo_path *at;
     struct values_item *items; /* Owned. */
     uint32_t count, cap;
-    bool alone; /* The list has at most one item, so no sort keys are needed. */
+    bool alone; /* True if the list has at most one item, so that no sort keys are needed. */
 };
 
 /* ---- Following references ---- */
@@ -50,7 +52,7 @@ struct values_first {
     struct msy_ref ref;
     uint32_t index;
     bool found;
-    bool deletes_one; /* The op only deletes that one dot. */
+    bool deletes_one; /* True if the op does nothing but delete the referenced dot. */
     meshsync_bytes payload;
 };
 
@@ -69,8 +71,8 @@ static meshsync_status values_read_first(void *user, struct msy_undo_op *op, boo
     return MESHSYNC_OK;
 }
 
-/* Reads the op at first->dot into *first. Then follows that op's first reference and reads the
- * referenced op into *older. older->payload stays empty if either op is not at the current path. */
+/* Reads the op at first->dot into *first. Then reads the first op that it references into *older.
+ * older->payload stays empty if either op is not at the current path. */
 static meshsync_status values_read_referenced(struct msy_undo_path *at, struct values_first *first,
                                               struct values_first *older)
 {
@@ -96,8 +98,8 @@ static bool values_expired(meshsync_bytes payload, uint64_t now_ms)
     return due_ms != 0 && due_ms <= now_ms;
 }
 
-/* Sets *is if the op only deleted an expired value. Such an automatic delete does not count as a
- * newer write. */
+/* Sets *is to true if the op only deleted an expired value. Such an automatic delete does not
+ * prevent an undo from restoring an older value. */
 static meshsync_status values_is_expiry(struct msy_undo_path *at, struct msy_undo_dot dot, bool *is)
 {
     struct values_first first = {.dot = dot};
@@ -117,14 +119,18 @@ static meshsync_status values_is_expiry(struct msy_undo_path *at, struct msy_und
 struct values_check {
     struct msy_undo_path *at;
     const struct msy_leaf_entry *entry; /* The entry that would be restored. */
-    struct msy_ref ref;                 /* The entry's change. */
+    struct msy_ref ref;                 /* The change that wrote the entry. */
     struct msy_vector vector;           /* Vector of the CLEAR op being examined. */
-    bool above;                         /* The walk is at an ancestor of the entry's path. */
-    bool dead;                          /* A change that stays in effect removed the entry. */
-    bool affected;                      /* A selected change removed the entry. */
+    bool above;                         /* True while examining the ops at an ancestor of the
+                                           entry's path. */
+    bool dead;                          /* True if the entry was removed by a change that is not
+                                           being undone. */
+    bool affected;                      /* True if the entry was removed by a change that is
+                                           selected for undo. */
 };
 
-/* Sets *removes if the op supersedes the entry, either by reference or as a CLEAR. */
+/* Sets *removes to true if the op supersedes the entry. An op does so by referencing the entry's
+ * dot, or by being a CLEAR that covers the entry. */
 static meshsync_status values_removes(struct values_check *check, struct msy_undo_op *op,
                                       bool *removes)
 {
@@ -171,8 +177,8 @@ static meshsync_status values_visit(void *user, struct msy_undo_op *op, bool *st
     return writes ? msy_undo_dot_add(at, &at->later, lsn, op->op->index) : MESHSYNC_OK;
 }
 
-/* Collects writes to a field. Such a write turns the parent path into a map, even if the field was
- * later deleted. */
+/* Adds an op to at->later if it writes a map field. Such a write turns the parent path into a map,
+ * even if the field is later deleted. */
 static meshsync_status values_visit_field(void *user, struct msy_undo_op *op, bool *stop)
 {
     struct msy_undo_path *at = (struct msy_undo_path *)user;
@@ -211,9 +217,9 @@ static meshsync_status values_saw_removal(struct msy_undo_path *at, uint64_t lsn
     return status;
 }
 
-/* Sets *blocked if a newer write prevents the entry from being restored. This is the case if the
- * write's author had seen the entry's removal. Without that removal, the author would have seen the
- * entry and overwritten it. */
+/* Sets *blocked to true if a newer write prevents the entry from being restored. A write does so if
+ * its author had seen the entry's removal. Had the entry not been removed, that write would have
+ * overwritten it. */
 static meshsync_status values_blocked(struct msy_undo_path *at, const struct msy_leaf_entry *entry,
                                       bool *blocked)
 {
@@ -261,7 +267,7 @@ static meshsync_status values_sort_key(struct msy_undo_path *at, uint64_t lsn, u
     return status;
 }
 
-/* Follows a value that an undo restored back to the dot of its original. */
+/* If *dot is a copy that an undo restored, replaces *dot with the dot of the original value. */
 static meshsync_status values_origin(struct msy_undo_path *at, struct msy_undo_dot *dot)
 {
     for (uint32_t step = 0; step < UNDO_STEPS_MAX; step++) {
@@ -364,8 +370,8 @@ static bool values_same(const struct values *a, const struct values *b)
     return same;
 }
 
-/* Returns the index of the first wanted sibling that must be written. The siblings before it are
- * already live and in order. */
+/* Returns the index of the first sibling in `wanted` that must be written. All earlier siblings
+ * already exist, in the right order. */
 static uint32_t values_first_written(const struct values *wanted, const struct values *live)
 {
     uint32_t first = 0;
@@ -408,7 +414,9 @@ static meshsync_status values_write(struct values *wanted, const struct values *
         }
         at->effect.restored = at->effect.restored || item->back;
     }
-    for (uint32_t k = 0; k < gone.count && status == MESHSYNC_OK; k++) { /* No value was written. */
+    for (uint32_t k = 0; k < gone.count && status == MESHSYNC_OK; k++) { /* If no value was written,
+                                                                            pass the dots to remove
+                                                                            on to the next op. */
         status = msy_undo_dot_add(at, &at->dots, gone.items[k].lsn, gone.items[k].index);
     }
     msy_free(at->alloc, gone.items, gone.cap * sizeof *gone.items);
@@ -437,8 +445,9 @@ static meshsync_status values_gather_wanted(struct values *wanted)
     return status;
 }
 
-/* Collects the live values, and sets `back` on the values to remove. If an earlier undo has already
- * restored a wanted value, the live copy replaces the original in `wanted`. */
+/* Collects the path's current values in `live`, and sets the `back` flag on each value to remove.
+ * If an earlier undo already restored a value in `wanted`, the restored copy replaces that value in
+ * `wanted`. */
 static meshsync_status values_gather_live(struct values *live, struct values *wanted)
 {
     struct msy_undo_path *at = wanted->at;
@@ -454,7 +463,7 @@ static meshsync_status values_gather_live(struct values *live, struct values *wa
         }
         struct values_item *item = &live->items[live->count - 1];
         if (values_expired(item->payload, at->undo->now_ms)) {
-            live->count -= 1; /* TTL expiry will delete it. */
+            live->count -= 1; /* Skip an expired value, because TTL expiry will delete it. */
             continue;
         }
         for (uint32_t k = 0; k < wanted->count && item->back && !live->alone; k++) {
@@ -486,7 +495,7 @@ static meshsync_status values_siblings(struct msy_undo_path *at)
         status = values_deduplicate(&wanted);
     }
     if (status == MESHSYNC_OK && values_same(&live, &wanted)) {
-        at->dots.count = 0; /* The path already has the target values. */
+        at->dots.count = 0; /* The path already has the values that the undo would give it. */
     } else if (status == MESHSYNC_OK) {
         status = values_write(&wanted, &live);
         at->effect.scalar = at->effect.restored;
@@ -533,7 +542,7 @@ static meshsync_status values_presence(struct msy_undo_path *at, uint32_t kind)
     if (status != MESHSYNC_OK || !back) {
         return status;
     }
-    if (goes) { /* The element exists both before and after the undo, so nothing is written. */
+    if (goes) { /* If the element exists both before and after the undo, write nothing. */
         at->dots.count = dots_before;
         return MESHSYNC_OK;
     }
@@ -541,8 +550,8 @@ static meshsync_status values_presence(struct msy_undo_path *at, uint32_t kind)
     return msy_undo_write(at, kind, msy_bytes(nil, sizeof nil));
 }
 
-/* Handles op kinds from a later release. Their entries can be removed but not restored, because
- * their meaning is unknown. */
+/* Undoes entries whose op kind was added by a later release. Such entries can be removed but not
+ * restored, because their meaning is unknown. */
 static meshsync_status values_unknown(struct msy_undo_path *at)
 {
     meshsync_status status = MESHSYNC_OK;
