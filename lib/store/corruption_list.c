@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tracks corruption found at run time: a list of corrupt log records, and one space whose state may
- * be wrong. Readers on any thread add records to the list. The mesh state machine requests the
- * listed records from peers. The replica state machine removes each record from the list once it is
+ * be wrong. Readers on any thread add records to the list. The networking code (mesh) requests the
+ * listed records from peers. The writer (replica) removes a record from the list once the record is
  * repaired.
  */
 #include <stdatomic.h>

@@ -72,8 +72,8 @@ static int disk_write(int fd, uint64_t bytes)
     return fsync(fd) == 0 ? 0 : errno;
 }
 
-/* Creates the reader table under a temporary name and renames the file once it is complete. Another
- * process could otherwise map a table that is not yet allocated. */
+/* Creates LMDB's reader table under a temporary name, and renames the file once it is complete.
+ * Otherwise another process could map the file before its disk space is allocated. */
 static int disk_make_lock(int folder_fd, uint64_t bytes, bool replaces)
 {
     (void)unlinkat(folder_fd, DISK_NEW_NAME, 0); /* A crash may have left this file. */
@@ -94,12 +94,12 @@ static int disk_make_lock(int folder_fd, uint64_t bytes, bool replaces)
     return result;
 }
 
-/* Allocates any missing space for an existing reader table, which may be in use. If the table is
- * copy-on-write or cannot be preallocated, and no process has it open, a new table replaces it. */
+/* Allocates any missing disk space for LMDB's existing reader table, which may be in use. A file
+ * that is copy-on-write or cannot be preallocated is replaced, unless a process has it open. */
 static int disk_repair_lock(int folder_fd, int fd, uint64_t bytes)
 {
-    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_len = 1}; /* The lock that LMDB
-                                                                                  takes. */
+    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_len = 1}; /* LMDB locks this
+                                                                                  byte too. */
     struct stat file;
     int flags = 0;
     if (fstat(fd, &file) != 0) {
@@ -109,7 +109,8 @@ static int disk_repair_lock(int folder_fd, int fd, uint64_t bytes)
                     (flags & FS_NOCOW_FL) == 0;
     uint64_t need = (uint64_t)file.st_size > bytes ? (uint64_t)file.st_size : bytes;
     uint64_t have = (uint64_t)file.st_blocks * DISK_SECTOR_BYTES;
-    /* Skip space that is already allocated, because a full disk may refuse even that request. */
+    /* If the space is already allocated, do not request it again, because a full disk may refuse
+     * even that request. */
     int result = have >= need ? 0 : msy_disk_reserve(fd, 0, need);
     if (disk_is_unsupported(result)) {
         recreate = true;
@@ -134,6 +135,6 @@ int msy_disk_reserve_lock(int folder_fd, uint32_t readers_max)
     } else if (errno == ENOENT) {
         result = disk_make_lock(folder_fd, bytes, false);
     }
-    /* LMDB finds and reports all other errors. */
+    /* Report only a full disk. LMDB will run into any other error itself and report it. */
     return msy_disk_is_full(result) ? result : 0;
 }

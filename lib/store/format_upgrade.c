@@ -18,14 +18,14 @@ enum {
     SEAL_BYTES = 4
 };
 
-/* The upgrade sees raw values, because the store's checksum handling is turned off while it
- * runs. */
+/* State of an upgrade. Values are read raw, because the store's checksum handling is turned off
+ * during the upgrade. */
 struct upgrade {
     struct msy_lmdb_store *store;
     struct msy_store_txn *txn;
     struct msy_buf key;
     struct msy_buf value;
-    bool seal; /* The store has format 1, without checksums. */
+    bool seal; /* True for format 1, whose values need checksums added. */
 };
 
 static meshsync_status upgrade_add_checksum(struct upgrade *at)
@@ -68,7 +68,7 @@ static meshsync_status upgrade_put(struct upgrade *at, enum msy_table table)
 {
     meshsync_status status = MESHSYNC_OK;
     bool format = upgrade_is_format(at, table);
-    if (format) { /* The length was checked. */
+    if (format) { /* The caller has checked the value's length. */
         msy_put_be32(at->value.data, MSY_SCHEMA_VERSION);
         at->value.len = FORMAT_BYTES;
     }
@@ -90,7 +90,7 @@ static meshsync_status upgrade_table(struct upgrade *at, enum msy_table table)
     meshsync_status status = upgrade_find(at, table);
     while (status == MESHSYNC_OK) {
         status = upgrade_put(at, table);
-        if (status == MESHSYNC_OK) { /* Advance to the smallest greater key. */
+        if (status == MESHSYNC_OK) { /* Appending a zero byte gives the next possible key. */
             status = at->key.len < MSY_STORE_KEY_BYTES_MAX ? msy_buf_append_u8(&at->key, 0)
                                                            : MESHSYNC_E_END;
         }
@@ -111,11 +111,13 @@ static meshsync_status upgrade_all(struct msy_lmdb_store *store, struct msy_allo
     msy_buf_init(&at.key, alloc, MSY_STORE_KEY_BYTES_MAX + 1);
     msy_buf_init(&at.value, alloc, MSY_STORE_VALUE_BYTES_MAX + SEAL_BYTES);
     meshsync_status status = msy_store_begin(&store->head, MSY_TXN_WRITE, &at.txn);
-    /* A full store must open too, so only the map limits the upgrade. */
+    /* Lift the size limit during the upgrade, because even a full store must open. Only the size of
+     * the memory map still applies. */
     store->bytes_max = UINT64_MAX;
     for (int i = 0; i < MSY_TABLE_COUNT && status == MESHSYNC_OK; i++) {
         enum msy_table table = (enum msy_table)i;
-        bool has_own = table == MSY_TABLE_LOG || table == MSY_TABLE_STATE; /* Need no checksum. */
+        /* These tables have their own checksums. */
+        bool has_own = table == MSY_TABLE_LOG || table == MSY_TABLE_STATE;
         if (table != MSY_TABLE_RECENT && (msy_table_is_small(table) || (seal && !has_own))) {
             status = upgrade_table(&at, table);
         }

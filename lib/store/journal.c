@@ -64,7 +64,7 @@ void msy_journal_fini(struct msy_journal *journal)
 /* ---- Writing ---- */
 
 /* Grows the file by writing zeros. Records then overwrite existing blocks, so a sync need not
- * update file metadata. Preallocating the space would not avoid that update. */
+ * update file metadata. Space from fallocate() would still need that metadata update. */
 static bool journal_grow(struct msy_journal *journal, uint64_t bytes)
 {
     union {
@@ -110,8 +110,8 @@ meshsync_status msy_journal_start(struct msy_journal *journal, uint64_t base)
 {
     uint64_t salt = 0;
     if (base != 0 && base == journal->base && journal->count > 0) {
-        /* The B-tree has no new commit, so the existing records are still needed. Append after
-         * them. */
+        /* The B-tree has had no commit since the existing records were written, so they are still
+         * needed. Append after them. */
         return MESHSYNC_OK;
     }
     if (base == 0 || getrandom(&salt, sizeof salt, 0) != (ssize_t)sizeof salt ||
@@ -276,16 +276,16 @@ static meshsync_status journal_load(int folder_fd, struct msy_buf *bytes, meshsy
     return status;
 }
 
-/* Compares commit numbers, which wrap after 32 bits. */
+/* True if `base` has a later commit number than `than`. Commit numbers wrap after 32 bits. */
 static bool journal_is_newer(uint64_t base, uint64_t than)
 {
     uint32_t ahead = (uint32_t)(base >> 32) - (uint32_t)(than >> 32);
     return ahead != 0 && ahead <= INT32_MAX;
 }
 
-/* Counts the records that extend the B-tree commit `base`, and finds where they end. A crash can
- * leave only the last record incomplete. An invalid record before a valid one therefore means that
- * the file is corrupt. */
+/* Counts the records written since the B-tree commit `base`, and finds where they end. A crash can
+ * leave only the last record incomplete. If a valid record follows an invalid one, the file is
+ * therefore corrupt. */
 static meshsync_status journal_measure(const struct msy_buf *file, uint64_t base, size_t *end,
                                        uint64_t *count, meshsync_error *error)
 {

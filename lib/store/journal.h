@@ -3,9 +3,9 @@
  * The journal is the store's write-ahead log. Each commit appends one record with one write and one
  * sync.
  *
- * The records hold the changes made since one commit of the B-tree, which is called the base. They
- * become obsolete when the B-tree gets a newer commit. A base is identified by a 64-bit number. Its
- * upper half is the commit number, and its lower half distinguishes the commit from those of other
+ * The records hold the changes made since one particular B-tree commit, called the base. The
+ * records become obsolete when the B-tree commits again. A 64-bit number identifies the base. The
+ * upper half is the commit number, and the lower half is a checksum that distinguishes different
  * stores.
  */
 #ifndef MSY_STORE_JOURNAL_H
@@ -26,7 +26,8 @@ enum { MSY_JOURNAL_BLOCK_BYTES = 4096 };
 /* Maximum record size. Larger commits are written directly to the B-tree, which is faster for
  * them. */
 enum { MSY_JOURNAL_RECORD_BYTES_MAX = 8 << 20 };
-/* Maximum file size. When it is reached, the changes are written to the B-tree. */
+/* Maximum size of the journal file. When the file is full, its changes are written to the
+ * B-tree. */
 enum { MSY_JOURNAL_BYTES_MAX = 16 << 20 };
 /* Size to which the file is truncated when the store is idle. */
 enum { MSY_JOURNAL_BYTES_KEPT = 256 << 10 };
@@ -40,39 +41,39 @@ struct msy_journal {
     uint64_t next;         /* Offset of the next record. */
     uint64_t salt;         /* Random tag that distinguishes the current records from stale data. */
     uint64_t base;
-    uint64_t count; /* Number of records since the base. */
+    uint64_t count; /* Number of records since the B-tree commit `base`. */
 };
 
 /* Takes ownership of folder_fd. */
 void msy_journal_init(struct msy_journal *journal, struct msy_alloc *alloc, int folder_fd);
 void msy_journal_fini(struct msy_journal *journal);
 
-/* Starts a series of records that extend this B-tree commit. Returns E_RESOURCE if the journal
- * cannot be used now, or if base is 0. */
+/* Starts a series of records that follow the B-tree commit `base`. Returns E_RESOURCE if the
+ * journal cannot be used now, or if `base` is 0. */
 meshsync_status msy_journal_start(struct msy_journal *journal, uint64_t base);
 /* Begins a record. Returns E_RESOURCE if the rows would not fit in a record or in the file. */
 meshsync_status msy_journal_begin(struct msy_journal *journal, uint64_t rows_count, uint64_t bytes);
 void msy_journal_add(struct msy_journal *journal, const struct msy_memtable_row *row);
-/* Writes and syncs the record. It is durable on MESHSYNC_OK and was not written on E_RESOURCE. On
- * E_IO the outcome is unknown. */
+/* Writes and syncs the record. Returns MESHSYNC_OK if the record is durable, E_RESOURCE if it was
+ * not written, and E_IO if the outcome is unknown. */
 meshsync_status msy_journal_write(struct msy_journal *journal);
 /* Frees the record buffer, which is needed only for writing. */
 void msy_journal_trim(struct msy_journal *journal);
-/* Truncates the file to free disk space. Does nothing if the records are still needed, because
- * their base is `base`, the B-tree's last commit. */
+/* Truncates the file to free disk space. `base` identifies the B-tree's last commit. If the records
+ * were written after that commit, they are still needed and the file is left alone. */
 void msy_journal_shrink(struct msy_journal *journal, uint64_t base);
-/* Deletes the file. The B-tree on disk must already contain all its changes. */
+/* Deletes the journal file. All changes in the journal must already be in the B-tree on disk. */
 meshsync_status msy_journal_remove(struct msy_journal *journal);
 
 /* Receives a row of the journal. Its pointers are valid only during the call. */
 typedef meshsync_status (*msy_journal_fn)(void *user, const struct msy_memtable_row *row);
 /*
- * Calls fn for each row written since `base`, in order, and stops if fn fails. *count receives the
- * number of records. A missing file, or a file with an older base, is treated as empty. The rows
- * are synced to disk before fn sees them.
+ * Calls fn, in order, for each row written since the B-tree commit `base`. Stops if fn fails.
+ * *count receives the number of records. A missing file, or one written for an older B-tree commit,
+ * is treated as empty. The rows are synced to disk before fn sees them.
  *
- * Returns E_STORE_CORRUPT without calling fn if a corrupt record precedes a valid one, or if the
- * journal's base is newer than `base`.
+ * Returns E_STORE_CORRUPT without calling fn if a corrupt record precedes a valid one. Does the
+ * same if the journal was written for a commit newer than `base`.
  */
 meshsync_status msy_journal_read(struct msy_alloc *alloc, int folder_fd, uint64_t base,
                                  msy_journal_fn fn, void *user, uint64_t *count,

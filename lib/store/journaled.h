@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Internals of the journaled store. This store writes each commit to a journal and a memtable, and
- * later flushes many commits to the B-tree (LMDB) at once. A commit thus needs one contiguous write
- * and one sync instead of one write per changed page. If many commits change the same page, the
- * page is written only once.
+ * Internals of the journaled store. This store writes each commit to a journal and a memtable.
+ * Later it flushes many commits to the B-tree (LMDB) at once. A commit thus needs one contiguous
+ * write and one sync instead of one write per changed page. If many commits change the same page,
+ * the page is written only once.
  *
  * A snapshot combines a B-tree snapshot with a memtable snapshot that holds the later commits. A
- * flush moves the whole memtable into the B-tree, so a B-tree snapshot taken after the flush is
- * complete by itself.
+ * flush moves the whole memtable into the B-tree. A B-tree snapshot taken after a flush therefore
+ * needs no memtable.
  */
 #ifndef MSY_STORE_JOURNALED_H
 #define MSY_STORE_JOURNALED_H
@@ -24,16 +24,16 @@ struct journaled_store;
 struct journaled_side {
     meshsync_status status; /* E_END if the source is exhausted. */
     struct msy_memtable_row row;
-    bool taken; /* The cursor's last result was this entry. */
+    bool taken; /* True if the cursor returned this entry last. */
 };
 
 struct journaled_iter {
     struct msy_store_iter head;
-    struct msy_store_iter *tree; /* Owned; NULL until the first move. */
+    struct msy_store_iter *tree; /* Owned B-tree cursor, or NULL until the first move. */
     struct journaled_side in_tree;
     struct journaled_side in_memory;
     meshsync_bytes key; /* Key of the current entry. */
-    bool back;          /* The cursor is moving backward. */
+    bool back;          /* True if the cursor is moving backward. */
     struct journaled_iter *next;
 };
 
@@ -41,8 +41,8 @@ struct journaled_txn {
     struct msy_store_txn head;
     struct journaled_store *store; /* Borrowed; outlives the transaction. */
     struct msy_store_txn *tree;    /* Owned. A B-tree snapshot or write transaction. */
-    struct msy_store_txn *before;  /* Owned. The snapshot that a writer read before it switched to
-                                      writing the B-tree directly. */
+    struct msy_store_txn *before;  /* Owned. If a writer has switched to writing the B-tree
+                                      directly, this is the snapshot that it read until then. */
     struct msy_memtable *memtable; /* Counted reference, or NULL if the B-tree has every row. */
     uint64_t snapshot;             /* Memtable version that this transaction reads. */
     uint64_t bytes;                /* Bytes that a writer has changed. */
@@ -59,18 +59,20 @@ struct journaled_store {
     pthread_mutex_t turn;        /* Held by the writing thread. */
     struct msy_memtable *spare;  /* Owned. An empty memtable for the next flush, or NULL. */
     struct journaled_txn writer; /* Reused by every write transaction. */
-    uint64_t room_bytes;         /* Memtable size that triggers a flush and a new check of free
-                                    space. */
-    uint64_t commits_count;      /* Atomic: commits so far. */
+    uint64_t room_bytes;         /* When the memtable reaches this size, it is flushed and free
+                                    space is measured again. */
+    uint64_t commits_count;      /* Atomic. Number of commits so far. */
     uint64_t reserved_bytes;     /* Memtable size for which disk space is reserved. */
     uint64_t direct_count;       /* Number of initial small commits that bypass the journal. */
-    uint64_t skips_count;        /* Atomic: deleted rows that cursors had to skip. */
-    bool large;                  /* The last transaction was large, so the next probably is too. */
-    bool distrusted;             /* The outcome of a commit is unknown. */
+    uint64_t skips_count;        /* Atomic. Number of deleted rows that cursors had to skip. */
+    bool large;                  /* True if the last transaction was large. The next one is then
+                                    probably large too. */
+    bool distrusted;             /* True if an I/O error left a commit's outcome unknown. */
 
     pthread_mutex_t lock;          /* Guards the members below. */
     struct msy_memtable *memtable; /* Owned. Changes that are not in the B-tree yet. */
-    uint64_t base;                 /* The B-tree commit that the memtable extends. */
+    uint64_t base;                 /* Number of the B-tree commit that the memtable's changes apply
+                                      to. */
     struct journaled_txn *idle;    /* Owned. Finished read transactions, kept for reuse. */
     uint32_t readers_count;
     bool writing;
@@ -93,9 +95,9 @@ bool msy_journaled_checksum_ok(struct msy_store_txn *txn, const struct msy_store
 meshsync_status msy_journaled_share(struct msy_store_txn *txn, struct msy_store_txn **out);
 bool msy_journaled_is_newest(struct msy_store_txn *txn);
 
-/* Wraps a B-tree store in a journaled store. Takes ownership of `tree`, even on failure. Commits
- * that a crash left in the journal are replayed into the B-tree, or only into the memtable if the
- * store is read-only. */
+/* Wraps a B-tree store in a journaled store. Takes ownership of `tree`, even on failure. If a crash
+ * left commits in the journal, they are replayed into the B-tree. A read-only store replays them
+ * only into the memtable. */
 meshsync_status msy_store_open_journaled(struct msy_store *tree,
                                          const struct msy_store_options *options, int folder_fd,
                                          struct msy_store **store, meshsync_error *error);

@@ -55,8 +55,8 @@ void msy_journaled_free_iters(struct journaled_txn *txn)
     }
 }
 
-/* Opens the B-tree cursor on the first move. Reopens it if the writer has since switched to writing
- * the B-tree directly. */
+/* Opens the B-tree cursor on the first move. Reopens the cursor if the transaction has since
+ * switched from the memtable to writing the B-tree directly. */
 static meshsync_status iter_ready(struct journaled_iter *iter)
 {
     const struct journaled_txn *txn = iter_txn(iter);
@@ -103,7 +103,8 @@ static void iter_step(struct journaled_iter *iter)
     }
 }
 
-/* Reverses direction by repositioning both sources at the current key. */
+/* Reverses direction by repositioning the B-tree cursor and the memtable cursor at the current
+ * key. */
 static void iter_reverse(struct journaled_iter *iter, bool back)
 {
     iter->back = back;
@@ -119,8 +120,8 @@ static void iter_reverse(struct journaled_iter *iter, bool back)
     iter_move_memory(iter, MSY_MOVE_NEXT, iter->key);
 }
 
-/* Returns the next entry from whichever source comes first. If both have the same key, the
- * memtable's version is newer, and may be a deletion. */
+/* Returns the next entry in key order, from either the B-tree or the memtable. If both have the
+ * same key, the memtable's version is newer, and may be a deletion. */
 static meshsync_status iter_choose(struct journaled_iter *iter, meshsync_bytes *key,
                                    meshsync_bytes *value)
 {

@@ -15,7 +15,8 @@ bool msy_journaled_is_newest(struct msy_store_txn *base)
         in_tree ? msy_memtable_committed(memtable) == 0
                 : memtable == txn->memtable && msy_memtable_committed(memtable) == txn->snapshot;
     (void)pthread_mutex_unlock(&store->lock);
-    /* Check the B-tree second: the memtable is emptied only after a newer B-tree commit exists. */
+    /* Check the B-tree after the memtable. If a flush has emptied the memtable, the flush's B-tree
+     * commit is then sure to be seen. */
     return same && msy_lmdb_is_newest(in_tree ? base : txn->tree);
 }
 

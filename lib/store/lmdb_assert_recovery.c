@@ -5,7 +5,7 @@
  *
  * A failed assertion returns to the wrapper through longjmp(). This is safe for readers, which hold
  * no lock while they read pages. A writer, however, still holds the writer mutex, and its cursors
- * point into stack frames that no longer exist. The store is then marked broken, and that
+ * point into stack frames that no longer exist. The store is then marked broken, and the write
  * transaction is never committed, aborted or freed.
  */
 #include "store/lmdb_store.h"
@@ -24,7 +24,8 @@ static void guard_fired(MDB_env *env, const char *message)
         guard_armed = false;
         longjmp(guard_jump, 1);
     }
-    /* Outside a wrapper LMDB still aborts, but such calls read only the root pages. */
+    /* If the failing call was not wrapped, LMDB now aborts the process. Unwrapped calls read only
+     * LMDB's meta pages. */
 }
 
 void msy_lmdb_guard_install(MDB_env *env)
@@ -188,7 +189,7 @@ meshsync_status msy_lmdb_status(int result)
     case EACCES:
     case EPERM:
     case EROFS: return MESHSYNC_E_PERMISSION;
-    case MDB_PANIC: /* LMDB could not write a commit's root page. */
+    case MDB_PANIC: /* LMDB could not write a commit's meta page. */
     case EIO: return MESHSYNC_E_IO;
     case EINVAL:
     case MDB_BAD_TXN:

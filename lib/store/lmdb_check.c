@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Walks and validates every B-tree in the data file, reading pages with pread(). Optionally passes
- * the validated pages to a sink that copies them. */
+/* Validates every B-tree in the data file, reading pages with pread(). Optionally passes the
+ * validated pages to callbacks that copy them. */
 #include "store/lmdb_check.h"
 
 #include <errno.h>
@@ -41,17 +41,17 @@ struct check {
     const char *name; /* Name of the current tree. */
     enum check_kind kind;
     struct msy_page_tree found;
-    uint8_t last[MSY_PAGE_KEY_MAX]; /* The last key seen, in a leaf or branch page. The next key may
-                                       equal a branch's key. */
+    uint8_t last[MSY_PAGE_KEY_MAX]; /* The last key seen. If it came from a branch page, the next
+                                       key may be equal to it. */
     size_t last_len;
     bool has_last;
     bool last_is_separator;
-    bool free_words; /* The current page number comes from an entry of the free list. */
+    bool free_words; /* True while checking page numbers that are listed as free. */
     struct check_table tables[CHECK_TABLES_MAX];
     uint32_t tables_count;
     const struct msy_lmdb_sink *sink; /* NULL if the pages are not being copied. */
     uint64_t value_pages;             /* Page count of the last overflow value checked. */
-    uint64_t copied;                  /* Page number, in the copy, of the last page copied. */
+    uint64_t copied;                  /* New page number of the page that was copied last. */
     uint64_t copied_roots[CHECK_TABLES_MAX];
 };
 
@@ -83,7 +83,7 @@ static meshsync_status check_read(int fd, void *bytes, size_t len, uint64_t from
     return MESHSYNC_OK;
 }
 
-/* ---- Root pages ---- */
+/* ---- Meta (root) pages ---- */
 
 static meshsync_status check_root_page(int fd, unsigned number, uint64_t at,
                                        struct msy_page_root *root, meshsync_error *error)
@@ -99,9 +99,9 @@ static meshsync_status check_root_page(int fd, unsigned number, uint64_t at,
                : msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "root page %u: %s", number, wrong);
 }
 
-/* Reads both root pages, newest first. The root of commit n must be on page n modulo 2, and the
- * root of commit n - 1 on the other page. Any other combination means that a root is stale or
- * corrupt. */
+/* Reads both of LMDB's meta pages into `roots`, newest first. The last commit, n, must be on page n
+ * modulo 2, and commit n - 1 on the other page. Any other combination means that a meta page is
+ * stale or corrupt. */
 static meshsync_status check_roots(int fd, struct msy_lmdb_file *file,
                                    struct msy_page_root roots[2], meshsync_error *error)
 {
@@ -294,8 +294,8 @@ static meshsync_status check_overflow(struct check *at, uint64_t page,
     return check_take(at, node->overflow, count);
 }
 
-/* Copies an entry's overflow pages, if any. Then updates the entry to refer to the copied value or
- * table. */
+/* Copies an entry's overflow pages, if any. If the entry refers to overflow pages or to a table's
+ * root, updates it with the new page number. */
 static meshsync_status check_copy_entry(struct check *at, uint8_t *bytes, uint32_t index,
                                         const struct msy_page_node *node)
 {
@@ -371,14 +371,15 @@ static meshsync_status check_enter(struct check *at, uint64_t page, uint32_t lev
     }
     const char *wrong = msy_page_check(bytes, (size_t)at->file.page_bytes, page, leaf, at->covered);
     if (wrong == NULL && !leaf && at->kind != CHECK_FREE && msy_page_count(bytes) < 2) {
-        wrong = "branch with only one child"; /* LMDB asserts at least two children. */
+        wrong = "branch with only one child"; /* LMDB asserts that a branch has two or more. */
     }
     at->levels[level].page = page;
     at->levels[level].next = 0;
     return wrong == NULL ? MESHSYNC_OK : check_bad(at, page, wrong);
 }
 
-/* Copies a page after all its descendants, and points its parent at the copy. */
+/* Copies a page whose descendants are already copied, and stores the new page number in its
+ * parent. */
 static meshsync_status check_copy_page(struct check *at, uint32_t level)
 {
     if (at->sink == NULL) {
@@ -454,8 +455,8 @@ static meshsync_status check_tree(struct check *at, const char *name, enum check
     return status;
 }
 
-/* Checks that the free list of the older root page mentions no later commit. If it does, that root
- * is really the newer one, and its commit number is corrupt. */
+/* Checks that the free list of the older meta page mentions no later commit. If it does, the page
+ * is really the newer of the two, and its commit number is corrupt. */
 static meshsync_status check_older(struct check *at, const struct msy_page_root *older)
 {
     uint64_t page = older->free_list.root;
@@ -512,7 +513,7 @@ static void check_free(struct check *at)
     msy_free(alloc, at, sizeof *at);
 }
 
-/* Returns NULL if out of memory. */
+/* Creates a checker. Returns NULL if out of memory. */
 static struct check *check_new(struct msy_alloc *alloc, int fd, const struct msy_lmdb_file *file,
                                meshsync_error *error)
 {
@@ -555,8 +556,8 @@ meshsync_status msy_lmdb_check_pages(struct msy_alloc *alloc, int fd, meshsync_e
     return status;
 }
 
-/* Copies all tables. The main tree is read first to find the tables' roots, and written last, when
- * their new page numbers are known. */
+/* Copies all tables. LMDB's main tree is read first, to find the tables' roots. It is written last,
+ * when the new page numbers of those roots are known. */
 static meshsync_status check_run_copy(struct check *at, const struct msy_page_root *root,
                                       const struct msy_lmdb_sink *sink)
 {

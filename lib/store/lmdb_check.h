@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Validates the data file without using LMDB. LMDB trusts its pages: a bad page number or offset
- * makes it abort or read outside its map, which kills the process. Pages that may be corrupt are
- * therefore read with pread() and checked before LMDB maps them. */
+/* Validates the data file without using LMDB. LMDB trusts its pages, so a bad page number or offset
+ * makes it abort or read outside its memory map. Either kills the process. Pages that may be
+ * corrupt are therefore read with pread() and checked before LMDB maps them. */
 #ifndef MSY_STORE_LMDB_CHECK_H
 #define MSY_STORE_LMDB_CHECK_H
 
@@ -13,18 +13,18 @@
 #include "base/alloc.h"
 #include "store/lmdb_page.h"
 
-/* Facts about the data file, from its two root pages and the file itself. */
+/* Properties of the data file, taken from fstat() and from LMDB's two meta pages. */
 struct msy_lmdb_file {
     struct stat stat;
     uint64_t page_bytes;
-    uint64_t pages_count; /* Used and free pages, according to the newest root. */
-    uint64_t txn_id;      /* Commit number of the newest root. */
+    uint64_t pages_count; /* Number of used and free pages, according to the newer meta page. */
+    uint64_t txn_id;      /* Commit number in the newer meta page. */
     uint64_t older_txn_id;
-    bool whole; /* The file is long enough for pages_count pages. */
+    bool whole; /* True if the file is long enough for pages_count pages. */
 };
 
-/* Reads and checks only the root pages. Returns E_STORE_CORRUPT, E_STORE_VERSION or E_IO, with
- * details in `error`. */
+/* Reads and checks only LMDB's two meta pages. On failure, returns E_STORE_CORRUPT, E_STORE_VERSION
+ * or E_IO, with details in `error`. */
 meshsync_status msy_lmdb_check_roots(int fd, struct msy_lmdb_file *file, meshsync_error *error);
 /* Reads every used page once, and checks page numbers, offsets, sizes, key order and counts. Also
  * checks that no page is used twice, and that no used page is listed as free. If the file passes,
@@ -34,18 +34,18 @@ meshsync_status msy_lmdb_check_pages(struct msy_alloc *alloc, int fd, meshsync_e
 /* Receives the pages of a store as they are checked, in order to copy them. */
 struct msy_lmdb_sink {
     void *user;
-    /* Called before the first page, with the page count excluding the root pages. */
+    /* Called before the first page. pages_count excludes the two meta pages. */
     meshsync_status (*begin)(void *user, uint64_t pages_count);
-    /* Receives a B-tree page after all its descendants. The page numbers stored in the page already
-     * refer to the copy. The last page is the root of the main tree. The callback must set *number
-     * to the page's number in the copy. */
+    /* Receives a B-tree page after all its descendants. References to other pages already use the
+     * new page numbers. The last page passed is the root of LMDB's main tree. The callback must set
+     * *number to the page's new number. */
     meshsync_status (*page)(void *user, uint8_t *page, uint64_t *number);
     /* Receives an entry whose value occupies `count` overflow pages. */
     meshsync_status (*value)(void *user, const struct msy_page_node *entry, uint64_t count,
                              uint64_t *number);
 };
-/* Checks the tables of one commit and passes their pages to the sink. The caller must keep writers
- * from reusing these pages in the meantime. */
+/* Checks the tables of one commit and passes their pages to `sink`. The caller must prevent writers
+ * from reusing these pages during the call. */
 meshsync_status msy_lmdb_check_copy(struct msy_alloc *alloc, int fd,
                                     const struct msy_page_root *root,
                                     const struct msy_lmdb_sink *sink, meshsync_error *error);
@@ -55,8 +55,8 @@ meshsync_status msy_lmdb_check_copy(struct msy_alloc *alloc, int fd,
 bool msy_lmdb_mark_read(int lock_fd, const struct msy_lmdb_file *file);
 /* Removes the clean-shutdown marker. Must be called before the first write. */
 meshsync_status msy_lmdb_mark_clear(int lock_fd);
-/* Writes the clean-shutdown marker, after LMDB has closed the file. If this fails, the only
- * consequence is a full check at the next open. */
+/* Writes the clean-shutdown marker. Call this after LMDB has closed the file. If the write fails,
+ * the only consequence is a full check at the next open. */
 void msy_lmdb_mark_write(int lock_fd, const struct msy_lmdb_file *file);
 
 #endif

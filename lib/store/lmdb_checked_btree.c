@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A bounds-checked reader of LMDB's B-trees. LMDB trusts its pages, so a corrupt offset or size
- * would make it read outside its map and kill the process. This code never reads outside a page or
+ * would make it read outside its memory map and crash. This code never reads outside a page or
  * beyond the snapshot's last page. It also validates the pages that the writer is about to access
  * through LMDB.
  */
@@ -22,9 +22,9 @@ static const uint8_t *tree_page(const struct msy_lmdb_txn *txn, uint64_t number,
     return msy_page_is(page, number, leaf) ? page : NULL;
 }
 
-/* Finds the index for a key in a page. In a leaf page, this is the first entry with a key >= `key`,
- * or the entry count if there is none. In a branch page, it is the last entry with a key <= `key`.
- * The first entry of a branch page has no key. */
+/* Finds the index for a key in a page. In a leaf page, this is the first entry with a key >= `key`.
+ * If there is none, the index is the entry count. In a branch page, it is the last entry with a key
+ * <= `key`. The first entry of a branch page has no key. */
 static bool tree_find(const uint8_t *page, size_t page_bytes, bool leaf, meshsync_bytes key,
                       uint32_t *index)
 {
@@ -94,7 +94,7 @@ static int tree_next_leaf(struct msy_lmdb_iter *iter, bool back)
     return MDB_NOTFOUND;
 }
 
-/* Gets an entry of a leaf, and locates its value if that is on overflow pages. */
+/* Gets an entry of a leaf page. If the value is on overflow pages, also finds its address. */
 static int tree_entry(const struct msy_lmdb_txn *txn, const uint8_t *page, uint32_t index,
                       struct msy_page_node *node)
 {
@@ -307,9 +307,9 @@ int msy_tree_begin(struct msy_lmdb_txn *txn)
                                                                                 : MDB_CORRUPTED;
 }
 
-/* Finds the address of LMDB's map, which LMDB does not expose. The address is derived from a
- * pointer to a key. The result is valid only if no commit overwrites the key's page during the
- * call. */
+/* Finds the address of LMDB's memory map, which LMDB does not expose. The address is computed from
+ * the address of a key that LMDB returns. The result is valid only if no commit overwrites that
+ * key's page during the call. */
 static const uint8_t *tree_find_map(const struct msy_lmdb_store *store, MDB_txn *txn)
 {
     MDB_cursor *cursor = NULL;
@@ -375,8 +375,8 @@ static bool validate_page(const struct msy_lmdb_txn *txn, uint64_t number, bool 
     return true;
 }
 
-/* Validates the child of a branch entry. If `beside` is set, also validates the neighbouring
- * children, which a delete may merge. */
+/* Validates the child page of a branch entry. If `beside` is set, also validates the two adjacent
+ * children, because a delete may merge pages. */
 static bool validate_children(const struct msy_lmdb_txn *txn, const uint8_t *page, uint32_t index,
                               bool leaves, bool beside)
 {
@@ -460,8 +460,8 @@ static bool validate_free_leaf(const struct msy_lmdb_txn *txn, const uint8_t *pa
     return true;
 }
 
-/* Checks the lists of free pages that LMDB will use: it takes pages from the oldest lists, and adds
- * new lists at the end. */
+/* Checks the parts of the free list that a commit will touch. LMDB takes pages from the first
+ * (oldest) entries, and appends new entries at the end. */
 static int validate_free(struct msy_lmdb_txn *txn)
 {
     const struct msy_lmdb_store *store = txn->store;
@@ -506,7 +506,8 @@ int msy_tree_begin_write(struct msy_lmdb_txn *txn)
     memset(store->validated, 0, sizeof store->validated);
     memset(txn->checked, 0, sizeof txn->checked);
     int result = tree_read_root(txn, commit) ? validate_free(txn) : MDB_CORRUPTED;
-    /* A commit writes the roots of the tables into the main tree. */
+    /* Validate the main tree's entry for each large table, because the commit updates those
+     * entries. */
     for (unsigned i = 0; i < MSY_TABLE_COUNT && result == MDB_SUCCESS; i++) {
         union {
             const char *read;

@@ -3,10 +3,10 @@
  * Remembers which large parts of log records (such as values) have a valid checksum. Computing a
  * checksum takes much longer than reading the part.
  *
- * A part is identified by its record's LSN, its position in the file and its checksum. LMDB never
- * overwrites pages that a snapshot reads, and LSNs are never reused. New data at the same position
- * therefore never matches an old entry. A page can still become corrupt on disk after it was
- * verified, so some reads verify the checksum anyway.
+ * The cache key is the record's log sequence number (LSN), the part's file position and its
+ * checksum. LMDB never overwrites pages that a snapshot reads, and LSNs are never reused. New data
+ * at the same position therefore never matches an old entry. A page can still become corrupt on
+ * disk after it was verified, so some reads verify the checksum anyway.
  */
 #include "base/buf.h"
 #include "base/limits.h"
@@ -15,14 +15,15 @@
 /* Number of 16-byte slots in the cache of large payloads whose checksums were verified. */
 #define MSY_CHECKSUM_CACHE_SLOTS 16384
 
-/* Parts shorter than a page are not cached, because they can move within their B-tree page. */
+/* Data shorter than a page is not cached, because it can move within its B-tree page. */
 enum { CACHE_BLOCK_BITS = 12, CACHE_BYTES_MIN = 1 << CACHE_BLOCK_BITS, CACHE_READS_PER_CHECK = 64 };
 
-/* All members are atomic. If two threads write a slot at once, the slot may mix their values. That
- * is harmless, because both parts were verified. */
+/* A cache entry. All members are atomic. If two threads write a slot at once, the slot may mix
+ * their values. That is harmless, because both threads verified their data. */
 struct cache_slot {
     uint64_t lsn;
-    uint64_t place_crc; /* Index of the part's first 4 KiB block (never 0) << 32 | checksum. */
+    uint64_t place_crc; /* High half: index of the data's first 4 KiB block (never 0). Low half:
+                           checksum. */
 };
 
 struct msy_lmdb_checksum_cache {
@@ -47,7 +48,8 @@ static struct msy_lmdb_checksum_cache *cache_of(struct msy_lmdb_store *store)
     return made;
 }
 
-/* Returns the index of the part's first block in the file, or 0 if the part cannot be cached. */
+/* Returns the index of the file block where `bytes` starts, or 0 if its checksum cannot be
+ * cached. */
 static uint64_t cache_block(const struct msy_lmdb_txn *txn, meshsync_bytes bytes)
 {
     const struct msy_lmdb_store *store = txn->store;
@@ -57,7 +59,7 @@ static uint64_t cache_block(const struct msy_lmdb_txn *txn, meshsync_bytes bytes
     uintptr_t map = (uintptr_t)store->map;
     uintptr_t at = (uintptr_t)bytes.data;
     if (at < map || at - map >= (txn->root.last_page + 1) * store->page_bytes) {
-        return 0; /* The part is in the memtable, not in the map. */
+        return 0; /* The bytes are in the memtable, not in the mapped file. */
     }
     uint64_t block = (uint64_t)(at - map) >> CACHE_BLOCK_BITS;
     return block <= UINT32_MAX ? block : 0;

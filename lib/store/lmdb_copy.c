@@ -16,7 +16,7 @@ struct copy {
     int from;
     int to;
     size_t page_bytes;
-    uint8_t root[MSY_PAGE_ROOT_BYTES]; /* Root page of the copied commit. */
+    uint8_t root[MSY_PAGE_ROOT_BYTES]; /* Meta page of the commit being copied. */
     uint8_t *buffer;                   /* Owned. */
     size_t len;
     uint64_t next; /* Number of the next page. */
@@ -105,8 +105,8 @@ static meshsync_status copy_value(void *user, const struct msy_page_node *entry,
     return status;
 }
 
-/* Reads the snapshot's root page. A later commit may be overwriting this page, so the page is
- * accepted only if two reads return the same bytes. */
+/* Reads the snapshot's meta page. A later commit may be overwriting the page, so it is accepted
+ * only if two reads return the same bytes. */
 static meshsync_status copy_find_root(struct copy *copy, uint64_t txn_id, off_t at,
                                       struct msy_page_root *root)
 {
@@ -162,7 +162,7 @@ meshsync_status msy_lmdb_copy(struct msy_store *base, int fd, meshsync_error *er
     }
     meshsync_status status = copy_run(&copy, store);
     msy_free(store->alloc, copy.buffer, COPY_BUFFER_BYTES);
-    /* Ignore the errors of pipes and sockets, which do not support fsync(). */
+    /* Ignore EINVAL and EROFS, because fd may be a pipe or socket, which cannot be synced. */
     if (status == MESHSYNC_OK && fsync(fd) != 0 && errno != EINVAL && errno != EROFS) {
         return msy_fail_errno(error, msy_lmdb_status(errno), errno, "syncing the copy");
     }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Decides when the disk counts as full, and preallocates space after the last page of the data
- * file. Other programs can fill the disk, and even a delete needs space, because the B-tree writes
- * each changed page to a new location. The last part of the preallocated space is therefore set
- * aside for transactions that remove data.
+ * file. Other programs can fill the disk at any time. Even a delete needs space, because the B-tree
+ * writes each changed page to a new location. The last part of the preallocated space is therefore
+ * set aside for transactions that remove data.
  */
 #include <errno.h>
 #include <sys/statvfs.h>
@@ -12,8 +12,8 @@
 #include "store/file_preallocation.h"
 #include "store/lmdb_store.h"
 
-/* Space set aside for removals: 1 MiB, but at most 1/16 of the disk or of the store's size
- * limit. */
+/* Disk space set aside for transactions that remove data. It is 1 MiB, but at most 1/16 of the disk
+ * or of the store's size limit. */
 enum { RESERVE_KEPT_BYTES = 1 << 20, RESERVE_KEPT_SHARE = 16 };
 /* If a commit fails with EIO while less than this much space is free, the disk is assumed to be
  * full. */
@@ -44,9 +44,10 @@ static bool reserve_measure(const struct msy_lmdb_store *store, struct usage *us
 }
 
 /*
- * Preallocates space up to an offset. Returns false if the disk is too full. Free space is checked
- * first, because an allocation that fails halfway would keep its blocks. The check is skipped on
- * btrfs, where allocations are atomic and the reported free space omits recently freed blocks.
+ * Preallocates space up to the offset `to`. Returns false if the disk is too full. Free space is
+ * checked first, because an allocation that fails halfway would keep its blocks. The check is
+ * skipped on btrfs. There, allocations are atomic, and the reported free space omits recently freed
+ * blocks.
  */
 static bool reserve_up_to(struct msy_lmdb_store *store, const struct usage *usage, uint64_t to)
 {
@@ -70,9 +71,10 @@ uint64_t msy_lmdb_disk_reserve(struct msy_lmdb_store *store, uint64_t used, uint
     if (!reserve_measure(store, &usage)) {
         return UINT64_MAX;
     }
-    /* Allocate extra space, so that most commits can skip this step. */
+    /* Try to allocate more than is needed, so that most commits need no allocation. */
     if (!reserve_up_to(store, &usage, used + need + 2 * usage.kept_bytes)) {
-        (void)reserve_up_to(store, &usage, used + need + usage.kept_bytes); /* Checked below. */
+        (void)reserve_up_to(store, &usage, used + need + usage.kept_bytes); /* The result shows in
+                                                                               reserved_end. */
     }
     uint64_t end = store->reserved_end > usage.end ? store->reserved_end : usage.end;
     uint64_t kept = removes ? 0 : usage.kept_bytes;

@@ -5,7 +5,8 @@
 
 #include "store/lmdb_store.h"
 
-/* Address space that the process needs besides the map, for stacks and the allocator. */
+/* Address space that the process needs for stacks and the heap, in addition to LMDB's memory
+ * map. */
 enum { MAP_BESIDE_BYTES = 256 << 20, MAP_STEP = 8 };
 
 static bool map_fits(uint64_t bytes)
@@ -18,7 +19,8 @@ static bool map_fits(uint64_t bytes)
     return at != MAP_FAILED && munmap(at, (size_t)bytes) == 0;
 }
 
-/* If the address space is limited (ulimit -v), the map takes half of the available space. */
+/* Chooses the size of the memory map. If address space is limited (ulimit -v), the map gets half of
+ * what is available. */
 uint64_t msy_lmdb_map_bytes(uint64_t wanted, uint64_t file_bytes)
 {
     uint64_t needed = file_bytes + file_bytes / MAP_STEP;

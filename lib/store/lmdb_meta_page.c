@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Handles failed writes of LMDB's root (meta) pages: restores the old page, diagnoses the error,
- * and reopens the data for reading. Also derives commit identifiers from root pages. */
+/* Handles failed writes of LMDB's meta pages, which the code calls root pages. Restores the old
+ * page, diagnoses the error, and reopens the data for reading. Also derives commit identifiers from
+ * meta pages. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -74,10 +75,12 @@ static int root_open_again(struct msy_lmdb_store *store, MDB_env *env)
     if (result != MDB_SUCCESS) {
         return result;
     }
-    (void)fcntl(fd, F_SETFD, FD_CLOEXEC);         /* LMDB leaves it open across exec. */
-    memcpy(tables, store->tables, sizeof tables); /* Some tables have no tree. */
+    (void)fcntl(fd, F_SETFD, FD_CLOEXEC);         /* LMDB does not set close-on-exec. */
+    memcpy(tables, store->tables, sizeof tables); /* Keep the handles that the next call does not
+                                                     set. */
     result = msy_lmdb_open_tables(env, MDB_RDONLY, tables, &apart);
-    /* The table handles must be unchanged, since they depend only on the order of opening. */
+    /* Check that the new table handles equal the old ones. They should, because handles depend only
+     * on the order in which tables are opened. */
     return result == MDB_SUCCESS && memcmp(tables, store->tables, sizeof tables) != 0 ? MDB_BAD_DBI
                                                                                       : result;
 }

@@ -19,13 +19,15 @@
 #include "store/lmdb_check.h"
 
 #define OPEN_LOCK_NAME "writer.lock"
-/* A file with at most this many pages is fully checked at every open, which takes a few
+/* A file with at most this many pages is fully checked whenever it is opened. The check takes a few
  * milliseconds. */
 enum { OPEN_CHECKED_PAGES = 1024 };
 
-/* Length of the byte range that the writer locks in writer.lock. Writers of earlier releases lock
- * the whole file instead, so a reader can tell which kind of writer is running. Readers need to
- * know, because earlier writers ignore their locks on the data file (lmdb_readers.c). */
+/*
+ * Length of the byte range that the writer locks in writer.lock. Writers of earlier releases lock
+ * the whole file instead, so a reader can tell which kind of writer is running. This matters
+ * because earlier writers ignore the locks that readers set on the data file (lmdb_readers.c).
+ */
 #define OPEN_LOCK_BYTES (INT64_C(1) << 62)
 
 /* State shared by the steps of opening a store. */
@@ -42,7 +44,8 @@ static meshsync_status open_fail_errno(const struct opening *opening, int errno_
 {
     meshsync_status status = errno_value == ENOENT    ? MESHSYNC_E_NOT_FOUND
                              : errno_value == ENOTDIR ? MESHSYNC_E_INVALID
-                             /* LMDB returns this if the file system does not support a function. */
+                             /* LMDB returns EINVAL if the file system lacks a feature that it
+                              * needs. */
                              : errno_value == EINVAL ? MESHSYNC_E_IO
                                                      : msy_lmdb_status(errno_value);
     if (status == MESHSYNC_E_DISK_FULL) {
@@ -60,7 +63,7 @@ static meshsync_status open_fail_errno(const struct opening *opening, int errno_
 
 static meshsync_status open_fail_lmdb(const struct opening *opening, int result, const char *what)
 {
-    if (result == EAGAIN) { /* LMDB's lock for this process id is taken. */
+    if (result == EAGAIN) { /* LMDB's lock for this process id is already held. */
         return msy_fail(
             opening->error, MESHSYNC_E_RESOURCE,
             "store %.100s: process id %ld already has it open, here or in another container, "
@@ -131,9 +134,9 @@ static meshsync_status open_folder(struct opening *opening)
     return MESHSYNC_OK;
 }
 
-/* Syncs the directory entries of the store's files and folder. The process that created them may
- * have been killed before syncing them, and losing an entry would lose later commits. The parent
- * directory is skipped if this process lacks permission to read it. */
+/* Syncs the directory entries of the store's files and folder. Their creator may have been killed
+ * before syncing them, and losing an entry would lose later commits. The parent directory is
+ * skipped if this process lacks permission to read it. */
 static meshsync_status open_sync_names(const struct opening *opening)
 {
     meshsync_error error;
@@ -154,8 +157,8 @@ static meshsync_status open_sync_names(const struct opening *opening)
 }
 
 /* Syncs the data file, because the previous writer may have been killed before syncing its last
- * commit. The next commit overwrites pages of the commit before that one. Without this sync, a
- * power failure could leave no intact commit on disk. */
+ * commit, n. Commit n + 1 will overwrite pages of commit n - 1. Without this sync, a power failure
+ * could then leave no intact commit on disk. */
 static meshsync_status open_sync_data(const struct opening *opening)
 {
     int fd = openat(opening->dir_fd, MSY_LMDB_DATA_NAME, O_RDONLY | O_CLOEXEC);
@@ -218,7 +221,7 @@ static MDB_env *open_env(const struct opening *opening, const char *path, unsign
         mdb_env_close(env);
         return NULL;
     }
-    /* LMDB leaves its data file open across exec. */
+    /* Set close-on-exec on the data file, because LMDB does not. */
     int fd = -1;
     *result = mdb_env_get_fd(env, &fd);
     if (*result == MDB_SUCCESS && fcntl(fd, F_SETFD, FD_CLOEXEC) != 0) {
@@ -231,8 +234,8 @@ static MDB_env *open_env(const struct opening *opening, const char *path, unsign
     return env;
 }
 
-/* Preallocates the reader table, then opens an environment. Reopens the environment if another
- * process replaced the table at the same time. */
+/* Preallocates LMDB's reader table, then opens an LMDB environment. Opens the environment again if
+ * another process replaced the reader table in the meantime. */
 static MDB_env *open_env_with_readers(const struct opening *opening, unsigned flags, int *result)
 {
     const struct msy_store_options *options = opening->options;
@@ -252,8 +255,8 @@ static MDB_env *open_env_with_readers(const struct opening *opening, unsigned fl
     return env;
 }
 
-/* Creates a store atomically. LMDB syncs neither its first pages nor the folder, so the file is
- * created under a temporary name and renamed once it is on disk. After a crash the store either is
+/* Creates a store atomically. LMDB syncs neither a new file nor its folder. The file is therefore
+ * created under a temporary name, and renamed once it is on disk. After a crash the store either is
  * complete or does not exist. */
 static meshsync_status open_create(const struct opening *opening)
 {
@@ -280,7 +283,8 @@ static meshsync_status open_create(const struct opening *opening)
     }
     int fd =
         openat(opening->dir_fd, MSY_LMDB_NEW_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd >= 0) { /* LMDB accepts an empty file as a new store, and will report any error. */
+    if (fd >= 0) { /* Errors are left for LMDB to report. It accepts an empty file as a new
+                      store. */
         msy_disk_disable_cow(fd);
         (void)close(fd); /* Nothing was written, so a close error is harmless. */
     }
@@ -325,7 +329,7 @@ static meshsync_status open_find_data(struct opening *opening)
     if (!opening->options->read_only) { /* Remove the copy left by an interrupted shrink. */
         (void)unlinkat(opening->dir_fd, MSY_LMDB_NEW_NAME, 0);
     }
-    /* LMDB would accept an empty file as a new store. */
+    /* Reject an empty file here, because LMDB would silently treat it as a new store. */
     if (!S_ISREG(data.st_mode) || data.st_size == 0) {
         return msy_fail(opening->error, MESHSYNC_E_STORE_CORRUPT,
                         "store %s: " MSY_LMDB_DATA_NAME " is empty or not a file",
@@ -374,9 +378,9 @@ static bool open_file_changed(const struct opening *opening, int fd,
             now.txn_id != file->txn_id);
 }
 
-/* Checks the file before LMDB maps it. The root pages are always checked. All other pages are
- * checked if the store was not closed cleanly, if the file is small, or if the file is shorter than
- * its root page specifies. */
+/* Checks the data file before LMDB maps it. The meta pages are always checked. The other pages are
+ * checked in three cases: the store was not closed cleanly, the file is small, or the file is
+ * shorter than expected. */
 static meshsync_status open_check_data(struct opening *opening)
 {
     struct msy_lmdb_file file;
@@ -414,9 +418,9 @@ static meshsync_status open_check_data(struct opening *opening)
     return MESHSYNC_OK;
 }
 
-/* Extends the file to the length that its root page specifies. Free pages at the end may be
- * missing, and touching them through the map would kill the process. An earlier check has shown
- * that all used pages exist. */
+/* Extends the file to the length recorded in its meta page. Free pages at the end may be missing,
+ * and accessing them through the memory map would kill the process. An earlier check has shown that
+ * all used pages exist. */
 static int open_fill_file(struct msy_lmdb_store *store)
 {
     MDB_envinfo info;
@@ -457,9 +461,9 @@ static meshsync_status open_fail_env(const struct opening *opening, int result)
                                 (unsigned long long)(opening->map_bytes >> 20));
 }
 
-/* Opens the store read-only. Readers announce their snapshots with file locks and do not need
- * LMDB's reader table. A writer of an earlier release ignores those locks, so the table is used if
- * such a writer is running. */
+/* Opens the store read-only. Readers normally announce their snapshots with file locks and do not
+ * use LMDB's reader table. A writer of an earlier release ignores those locks. If such a writer is
+ * running, the reader table is used instead. */
 static meshsync_status open_reader(struct opening *opening)
 {
     struct msy_lmdb_store *store = opening->store;
@@ -491,9 +495,9 @@ static meshsync_status open_reader(struct opening *opening)
                : open_fail_errno(opening, errno, "lock " MSY_LMDB_DATA_NAME " for reading");
 }
 
-/* Closes and reopens the environment, which frees all reader slots that have this process id. A
- * killed node with the same process id may have left such slots. Other processes cannot free them,
- * because the id appears to be alive. */
+/* Closes and reopens the LMDB environment, which frees all reader slots that have this process id.
+ * A killed node with the same process id may have left such slots. Other processes cannot free the
+ * slots, because a process with that id is alive. */
 static int open_free_slots(struct opening *opening)
 {
     struct msy_lmdb_store *store = opening->store;
@@ -521,7 +525,7 @@ static meshsync_status open_writer(struct opening *opening)
     if (store->env != NULL) {
         result = open_free_slots(opening);
     }
-    open_follow(opening); /* Needed after a failure too, because some files may exist. */
+    open_follow(opening); /* Do this even after a failure, which may have left files behind. */
     if (result == MDB_SUCCESS) {
         result = mdb_env_get_fd(store->env, &store->data_fd);
     }
@@ -542,7 +546,8 @@ static meshsync_status open_data(struct opening *opening)
         return open_fail_lmdb(opening, result, "read its statistics");
     }
     store->page_bytes = stat.ms_psize;
-    /* The map itself is aligned only to the system page size. */
+    /* The memory map is aligned only to the system page size, so larger LMDB pages may be
+     * unaligned. */
     store->aligned = sysconf(_SC_PAGESIZE) >= (long)stat.ms_psize;
     if (!read_only) {
         store->covered = (uint8_t *)msy_new(store->alloc, (size_t)store->page_bytes / 2);

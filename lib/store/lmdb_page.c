@@ -87,8 +87,8 @@ const char *msy_page_root_read(const uint8_t *bytes, uint64_t number, struct msy
         root->last_page >= PAGE_MAP_BYTES_MAX / root->page_bytes) {
         return "invalid page count";
     }
-    /* With other flags LMDB would map the file at a fixed address, or interpret keys differently.
-     * */
+    /* Reject unexpected flags. They could make LMDB map the file at a fixed address, or interpret
+     * keys differently. */
     if ((root->free_list.flags & ~PAGE_FLAG_NO_FOLDER) != PAGE_FLAG_INTEGER_KEYS ||
         root->tables.flags != 0) {
         return "unexpected flags";
@@ -219,7 +219,7 @@ void msy_page_root_make(uint8_t *bytes, const uint8_t like[MSY_PAGE_ROOT_BYTES],
     const uint64_t last = number == 0 ? 1 : last_page;
     memcpy(bytes, like, MSY_PAGE_ROOT_BYTES);
     memcpy(bytes, &number, sizeof number);
-    /* Keep the page size and the flags, which belong to the file. */
+    /* Empty the free list, but keep the page size and file flags that LMDB stores in its header. */
     memset(meta + 24 + 6, 0, PAGE_TREE_ROOT_AT - 6);
     memcpy(meta + 24 + PAGE_TREE_ROOT_AT, &none, sizeof none);
     if (number == 0) {
@@ -247,7 +247,8 @@ bool msy_page_node_within(const uint8_t *bytes, size_t page_bytes, uint32_t inde
     return !node->flags_wrong && (big || node->data_len <= left);
 }
 
-/* Size of a node, rounded up to an even number. The node's head must be inside the page. */
+/* Returns the size of a page entry, rounded up to an even number. The entry's header must be inside
+ * the page. */
 static size_t page_node_bytes(const uint8_t *at, bool leaf)
 {
     size_t bytes = PAGE_NODE_BYTES + (size_t)page_u16(at + 6);

@@ -51,10 +51,11 @@ struct msy_page_node {
 
 uint64_t msy_page_u64(const uint8_t *bytes);
 void msy_page_tree_read(const uint8_t *bytes, struct msy_page_tree *tree);
-/* Parses and checks a root page. Returns NULL, or a description of the defect. */
+/* Parses and checks an LMDB meta page. Returns NULL if it is valid, or else a description of the
+ * defect. */
 const char *msy_page_root_read(const uint8_t *bytes, uint64_t number, struct msy_page_root *root);
-/* Checks the layout of a branch or leaf page. Returns NULL, or a description of the defect.
- * `begins` is scratch memory of at least half a page. */
+/* Checks the layout of a branch or leaf page. Returns NULL if it is valid, or else a description of
+ * the defect. `begins` is scratch memory of at least half a page. */
 const char *msy_page_check(const uint8_t *bytes, size_t page_bytes, uint64_t number, bool leaf,
                            uint8_t *begins);
 uint32_t msy_page_count(const uint8_t *bytes);
@@ -64,8 +65,8 @@ void msy_page_node_read(const uint8_t *bytes, uint32_t index, struct msy_page_no
 void msy_page_set_ref(uint8_t *bytes, uint32_t index, uint64_t page);
 /* Zeroes the bytes of a branch or leaf that belong to no entry. */
 void msy_page_scrub(uint8_t *bytes);
-/* Builds a root page for a file without free pages. Page 0 gets no tables. `like` is a root page of
- * the same store to use as a template. */
+/* Builds meta page `number` for a file without free pages. Meta page 0 describes an empty store.
+ * `like` is a meta page of the same store, used as a template. */
 void msy_page_root_make(uint8_t *bytes, const uint8_t like[MSY_PAGE_ROOT_BYTES], uint64_t number,
                         uint64_t last_page);
 /* The functions below never read outside the page, even if it is corrupt, although their results
@@ -77,7 +78,8 @@ uint32_t msy_page_count_within(const uint8_t *bytes, size_t page_bytes);
 /* Gets the key of an entry. index must be less than msy_page_count_within(). */
 bool msy_page_key(const uint8_t *bytes, size_t page_bytes, uint32_t index, meshsync_bytes *key);
 bool msy_page_child(const uint8_t *bytes, size_t page_bytes, uint32_t index, uint64_t *child);
-/* Gets an entry of a leaf. For an overflow value, gets only its page number. */
+/* Gets an entry of a leaf page. If the value is on overflow pages, only the first page's number is
+ * returned. */
 bool msy_page_node_within(const uint8_t *bytes, size_t page_bytes, uint32_t index,
                           struct msy_page_node *node);
 /* Returns the index of the leaf entry whose key is at offset key_at, or UINT32_MAX. */

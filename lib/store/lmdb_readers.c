@@ -3,20 +3,21 @@
  * Coordinates the writer with readers in other processes, and shares snapshots between threads.
  *
  * LMDB lists readers by process id in lock.mdb, so every reader must write to that file. That fails
- * on a read-only mount, and two containers may use the same process id. Readers of this library
+ * on a read-only mount, and two containers may use the same process id. Readers in this library
  * therefore announce themselves by locking bytes of the data file, far past its end. A reader holds
  * one lock while the store is open. It holds another lock for each commit that it reads, at an
  * offset derived from the commit number. The kernel releases the locks even if the reader crashes.
- * Before each commit, the writer looks for these locks. It protects (pins) the pages of the locked
- * commits by opening snapshots of its own.
+ * Before each commit, the writer looks for these locks. The writer then opens snapshots of its own,
+ * which stop LMDB from reusing the pages of the locked commits.
  *
  * A reader of commit n is safe if n is still the last commit after the reader has set its lock. The
  * writer then sees the lock before commit n + 2 at the latest, and opens a snapshot of n or n + 1.
- * Either snapshot pins the pages of commit n, which LMDB would not reuse before commit n + 3.
+ * Either snapshot protects the pages of commit n in time, because LMDB never reuses them before
+ * commit n + 3.
  *
  * Readers of earlier releases are listed in lock.mdb. LMDB's locks on that file are process locks.
- * They are lost when the application closes any other descriptor of the file, for example after
- * copying the folder. This code therefore replaces them with open file description locks.
+ * Such locks are lost when the application closes any other descriptor of the file, for example
+ * after copying the folder. This code therefore replaces them with open file description locks.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -51,15 +52,16 @@ bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
     struct stat own;
     struct stat named;
     int map_fd = -1;
-    /* Use a separate descriptor. Locks on LMDB's descriptor would last as long as its memory map,
-     * even in a forked child. */
+    /* Open a separate descriptor for the locks. Locks on LMDB's descriptor would last as long as
+     * the memory map, even in a forked child. */
     store->data_fd = openat(folder_fd, MSY_LMDB_DATA_NAME, O_RDONLY | O_CLOEXEC);
     msy_inherit_register(store->data_fd);
     if (store->data_fd < 0 || mdb_env_get_fd(store->env, &map_fd) != MDB_SUCCESS ||
         fstat(map_fd, &mapped) != 0 || fstat(store->data_fd, &own) != 0) {
         return false;
     }
-    /* Until the lock is set, a shrink may replace the file under this name. */
+    /* Set the lock, then look up the file name again. Until the lock is set, msy_store_shrink() may
+     * replace the file. */
     if (fcntl(store->data_fd, F_OFD_SETLK, &lock) != 0 ||
         fstatat(folder_fd, MSY_LMDB_DATA_NAME, &named, 0) != 0) {
         return false;
@@ -97,7 +99,7 @@ void msy_lmdb_withdraw(struct msy_lmdb_txn *txn)
     struct msy_lmdb_store *store = txn->store;
     uint64_t commit = mdb_txn_id(txn->txn);
     struct flock lock = readers_range(F_UNLCK, READERS_COMMITS_AT + (int64_t)commit, 1);
-    bool read = false; /* Another snapshot reads the same commit. */
+    bool read = false; /* True if another snapshot reads the same commit. */
     (void)pthread_mutex_lock(&store->lock);
     struct msy_lmdb_txn **at = &store->shown;
     while (*at != NULL) {
@@ -187,14 +189,16 @@ meshsync_status msy_lmdb_pin_readers(struct msy_lmdb_store *store)
     }
     meshsync_status status = msy_store_begin(&store->head, MSY_TXN_READ, &last);
     if (status != MESHSYNC_OK) {
-        /* An older snapshot also pins all later commits. */
+        /* If no new snapshot can be opened, an existing one suffices, because it also protects the
+         * pages of all later commits. */
         return store->kept != NULL ? MESHSYNC_OK : status;
     }
     struct msy_lmdb_txn *newer = (struct msy_lmdb_txn *)last;
     newer->next = store->kept;
     store->kept = newer;
     while (newer->next != NULL) {
-        /* Keep the next older snapshot only if a reader needs pages that `newer` does not pin. */
+        /* Keep the next older snapshot only if a reader needs pages that the snapshot `newer` does
+         * not protect. */
         struct msy_lmdb_txn *txn = newer->next;
         int64_t from = txn->next == NULL ? 0 : (int64_t)mdb_txn_id(txn->txn) - 1;
         int64_t to = (int64_t)mdb_txn_id(newer->txn) - 1;
@@ -224,8 +228,8 @@ bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd)
 {
     store->readers_fd = openat(folder_fd, "lock.mdb", O_RDWR | O_CLOEXEC);
     msy_inherit_register(store->readers_fd);
-    /* The lock on the first byte shows that the file is in use. The lock at the process id shows
-     * that this process is alive. */
+    /* Convert both of LMDB's locks. The lock on the first byte shows that the file is in use. The
+     * lock at the offset equal to the process id shows that this process is alive. */
     return store->readers_fd >= 0 && readers_take_over(store->readers_fd, 0) &&
            readers_take_over(store->readers_fd, getpid());
 }

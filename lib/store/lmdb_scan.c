@@ -48,7 +48,7 @@ int msy_lmdb_follow(struct msy_lmdb_iter *iter, size_t page_bytes, enum msy_stor
     if (!follows) {
         return MDB_SUCCESS;
     }
-    uint8_t bytes[MSY_PAGE_KEY_MAX]; /* LMDB takes keys as mutable memory. */
+    uint8_t bytes[MSY_PAGE_KEY_MAX]; /* Copy the key, because LMDB's key pointer is not const. */
     if (key.len > sizeof bytes) {
         return MDB_CORRUPTED;
     }
@@ -58,9 +58,9 @@ int msy_lmdb_follow(struct msy_lmdb_iter *iter, size_t page_bytes, enum msy_stor
     return msy_lmdb_iter_get(iter, &key_val, &value_val, MDB_SET);
 }
 
-/* Prefetches the following page of the file. Data written in order is stored in order, so this is
- * often the next page of the scan. A page's entries start at its end. Prefetching an unmapped
- * address is harmless. */
+/* Prefetches the following page of the file. If the data was written in key order, that page is
+ * often the next one in the scan. The page's end is prefetched too, because LMDB fills pages from
+ * the end. Prefetching an unmapped address is harmless. */
 static void step_prefetch_page(const uint8_t *page, size_t page_bytes)
 {
     __builtin_prefetch(page + page_bytes);

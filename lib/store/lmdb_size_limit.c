@@ -3,14 +3,14 @@
 #include "store/lmdb_size_limit.h"
 
 /*
- * The memtable's budget is derived from the remaining capacity. A byte of free disk space counts
- * this many times as much as a byte below the size limit. The limit needs the larger safety margin,
- * because a flush must never reach it. With a higher factor, a flush of scattered rows would not
- * fit on the disk.
+ * Weight of free disk space in msy_lmdb_capacity(), which determines how large the memtable may
+ * grow. Free disk space is multiplied by this factor, but the room below the size limit is not. The
+ * size limit thus gets a larger safety margin, because a flush must never reach it. With a higher
+ * factor, a flush of scattered rows would not fit on the disk.
  */
 enum { LIMIT_DISK_SHARE = 4 };
-/* A transaction that removes data needs this many bytes of disk space per byte that it writes.
- * Removing a row copies its page, and the old page becomes free only two commits later. */
+/* Bytes of disk space needed per byte written by a transaction that removes data. Removing a row
+ * copies its page, and the old page becomes free only two commits later. */
 enum { LIMIT_COPY_SHARE = 64 };
 
 meshsync_status msy_lmdb_check_room(struct msy_lmdb_txn *txn, uint64_t need)

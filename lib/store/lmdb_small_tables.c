@@ -49,8 +49,8 @@ static bool row_is_of(const MDB_val *key, enum msy_table table)
            ((const uint8_t *)key->mv_data)[ROW_PREFIX_BYTES] == (uint8_t)table;
 }
 
-/* Given a `key` of another table, computes the smallest key prefix of `table` that sorts after it.
- * Returns false if there is none. */
+/* `key` is a row of another table. Computes the next position after `key` where a row of `table`
+ * could be, as a key prefix. Returns false if there is none. */
 static bool row_head_after(const MDB_val *key, enum msy_table table,
                            uint8_t head[MSY_ROW_HEAD_BYTES])
 {

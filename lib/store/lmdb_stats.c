@@ -29,13 +29,13 @@ static int stats_look(struct msy_lmdb_txn *txn, unsigned table, struct msy_page_
     return result;
 }
 
-/* Counts the pages of all trees and the root pages. All other pages are free, so the free list need
- * not be read. The result is exact even within a write transaction. */
+/* Adds up the pages of all trees and the two meta pages. All other pages are free, so the free
+ * list's entries need not be read. The result is exact even within a write transaction. */
 meshsync_status msy_lmdb_used_bytes(struct msy_lmdb_txn *txn, uint64_t *used)
 {
     const struct msy_lmdb_store *store = txn->store;
     uint64_t pages = STATS_ROOT_PAGES;
-    MDB_stat stat; /* LMDB reads no page for this: the transaction has the free list's root. */
+    MDB_stat stat; /* The next call reads no page, because the transaction holds these counts. */
     int result = msy_lmdb_stat(txn->txn, MSY_LMDB_FREE, &stat);
     if (result == MDB_SUCCESS) {
         pages += (uint64_t)stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;

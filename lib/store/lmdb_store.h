@@ -14,12 +14,12 @@
 #define MSY_LMDB_DATA_NAME "data.mdb"
 /* Temporary name of a data file while a store is being created or shrunk. */
 #define MSY_LMDB_NEW_NAME "new.mdb"
-/* Maximum number of read transactions kept for reuse. Each occupies a reader slot. More than one
- * per reading thread would not help. */
+/* Maximum number of read transactions kept for reuse. Each occupies a slot in LMDB's reader table.
+ * Keeping more than one per reading thread would not help. */
 #define MSY_LMDB_IDLE_MAX 32
 /* Size of the writer's cache of validated pages. */
 #define MSY_LMDB_VALIDATED 1024
-/* The result of a wrapped LMDB call (lmdb_assert_recovery.c) in which an assertion failed. */
+/* Returned by a wrapped LMDB call if one of LMDB's assertions failed (lmdb_assert_recovery.c). */
 #define MSY_LMDB_ASSERTED (-31999)
 /* LMDB's built-in tables: the free list and the main tree. The main tree holds the roots of the
  * other tables and the rows of the small tables (lmdb_small_tables.h). */
@@ -30,43 +30,48 @@ struct msy_lmdb_position {
     struct msy_lmdb_txn *txn; /* Borrowed. NULL if the iterator uses an LMDB cursor. */
     uint64_t root;
     uint32_t depth;
-    bool placed; /* The cursor is on an entry. */
+    bool placed; /* True if the cursor is on an entry. */
     uint32_t indexes[MSY_PAGE_DEPTH_MAX];
     const uint8_t *pages[MSY_PAGE_DEPTH_MAX];
 };
 
 struct msy_lmdb_iter {
     struct msy_store_iter head;
-    MDB_cursor *cursor; /* Owned. NULL in a spare iterator and in one that uses `way`. */
+    MDB_cursor *cursor; /* Owned. NULL if the iterator is unused, or tracks its position in the
+                           `way` member. */
     struct msy_lmdb_position way;
     struct msy_lmdb_iter *next; /* Next in its transaction's idle or spare list. */
-    /* For a scanning reader: the current page (or NULL) and the entry index in it. */
+    /* During a read-only scan, the current leaf page (or NULL) and the index of the current
+     * entry. */
     const uint8_t *page;
     uint32_t index;
-    meshsync_bytes next_key; /* The next entry. data is NULL if the cursor must find it. */
+    meshsync_bytes next_key; /* Key of the next entry. Its data is NULL if the cursor must be moved
+                                to find that entry. */
     meshsync_bytes next_value;
-    bool ahead; /* The scan has moved ahead of the cursor within this page. */
+    bool ahead; /* True if the scan has advanced within the page without moving the cursor. */
 };
 
 /* The B-tree leaf page that the writer validated last, together with its ancestors. */
 struct msy_lmdb_checked {
     const uint8_t *leaf; /* Address in the map, or NULL. */
-    bool last;           /* It is the last leaf of the tree. */
-    bool beside;         /* Its neighbours were validated too. */
+    bool last;           /* True if this is the last leaf of the tree. */
+    bool beside;         /* True if the adjacent leaves were validated too. */
 };
 
 struct msy_lmdb_txn {
     struct msy_store_txn head;
     struct msy_lmdb_store *store; /* Borrowed; outlives the transaction. */
     MDB_txn *txn;                 /* Owned. Reset while a read transaction is idle. */
-    struct msy_lmdb_txn *pin;     /* Owner of `txn` if it is shared, else NULL. */
+    struct msy_lmdb_txn *pin;     /* The transaction that owns the shared `txn`, or NULL if this one
+                                     owns it. */
     uint32_t users;               /* Atomic. Number of readers using `txn`, including this one. */
     struct msy_lmdb_txn *next;    /* Next in one of the store's lists. */
     struct msy_lmdb_iter *idle[MSY_TABLE_COUNT]; /* Owned. Closed iterators, kept for reuse. */
     struct msy_lmdb_iter *spare; /* Owned. Iterator objects without a cursor, left from write
                                     transactions. */
     uint32_t iters_open;
-    /* For a reader: the root page of its commit, and the roots of the trees that it has used. */
+    /* Readers only. The meta page of the commit being read, and the cached roots of the trees used
+     * so far. */
     struct msy_page_root root;
     struct msy_page_tree trees[MSY_TABLE_COUNT + 1];
     uint32_t trees_known;
@@ -84,29 +89,33 @@ struct msy_lmdb_store {
     MDB_env *env;            /* Owned. */
     MDB_env *
         fallback_env; /* Atomic, owned. Read-only fallback after `env` failed fatally, else NULL. */
-    MDB_dbi tables[MSY_TABLE_COUNT]; /* Handles of small tables are set only if `apart`. */
-    bool apart;                      /* Format 1 or 2: the small tables have their own trees. */
+    MDB_dbi tables[MSY_TABLE_COUNT]; /* The small tables have handles only if `apart` is true. */
+    bool apart;                      /* True if each small table has its own tree (formats 1 and
+                                        2). */
     uint64_t bytes_max;
     uint64_t page_bytes;
-    bool aligned;              /* Mapped pages are aligned to the page size. */
-    int lock_fd;               /* Holds the writer lock; -1 in a read-only store. */
-    const uint8_t *map;        /* Address of LMDB's map, or NULL if all reads go through LMDB. */
-    int data_fd;               /* LMDB's descriptor. If `shows` is set, an owned descriptor that
-                                  holds the reader locks. */
+    bool aligned;       /* True if mapped pages are aligned to LMDB's page size. */
+    int lock_fd;        /* Holds the writer lock; -1 in a read-only store. */
+    const uint8_t *map; /* Address of LMDB's map, or NULL if all reads go through LMDB. */
+    /* The data file. Normally this is LMDB's descriptor. If the `shows` flag is set, it is a
+     * separate, owned descriptor that holds the reader's locks. */
+    int data_fd;
     int readers_fd;            /* Holds this process's locks on lock.mdb; -1 if that file is not
                                   used. */
-    bool shows;                /* Read-only store that announces its snapshots with locks
-                                  (lmdb_readers.c). */
-    struct msy_lmdb_txn *kept; /* Owned by the writer, newest first. These snapshots pin the commits
-                                  that other processes are reading. */
+    bool shows;                /* True if the store is read-only and announces its snapshots with
+                                  file locks (lmdb_readers.c). */
+    struct msy_lmdb_txn *kept; /* Owned by the writer, newest first. These snapshots stop LMDB from
+                                  reusing pages that other processes are reading. */
 
     pthread_mutex_t lock;       /* Guards the members from `shown` to `unmapped`. */
-    struct msy_lmdb_txn *shown; /* Open snapshots that are announced with locks. */
+    struct msy_lmdb_txn *shown; /* Open snapshots that were announced to the writer with file
+                                   locks. */
     struct msy_lmdb_txn *idle;  /* Owned. */
     uint32_t idle_count;
     uint32_t active_count; /* Number of open read transactions. */
     bool writing;
-    bool unmapped; /* Remapping failed, so LMDB has no map and must not be used. */
+    bool unmapped; /* True if resizing the memory map failed. LMDB then has no map and must not be
+                      used. */
 
     struct msy_lmdb_txn writer; /* Used only by the writing thread. */
     uint64_t reserved_end;      /* Writer only. Disk space is preallocated up to this file
@@ -114,27 +123,29 @@ struct msy_lmdb_store {
     uint8_t *covered;           /* Owned. Scratch memory for page checks; NULL in a read-only
                                    store. */
     uint64_t validated[MSY_LMDB_VALIDATED]; /* Pages validated in the current write transaction. */
-    bool distrusted;                        /* Writer only. A commit failed with a disk error. */
-    bool broken; /* Atomic. A write was interrupted, so the store must never write again. */
+    bool distrusted;                        /* Writer only. True if a commit failed with a disk
+                                               error. */
+    bool broken; /* Atomic. True if a write was interrupted, so the store must never write again. */
 
     struct msy_lmdb_checksum_cache
         *checksums; /* Atomic, owned. Checksum cache; NULL until first used. */
 
-    bool opened; /* The store was opened successfully. */
-    bool unsure; /* Atomic. Skip the clean-shutdown marker, so the next open checks every page. */
+    bool opened; /* True if the store was opened successfully. */
+    bool unsure; /* Atomic. If true, no clean-shutdown marker is written, so the next open checks
+                    every page. */
 };
 
 /* Minimum map size. In a smaller map, the tables and the free list leave almost no pages for
  * data. */
 enum { MSY_LMDB_MAP_BYTES_MIN = 1 << 18 };
-/* Returns the map size to use: `wanted`, or less if the process lacks address space. It is never
- * reduced below 9/8 of the file size. */
+/* Returns the size to use for the memory map. This is `wanted`, or less if the process lacks
+ * address space. The size is never reduced below 9/8 of the file size. */
 uint64_t msy_lmdb_map_bytes(uint64_t wanted, uint64_t file_bytes);
 /*
- * Returns a new map size for a reader after the file has outgrown the map. The result is twice the
- * size of the file or the map, whichever is larger, if address space allows. The writer's map size
- * is not used, because it might not fit in this process, and a failed resize leaves LMDB without a
- * map.
+ * Returns a new size for a reader's memory map after the file has outgrown the map. If address
+ * space allows, this is twice the larger of the file size and the current map size. The writer's
+ * map size is not used, because it might not fit in this process. A failed resize would leave LMDB
+ * without a map.
  */
 size_t msy_lmdb_map_more(MDB_env *env);
 
@@ -154,10 +165,9 @@ static inline bool msy_lmdb_walks(const struct msy_lmdb_txn *txn)
 meshsync_status msy_lmdb_status(int result);
 
 /*
- * LMDB aborts the process when one of its assertions fails, and a corrupt store can cause that.
- * Calls that touch pages therefore go through these wrappers, which return MSY_LMDB_ASSERTED
- * instead. After that result a read transaction may continue or end, but a write transaction must
- * never be used again.
+ * Wrappers for the LMDB calls that touch pages. A corrupt store can make an LMDB assertion fail,
+ * which normally aborts the process. The wrappers return MSY_LMDB_ASSERTED instead. After that
+ * result a read transaction may continue or end, but a write transaction must never be used again.
  */
 void msy_lmdb_guard_install(MDB_env *env);
 int msy_lmdb_get(MDB_txn *txn, MDB_dbi table, MDB_val *key, MDB_val *value);
@@ -173,8 +183,8 @@ int msy_lmdb_table_open(MDB_txn *txn, const char *name, unsigned flags, MDB_dbi 
 int msy_lmdb_drop(MDB_txn *txn, MDB_dbi table);
 int msy_lmdb_commit(MDB_txn *txn);
 
-/* A copy of the root page that the next commit will overwrite. len is 0 if the page could not be
- * read. */
+/* A copy of the LMDB meta page that the next commit will overwrite. `len` is 0 if the page could
+ * not be read. */
 struct msy_lmdb_root {
     uint8_t bytes[MSY_PAGE_ROOT_BYTES];
     size_t len;
@@ -182,33 +192,34 @@ struct msy_lmdb_root {
     int fd;
 };
 void msy_lmdb_root_keep(const struct msy_lmdb_txn *txn, struct msy_lmdb_root *kept);
-/* Restores the entire old root page after a failed write. LMDB restores only the commit number and
+/* Restores the entire old meta page after a failed write. LMDB restores only the commit number and
  * leaves the new table roots, which makes the page look corrupt. */
 void msy_lmdb_root_put_back(const struct msy_lmdb_root *kept);
-/* Diagnoses a failed write of a root page. LMDB reports both a full disk and a faulty disk as EIO.
+/* Diagnoses a failed write of a meta page. LMDB reports both a full disk and a faulty disk as EIO.
  * To tell them apart, this function tries to append a page to the file. */
 int msy_lmdb_root_why(const struct msy_lmdb_root *kept, int result);
 
-/* True if writing the root page failed. LMDB then refuses all new transactions, even read-only
+/* True if LMDB failed to write a meta page. LMDB then refuses all new transactions, even read-only
  * ones. */
 bool msy_lmdb_root_failed(const struct msy_lmdb_store *store);
-/* Opens a second, read-only environment on the existing data. It needs no reader table, because
- * nothing is written any more. */
+/* Opens a second, read-only LMDB environment on the same file after the first has failed. No reader
+ * table is needed, because nothing is written any more. */
 int msy_lmdb_open_fallback(struct msy_lmdb_store *store);
 /* Opens all tables in a transaction of its own. Sets *apart if the small tables have their own
  * trees. */
 int msy_lmdb_open_tables(MDB_env *env, unsigned txn_flags, MDB_dbi *tables, bool *apart);
 
-/* Preallocates disk space for `need` more bytes beyond `used`. Returns the number of bytes that fit
- * in the preallocated space. If `removes` is set, the result includes the space set aside for
- * removals. */
+/* Preallocates disk space for `need` bytes in addition to the `used` bytes. Returns how many more
+ * bytes fit in the preallocated space. If `removes` is set, the result includes the space set aside
+ * for deleting data. */
 uint64_t msy_lmdb_disk_reserve(struct msy_lmdb_store *store, uint64_t used, uint64_t need,
                                bool removes);
-/* Returns the number of bytes that fit on the disk. Nothing is preallocated, so other programs may
- * still take the space. If `removes` is set, the result includes half of the space set aside for
- * removals. */
+/* Returns how many more bytes fit on the disk. Nothing is preallocated, so other programs may still
+ * take the space. If `removes` is set, the result includes half of the space set aside for deleting
+ * data. */
 uint64_t msy_lmdb_disk_left(const struct msy_lmdb_store *store, uint64_t used, bool removes);
-/* Diagnoses a commit that failed before its root was written. LMDB reports a full disk as EIO. */
+/* Diagnoses a commit that failed before its meta page was written. LMDB reports a full disk as EIO,
+ * so this function returns ENOSPC if little space is free. */
 int msy_lmdb_disk_why(struct msy_lmdb_store *store, int result);
 
 /* Like msy_store_reserve(), for a writer that fills a large table in key order. No tree search is
@@ -252,49 +263,58 @@ int msy_lmdb_iter_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, 
 bool msy_lmdb_checksum_ok(struct msy_store_txn *txn, const struct msy_store_part *part);
 void msy_lmdb_checksum_cache_free(struct msy_lmdb_store *store);
 
-/* lmdb_readers.c: readers in other processes. msy_lmdb_announce_opening() locks all commits while a
- * reader opens the store, and returns false if it cannot. Once the store is open, the reader keeps
- * only the lock that shows its presence. */
+/*
+ * lmdb_readers.c: support for readers in other processes. A reader calls
+ * msy_lmdb_announce_opening() to protect all commits with a file lock while it opens the store. The
+ * function returns false if locking fails. msy_lmdb_announce_opened() then keeps only the lock that
+ * shows that a reader exists.
+ */
 bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd);
 void msy_lmdb_announce_opened(const struct msy_lmdb_store *store);
-/* msy_lmdb_announce() announces which commit a snapshot reads, and msy_lmdb_withdraw() withdraws
- * the announcement. msy_lmdb_announce() returns false if a newer commit was made in the
- * meantime. */
+/* msy_lmdb_announce() sets a file lock that tells the writer which commit a snapshot reads. It
+ * returns false if a newer commit was made in the meantime. msy_lmdb_withdraw() releases the
+ * lock. */
 bool msy_lmdb_announce(struct msy_lmdb_txn *txn);
 void msy_lmdb_withdraw(struct msy_lmdb_txn *txn);
-/* msy_lmdb_pin_readers() pins the commits that other processes are reading. The writer calls it
- * before each write transaction. msy_lmdb_unpin_all() releases all pins. */
+/* msy_lmdb_pin_readers() stops LMDB from reusing pages that other processes are reading. The writer
+ * calls it before each write transaction. msy_lmdb_unpin_all() allows the pages to be reused
+ * again. */
 meshsync_status msy_lmdb_pin_readers(struct msy_lmdb_store *store);
 void msy_lmdb_unpin_all(struct msy_lmdb_store *store);
-/* Takes over LMDB's locks on its reader table. Call it after the first transaction. */
+/* Replaces LMDB's process locks on its reader table with open file description locks. Call this
+ * after the first transaction. */
 bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd);
 /* True if another process has the store open for reading. */
 bool msy_lmdb_has_readers(const struct msy_store *store);
-/* Locks readers out of this data file until the store is closed. Returns 0, EAGAIN if a reader has
- * it open, or another errno value. Readers of earlier releases are detected but not locked out. */
+/* Prevents readers from opening this data file until the store is closed. Returns 0 on success,
+ * EAGAIN if a reader has the file open, or another errno value. Readers of earlier releases are
+ * detected but cannot be locked out. */
 int msy_lmdb_bar_readers(const struct msy_lmdb_store *store);
 
-/* For the journaled store: the number of the commit that a transaction reads. */
+/* Returns the number of the commit that a transaction reads. Used by the journaled store. */
 uint64_t msy_lmdb_txn_id(const struct msy_store_txn *txn);
 /* Creates another read transaction that shares the same MDB_txn. */
 meshsync_status msy_lmdb_share(struct msy_store_txn *txn, struct msy_store_txn **out);
 /* True if there was no commit since the transaction began. */
 bool msy_lmdb_is_newest(const struct msy_store_txn *txn);
-/* Returns an identifier of a commit that also distinguishes it from commits of other stores, or 0
- * if the root page cannot be read. */
+/* Returns an identifier for a commit, or 0 if its meta page cannot be read. Unlike the commit
+ * number, the identifier differs between stores. */
 uint64_t msy_lmdb_commit_id(struct msy_store *store, uint64_t commit);
-/* Doubles the map. No transaction may be open. Returns false if the map cannot grow. */
+/* Doubles the size of the memory map. No transaction may be open. Returns false if the map cannot
+ * grow. */
 bool msy_lmdb_widen(struct msy_store *store);
 /* Gets the statistics of this snapshot. */
 meshsync_status msy_lmdb_snapshot_stats(struct msy_store_txn *txn, struct msy_store_stats *stats);
 
-/* lmdb_scan.c: a reader's pages are aligned in the map and never change. A scan therefore steps
- * through the entries of a page directly, and uses the cursor only to find the next page. */
-/* Steps to the next entry of the page. Returns false if the cursor must find the entry instead. */
+/* lmdb_scan.c: fast forward scans. The pages that a reader sees are aligned in memory and never
+ * change. A scan therefore steps through the entries of a page directly, and uses the cursor only
+ * to find the next page. */
+/* Steps to the next entry of the page without moving the cursor. Returns false if the caller must
+ * move the cursor instead. */
 bool msy_lmdb_step(struct msy_lmdb_iter *iter, size_t page_bytes, meshsync_bytes *key,
                    meshsync_bytes *value);
-/* Moves the cursor to the scan's position if the next move depends on it. Call this before using
- * the cursor. */
+/* Brings the cursor up to the entry that msy_lmdb_step() has reached, if `move` is a relative move.
+ * Call this before using the cursor. */
 int msy_lmdb_follow(struct msy_lmdb_iter *iter, size_t page_bytes, enum msy_store_move move);
 /* Prepares msy_lmdb_step() to continue from a key that the cursor has found. */
 void msy_lmdb_settle(struct msy_lmdb_iter *iter, size_t page_bytes, const uint8_t *key);

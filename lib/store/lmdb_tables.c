@@ -10,7 +10,7 @@ const char *const msy_lmdb_table_names[MSY_TABLE_COUNT] = {
     [MSY_TABLE_DIGEST] = "digest", [MSY_TABLE_PEERS] = "peers",
 };
 
-/* The small tables have their own trees if a tree for META, the first of them, exists. */
+/* Opens all tables. If the META table has its own tree, then so do all the other small tables. */
 int msy_lmdb_open_tables(MDB_env *env, unsigned txn_flags, MDB_dbi *tables, bool *apart)
 {
     MDB_txn *txn = NULL;
@@ -27,7 +27,8 @@ int msy_lmdb_open_tables(MDB_env *env, unsigned txn_flags, MDB_dbi *tables, bool
         result = result == MDB_NOTFOUND ? MDB_SUCCESS : result;
     }
     if (result == MDB_SUCCESS) {
-        result = msy_lmdb_table_open(txn, NULL, 0, &rows); /* Cursors on the main tree need this. */
+        result = msy_lmdb_table_open(txn, NULL, 0, &rows); /* Open the main tree, for its
+                                                              cursors. */
     }
     for (unsigned i = 0; i < MSY_TABLE_COUNT && result == MDB_SUCCESS; i++) {
         if (msy_lmdb_table_names[i] != NULL && (*apart || !msy_table_is_small((enum msy_table)i))) {

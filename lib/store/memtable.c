@@ -22,7 +22,7 @@ struct msy_memtable_entry {
     uint8_t height;
     bool del;
     bool append;
-    bool dead;                         /* Atomic: its transaction was aborted. */
+    bool dead;                         /* Atomic. True if the entry's transaction was aborted. */
     struct msy_memtable_entry *next[]; /* Atomic; one for each level. Key and value follow. */
 };
 
@@ -288,7 +288,7 @@ uint8_t *msy_memtable_put(struct msy_memtable *memtable, const struct msy_memtab
     const struct memtable_target target = {row->table, row->key, MSY_MEMTABLE_NEWEST};
     memtable->height = height > memtable->height ? height : memtable->height;
     struct msy_memtable_entry *at = memtable->head;
-    const struct msy_memtable_entry *bound = NULL; /* Already known to sort after the target. */
+    const struct msy_memtable_entry *bound = NULL; /* Known to sort after the search key. */
     for (uint32_t level = memtable->height; level-- > 0;) {
         struct msy_memtable_entry *next = entry_next(at, level);
         while (next != bound && entry_is_before(next, &target)) {
@@ -339,15 +339,15 @@ const struct msy_memtable_entry *msy_memtable_written(const struct msy_memtable 
 
 /* ---- Readers ---- */
 
-/* Returns the last entry before the target, or the sentinel. *next receives the following entry, or
- * NULL. Callers must use *next instead of following the link again, because the writer may since
- * have inserted an entry there. */
+/* Returns the last entry that sorts before `target`, or the sentinel. *next receives the following
+ * entry, or NULL. Callers must use *next instead of following the link again, because the writer
+ * may since have inserted an entry there. */
 static const struct msy_memtable_entry *memtable_split(const struct msy_memtable *memtable,
                                                        const struct memtable_target *target,
                                                        const struct msy_memtable_entry **next)
 {
     const struct msy_memtable_entry *at = memtable->head;
-    const struct msy_memtable_entry *bound = NULL; /* Already known to sort after the target. */
+    const struct msy_memtable_entry *bound = NULL; /* Known to sort after the search key. */
     for (uint32_t level = MEMTABLE_HEIGHT_MAX; level-- > 0;) {
         *next = entry_next(at, level);
         while (*next != bound && entry_is_before(*next, target)) {
@@ -445,7 +445,7 @@ bool msy_memtable_find(const struct msy_memtable *memtable, uint64_t snapshot, e
     bool back = move == MSY_MOVE_LAST || move == MSY_MOVE_BEFORE || move == MSY_MOVE_PREV;
     if (move == MSY_MOVE_FIRST) {
         target.key = none;
-    } else if (move == MSY_MOVE_LAST) { /* Before the first key of the next table. */
+    } else if (move == MSY_MOVE_LAST) { /* Search backward from the start of the next table. */
         target =
             (struct memtable_target){(enum msy_table)((int)table + 1), none, MSY_MEMTABLE_NEWEST};
     } else if (move == MSY_MOVE_NEXT) {
@@ -467,8 +467,8 @@ bool msy_memtable_next(const struct msy_memtable *memtable, uint64_t snapshot,
 {
     const struct msy_memtable_entry *entry = row->entry;
     uint32_t versions = 0;
-    /* Skip a few older versions of the row. If there are many, searching from the head is
-     * faster. */
+    /* Step over older versions of the row, up to a limit. If there are more, a new search of the
+     * skip list is faster. */
     do {
         entry = entry_next(entry, 0);
         versions++;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The memtable holds a store's newest rows in memory, in a skip list that keeps every version of
- * each row. One thread writes. Any number of threads read concurrently without blocking, because a
- * committed entry never changes until the whole table is freed. */
+ * each row. One thread writes. Any number of threads read concurrently without blocking. This is
+ * safe because a committed entry never changes until the whole memtable is freed. */
 #ifndef MSY_STORE_MEMTABLE_H
 #define MSY_STORE_MEMTABLE_H
 
@@ -20,8 +20,8 @@ struct msy_memtable_entry; /* Opaque. */
 
 struct msy_memtable_row {
     enum msy_table table;
-    bool del;    /* The row was deleted. */
-    bool append; /* The row was put with MSY_PUT_APPEND. */
+    bool del;    /* True if the row was deleted. */
+    bool append; /* True if the row was put with MSY_PUT_APPEND. */
     meshsync_bytes key;
     meshsync_bytes value;
     const struct msy_memtable_entry *entry; /* The skip list entry that holds the row. */
@@ -30,7 +30,7 @@ struct msy_memtable_row {
 /* Creates an empty table with one reference. Returns NULL if out of memory. */
 struct msy_memtable *msy_memtable_new(struct msy_alloc *alloc);
 struct msy_memtable *msy_memtable_share(struct msy_memtable *memtable);
-/* Releases a reference, and frees the table with the last one. Accepts NULL. */
+/* Releases a reference, and frees the memtable if no references remain. Accepts NULL. */
 void msy_memtable_release(struct msy_memtable *memtable);
 /* Empties a memtable and passes its memory to `successor` for reuse. If another reference to the
  * memtable exists, changes nothing and returns false. */
@@ -40,7 +40,8 @@ void msy_memtable_trim(struct msy_memtable *memtable);
 
 /* Returns the memory used by the table's entries. */
 uint64_t msy_memtable_bytes(const struct msy_memtable *memtable);
-/* Returns a snapshot of the committed rows, or 0 if there are none. Safe on any thread. */
+/* Returns the version number for a snapshot of the committed rows, or 0 if there are none. Safe on
+ * any thread. */
 uint64_t msy_memtable_committed(const struct msy_memtable *memtable);
 
 /* ---- The writer ---- */
@@ -64,7 +65,8 @@ const struct msy_memtable_entry *msy_memtable_written(const struct msy_memtable 
  * case the caller must look in the B-tree. */
 bool msy_memtable_get(const struct msy_memtable *memtable, uint64_t snapshot, enum msy_table table,
                       meshsync_bytes key, struct msy_memtable_row *row);
-/* Finds the row that a cursor move from `key` reaches. Deleted rows are included. */
+/* Finds the row that a cursor at `key` would reach with the given move. Deleted rows are
+ * included. */
 bool msy_memtable_find(const struct msy_memtable *memtable, uint64_t snapshot, enum msy_table table,
                        enum msy_store_move move, meshsync_bytes key, struct msy_memtable_row *row);
 /* Replaces *row with the next row of its table. Returns false if there is none. */

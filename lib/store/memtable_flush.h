@@ -11,8 +11,8 @@
 meshsync_status msy_write_back(const struct msy_memtable *memtable, struct msy_store_txn *tree);
 
 /* Makes a small commit after a large one, to limit file growth. LMDB can reuse freed pages only two
- * commits later. The extra commit, which merely rewrites an existing row, makes them available to
- * the next large commit. Returns E_IO if the disk failed, and ignores other errors. */
+ * commits later. The extra commit makes those pages available to the next large commit. It merely
+ * rewrites an existing row. Returns E_IO if the disk failed, and ignores other errors. */
 meshsync_status msy_write_back_settle(struct msy_store *store);
 
 #endif

@@ -13,7 +13,7 @@
 #include "store/lmdb_check.h"
 #include "store/lmdb_store.h"
 
-/* Extra map size, for replaying commits that are still in the journal. */
+/* Extra size of the memory map, needed to replay commits that are still in the journal. */
 #define SHRINK_MAP_MORE_BYTES (UINT64_C(1) << 30)
 
 struct shrink {
@@ -70,13 +70,14 @@ static bool shrink_sync_names(const struct shrink *at)
 
 static meshsync_status shrink_switch(struct shrink *at)
 {
-    /* Remove the journal. The copy's commit numbers start again, so the journal would look
+    /* Remove the journal. Commit numbers restart in the copy, so the old journal would look
      * corrupt. */
     if (msy_journal_remove(&at->store->journal) != MESHSYNC_OK || !shrink_sync_names(at)) {
         return shrink_fail(at->error, "remove the journal");
     }
-    meshsync_status status = shrink_bar_readers(at); /* A reader of an earlier release may have
-                                                        appeared. */
+    /* Check again: a reader of an earlier release ignores the lock and may have opened the
+     * store. */
+    meshsync_status status = shrink_bar_readers(at);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -137,7 +138,7 @@ static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc,
     }
     at->store = (struct journaled_store *)store;
     at->tree = (struct msy_lmdb_store *)at->store->tree;
-    at->tree->unsure = true; /* The log was not verified, so the next open must do that. */
+    at->tree->unsure = true; /* Make the next open verify the log, since shrinking does not. */
     status = shrink_run(at);
     msy_store_close(store);
     return status;

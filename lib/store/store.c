@@ -22,9 +22,9 @@ static bool store_key_valid(enum msy_table table, meshsync_bytes key)
                                                  : MSY_STORE_KEY_BYTES_MAX);
 }
 
-/* LMDB detects almost no corruption, so every value is verified when it is read. Leaves and log
- * records have their own checksums. For all other tables, this file appends a CRC32C of the key and
- * value to each value. */
+/* True if this file adds checksums to the table's values. LMDB detects almost no corruption, so
+ * every value is verified when it is read. Values in LOG and STATE have their own checksums. In all
+ * other tables, a CRC32C of the key and value is appended to each value. */
 static bool store_has_checksums(const struct msy_store_txn *txn, enum msy_table table)
 {
     return txn->checksummed && table != MSY_TABLE_LOG && table != MSY_TABLE_STATE;
@@ -253,7 +253,8 @@ static meshsync_status iter_move(struct msy_store_iter *iter, enum msy_store_mov
                : status;
 }
 
-/* Steps from the cursor's position. A new cursor starts at the corresponding end of the table. */
+/* Moves a cursor one step. A new cursor moves to the first entry when stepping forward, or to the
+ * last when stepping backward. */
 static meshsync_status iter_step(struct msy_store_iter *iter, enum msy_store_move step,
                                  enum msy_store_move start, meshsync_bytes *key,
                                  meshsync_bytes *value)
@@ -264,7 +265,8 @@ static meshsync_status iter_step(struct msy_store_iter *iter, enum msy_store_mov
     switch (iter->place) {
     case MSY_PLACE_NONE: return iter_move(iter, start, none, key, value);
     case MSY_PLACE_ENTRY:
-        /* The entry may have been moved or deleted, so the caller must seek again. */
+        /* If there was a put or delete since the last move, the cursor's position is unreliable and
+         * the caller must seek again. */
         if (iter->changes_count != iter->txn->changes_count) {
             return MESHSYNC_E_STATE;
         }
@@ -321,9 +323,9 @@ bool msy_store_each(struct msy_store_each *row)
     return false;
 }
 
-/* Checks whether a META row exists. If `bits` is not 0, the row must also have one of those bits
- * set. Only the writing process can cache the result. Other processes must check in each
- * snapshot. */
+/* Checks whether a row of the META table exists. If `bits` is not 0, the row must also have one of
+ * those bits set. Only the writing process can cache the result. Other processes must read the row
+ * again for every snapshot. */
 static bool store_has(struct msy_store_txn *txn, const char *name, uint32_t bits, uint32_t *has,
                       _Atomic uint32_t *known)
 {
@@ -337,7 +339,7 @@ static bool store_has(struct msy_store_txn *txn, const char *name, uint32_t bits
     const bool there = status == MESHSYNC_OK &&
                        (bits == 0 || (value.len == 4 && (msy_get_be32(value.data) & bits) != 0));
     *has = there ? MSY_HAS_SOME : MSY_HAS_NONE;
-    /* An old snapshot must not overwrite a newer cached result. */
+    /* Cache the result only if none is cached yet, because this snapshot may be out of date. */
     uint32_t unknown = MSY_HAS_UNKNOWN;
     (void)atomic_compare_exchange_strong(known, &unknown, *has);
     return there;

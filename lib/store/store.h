@@ -5,9 +5,9 @@
  * (tests/conform).
  *
  * Only one write transaction can be open at a time, and it must begin and end on the same thread.
- * Any number of read transactions can be open, but only one thread at a time may use each. The
- * bytes that gets and cursors return are valid until the transaction ends. In a write transaction,
- * the next put or delete also invalidates them.
+ * Any number of read transactions can be open, but each may be used by only one thread at a time.
+ * Returned keys and values are valid until the transaction ends. In a write transaction, the next
+ * put or delete also invalidates them.
  */
 #ifndef MSY_STORE_STORE_H
 #define MSY_STORE_STORE_H
@@ -27,23 +27,26 @@ enum {
 #define MSY_META_FORMAT "format" /* be32 */
 #define MSY_META_NEEDS "needs"   /* be32: enum msy_need, in log/excluded.h. */
 #define MSY_META_FORKS "forks"   /* be64: number of forks found; see log/lookup_forks.c. */
-#define MSY_META_TIMED "timed"   /* u8 1: some values have an expiry time; see log/ttl_queue.h. */
+#define MSY_META_TIMED                                                                             \
+    "timed" /* u8, set to 1 if any value has an expiry time; see
+                                    log/ttl_queue.h. */
 enum { MSY_META_NEEDS_COMPACTED = 1, MSY_META_NEEDS_EXCLUDED = 2 };
 
 /* The table numbers are part of the disk format, so add new tables only at the end. META, SPACES,
- * CLOCK, HEADS, DIGEST and RECENT are the small tables, which share pages. */
+ * CLOCK, HEADS, DIGEST and RECENT are called the small tables. Their rows are stored together in
+ * one B-tree. */
 enum msy_table {
     MSY_TABLE_META = 0,     /* name -> value */
     MSY_TABLE_SPACES = 1,   /* space number -> descriptor */
     MSY_TABLE_NAMES = 2,    /* collection names and auxiliary rows; see log/schema.h */
-    MSY_TABLE_LOG = 3,      /* LSN -> record */
+    MSY_TABLE_LOG = 3,      /* log sequence number (LSN) -> log record */
     MSY_TABLE_BY_ACTOR = 4, /* (space, actor, seq, hash prefix) -> LSN */
-    MSY_TABLE_STATE = 5,    /* (space, collection, path) -> leaf */
-    MSY_TABLE_CLOCK = 6,    /* (space, actor) -> tip */
-    MSY_TABLE_HEADS = 7,    /* (space, actor) -> head, a change without dependents */
-    MSY_TABLE_KILLS = 8,    /* dots (op ids) that were superseded before they arrived */
+    MSY_TABLE_STATE = 5,    /* (space, collection, path) -> current state of the path */
+    MSY_TABLE_CLOCK = 6,    /* (space, actor) -> the actor's latest change */
+    MSY_TABLE_HEADS = 7,    /* (space, actor) -> a change that no other change depends on */
+    MSY_TABLE_KILLS = 8,    /* ids of ops that were overwritten before they arrived */
     MSY_TABLE_DIGEST = 9,   /* (space, collection) -> digest of the current ops */
-    MSY_TABLE_PEERS = 10,   /* (space, device) -> vectors last shared with the peer */
+    MSY_TABLE_PEERS = 10,   /* (space, device) -> version vectors last shared with the peer */
     MSY_TABLE_RECENT = 11,  /* format 3 only: the newest rows of BY_ACTOR */
     MSY_TABLE_COUNT = 12
 };
@@ -76,11 +79,11 @@ struct msy_store_options {
     struct msy_alloc *alloc;
     const char *path;     /* Folder. Created with mode 0700 if missing, unless read_only. */
     uint64_t map_bytes;   /* Address space to reserve. */
-    uint64_t bytes_max;   /* Size limit. Above 95% of it, puts return E_STORE_FULL but deletes
-                             work. */
+    uint64_t bytes_max;   /* Size limit. When the store is over 95% full, puts return E_STORE_FULL
+                             but deletes work. */
     uint32_t readers_max; /* Reader slots. */
-    /* Number of small commits before the store creates a journal. Creating it takes as long as
-     * several commits, so a process that writes only once is faster without one. */
+    /* Number of small commits before the store creates a journal. Creating the journal takes as
+     * long as several commits, so a process that writes only once is faster without one. */
     uint32_t direct_count;
     bool read_only;
 };
@@ -90,17 +93,18 @@ void msy_store_library(int *major, int *minor, int *patch);
 
 /*
  * Opens a store on disk. Returns E_STORE_LOCKED if another writer, in this or another process, has
- * it open; writers hold an advisory lock on a file next to the data. Any number of read-only stores
- * can be open alongside the writer. Returns E_STORE_CORRUPT if the files are not a valid store.
+ * the store open. Writers hold an advisory lock on a file next to the data. Any number of read-only
+ * stores can be open alongside the writer. Returns E_STORE_CORRUPT if the files are not a valid
+ * store.
  */
 meshsync_status msy_store_open_lmdb(const struct msy_store_options *options,
                                     struct msy_store **store, meshsync_error *error);
-/* Shrinks a store's file to the pages in use. Returns E_STORE_LOCKED if a writer or a reader has
- * the store open. */
+/* Shrinks a store's file by removing its free pages. Returns E_STORE_LOCKED if a writer or a reader
+ * has the store open. */
 meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, uint64_t *freed_bytes,
                                  meshsync_error *error);
-/* Opens a store in memory, for the simulator. The store survives a simulated crash, which aborts an
- * uncommitted transaction. */
+/* Opens a store in memory, for the simulator. A simulated crash aborts any open transaction, but
+ * committed data survives. */
 meshsync_status msy_store_open_memory(struct msy_alloc *alloc, struct msy_store **store,
                                       meshsync_error *error);
 /* True if the store was not closed cleanly, or if its file has changed since it was closed. */
@@ -121,10 +125,12 @@ void msy_store_abort(struct msy_store_txn *txn);
 /* Lets the transaction's later puts use the reserve, which is the last 5% of the size limit. Meant
  * for transactions that remove more than they add, so that a full store can be emptied. */
 void msy_store_use_reserve(struct msy_store_txn *txn);
-/* Estimates how many bytes a transaction can add if it uses up to half of the reserve. */
+/* Estimates how many bytes a transaction can add. The estimate includes half of the space that is
+ * reserved for deleting data. */
 uint64_t msy_store_spare(struct msy_store_txn *txn);
-/* Hints that a write transaction will change many adjacent rows. The store then writes the rows
- * directly to the B-tree. This is cheaper per row, and later commits need not flush them. */
+/* Hints that a write transaction will change many adjacent rows. The store then bypasses the
+ * memtable and writes the rows directly to the B-tree. This is cheaper per row, and leaves nothing
+ * to flush later. */
 void msy_store_expect_many(struct msy_store_txn *txn);
 
 /* Gets a value. Returns E_NOT_FOUND if the key does not exist. Corruption is never reported as
@@ -137,8 +143,9 @@ struct msy_store_row {
     meshsync_bytes key, value;
 };
 struct msy_store_neighbours {
-    struct msy_store_row before, after; /* Neighbours on disk, where keys can be corrupt. */
-    /* The first row at or after the key that has an unflushed put or delete in the memtable. */
+    struct msy_store_row before, after; /* The adjacent rows on disk, whose keys may be corrupt. */
+    /* The memtable's first row at or after the key. This is a put or delete that has not been
+     * flushed yet. */
     struct msy_store_row newer;
 };
 /* Like msy_store_get(), but on E_NOT_FOUND also gets the rows next to the key, at almost no extra
@@ -156,9 +163,9 @@ meshsync_status msy_store_look(struct msy_store_txn *txn, enum msy_table table, 
  */
 meshsync_status msy_store_put(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes value, enum msy_put_mode mode);
-/* Puts a row with an uninitialized value of value_len bytes, which the caller must fill before the
- * next call. Only for the LOG and STATE tables, whose values have their own checksums; other tables
- * return E_INVALID. */
+/* Puts a row with an uninitialized value of value_len bytes. The caller must fill the value before
+ * the next call. Works only for the LOG and STATE tables, whose values have their own checksums.
+ * Returns E_INVALID for other tables. */
 meshsync_status msy_store_reserve(struct msy_store_txn *txn, enum msy_table table,
                                   meshsync_bytes key, size_t value_len, enum msy_put_mode mode,
                                   uint8_t **value);
@@ -167,9 +174,10 @@ meshsync_status msy_store_del(struct msy_store_txn *txn, enum msy_table table, m
 
 /*
  * Opens a cursor, which must be closed before its transaction ends. The keys and values that it
- * returns point into the store. A new cursor steps forward to the first entry, or backward to the
- * last. A seek or step past either end returns E_END, and so do all further steps until the next
- * seek. After a put or delete, seek again before stepping, or the step returns E_STATE.
+ * returns point into the store. On a new cursor, msy_store_next() gets the first entry and
+ * msy_store_prev() the last. A seek or step past either end returns E_END, and so do all further
+ * steps until the next seek. After a put or delete, seek again before stepping, or the step returns
+ * E_STATE.
  */
 meshsync_status msy_store_iter_open(struct msy_store_txn *txn, enum msy_table table,
                                     struct msy_store_iter **iter);
@@ -220,8 +228,8 @@ meshsync_status msy_store_copy(struct msy_store *store, int fd, meshsync_error *
 /* Frees the reader slots of dead processes, and sets *freed to the number of slots freed. */
 meshsync_status msy_store_sweep_readers(struct msy_store *store, uint32_t *freed);
 
-/* Returns a view of a read transaction that omits the memtable. It reads only from disk, where data
- * can be corrupt. The view is valid until txn ends. */
+/* Returns a view of a read transaction that omits the memtable. The view shows only the data on
+ * disk, which is the data that can be corrupt. It is valid until txn ends. */
 struct msy_store_txn *msy_store_on_disk(struct msy_store_txn *txn);
 
 /*
@@ -249,54 +257,52 @@ struct msy_store_part {
     meshsync_bytes bytes;
     uint32_t crc;
 };
-/* True if the part's checksum is valid. For a large part on disk, the checksum is computed on the
- * first read after the store is opened, and then on one read in 64. */
+/* True if a part of a log record has a valid checksum. For a large part on disk, the result is
+ * cached. The checksum is then computed on the first read after the store is opened, and on one
+ * read in 64 afterwards. */
 bool msy_store_checksum_ok(struct msy_store_txn *txn, const struct msy_store_part *part);
 /* Removes a record from the list of corrupt records, because it was repaired or proved intact. */
 void msy_store_repaired(struct msy_store *store, uint64_t lsn);
 
-/* True if the store has an actor whose history has forked (log/history.h). This flag and the next
- * three are cached after the first read. */
+/* True if any actor's history in this store has forked (log/history.h). This flag is cached after
+ * the first read, as are the three flags below. */
 bool msy_store_forked(struct msy_store_txn *txn);
 /* Sets the flag that msy_store_forked() reads. Call this before writing the first fork. */
 void msy_store_set_forked(struct msy_store_txn *txn);
 
-/* These functions get and set the flag that says that the store has excluded changes
- * (log/excluded.h). */
+/* Get and set the flag "the store has excluded changes" (log/excluded.h). */
 bool msy_store_has_excluded(struct msy_store_txn *txn);
 void msy_store_set_excluded(struct msy_store_txn *txn);
 
-/* These functions get and set the flag that says that some values have an expiry time
- * (log/ttl_queue.h). */
+/* Get and set the flag "some values have an expiry time" (log/ttl_queue.h). */
 bool msy_store_timed(struct msy_store_txn *txn);
 void msy_store_set_timed(struct msy_store_txn *txn);
 /* Returns the writing process's cached msy_store_timed() flag, without a transaction. */
 bool msy_store_known_timed(struct msy_store *store);
 
-/* These functions get and set the flag that says that the store has compacted changes
- * (log/compact_watermark.h). */
+/* Get and set the flag "the store has compacted changes" (log/compact_watermark.h). */
 bool msy_store_has_compacted(struct msy_store_txn *txn);
 void msy_store_set_compacted(struct msy_store_txn *txn);
 
-/* Reads all four flags into the writing process's cache, so that a read error cannot go unnoticed
- * later. */
+/* Reads the store's four feature flags into the writing process's cache. A read error is thus
+ * reported here, instead of going unnoticed in a later query of a flag. */
 meshsync_status msy_store_load_flags(struct msy_store_txn *txn);
 /* Returns a counter that increases with every write transaction that compacts, even an aborted
  * one. */
 uint64_t msy_store_compactions(const struct msy_store *store);
 
-/* Flags a space whose state may differ from its log, so that the writer verifies it. Safe on any
- * thread. Only one space can be flagged at a time. A second space is ignored until its problem is
- * detected again. */
+/* Asks the writer to verify a space, because its state may not match its log. Safe on any thread.
+ * Only one space can be flagged at a time. A request for a second space is dropped, and is repeated
+ * when the problem is next detected. */
 void msy_store_flag_space(struct msy_store *store, uint32_t space);
-/* If status is E_STORE_CORRUPT, flags the space of `key`, which is a key of the STATE table.
- * Returns status. */
+/* If status is E_STORE_CORRUPT, asks the writer to verify the space that `key` belongs to. `key` is
+ * a key of the STATE table. Returns status. */
 meshsync_status msy_store_flag_leaf(struct msy_store_txn *txn, meshsync_bytes key,
                                     meshsync_status status);
-/* Returns the flagged space, or 0 if there is none. */
+/* Returns the space that is flagged for verification, or 0 if there is none. */
 uint32_t msy_store_flagged_space(struct msy_store *store);
 void msy_store_unflag_space(struct msy_store *store, uint32_t space);
-/* True if this space is flagged. */
+/* True if this space is flagged for verification. */
 bool msy_store_is_flagged(const struct msy_store_txn *txn, uint32_t space);
 
 /* Faults that a memory store can simulate. */
@@ -306,13 +312,14 @@ enum msy_store_fault {
     MSY_STORE_FAULT_COMMIT_IO = 2, /* Commits return E_IO and change nothing. */
 };
 void msy_store_memory_fault(struct msy_store *store, enum msy_store_fault fault);
-/* For tests: simulates a crash at the nth put, delete or commit from now, where n is `actions`.
- * That operation and all later ones return E_IO. 0 disables the crash. */
+/* For tests: simulates a crash after a countdown. `actions` counts puts, deletes and commits. The
+ * operation that reaches the count, and all later ones, return E_IO. A count of 0 disables the
+ * crash. */
 void msy_store_memory_fail_at(struct msy_store *store, uint64_t actions);
 /* True if the simulated crash has happened. */
 bool msy_store_memory_failed(struct msy_store *store);
-/* Memory store only: delays the next commit, as if the disk were still syncing. The commit stays
- * invisible and blocks further writes until msy_store_memory_land() completes it or
+/* Memory store only: delays the next commit, as if the disk were still syncing. The delayed commit
+ * is invisible and blocks further writes. msy_store_memory_land() completes it, and
  * msy_store_memory_lose() discards it. */
 void msy_store_memory_hold(struct msy_store *store);
 void msy_store_memory_land(struct msy_store *store);

@@ -15,19 +15,19 @@
 
 /* Maximum size of the memtable. */
 enum { JOURNALED_BYTES_MAX = 16 << 20 };
-/* A small row can need this many times more space in the B-tree than in the memtable. Each row may
+/* Worst-case ratio of a small row's space in the B-tree to its space in the memtable. Each row may
  * change or split a different page, and the pages replaced by the last commit are not free yet. */
 enum { JOURNALED_ROOM_SHARE = 256 };
 /* The memtable is flushed after cursors have skipped this many of its deleted rows. */
 enum { JOURNALED_SKIPS_MAX = 1 << 16 };
 /* Larger transactions go directly to the B-tree, where their pages are close together. */
 enum { JOURNALED_LARGE_BYTES = MSY_JOURNAL_RECORD_BYTES_MAX / 2 };
-/* A commit of this size creates the journal even among the first direct_count commits. */
+/* Commits of this size or more use the journal, regardless of direct_count. */
 enum { JOURNALED_FILE_BYTES = 16 << 10 };
-/* If the memtable's budget is below this, writes bypass it so that a full store is detected. */
+/* If the store has less room than this, writes bypass the memtable to detect a full store. */
 enum { JOURNALED_ROOM_BYTES_MIN = 128 << 10 };
-/* Step size and multiplier for reserving disk space for the memtable. Without the reservation, a
- * flush could fail after other programs fill the disk. */
+/* Disk space for flushing the memtable is reserved in steps of this size, multiplied by this
+ * factor. Without the reservation, a flush could fail after other programs fill the disk. */
 enum { JOURNALED_RESERVE_BYTES = 512 << 10, JOURNALED_RESERVE_SHARE = 3 };
 
 static struct journaled_store *journaled_store(struct msy_store *store)
@@ -66,8 +66,8 @@ static meshsync_status write_back_begin(struct journaled_store *store, struct ms
     return MESHSYNC_OK;
 }
 
-/* Replaces the memtable after a flush. `bytes` counts the data that the same commit wrote directly
- * to the B-tree. Returns E_IO if the disk failed after that commit. */
+/* Replaces the memtable after a flush. `bytes` is the amount that the flush's commit wrote to the
+ * B-tree without using the memtable. Returns E_IO if the disk failed after that commit. */
 static meshsync_status write_back_end(struct journaled_store *store, uint64_t bytes)
 {
     bytes += msy_memtable_bytes(store->memtable);
@@ -133,8 +133,8 @@ static void journaled_release_reader(struct journaled_store *store, struct journ
     (void)pthread_mutex_unlock(&store->lock);
 }
 
-/* Begins a snapshot. A B-tree snapshot alone suffices if the memtable is empty, or if the B-tree
- * has a newer commit than the memtable's base. */
+/* Begins a snapshot. The snapshot omits the memtable if the memtable is empty, or if its rows have
+ * meanwhile been flushed to the B-tree. */
 static meshsync_status journaled_begin_read(struct journaled_store *store,
                                             struct msy_store_txn **out)
 {
@@ -216,7 +216,8 @@ static meshsync_status writer_start(struct journaled_store *store, struct journa
     if (status == MESHSYNC_OK) {
         status = msy_store_begin(store->tree, MSY_TXN_READ, &txn->tree);
     }
-    bool no_slot = status == MESHSYNC_E_RESOURCE; /* No reader slot; a writer needs none. */
+    bool no_slot = status == MESHSYNC_E_RESOURCE; /* If reader slots run out, write the B-tree
+                                                     directly, which needs no slot. */
     if (status != MESHSYNC_OK && !no_slot) {
         return status;
     }
@@ -270,14 +271,15 @@ static meshsync_status journaled_begin_write(struct journaled_store *store,
 }
 
 /* Discards the rows of an aborted transaction. Their memory is normally freed at the next flush. If
- * the memtable has no committed rows and no readers, it is emptied now. The lock keeps new readers
- * out meanwhile. */
+ * the memtable has no committed rows and no readers, it is emptied now, under a lock that keeps new
+ * readers out. */
 static void writer_discard(struct journaled_store *store)
 {
     msy_memtable_abort(store->memtable);
     if (msy_memtable_committed(store->memtable) == 0) {
         (void)pthread_mutex_lock(&store->lock);
-        (void)msy_memtable_reset(store->memtable, store->memtable); /* Retried next time. */
+        (void)msy_memtable_reset(store->memtable, store->memtable); /* If this fails, the next abort
+                                                                       tries again. */
         (void)pthread_mutex_unlock(&store->lock);
     }
 }
@@ -330,8 +332,8 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
 static void writer_publish(struct journaled_store *store)
 {
     msy_memtable_commit(store->memtable);
-    /* A reader in another process reads the journal only when it opens the store. While such a
-     * reader exists, each commit must therefore be flushed before it is acknowledged. */
+    /* If another process has the store open for reading, flush the commit before acknowledging it.
+     * Such a reader reads the journal only once, when it opens the store. */
     if (msy_lmdb_has_readers(store->tree)) {
         (void)journaled_flush(store); /* On failure the next commit flushes again. */
     }
@@ -644,7 +646,7 @@ static void journaled_close(struct msy_store *base)
     struct journaled_store *store = journaled_store(base);
     MSY_ASSERT(store->readers_count == 0 && !store->writing);
     if (store->readers_count != 0 || store->writing) {
-        return; /* A caller may still use it. */
+        return; /* The store is still in use, so leak it. */
     }
     /* If the flush fails, the next open replays the journal. */
     if (!base->read_only && !store->distrusted && journaled_flush(store) == MESHSYNC_OK) {
@@ -684,8 +686,8 @@ static const struct msy_store_ops journaled_ops = {
 
 /* ---- Opening ---- */
 
-/* Maximum number of times to double the map. This is enough for any journal, even from the smallest
- * map. */
+/* Maximum number of times to double the memory map during recovery. This makes room for any
+ * journal, even if the map starts at its minimum size. */
 enum { OPEN_WIDENS_MAX = 16 };
 
 static meshsync_status open_row(void *user, const struct msy_memtable_row *row)
@@ -721,7 +723,7 @@ static meshsync_status open_init(struct journaled_store *store, struct msy_alloc
     return MESHSYNC_OK;
 }
 
-/* Replays into the memtable the journal records that follow the B-tree's last commit. */
+/* Replays the journal records written since the last B-tree commit into the memtable. */
 static meshsync_status open_read(struct journaled_store *store, meshsync_error *error)
 {
     uint64_t count = 0;
@@ -737,8 +739,8 @@ static meshsync_status open_read(struct journaled_store *store, meshsync_error *
     if (status == MESHSYNC_OK && count > 0) {
         msy_memtable_commit(store->memtable);
     }
-    /* A writer may have overwritten the journal during the read. The B-tree then has those
-     * commits. */
+    /* If the B-tree has committed during the read, ignore the error. The writer may have
+     * overwritten the journal, but the B-tree now contains the journal's commits. */
     if (status != MESHSYNC_OK && store->head.read_only &&
         journaled_last_commit(store, &now) == MESHSYNC_OK && now != store->base) {
         msy_memtable_abort(store->memtable);
@@ -758,8 +760,8 @@ static meshsync_status open_journal(struct journaled_store *store, meshsync_erro
         return status;
     }
     status = journaled_flush(store);
-    /* The replayed commits were acknowledged and must not be lost. If the map is too small for
-     * them, grow it until they fit. */
+    /* The replayed commits were acknowledged and must not be lost. If LMDB's memory map is too
+     * small for them, grow the map until they fit. */
     for (int i = 0;
          i < OPEN_WIDENS_MAX && status == MESHSYNC_E_STORE_FULL && msy_lmdb_widen(store->tree);
          i++) {

@@ -16,8 +16,8 @@
 #include "store/lmdb_size_limit.h"
 #include "store/lmdb_small_tables.h"
 
-/* The space for a small entry is estimated by adding the size of its header, and doubling the sum
- * because pages may be half empty. */
+/* Constants for estimating the space that a small entry needs. The header size is added to the
+ * entry, and the sum is doubled because pages may be half empty. */
 enum { LMDB_ENTRY_HEAD_BYTES = 16, LMDB_ENTRY_SPREAD = 2 };
 /* Maximum attempts to begin a read transaction. An attempt fails only if other commits
  * intervene. */
@@ -38,7 +38,7 @@ static struct msy_lmdb_iter *lmdb_iter(struct msy_store_iter *iter)
     return (struct msy_lmdb_iter *)iter;
 }
 
-/* LMDB takes keys as mutable memory, but only reads it. */
+/* Converts bytes to an MDB_val. Dropping const is safe, because LMDB only reads the bytes. */
 static MDB_val lmdb_val(meshsync_bytes bytes)
 {
     union {
@@ -53,8 +53,8 @@ static meshsync_bytes lmdb_bytes(const MDB_val *val)
     return (meshsync_bytes){val->mv_data, val->mv_size};
 }
 
-/* Returns the LMDB table that holds a key, and sets *place to the key's stored form. `bytes` is the
- * buffer for that form. */
+/* Returns the LMDB table that holds a key, and sets *place to the key as LMDB stores it. `bytes` is
+ * a buffer that *place may point into. */
 static MDB_dbi lmdb_place(const struct msy_lmdb_store *store, enum msy_table table,
                           meshsync_bytes key, uint8_t bytes[MSY_ROW_KEY_BYTES_MAX], MDB_val *place)
 {
@@ -88,8 +88,8 @@ static meshsync_status lmdb_result(struct msy_lmdb_txn *txn, int result)
     return status;
 }
 
-/* Subtracts the estimated size of a put from the transaction's budget, and checks the real free
- * space when the budget runs out. The estimate can be a few pages too low. */
+/* Subtracts the estimated size of a put from txn->room_bytes. When that allowance runs out,
+ * measures the real free space. The estimate can be a few pages too low. */
 static meshsync_status lmdb_charge_space(struct msy_lmdb_txn *txn, size_t key_len, size_t value_len)
 {
     struct msy_lmdb_store *store = txn->store;
@@ -131,8 +131,8 @@ static void lmdb_free_reader(struct msy_lmdb_txn *txn)
     msy_free(txn->store->alloc, txn, sizeof *txn);
 }
 
-/* Grows the map after a writer in another process has outgrown it. LMDB replaces the map, so no
- * other thread may be reading. */
+/* Grows the memory map after a writer in another process has extended the file beyond it. LMDB
+ * replaces the map, so no other thread may be reading. */
 static int lmdb_remap(struct msy_lmdb_store *store)
 {
     int result = MDB_MAP_RESIZED;
@@ -161,10 +161,10 @@ static int lmdb_renew(struct msy_lmdb_txn *txn)
 
 /*
  * Checks that a new snapshot is consistent. An LMDB reader first records the number n of the last
- * commit, and then copies the table roots from that commit's root page. Commit n + 2 overwrites the
- * same page. A reader that is delayed between the two steps may therefore copy newer roots, and its
- * next snapshot could appear to go back in time. The snapshot is valid only if commit n + 2 does
- * not exist after the copy.
+ * commit. It then copies the table roots from that commit's meta page, which commit n + 2
+ * overwrites. A reader that is delayed between the two steps may therefore copy newer roots. Its
+ * next snapshot could then appear to go back in time. The snapshot is valid only if commit n + 2
+ * still does not exist after the roots are copied.
  */
 static bool lmdb_is_consistent(struct msy_lmdb_txn *txn)
 {
@@ -193,8 +193,9 @@ static int lmdb_renew_consistent(struct msy_lmdb_txn *txn)
     return EAGAIN;
 }
 
-/* Begins or renews a read transaction. Retries once after freeing dead reader slots, growing the
- * map, or opening the fallback environment. */
+/* Begins or renews a read transaction. After a failure, applies the matching remedy and retries
+ * once. The remedies are freeing the reader slots of dead processes, growing the memory map, and
+ * reopening LMDB read-only. */
 static int lmdb_start_reader(struct msy_lmdb_txn *txn)
 {
     MDB_env *env = txn->store->env;
@@ -234,7 +235,8 @@ static void lmdb_release_reader(struct msy_lmdb_txn *txn, bool reusable)
     }
 }
 
-/* Counts a new active reader, and returns an idle read transaction for it or NULL. */
+/* Increments the count of active readers. Returns an idle read transaction for reuse, or NULL if
+ * there is none. */
 static struct msy_lmdb_txn *lmdb_take_reader(struct msy_lmdb_store *store, bool *unmapped)
 {
     (void)pthread_mutex_lock(&store->lock);
@@ -293,7 +295,8 @@ static meshsync_status lmdb_begin_write(struct msy_lmdb_store *store, struct msy
     if (lmdb_broken(store)) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
-    /* Check for another writer first. LMDB would wait for it, and deadlock if it is this thread. */
+    /* Check for another write transaction first. LMDB would wait for that transaction, and would
+     * deadlock if this thread owns it. */
     (void)pthread_mutex_lock(&store->lock);
     bool busy = store->writing;
     store->writing = true;
@@ -411,7 +414,8 @@ static meshsync_status lmdb_commit(struct msy_store_txn *base)
         msy_lmdb_root_put_back(&kept);
         result = msy_lmdb_root_why(&kept, result);
         if (result != MSY_LMDB_ASSERTED && msy_lmdb_root_failed(txn->store)) {
-            /* LMDB now refuses all commits, whatever the cause, so the journal must stop too. */
+            /* LMDB now refuses all commits. Report EIO whatever the cause, so that the journal
+             * stops accepting commits too. */
             __atomic_store_n(&txn->store->unsure, true, __ATOMIC_RELEASE);
             result = EIO;
         } else if (result != MSY_LMDB_ASSERTED) {
@@ -545,8 +549,8 @@ static int lmdb_iter_begin(struct msy_lmdb_txn *txn, enum msy_table table,
         return msy_tree_enter(txn, row ? MSY_TABLE_COUNT : table, &iter->way);
     }
     if (iter->cursor != NULL) {
-        /* A reader's cursor belongs to an earlier snapshot and must be renewed. A writer's cursor
-         * already belongs to this transaction. */
+        /* Reuse the idle cursor. A reader's cursor belongs to an earlier snapshot and must be
+         * renewed. A writer's cursor already belongs to this transaction. */
         return txn->head.mode == MSY_TXN_READ ? msy_lmdb_cursor_renew(txn->txn, iter->cursor)
                                               : MDB_SUCCESS;
     }
@@ -716,8 +720,8 @@ void msy_lmdb_close(struct msy_store *base)
     msy_lmdb_unpin_all(store);
     MSY_ASSERT(store->active_count == 0 && !store->writing);
     if (store->active_count != 0 || store->writing || lmdb_broken(store)) {
-        /* The store is still in use or was interrupted mid-write, so leak it. A writer keeps its
-         * lock, so this process can never open the folder for writing again. */
+        /* The store is still in use, or a write was interrupted, so leak the store. The writer lock
+         * stays held, so this process can never open the folder for writing again. */
         return;
     }
     while (store->idle != NULL) {

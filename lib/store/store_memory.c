@@ -34,8 +34,8 @@ struct memory_store {
     struct msy_alloc *alloc; /* Borrowed. */
     pthread_mutex_t lock;    /* Guards the members below, but not the writer's trees. */
     struct memory_version committed;
-    struct memory_version landing; /* The delayed commit, while `lands` is true. */
-    bool holds;                    /* The next commit will be delayed. */
+    struct memory_version landing; /* The delayed commit. Valid if the `lands` flag is true. */
+    bool holds;                    /* True if the next commit will be delayed. */
     bool lands;
     struct memory_txn *idle; /* Owned. Finished transactions, kept for reuse. */
     uint32_t readers_count;
@@ -211,7 +211,8 @@ static meshsync_status memory_reserve(struct msy_store_txn *base, enum msy_table
     if (!memory_count_write(txn->store)) {
         return MESHSYNC_E_IO;
     }
-    /* As in a real store, a transaction that uses the reserve can still write. */
+    /* Simulate a full store. As in a real store, a transaction may still write if it called
+     * msy_store_use_reserve(). */
     if (memory_fault(txn->store) == MSY_STORE_FAULT_FULL && !base->uses_reserve) {
         return MESHSYNC_E_STORE_FULL;
     }
@@ -456,8 +457,8 @@ meshsync_status msy_store_memory_clone(struct msy_store *base, struct msy_store 
     }
     struct memory_store *store = memory_store(base);
     struct msy_store *made = NULL;
-    /* The clone uses the same allocator, because the stores share trees, and either may free a
-     * node. */
+    /* Give the clone the same allocator. The two stores share treap nodes, and either store may
+     * free a node. */
     meshsync_status status = msy_store_open_memory(store->alloc, &made, NULL);
     if (status != MESHSYNC_OK) {
         return status;

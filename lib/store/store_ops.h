@@ -56,7 +56,8 @@ struct msy_store_ops {
     meshsync_status (*iter_open)(struct msy_store_txn *txn, enum msy_table table,
                                  struct msy_store_iter **iter);
     void (*iter_close)(struct msy_store_iter *iter);
-    /* Returns E_END if there is no such entry. NEXT and PREV are used only on an entry. */
+    /* Moves a cursor, or returns E_END if there is no entry to move to. NEXT and PREV are requested
+     * only while the cursor is on an entry. */
     meshsync_status (*move)(struct msy_store_iter *iter, enum msy_store_move move,
                             meshsync_bytes key, meshsync_bytes *found_key, meshsync_bytes *value);
     meshsync_status (*get_stats)(struct msy_store *store, struct msy_store_stats *stats);
@@ -72,10 +73,11 @@ struct msy_store_ops {
                             meshsync_bytes *value, struct msy_store_neighbours *beside);
     /* If NULL, the checksum is computed on every read. */
     bool (*checksum_ok)(struct msy_store_txn *txn, const struct msy_store_part *part);
-    /* Called through the ops of txn->store. NULL if the store cannot tell. */
+    /* Implements msy_store_is_newest(). It is looked up in txn->store->ops, not in txn->ops. NULL
+     * if the store cannot tell. */
     bool (*is_newest)(struct msy_store_txn *txn);
-    uint64_t (*spare)(struct msy_store_txn *txn); /* Receives the transaction that on_disk returns.
-                                                     If NULL, space is unlimited. */
+    uint64_t (*spare)(struct msy_store_txn *txn); /* Implements msy_store_spare() for the result of
+                                                     on_disk(). If NULL, space is unlimited. */
 };
 
 /* Each implementation embeds the following three structs at the start of its own structs. store.c
@@ -84,16 +86,17 @@ struct msy_store_ops {
 struct msy_store {
     const struct msy_store_ops *ops; /* Static. */
     bool read_only;
-    bool suspect;               /* The file may be corrupt. */
-    bool checksummed;           /* Values outside LOG and STATE end with a checksum; see store.c. */
+    bool suspect;               /* True if the file may be corrupt. */
+    bool checksummed;           /* True if values outside LOG and STATE end with a checksum. */
     _Atomic uint32_t forked;    /* enum msy_store_has: whether an actor's history has forked. */
     _Atomic uint32_t excluded;  /* enum msy_store_has: whether any change is excluded. */
     _Atomic uint32_t timed;     /* enum msy_store_has: whether any value has an expiry time. */
     _Atomic uint32_t compacted; /* enum msy_store_has: whether any change was compacted. */
     uint64_t compactions;       /* Writer only. See msy_store_compactions(). */
-    _Atomic uint32_t flagged;   /* Space flagged for verification, or 0; see damage.c. */
+    _Atomic uint32_t flagged;   /* Space flagged for verification, or 0; see corruption_list.c. */
     _Atomic uint32_t damaged_count;
-    _Atomic uint64_t damaged[MSY_STORE_DAMAGED_MAX]; /* Corrupt LSNs; 0 is a free slot. */
+    _Atomic uint64_t damaged[MSY_STORE_DAMAGED_MAX]; /* LSNs of corrupt log records, or 0 if
+                                                        unused. */
 };
 
 struct msy_store_txn {
@@ -119,7 +122,8 @@ struct msy_store_iter {
     uint64_t changes_count; /* The transaction's changes_count at the last move. */
 };
 
-/* lookup.c: a generic `look` operation, for implementations that have no faster one. */
+/* adjacent_rows.c: a generic version of msy_store_look(), for implementations that have no faster
+ * one. */
 meshsync_status msy_store_look_slowly(struct msy_store_txn *txn, enum msy_table table,
                                       meshsync_bytes key, meshsync_bytes *value,
                                       struct msy_store_neighbours *beside);

@@ -6,8 +6,8 @@
 #include <string.h>
 
 /* Each node caches a prefix of its key, called the hint. Most comparisons need only the hint and do
- * not read the entry. The first four bytes of a key usually identify the space, so they rarely
- * differ. */
+ * not read the entry. The hint extends past the first four bytes, because those usually identify
+ * the space and rarely differ. */
 enum { HINT_HEAD_BYTES = 4, HINT_BYTES = 12 };
 struct treap_hint {
     uint32_t head; /* Big-endian, zero-padded if the key is shorter. */
@@ -28,7 +28,7 @@ struct msy_treap_node {
     uint32_t refs; /* Atomic. */
     union {
         struct treap_entry *entry;   /* Counted reference. */
-        struct msy_treap_node *next; /* Link in a list of spare or dead nodes. */
+        struct msy_treap_node *next; /* Link in a list of spare nodes or of nodes to free. */
     } as;
     struct msy_treap_node *left;
     struct msy_treap_node *right;
@@ -67,7 +67,8 @@ static void refs_take(uint32_t *refs)
     (void)__atomic_fetch_add(refs, 1, __ATOMIC_RELAXED);
 }
 
-/* Releases a reference. Returns true if it was the last; other threads' writes are then visible. */
+/* Releases a reference. Returns true if it was the last reference. In that case, all writes by
+ * other threads are visible. */
 /* NOLINTNEXTLINE(readability-non-const-parameter): the atomic call writes through it. */
 static bool refs_release(uint32_t *refs)
 {
@@ -148,7 +149,8 @@ struct msy_treap msy_treap_share(const struct msy_treap *treap)
     return *treap;
 }
 
-/* Adds an unreferenced node to the dead list. Its children must still be released. */
+/* Adds an unreferenced node to the list of nodes to free. The caller must still release the node's
+ * children. */
 static void node_retire(struct msy_treap_node *node, struct msy_treap_node **dead,
                         struct msy_alloc *alloc)
 {
@@ -157,7 +159,7 @@ static void node_retire(struct msy_treap_node *node, struct msy_treap_node **dea
     *dead = node;
 }
 
-/* Releases a reference to a tree. Uses a list of dead nodes instead of recursion. */
+/* Releases a reference to a tree. Avoids recursion by keeping a list of nodes to free. */
 static void node_release(struct msy_treap_node *node, struct msy_alloc *alloc)
 {
     struct msy_treap_node *dead = NULL;
@@ -183,7 +185,7 @@ void msy_treap_drop(struct msy_treap *treap, struct msy_alloc *alloc)
     memset(treap, 0, sizeof *treap);
 }
 
-/* A search key with its precomputed hint. */
+/* A search key with its precomputed prefix. */
 struct treap_target {
     meshsync_bytes key;
     struct treap_hint hint;
@@ -194,8 +196,8 @@ static struct treap_target treap_seek(meshsync_bytes key)
     return (struct treap_target){key, treap_hint(key)};
 }
 
-/* If two hints differ, they sort in the same order as their keys, because zero padding sorts before
- * every other byte. */
+/* Compares a node's key with a search key, using the cached prefixes first. Prefixes that differ
+ * sort like their keys, because zero padding sorts before every other byte. */
 static int node_compare(const struct msy_treap_node *node, const struct treap_target *target)
 {
     if (node->hint.head != target->hint.head) {
@@ -308,7 +310,8 @@ static size_t treap_path_count(const struct msy_treap *treap, meshsync_bytes key
     return count;
 }
 
-/* Finds the slot of an existing entry, and copies those of its ancestors that are shared. */
+/* Finds the pointer to an existing entry's node. Copies every shared node on the path from the
+ * root. */
 static struct msy_treap_node **treap_own_path(struct msy_treap *treap, struct msy_treap_pool *pool,
                                               meshsync_bytes key)
 {
@@ -325,8 +328,8 @@ static struct msy_treap_node **treap_own_path(struct msy_treap *treap, struct ms
     return slot;
 }
 
-/* Inserts a new node at the depth given by its priority, and splits the subtree there by its
- * key. */
+/* Inserts a new node at the depth given by its priority. The subtree that it displaces is split at
+ * the new key, and becomes its two children. */
 static void treap_insert(struct msy_treap *treap, struct msy_treap_pool *pool,
                          struct treap_entry *entry)
 {

@@ -36,7 +36,7 @@ struct msy_treap msy_treap_share(const struct msy_treap *treap);
 void msy_treap_drop(struct msy_treap *treap, struct msy_alloc *alloc);
 
 bool msy_treap_get(const struct msy_treap *treap, meshsync_bytes key, meshsync_bytes *value);
-/* Finds the entry that a cursor move from `key` reaches. */
+/* Finds the entry that a cursor at `key` would reach with the given move. */
 bool msy_treap_find(const struct msy_treap *treap, enum msy_store_move move, meshsync_bytes key,
                     meshsync_bytes *found_key, meshsync_bytes *value);
 /* Inserts or replaces an entry, and sets *value to its value buffer of value_len bytes. The map is
