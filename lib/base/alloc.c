@@ -43,8 +43,8 @@ static bool alloc_must_fail(struct msy_alloc *alloc)
     return false;
 }
 
-/* Charges bytes against the limit before allocating, so that two threads cannot both take the last
- * free bytes. Returns false if the limit would be exceeded. */
+/* Adds `bytes` to the memory usage, or returns false if that would exceed the limit. This is done
+ * before allocating, so that two threads cannot both take the last free bytes. */
 static bool alloc_charge(struct msy_alloc *alloc, size_t bytes)
 {
     size_t used = __atomic_load_n(&alloc->bytes_used, __ATOMIC_RELAXED);

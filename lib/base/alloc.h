@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The allocator that all parts of a node use. Because all memory goes through one function, an
- * application can supply its own allocator, a memory limit can be enforced, and tests can make the
- * nth allocation fail. */
+/* The allocator that all parts of a node use. All allocations go through one function. This lets an
+ * application supply its own allocator or set a memory limit, and lets tests make an allocation
+ * fail. */
 #ifndef MSY_BASE_ALLOC_H
 #define MSY_BASE_ALLOC_H
 
@@ -10,9 +10,12 @@
 
 #include <meshsync/status.h>
 
-/* Allocates a block if ptr is NULL, frees it and returns NULL if new_size is 0, and otherwise
- * resizes it. old_size is the exact size of the block. Returns NULL if memory runs out, and the old
- * block then stays valid. Any thread may call this function. */
+/*
+ * An allocation function. If ptr is NULL, it allocates a block. If new_size is 0, it frees the
+ * block and returns NULL. Otherwise it resizes the block. old_size is the exact size of the block.
+ * If memory runs out, it returns NULL and the old block stays valid. Any thread may call this
+ * function.
+ */
 typedef void *(*msy_realloc_fn)(void *user, void *ptr, size_t old_size, size_t new_size);
 
 struct msy_alloc {
@@ -20,11 +23,12 @@ struct msy_alloc {
     void *user;
     size_t bytes_max;  /* Memory limit, or 0 for none. */
     size_t bytes_used; /* Updated atomically. */
-    uint64_t fail_at;  /* For tests: if nonzero, the fail_at-th allocation from now fails. */
-    int fail_forever;  /* For tests: after that failure, all later allocations fail too. */
+    uint64_t fail_at;  /* For tests: if set to n > 0, the nth allocation from now fails. */
+    int fail_forever;  /* For tests: if nonzero, all allocations after the injected failure fail
+                          too. */
 };
 
-/* If fn is NULL, the C library's allocator is used. */
+/* Initializes an allocator. If fn is NULL, the C library's allocator is used. */
 void msy_alloc_init(struct msy_alloc *alloc, msy_realloc_fn fn, void *user, size_t bytes_max);
 /* Allocates zeroed memory. Returns NULL if memory runs out. size must not be 0. */
 void *msy_new(struct msy_alloc *alloc, size_t size);

@@ -35,10 +35,10 @@ meshsync_status msy_buf_append_be32(struct msy_buf *buf, uint32_t value);
 meshsync_status msy_buf_append_be64(struct msy_buf *buf, uint64_t value);
 meshsync_status msy_buf_append_varint(struct msy_buf *buf, uint64_t value);
 /*
- * msy_buf_begin() and msy_buf_end() append a record atomically, so the appends between them need no
- * error checks. msy_buf_begin() returns the record's start offset. If an append failed,
- * msy_buf_end() truncates the buffer to that offset and returns the first error. Records cannot be
- * nested.
+ * msy_buf_begin() and msy_buf_end() enclose a series of appends that succeed or fail together, so
+ * the individual appends need no error checks. msy_buf_begin() returns the start offset. If an
+ * append failed, msy_buf_end() truncates the buffer to that offset and returns the first error. The
+ * calls cannot be nested.
  */
 static inline size_t msy_buf_begin(struct msy_buf *buf)
 {
@@ -58,7 +58,8 @@ void msy_put_be16(uint8_t *out, uint16_t value);
 void msy_put_be32(uint8_t *out, uint32_t value);
 void msy_put_be64(uint8_t *out, uint64_t value);
 uint16_t msy_get_be16(const uint8_t *in);
-/* Inline, because key comparisons use it and a call would cost more than the comparison. */
+/* Reads a big-endian integer. It is inline because key comparisons use it, and a call would cost
+ * more than the comparison. */
 static inline uint32_t msy_get_be32(const uint8_t *in)
 {
     return (uint32_t)in[0] << 24 | (uint32_t)in[1] << 16 | (uint32_t)in[2] << 8 | in[3];
@@ -80,7 +81,7 @@ struct msy_cursor {
     bool failed;
 };
 
-/* The cursor functions on the store's hot read path are inline. */
+/* The following cursor functions are inline, because the store's reads call them very often. */
 static inline void msy_cursor_init(struct msy_cursor *cursor, meshsync_bytes bytes)
 {
     cursor->at = bytes.data;

@@ -15,8 +15,8 @@
 enum { INHERIT_WORD_BITS = 64, INHERIT_WORDS = MSY_DESCRIPTORS_MAX / INHERIT_WORD_BITS };
 
 static _Atomic uint64_t inherit_noted[INHERIT_WORDS]; /* One bit per descriptor. */
-static _Atomic int32_t inherit_pid; /* The process that owns the bitmap. It is negated while that
-                                       process is resetting the bitmap. */
+static _Atomic int32_t inherit_pid; /* Id of the process that owns the bitmap. The id is stored
+                                       negated while that process is resetting the bitmap. */
 
 static void inherit_close_word(int word, uint64_t bits)
 {
@@ -65,7 +65,8 @@ void msy_inherit_close(int fd)
         return;
     }
     if (fd < MSY_DESCRIPTORS_MAX) {
-        /* Clear the bit first, because another thread may reuse the number once it is closed. */
+        /* Unregister the descriptor before closing it, because another thread may then reuse its
+         * number. */
         (void)atomic_fetch_and(&inherit_noted[fd / INHERIT_WORD_BITS],
                                ~(UINT64_C(1) << fd % INHERIT_WORD_BITS));
     }

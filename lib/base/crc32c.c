@@ -9,10 +9,10 @@
 #endif
 
 /*
- * Entry [p][v] is the checksum of an 8-byte little-endian block that has the value v in nibble p
- * and zeros elsewhere. A CRC is linear, so a block's checksum is the XOR of the entries for its 16
- * nibbles. These tables take 1 KiB and stay in the L1 cache, whereas per-byte tables would take 8
- * KiB.
+ * Lookup tables for 8-byte little-endian blocks. Entry [p][v] is the checksum of a block with the
+ * value v in nibble p and zeros elsewhere. A CRC is linear, so a block's checksum is the XOR of the
+ * entries for its 16 nibbles. These tables take 1 KiB and stay in the L1 cache, whereas per-byte
+ * tables would take 8 KiB.
  */
 static const uint32_t crc32c_rows[16][16] = {
     {0x00000000, 0x493C7D27, 0x9278FA4E, 0xDB448769, 0x211D826D, 0x6821FF4A, 0xB3657823, 0xFA590504,

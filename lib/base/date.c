@@ -27,7 +27,7 @@ static int date_weekday(int days)
     return (days + 3) % 7;
 }
 
-/* ISO week 1 is the week that contains 4 January. */
+/* Returns the day on which ISO week 1 starts. That is the week that contains 4 January. */
 static int date_first_monday(int year)
 {
     const int fourth = date_days(year, 1, 4);
@@ -101,7 +101,8 @@ uint64_t msy_date_fraction(const char **at, uint64_t unit_ms)
     const char *point = *at;
     const size_t count = *point == '.' || *point == ',' ? date_digits(point + 1) : 0;
     uint64_t ms = 0;
-    for (size_t i = count; i > 0; i--) { /* Working backwards is exact for any number of digits. */
+    for (size_t i = count; i > 0; i--) { /* Starting at the last digit gives an exact result for any
+                                            length. */
         ms = (ms + (uint64_t)(point[i] - '0') * unit_ms) / 10;
     }
     *at += count > 0 ? count + 1 : 0;
@@ -110,8 +111,8 @@ uint64_t msy_date_fraction(const char **at, uint64_t unit_ms)
 
 /* ---- Parts of a time ---- */
 
-/* Reads an ISO 8601 date: 2026-07-01, 2026-182 or 2026-W27-3, with or without hyphens. A month or
- * week without a day means its first day, and must not be followed by a time. */
+/* Reads an ISO 8601 date: 2026-07-01, 2026-182 or 2026-W27-3, with or without hyphens. If the day
+ * is omitted, the first day of the month or week is used, and no time may follow. */
 static bool date_iso(const char **at, int *days)
 {
     int year = 0;

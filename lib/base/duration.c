@@ -37,8 +37,9 @@ static int duration_iso_unit(const char **at, bool after_t)
     return UNITS;
 }
 
-/* Reads the name of a unit. "m" means minutes in a context such as 1h30m or 5m30s, and months
- * otherwise. `first` is the largest unit that is still allowed. */
+/* Reads the name of a unit. "m" means minutes after a smaller unit than years or months, as in
+ * 1h30m, or before seconds, as in 5m30s. Otherwise it means months. `first` is the largest unit
+ * that is still allowed. */
 static int duration_named_unit(const char **at, int first)
 {
     static const char names[UNITS][4] = {"y", "m", "w", "d", "h", "min", "s", "ms"};

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-enum { ARRAY_FIRST_BYTES = 128 }; /* Small, because most of the many arrays stay short. */
+enum { ARRAY_FIRST_BYTES = 128 }; /* Initial size. It is small because most arrays stay short. */
 
 bool msy_array_realloc(struct msy_alloc *alloc, void *array, uint32_t *cap, uint32_t count,
                        size_t item_bytes)
@@ -17,8 +17,8 @@ bool msy_array_realloc(struct msy_alloc *alloc, void *array, uint32_t *cap, uint
     if (grown_cap > UINT32_MAX) {
         return false;
     }
-    memcpy(&items, array, sizeof items); /* Copied, because the caller's pointer has another
-                                            type. */
+    memcpy(&items, array, sizeof items); /* Use memcpy(), because the caller's pointer is not a void
+                                            pointer. */
     items = msy_resize(alloc, items, *cap * item_bytes, grown_cap * item_bytes);
     if (items == NULL) {
         return false;

@@ -18,8 +18,8 @@ static void error_write(meshsync_error *error, meshsync_status status, int errno
 static void error_write(meshsync_error *error, meshsync_status status, int errno_value,
                         const char *format, va_list args)
 {
-    /* This buffer is longer than the message. If vsnprintf() cuts a UTF-8 character in half, the
-     * broken character is therefore not copied. */
+    /* Format into a buffer that is longer than error->message. If vsnprintf() cuts a UTF-8
+     * character in half, the fragment then lies beyond the part that is copied. */
     char text[sizeof error->message + 4];
     error->status = status;
     error->system_errno = errno_value;
@@ -66,7 +66,7 @@ void msy_error_clear(meshsync_error *error)
 
 void msy_assert_abort(const char *description, const char *file, int line)
 {
-    /* Only builds with MSY_ASSERT_ABORTS, which are test and simulator builds, call this. */
+    /* This is called only in test and simulator builds, which define MSY_ASSERT_ABORTS. */
     (void)fprintf(stderr, "%s:%d: assertion failed: %s\n", file, line, description);
     abort();
 }

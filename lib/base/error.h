@@ -20,8 +20,8 @@ void msy_error_clear(meshsync_error *error);
  *
  * With MSY_ASSERT_ABORTS, a failed assertion aborts the process. Otherwise execution continues, so
  * the code after the assertion must stay memory-safe. The failure is added to a process-wide count,
- * msy_assert_failures(). The state machines check that count before they release the effects of a
- * step. After any failed assertion, all open nodes of the process stop writing.
+ * msy_assert_failures(). The state machines check that count before they let a step's results take
+ * effect. After any failed assertion, all open nodes of the process stop writing.
  */
 #ifdef MSY_ASSERT_ABORTS
 #define MSY_ASSERT(condition)                                                                      \

@@ -19,8 +19,8 @@ void msy_log_write(const struct msy_log *log, int32_t level, const char *compone
         return;
     }
     char message[LOG_MESSAGE_BYTES_MAX];
-    char text[sizeof message + 4]; /* Longer, so that a UTF-8 character cut in half is not
-                                      copied. */
+    char text[sizeof message + 4]; /* The extra bytes keep a truncated UTF-8 character out of
+                                      `message`. */
     va_list args;
     va_start(args, format);
     int wrote = vsnprintf(text, sizeof text, format, args);

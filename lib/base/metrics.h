@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Macros that expand the rows of MESHSYNC_STATS_MAP. Each state machine has one member per
- * statistic, and meshsync_node_stats() reports the sum over the state machines. To add a statistic,
- * add a row to that table and the code that updates the member. */
+/* Macros that generate code from the table of statistics, MESHSYNC_STATS_MAP. Each state machine
+ * has one struct member per statistic, and meshsync_node_stats() reports their sum. To add a
+ * statistic, add a row to the table and write the code that updates the member. */
 #ifndef MSY_BASE_METRICS_H
 #define MSY_BASE_METRICS_H
 

@@ -3,8 +3,8 @@
  * An interface for running a job in parallel on helper threads, implemented in node/hash_thread.c.
  *
  * A job is divided into chunks. Each chunk runs exactly once, on any thread and in any order.
- * Chunks must therefore write to separate memory, and no result may depend on the thread. If the
- * helper is NULL, msy_helper_start() runs the whole job itself.
+ * Chunks must therefore write to separate memory, and no result may depend on which thread ran a
+ * chunk. If `helper` is NULL, msy_helper_start() runs the whole job on the calling thread.
  */
 #ifndef MSY_BASE_PARALLEL_JOB_H
 #define MSY_BASE_PARALLEL_JOB_H
@@ -35,7 +35,8 @@ static inline void msy_helper_start(const struct msy_helper *helper, msy_helper_
     }
 }
 
-/* Must be called after each msy_helper_start(), even if that call ran the whole job. */
+/* Waits for the job to complete. Must be called after each msy_helper_start(), even if that call
+ * ran the whole job. */
 static inline void msy_helper_finish(const struct msy_helper *helper)
 {
     if (helper != NULL) {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encodes, validates and decodes paths in the order-preserving format that path.h describes. */
+/* Encodes, validates and decodes paths in the order-preserving format that path_encoding.h
+ * describes. */
 #include "base/path_encoding.h"
 
 #include <string.h>

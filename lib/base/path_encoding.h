@@ -2,8 +2,8 @@
 /*
  * The order-preserving encoding of paths. A path is a list of parts: a key followed by any map
  * fields. In each part, the byte 0x00 is escaped as 0x00 0xFF, and the part is terminated by 0x00
- * 0x01. Encoded paths therefore sort under memcmp() in the same order as their lists of parts. One
- * encoded path is a prefix of another only if the other is its descendant.
+ * 0x01. Encoded paths therefore sort under memcmp() in the same order as their lists of parts. An
+ * encoded path is a prefix of another path only if it is that path's ancestor.
  */
 #ifndef MSY_BASE_PATH_ENCODING_H
 #define MSY_BASE_PATH_ENCODING_H

@@ -20,7 +20,8 @@ struct msy_dot {
     uint32_t index;
 };
 
-/* A tip identifies a change. Version vector entries and causal dependencies are tips. */
+/* A reference to one change, called a tip. It is used for version vector entries and for causal
+ * dependencies. */
 struct msy_tip {
     struct msy_actor actor;
     uint64_t seq;

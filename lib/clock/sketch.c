@@ -6,7 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The estimate skips the first symbols, because nearly all items map to them. */
+/* Index of the first symbol used to estimate a set difference. Earlier symbols are skipped, because
+ * nearly all items map to them. */
 enum { SKETCH_ESTIMATE_FROM = 2 };
 
 static const uint64_t sketch_check_salt = UINT64_C(0x6D73792073706F74);
@@ -28,8 +29,8 @@ static uint32_t sketch_check(uint64_t item)
 /*
  * Returns the next symbol after `at` to which an item maps. An item maps to symbol i with
  * probability 2 / (i + 2). To achieve this, the distance to the next symbol is (at + 1.5) * (1 /
- * sqrt(u) - 1), where u is uniformly random. To avoid floating point, sqrt(u) is replaced by the
- * maximum of two uniform numbers, which has the same distribution.
+ * sqrt(u) - 1), where u is uniformly random. The maximum of two uniform numbers has the same
+ * distribution as sqrt(u), and is used instead to avoid floating point.
  */
 static uint32_t sketch_next(uint64_t *state, uint32_t at)
 {
@@ -86,7 +87,8 @@ bool msy_sketch_decode(struct msy_sketch_symbol *symbols, uint32_t count,
     uint32_t found = 0;
     uint32_t before = 0;
     *items_count = 0;
-    do { /* The loop ends, because each pass must find an item and there are at most `count`. */
+    do { /* This terminates: it repeats only after finding an item, and at most `count` are
+            accepted. */
         before = found;
         for (uint32_t i = count; i-- > 0;) {
             struct msy_sketch_symbol single = symbols[i];
@@ -120,9 +122,11 @@ bool msy_sketch_decode(struct msy_sketch_symbol *symbols, uint32_t count,
     return true;
 }
 
-/* Each differing item adds +1 or -1 to the count of symbol i with probability 2 / (i + 2). The
- * count therefore has the mean 2 * surplus / (i + 2), and a variance of 2 * i / (i + 2)^2 per
- * differing item. The observed variance gives the estimate. */
+/*
+ * Estimates the size of the set difference from the variance of the symbols' counts. Each differing
+ * item adds +1 or -1 to the count of symbol i with probability 2 / (i + 2). The count's mean is
+ * therefore 2 * surplus / (i + 2). Its variance is 2 * i / (i + 2)^2 per differing item.
+ */
 uint32_t msy_sketch_estimate(const struct msy_sketch_symbol *symbols, uint32_t count,
                              int64_t surplus)
 {
@@ -131,7 +135,8 @@ uint32_t msy_sketch_estimate(const struct msy_sketch_symbol *symbols, uint32_t c
     uint64_t sum = 0;
     for (uint32_t i = SKETCH_ESTIMATE_FROM; i < count; i++) {
         int64_t near = 2 * surplus / ((int64_t)i + 2);
-        /* Counts are stored modulo 256, so take the congruent number nearest to the mean. */
+        /* Counts are stored modulo 256. Of the possible true values, choose the one nearest to the
+         * mean. */
         int64_t value = near + (int8_t)(uint8_t)((uint64_t)symbols[i].count - (uint64_t)near);
         int64_t apart = value * ((int64_t)i + 2) - 2 * surplus;
         sum += (uint64_t)(apart * apart) / (2 * (uint64_t)i);

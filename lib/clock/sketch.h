@@ -4,9 +4,9 @@
  * (IBLT).
  *
  * A sketch is a stream of symbols. To find the differences from its own set, a receiver needs about
- * 1.5 symbols per differing item, regardless of the size of the sets. It can request more symbols
- * later, because they do not change the earlier ones. Only integer arithmetic is used, so that
- * every machine computes the same symbols.
+ * 1.5 symbols per differing item. The size of the sets does not matter. The receiver can request
+ * more symbols later, because extending a sketch does not change its earlier symbols. Only integer
+ * arithmetic is used, so that every machine computes the same symbols.
  */
 #ifndef MSY_CLOCK_SKETCH_H
 #define MSY_CLOCK_SKETCH_H
@@ -14,7 +14,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A symbol combines the items that map to it. sum and check are combined by XOR. */
+/* One cell of a sketch, which combines all items that map to it. `sum` is the XOR of those
+ * items. */
 struct msy_sketch_symbol {
     uint64_t sum;
     uint32_t check; /* XOR of the items' 24-bit checksums. */
@@ -24,7 +25,8 @@ struct msy_sketch_symbol {
 /* An item that is in only one of two sets. */
 struct msy_sketch_item {
     uint64_t item;
-    uint32_t added; /* 1 if the item is in the added set, 0 if it is in the removed set. */
+    uint32_t added; /* 1 if the item came from msy_sketch_add(), or 0 if from
+                       msy_sketch_remove(). */
     uint32_t index; /* Free for the caller's use. */
 };
 
@@ -39,9 +41,9 @@ void msy_sketch_remove(struct msy_sketch_symbol *symbols, uint32_t count, uint64
 bool msy_sketch_decode(struct msy_sketch_symbol *symbols, uint32_t count,
                        struct msy_sketch_item *items, uint32_t *items_count);
 
-/* Estimates the number of items in which two sets differ, from the first count symbols of their
- * difference. count must be at least 4. surplus is the number of items added minus the number
- * removed. The result is at most UINT32_MAX / 4. */
+/* Estimates the number of items in which two sets differ. Uses the first `count` symbols of the
+ * difference of their sketches; `count` must be at least 4. `surplus` is the number of items added
+ * minus the number removed. The result is at most UINT32_MAX / 4. */
 uint32_t msy_sketch_estimate(const struct msy_sketch_symbol *symbols, uint32_t count,
                              int64_t surplus);
 

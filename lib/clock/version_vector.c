@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements version vectors as sorted arrays of tips. */
+/* Implements version vectors as arrays sorted by actor. */
 #include "clock/version_vector.h"
 
 #include <string.h>

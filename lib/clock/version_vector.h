@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A version vector, which holds the latest known change (the tip) of each actor. A tip implies all
- * earlier changes of its actor. It also implies the changes of the actor's predecessors, which are
- * earlier epochs of the same device (see docs/internals/format.md). */
+/* A version vector, which holds the latest known change of each actor. An entry also covers all
+ * earlier changes of its actor. It further covers the actor's predecessors, which are the actors
+ * that the same device used earlier (see docs/internals/format.md). */
 #ifndef MSY_CLOCK_VERSION_VECTOR_H
 #define MSY_CLOCK_VERSION_VECTOR_H
 

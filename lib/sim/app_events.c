@@ -8,7 +8,7 @@
 void msy_sim_app_finish(struct msy_sim_node *node)
 {
     if (node->app != NULL && node->app_ended && node->app_calls == 0) {
-        msy_node_finish(node->app); /* This calls simulation.closing. */
+        msy_node_finish(node->app); /* This calls the simulation.closing callback. */
     }
 }
 
@@ -17,7 +17,7 @@ void msy_sim_app_complete(struct msy_sim_node *node, struct msy_sim_work *work,
 {
     struct msy_work *request = work->app_work;
     work->app_work = NULL;
-    node->app_calls += 1; /* The result may run a callback that crashes the node. */
+    node->app_calls += 1; /* Delay freeing the handle: a callback may crash the node. */
     msy_work_done(request, effect);
     request->release(request);
     node->app_calls -= 1;

@@ -17,8 +17,8 @@ static uint64_t app_unix_ms(void *user)
     return msy_sim_node_unix_ms(user);
 }
 
-/* Copies a work item, because the writer may still need it after the application's node is
- * freed. */
+/* Copies an application's request, because the simulated writer may still need it after the
+ * application's node handle is freed. */
 static meshsync_status app_copy(const struct msy_work *asked, struct msy_sim_work *work)
 {
     const struct msy_request *request = &asked->request;
@@ -77,9 +77,9 @@ static void app_call(void *user, struct msy_work *asked)
         msy_sim_writer_run(node); /* Earlier work items run first. */
     }
     if (node->up && node->work_first == NULL && node->syncing_count == 0) {
-        node->writer_token += 1; /* Invalidate the writer's queued event, which has no work left. */
+        node->writer_token += 1; /* No work is left, so cancel the writer's scheduled event. */
     }
-    node->app_calls -= 1; /* Do not free the node here, because the caller is still using it. */
+    node->app_calls -= 1; /* Do not free the handle here, because the caller is still using it. */
 }
 
 static void app_get_stats(void *user, struct msy_replica_stats *stats)
@@ -103,7 +103,7 @@ static void app_cancel(struct msy_sim_node *node, struct msy_sim_work *work)
 static void app_closing(void *user)
 {
     struct msy_sim_node *node = user;
-    node->app_ended = false; /* The node is being freed. */
+    node->app_ended = false; /* The handle is already being freed. */
     for (uint32_t i = 0; i < node->syncing_count; i++) {
         app_cancel(node, node->syncing[i]);
     }

@@ -93,7 +93,8 @@ meshsync_status meshsync_sim_new(const meshsync_sim_options *options, meshsync_s
     msy_prng_init(&sim->draws, ~read.seed);
     msy_sim_queue_init(&sim->queue, &sim->alloc);
     msy_buf_init(&sim->trace_bytes, &sim->alloc, 2 * MSY_SIM_TRACE_BYTES);
-    sim->verified = msy_sig_cache_new(&sim->alloc, SIM_VERIFIED_SLOTS); /* The cache is optional. */
+    sim->verified = msy_sig_cache_new(&sim->alloc, SIM_VERIFIED_SLOTS); /* May be NULL; the cache is
+                                                                           optional. */
     status = msy_sim_net_init(sim);
     for (uint64_t i = 0; i < read.nodes_count && status == MESHSYNC_OK; i++) {
         status = sim_add_node(sim, error);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The internals of the simulator. Each node consists of the real replica and mesh state machines
- * and an in-memory store. The nodes are linked by simulated connections and driven by one queue of
- * future events. */
+/* The internals of the simulator. Each node consists of an in-memory store and the two real state
+ * machines: the replica (writes) and the mesh (networking). The nodes are linked by simulated
+ * connections and driven by one queue of future events. */
 #ifndef MSY_SIM_CLUSTER_H
 #define MSY_SIM_CLUSTER_H
 
@@ -42,7 +42,8 @@ struct msy_sim_work {
     struct msy_ticket *ticket; /* Borrowed. */
     meshsync_sim_commit_fn callback;
     void *user;
-    uint64_t submit; /* For CHANGES, the mesh state machine's submission id. */
+    uint64_t submit; /* For received changes, the id under which the mesh state machine submitted
+                        them. */
     struct msy_work
         *app_work; /* The application's work item, owned. NULL if there is none or it has
                       completed. */
@@ -50,7 +51,8 @@ struct msy_sim_work {
 
 /* Callbacks through which a test observes the nodes. Each may be NULL. */
 struct msy_sim_hooks {
-    /* Called after a batch is committed. The LSNs are 0 if the batch added no change. */
+    /* Called after a batch is committed, with the range of log sequence numbers written. Both
+     * numbers are 0 if the batch added no change. */
     void (*committed)(void *user, uint32_t node, uint64_t lsn_first, uint64_t lsn_last);
     void (*alarm)(void *user, uint32_t node, const char *message);
     void *user;
@@ -60,9 +62,10 @@ struct msy_sim_node {
     struct meshsync_sim *sim;
     uint32_t index;
     uint32_t incarnation; /* Incarnation number, incremented at each start and each stop. */
-    bool up;              /* The process is running. */
-    bool powered;         /* The machine is on. It resets connections while the process is down. */
-    bool clock_held;      /* Randomized tests must not change this clock. */
+    bool up;              /* True if the process is running. */
+    bool powered;         /* True if the machine is on. It then resets connections even if the
+                             process is down. */
+    bool clock_held;      /* True if randomized tests must not change this node's clock. */
     uint8_t seed[MSY_SIGN_SEED_BYTES];
     struct msy_identity *identity; /* Owned. */
     struct msy_store *store;       /* Owned. It survives crashes. */
@@ -74,21 +77,23 @@ struct msy_sim_node {
         perms_cache;      /* Cache of permission snapshots for the mesh state machine. */
     struct msy_prng prng; /* Source of the node's entropy. */
     struct msy_log log;
-    struct msy_alloc memory; /* Allocator of the two state machines. The store represents a disk, so
-                                it uses the simulation's allocator. */
+    struct msy_alloc memory; /* Allocator of the replica and mesh state machines. The store uses the
+                                simulation's allocator instead, because it represents a disk. */
     int64_t clock_offset_ms; /* Wall clock offset as of drift_since_us. */
     int32_t drift_ppm;
     uint64_t drift_since_us;
-    uint32_t spaces[MESHSYNC_SIM_SPACES_MAX]; /* Local space numbers, or 0 if not joined. */
-    uint32_t space;                           /* Local number of the selected space. */
+    uint32_t spaces[MESHSYNC_SIM_SPACES_MAX]; /* This node's number for each space, or 0 if it has
+                                                 not joined. */
+    uint32_t space;                           /* This node's number for the currently selected
+                                                 space. */
     bool retired;
-    bool on_lan;                              /* Local network discovery is enabled. */
+    bool on_lan;                              /* True if local network discovery is enabled. */
     uint8_t beacon[MSY_SIM_BEACON_BYTES_MAX]; /* The node's last beacon. */
     size_t beacon_len;
-    bool oom_pending;       /* A state machine ran out of memory, so a restart is pending. */
+    bool oom_pending;       /* True if the node ran out of memory and is about to restart. */
     uint64_t oom_at_us;     /* When the node last ran out of memory, or 0 for never. */
     uint64_t oom_wait_us;   /* The delay before the node restarts after running out of memory. */
-    uint64_t commit_us_max; /* Maximum commit time, or 0 to use the options. */
+    uint64_t commit_us_max; /* Maximum commit time, or 0 for the simulation's default. */
     uint64_t metered;       /* enum meshsync_metered. */
     uint64_t rounds;
     meshsync_sim_protocol protocol;
@@ -97,7 +102,8 @@ struct msy_sim_node {
     uint32_t work_count;
     uint64_t id_next;
     bool writer_due;
-    uint64_t writer_token;                           /* Token of the writer's queued event. */
+    uint64_t writer_token;                           /* Identifies the writer's latest scheduled
+                                                        event. Older events are ignored. */
     struct msy_sim_work *syncing[MSY_SIM_BATCH_MAX]; /* Owned. The batch that is waiting for the
                                                         disk sync. */
     uint32_t syncing_count;                          /* 0 if no disk sync is in progress. */
@@ -112,17 +118,19 @@ struct msy_sim_node {
     uint64_t alarms;
     struct msy_replica_effects replica_effects;
     struct msy_mesh_effects mesh_effects;
-    meshsync_node *app; /* The application's node, owned, or NULL. */
-    bool app_ended;     /* The process has exited. Free app when no application call is running. */
+    meshsync_node *app; /* The application's handle for this node (owned), or NULL. */
+    bool app_ended;     /* True if the process has exited. The `app` handle is then freed once no
+                           call is using it. */
     uint32_t app_calls; /* Number of application calls in progress. */
-    struct msy_simulation simulation; /* The callbacks through which app uses this node. */
+    struct msy_simulation simulation; /* The callbacks through which the `app` handle uses this
+                                         node. */
 };
 
 /* One packet in flight. Each direction of a connection (a flow) delivers its packets in order. */
 struct msy_sim_packet {
     uint64_t sent_us, due_us;
     uint32_t len;
-    bool last; /* The sender closed the connection after this packet. */
+    bool last; /* True if the sender closed the connection after this packet. */
 };
 struct msy_sim_flow {
     struct msy_buf bytes;
@@ -149,8 +157,9 @@ struct msy_sim_end {
 struct msy_sim_connection {
     uint64_t id; /* 0 marks a free slot. */
     uint32_t active_at;
-    bool half_open;               /* The connection is half-open, so sent data is lost. */
-    struct msy_sim_end ends[2];   /* ends[0] dialled, and ends[1] accepted. */
+    bool half_open;               /* True if the connection is half-open, so sent data is lost. */
+    struct msy_sim_end ends[2];   /* ends[0] is the dialling endpoint, and ends[1] the accepting
+                                     one. */
     struct msy_sim_flow flows[2]; /* flows[i] carries the data that ends[i] sends. */
 };
 
@@ -160,7 +169,8 @@ struct msy_sim_path {
     uint32_t corrupt; /* Number of packets still to be corrupted. */
 };
 
-/* The open read transaction. The results of a read point into it until the next call. */
+/* The open read transaction. The results of a read point into this transaction's data, and are
+ * valid until the next call. */
 struct msy_sim_reader {
     struct msy_store_txn *txn;
     struct msy_view view;
@@ -187,8 +197,8 @@ struct meshsync_sim {
     struct msy_ticket tickets[MESHSYNC_SIM_SPACES_MAX];
     bool has_space[MESHSYNC_SIM_SPACES_MAX];
     uint32_t selected; /* Index of the selected space. */
-    /* The version and the immutable settings (terms) of the next space to be created, as in struct
-     * msy_replica_event. Tests set them. */
+    /* The version and the immutable settings of the next space to be created. Tests set these two
+     * members; see struct msy_replica_event. */
     int32_t space_version;
     struct msy_terms space_terms;
     struct msy_sim_reader reader;
@@ -220,17 +230,19 @@ uint64_t msy_sim_node_unix_ms(const struct msy_sim_node *node);
 /* read.c */
 void msy_sim_read_end(struct meshsync_sim *sim);
 
-/* app_events.c: results and events for the application's node. */
-/* Frees the application's node if its process has exited and no call is in progress. */
+/* app_events.c: results and events for the application's node handle. */
+/* Frees the application's node handle if the simulated process has exited and no call is in
+ * progress. */
 void msy_sim_app_finish(struct msy_sim_node *node);
 /* Delivers the result of the application's work item, and releases that item. */
 void msy_sim_app_complete(struct msy_sim_node *node, struct msy_sim_work *work,
                           const struct msy_replica_effect *effect);
-/* Closes the application's node, because the simulated process has exited. */
+/* Closes the application's node handle. Called when the simulated process exits. */
 void msy_sim_app_end(struct msy_sim_node *node);
-/* Points the application's node at the current mesh state machine, which may be NULL. */
+/* Connects the application's node handle to the current mesh state machine, which may be NULL. */
 void msy_sim_app_attach_mesh(struct msy_sim_node *node);
-/* These functions pass a commit, an alarm, a guard event or a mesh effect to the application. */
+/* These functions report events to the application: a commit, an alarm, an event of the write
+ * guard, or a network event. */
 void msy_sim_app_committed(struct msy_sim_node *node);
 void msy_sim_app_alarm(struct msy_sim_node *node, const struct msy_replica_effect *effect);
 void msy_sim_app_guard(struct msy_sim_node *node, const struct msy_replica_effect *effect);
@@ -296,12 +308,12 @@ void msy_sim_node_mesh(struct msy_sim_node *node, struct msy_mesh_event *event);
 /* Stops a node whose state machine ran out of memory, and schedules its restart. */
 void msy_sim_node_oom_stop(struct msy_sim_node *node);
 void msy_sim_node_oom_restart(struct msy_sim_node *node);
-/* Sets the local number of the selected space. */
+/* Records the number under which this node stores the selected space. */
 void msy_sim_node_set_space(struct msy_sim_node *node, uint32_t number);
 void msy_sim_node_timer(struct msy_sim_node *node, uint64_t token);
 void msy_sim_node_enable_lan(struct msy_sim_node *node);
 meshsync_status msy_sim_node_dial(struct msy_sim_node *node, uint32_t to);
-/* Finds the local numbers of the spaces in the store. */
+/* Looks up the number under which the node's store holds each of the simulation's spaces. */
 meshsync_status msy_sim_node_find_spaces(struct msy_sim_node *node);
 
 /* writer.c: runs the waiting work items, and performs the effects of the replica state machine. */
@@ -314,8 +326,8 @@ meshsync_status msy_sim_writer_now(struct msy_sim_node *node, struct msy_replica
                                    uint32_t *space, meshsync_error *error);
 
 /* space.c */
-/* Compacts the selected space on a node, within the usual limits on compaction. Only changes before
- * lsn are considered, or all changes if lsn is UINT64_MAX. */
+/* Compacts the selected space on a node. The usual rules on what may be compacted apply. Only
+ * changes before log position `lsn` are considered; UINT64_MAX selects all changes. */
 meshsync_status msy_sim_compact(struct meshsync_sim *sim, uint32_t node, uint64_t lsn,
                                 meshsync_error *error);
 

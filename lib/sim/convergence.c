@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks convergence, and settles a simulation by clearing all faults and running until the nodes
- * converge. */
+/* Checks whether the nodes have converged. Also implements meshsync_sim_settle(), which clears all
+ * faults and runs the simulation until they do. */
 #include <string.h>
 
 #include "base/error.h"

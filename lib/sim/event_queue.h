@@ -10,7 +10,7 @@
 #include "base/alloc.h"
 
 enum msy_sim_event_type {
-    MSY_SIM_TIMER = 1,       /* The mesh state machine's timer fires, if token is still current. */
+    MSY_SIM_TIMER = 1,       /* The mesh state machine's timer fires, unless it was rescheduled. */
     MSY_SIM_SECOND = 2,      /* The replica state machine's once-per-second tick. */
     MSY_SIM_WRITER = 3,      /* The node's writer runs its waiting work items. */
     MSY_SIM_CONNECT = 4,     /* The connection request for connection `token` arrives. */

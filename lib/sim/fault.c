@@ -320,7 +320,8 @@ meshsync_status meshsync_sim_backup(meshsync_sim *sim, uint32_t node)
     return status;
 }
 
-/* Gives a restored store a new id, so that it rejects the cursors of the old store. */
+/* Gives a restored store a new id, so that it rejects change feed cursors issued before the
+ * restore. */
 static meshsync_status fault_rename_store(struct meshsync_sim *sim, struct msy_store *store)
 {
     uint8_t id[16];
@@ -352,7 +353,7 @@ meshsync_status meshsync_sim_restore(meshsync_sim *sim, uint32_t node, meshsync_
         status = fault_rename_store(sim, store);
     }
     if (status == MESHSYNC_OK && memcmp(found->seed, found->backup_seed, sizeof found->seed) != 0) {
-        status = fault_key(found, found->backup_seed, error); /* A backup contains the key. */
+        status = fault_key(found, found->backup_seed, error); /* Restore the identity key too. */
     }
     if (status != MESHSYNC_OK) {
         msy_store_close(store);

@@ -5,7 +5,7 @@
 
 #include "sim/cluster.h"
 
-/* The first ephemeral port, and the number of packets between two backlog reports. */
+/* The first ephemeral port, and the number of packets between two reports of the send backlog. */
 enum { ARRIVE_PORT_FIRST = 50000, ARRIVE_DRAINED_EVERY = 4 };
 
 static void arrive_link_down(struct meshsync_sim *sim, const struct msy_sim_end *end,
@@ -61,7 +61,8 @@ static void arrive_on_connect(struct meshsync_sim *sim, struct msy_sim_connectio
     struct msy_mesh_event event = {.type = MSY_MESH_LINK_UP, .accepted = 1, .text = address};
     here->incarnation = node->incarnation;
     here->link = node->link_next;
-    connection->flows[1].due_us = sim->now_us + back_us; /* No data may overtake the accept. */
+    connection->flows[1].due_us = sim->now_us + back_us; /* Data must not arrive before the
+                                                            connection is established. */
     node->link_next += 2;
     here->state = MSY_SIM_END_UP;
     event.link = here->link;
@@ -96,7 +97,8 @@ static void arrive_report_backlog(struct meshsync_sim *sim, struct msy_sim_conne
     }
 }
 
-/* Answers a packet for a closed endpoint with a reset, unless the machine is off or partitioned. */
+/* Sends a reset in reply to a packet for a closed endpoint. No reset is sent if the machine is off
+ * or partitioned. */
 static void arrive_refuse(struct meshsync_sim *sim, struct msy_sim_connection *connection,
                           uint32_t side)
 {
@@ -138,8 +140,8 @@ static void arrive_deliver(struct meshsync_sim *sim, struct msy_sim_connection *
         struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES,
                                        .link = end->link,
                                        .bytes = msy_bytes(flow->bytes.data, piece->len)};
-        /* The node may send on this connection while it reads these bytes. Detach the buffer, so
-         * that a send cannot reallocate it. */
+        /* Detach the buffer while the node reads these bytes. Otherwise a send on this connection
+         * could reallocate the buffer. */
         struct msy_buf borrowed = flow->bytes;
         msy_buf_init(&flow->bytes, &sim->alloc, MSY_SIM_FLOW_BYTES_MAX);
         msy_sim_node_mesh(sim->nodes[end->node], &event);
@@ -174,7 +176,7 @@ static void arrive_on_flow(struct meshsync_sim *sim, struct msy_sim_connection *
     uint64_t id = connection->id;
     flow->scheduled = false;
     if (flow->count == 0 || msy_sim_net_path(sim, connection, side)->cut) {
-        return; /* After a partition, msy_sim_net_resume() continues the flow. */
+        return; /* If partitioned, msy_sim_net_resume() restarts delivery later. */
     }
     struct msy_sim_packet piece = flow->packets[flow->first];
     flow->first += 1;

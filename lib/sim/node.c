@@ -8,8 +8,8 @@
 #include "log/log.h"
 #include "sim/cluster.h"
 
-/* The backoff after running out of memory matches MSY_RESTART_MS_MIN and MSY_RESTART_MS_MAX in
- * lib/net. */
+/* The restart delays after running out of memory equal those of a real node (MSY_RESTART_MS_MIN and
+ * MSY_RESTART_MS_MAX in lib/net). */
 enum { SIM_LINK_FIRST = 2, SIM_RESTART_US_MIN = 200000, SIM_RESTART_US_MAX = 30000000 };
 
 static void node_log(void *user, int32_t level, const char *component, const char *message)
@@ -125,16 +125,18 @@ meshsync_status msy_sim_node_find_spaces(struct msy_sim_node *node)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Simulated meshes are too small to reach the threshold for comparing version vectors through
- * sketches. Half of the nodes get a lower threshold, so that sketches are tested too. */
+/* Returns the version vector size from which this node uses set reconciliation sketches, or 0 for
+ * the default. Simulations are too small to reach the default. Half of the nodes therefore get a
+ * lower threshold, so that sketches are tested too. */
 static uint32_t node_sketches(const struct msy_sim_node *node)
 {
     enum { NODE_SKETCH_TIPS = 2 };
     return node->index % 2 == 0 ? NODE_SKETCH_TIPS : 0;
 }
 
-/* Simulations have too little data to trigger parallel fetches. If the seed is odd, two thirds of
- * the nodes use a small part size, so that parallel fetches are tested too. */
+/* True if this node splits fetches into unusually small parts. Otherwise simulations would have too
+ * little data to test parallel fetches. This applies to two thirds of the nodes if the seed is
+ * odd. */
 static bool node_fetches_parallel(const struct msy_sim_node *node)
 {
     return node->sim->options.seed % 2 == 1 && node->index % 3 != 0;
@@ -345,7 +347,7 @@ static void node_alarm(struct msy_sim_node *node, const char *message)
     }
 }
 
-/* Schedules a beacon for after the current step. */
+/* Schedules a discovery beacon to be sent after the current step. */
 static void node_beacon_due(struct msy_sim_node *node)
 {
     struct msy_sim_event event = {
@@ -375,9 +377,9 @@ static void node_perform(struct msy_sim_node *node, const struct msy_mesh_effect
     case MSY_MESH_ALARM: node_alarm(node, effect->text != NULL ? effect->text : ""); return;
     case MSY_MESH_PEER:
     case MSY_MESH_SYNCED:
-    case MSY_MESH_SAVE_ADDRESS: /* A restarted node dials its configured peers. */
+    case MSY_MESH_SAVE_ADDRESS: /* Not needed: a restarted node dials its configured peers. */
     case MSY_MESH_MEMBER:
-    case MSY_MESH_ACKED: return; /* See msy_sim_app_notice(). */
+    case MSY_MESH_ACKED: return; /* msy_sim_app_notice() has handled these effects. */
     }
 }
 
@@ -405,7 +407,7 @@ void msy_sim_node_mesh(struct msy_sim_node *node, struct msy_mesh_event *event)
 }
 
 /* Schedules a restart with backoff, like msy_network_restart() in a real node. Without the backoff,
- * a node that lacks memory for its sessions would redial all its peers in a tight loop. */
+ * a node that is short of memory would redial all its peers in a tight loop. */
 static void node_wait_for_memory(struct msy_sim_node *node)
 {
     uint64_t now_us = node->sim->now_us;

@@ -179,7 +179,7 @@ meshsync_status meshsync_sim_space_leave(meshsync_sim *sim, uint32_t node, meshs
 static bool space_never_enough(struct msy_replica_limiter *brake)
 {
     (void)brake;
-    return false; /* Each step already has its own limits. */
+    return false; /* Never pause: each compaction step is already bounded. */
 }
 
 meshsync_status msy_sim_compact(struct meshsync_sim *sim, uint32_t node, uint64_t lsn,

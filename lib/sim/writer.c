@@ -3,8 +3,9 @@
  * The writer of a simulated node. It applies the waiting work items in one commit of the replica
  * state machine and then delivers their results.
  *
- * If received changes were forwarded before the commit, virtual time passes until the disk sync
- * completes. Until then the commit is invisible, and a crash loses it.
+ * A node may forward received changes to its peers before committing them. In that case the disk
+ * sync is simulated as a separate delay. The commit is invisible during the delay, and a crash
+ * loses it.
  */
 #include <string.h>
 
@@ -12,7 +13,7 @@
 #include "couple/couple.h"
 #include "sim/cluster.h"
 
-/* The ids of the work items whose changes may be forwarded before the commit. */
+/* The ids of the work items whose changes may be forwarded to peers before the commit. */
 struct writer_early {
     uint64_t ids[MSY_SIM_BATCH_MAX];
     uint32_t count;
@@ -35,8 +36,8 @@ static void writer_trace(struct msy_sim_node *node, const struct msy_replica_eff
     msy_sim_trace_add(node->sim, 'T', node->index, effect->tip.hash, sizeof effect->tip.hash);
 }
 
-/* Passes an effect on to the mesh state machine. work is the work item that the effect completes,
- * or NULL. */
+/* Passes an effect of the replica state machine to the mesh state machine. `work` is the work item
+ * that the effect completes, or NULL. */
 static void writer_notify_mesh(struct msy_sim_node *node, const struct msy_replica_effect *effect,
                                const struct msy_sim_work *work)
 {
@@ -104,7 +105,7 @@ static void writer_perform(struct msy_sim_node *node, const struct msy_replica_e
     writer_notify_mesh(node, effect, NULL);
 }
 
-/* Performs the effects of a commit. batch holds the work item of each event, and may be NULL. */
+/* Performs the effects of a commit. `batch` lists the commit's work items, and may be NULL. */
 static void writer_perform_all(struct msy_sim_node *node, struct msy_sim_work **batch,
                                uint32_t count)
 {
@@ -133,8 +134,8 @@ static bool writer_may_fail(meshsync_status status)
            status == MESHSYNC_E_NO_MEMORY;
 }
 
-/* Handles a failed commit. It completes the batch with the error, and restarts the node from its
- * durable data, which closes all its sessions. */
+/* Handles a failed commit. Reports the error to the batch's work items, and restarts the node from
+ * its durable data. The restart closes all the node's sessions. */
 static void writer_failed(struct msy_sim_node *node, struct msy_sim_work **batch, uint32_t count,
                           meshsync_status status)
 {
@@ -173,7 +174,7 @@ static void writer_note_early(void *user, const struct msy_replica_effects *effe
     }
 }
 
-/* Forwards verified changes early, before the result of the commit is known. */
+/* Forwards verified changes to peers before the result of the local commit is known. */
 static void writer_forward_early(struct msy_sim_node *node, struct msy_sim_work **batch,
                                  uint32_t count, const struct writer_early *early)
 {
@@ -188,9 +189,9 @@ static void writer_forward_early(struct msy_sim_node *node, struct msy_sim_work 
     }
 }
 
-/* Steps the replica state machine. Like a real writer thread, this first passes on the mesh state
- * machine's estimate of the peers' clocks. If `early` is not NULL, it receives the work items whose
- * changes may be forwarded before the commit is durable. */
+/* Runs one step of the replica state machine. First gives the replica the current estimate of the
+ * peers' clocks, as a real writer thread does. If `early` is not NULL, it receives the work items
+ * whose changes may be forwarded before the commit is durable. */
 static meshsync_status writer_step(struct msy_sim_node *node,
                                    const struct msy_replica_event *events, uint32_t count,
                                    struct writer_early *early)
@@ -235,7 +236,8 @@ static void writer_make_durable(struct msy_sim_node *node, struct msy_sim_work *
     writer_perform_all(node, batch, count);
     for (uint32_t i = 0; i < count; i++) {
         if (batch[i] != NULL) {
-            msy_sim_work_free(node, batch[i]); /* A tick has no result. */
+            msy_sim_work_free(node, batch[i]); /* Timer ticks produce no result, so they are freed
+                                                  here. */
         }
     }
     if (node->incarnation == life) {

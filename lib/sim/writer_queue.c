@@ -52,8 +52,8 @@ void msy_sim_work_schedule(struct msy_sim_node *node)
     if (node->writer_due || node->work_first == NULL) {
         return;
     }
-    /* These events need not wait for the disk first. Changes that are forwarded before their commit
-     * wait for it afterwards, and the other two event types write nothing. */
+    /* Skip the simulated disk delay for three kinds of event. Ticks and SAVE_PEER events write
+     * nothing. Changes that are forwarded before their commit incur the delay later. */
     const struct msy_replica_event *first = &node->work_first->event;
     bool soon = first->early != 0 || first->type == MSY_REPLICA_TICK ||
                 first->type == MSY_REPLICA_SAVE_PEER;
