@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides which dots a CLEAR op (a range delete) supersedes. If an actor has forked, the decision
- * follows the causal dependencies of the change that contains the op. */
+/* Decides which dots a CLEAR op (a range delete) supersedes. If an actor has forked, sequence
+ * numbers are ambiguous, so the causal ancestors of the op's change are searched instead. */
 #include "leaf/clear.h"
 
 #include "leaf/control.h"
@@ -70,10 +70,10 @@ static meshsync_status clear_mark_causes(struct msy_clear *clear,
 }
 
 /*
- * Sets *reaches if the change at lsn is a causal ancestor of clear->header. The log is in causal
- * order, so one backward pass over the log finds all ancestors. The pass ends at a compacted
- * change, whose dependencies are no longer known. A compacted change is old, so its author is
- * assumed to have seen every earlier change in this log.
+ * Sets *reaches to true if the change at lsn is a causal ancestor of clear->header. The log is in
+ * causal order, so one backward pass over the log finds all ancestors. The pass ends at the first
+ * compacted ancestor, because its dependencies are no longer known. All changes before a compacted
+ * ancestor are assumed to be ancestors too, since compacted changes are old.
  */
 static meshsync_status clear_reaches(struct msy_clear *clear, uint64_t lsn, bool *reaches)
 {

@@ -2,8 +2,8 @@
 /*
  * Determines which dots a CLEAR op (a range delete) supersedes. The op carries a version vector of
  * actors and sequence numbers (docs/internals/format.md, section 5). If an actor has forked, two
- * changes can have the same sequence number. The op then supersedes only the change that its author
- * had seen.
+ * changes can have the same sequence number. Of the two, the op supersedes only the change that the
+ * op's author had seen.
  */
 #ifndef MSY_LEAF_CLEAR_H
 #define MSY_LEAF_CLEAR_H
@@ -18,18 +18,20 @@ struct msy_clear {
     uint32_t space;
     const struct msy_change_header *header; /* Header of the change that contains the op.
                                                Borrowed. */
-    uint64_t lsn;                           /* LSN of that change, which need not be in the log
-                                               yet. */
+    uint64_t lsn;                           /* LSN of the change that contains the op. The change
+                                               need not be in the log yet. */
     struct msy_change_header *scratch;      /* Borrowed; too large for a stack frame. */
     uint64_t looked;      /* The search for ancestors has gone back to this LSN. */
-    uint64_t before;      /* LSN of the stub that ended the search, or 0. All earlier changes count
-                             as ancestors. */
+    uint64_t before;      /* LSN of the compacted change that ended the search for ancestors, or 0.
+                             All earlier changes count as ancestors. */
     struct msy_buf marks; /* Bitmap of the ancestors found. Bit i stands for the change at lsn - 1 -
                              i. */
-    bool begun;           /* The bitmap has been started; it is built on demand. */
+    bool begun;           /* True once the search for ancestors has started. The search runs only on
+                             demand. */
 };
 
-/* The caller must first set txn, space, header, lsn and scratch. */
+/* Initializes the search for ancestors. The caller must first set the fields txn, space, header,
+ * lsn and scratch. */
 void msy_clear_init(struct msy_clear *clear, struct msy_alloc *alloc);
 void msy_clear_fini(struct msy_clear *clear);
 /* Sets *clears if a CLEAR op supersedes the dots of the change at lsn. `clear` describes the change
@@ -38,9 +40,11 @@ void msy_clear_fini(struct msy_clear *clear);
 meshsync_status msy_clear_covers(struct msy_clear *clear, const struct msy_vector *vector,
                                  const struct msy_tip *tip, uint64_t lsn, bool *clears);
 
-/* Sets *knew if the change at lsn is a causal ancestor of the change that `clear` describes. tip
- * identifies the change at lsn. The caller must already have checked this by actor and sequence
- * number. This function handles the remaining case, in which the actor has forked. */
+/*
+ * Sets *knew to true if the change at lsn is a causal ancestor of the change in clear->header.
+ * `tip` identifies the change at lsn. The caller must already have compared actors and sequence
+ * numbers and found a match. This function only rules out a false match caused by a forked actor.
+ */
 meshsync_status msy_clear_has_ancestor(struct msy_clear *clear, const struct msy_tip *tip,
                                        uint64_t lsn, bool *knew);
 

@@ -17,17 +17,18 @@ enum msy_intent_type {
     MSY_INTENT_SET_ADD = 4,    /* path is the key and the element. */
     MSY_INTENT_SET_REMOVE = 5, /* path is the key and the element. */
     MSY_INTENT_TOUCH = 6,
-    MSY_INTENT_EXACT = 7, /* Writes exactly one op. The context (struct msy_exact) gives the op's
-                             kind, its precondition, and the dots to supersede. */
-    MSY_INTENT_CLEAR = 8  /* Like DELETE, but always writes a CLEAR op, even if the path has no live
-                             data. An erasure needs this to cover the path's old values too. */
+    MSY_INTENT_EXACT = 7, /* Writes exactly one op. The intent's `context` field (struct msy_exact)
+                             gives the op's kind, its precondition, and the dots to supersede. */
+    MSY_INTENT_CLEAR = 8  /* Like MSY_INTENT_DELETE, but always writes a CLEAR op, even if the path
+                             has no live data. An erasure needs the CLEAR op so that it also covers
+                             the path's old values. */
 };
 
 struct msy_intent {
     enum msy_intent_type type;
     enum meshsync_condition_kind condition;
-    /* If set, the op lists only the dots that it removes, as undo requires. An ordinary write also
-     * lists the dots at the path that other devices have already superseded. */
+    /* True if the op must list only the dots that it removes, as undo requires. Otherwise, the op
+     * also lists the path's dots that other devices have already superseded. */
     bool exact;
     meshsync_bytes collection; /* Collection name; "" for control records. */
     meshsync_bytes path;       /* Encoded path. */
@@ -45,9 +46,12 @@ struct msy_removal {
 struct msy_request {
     struct msy_buf bytes;
     uint32_t intents_count;
-    bool explicit_txn;       /* The transaction is never merged with others into one change. */
-    bool mass;               /* A mass deletion is intended; the deletion guard allows it. */
-    bool dry_run;            /* The deletion guard checks the removals but does not record them. */
+    bool explicit_txn;       /* True if the transaction must not share a change with other
+                                transactions. */
+    bool mass;               /* True if the caller intends a mass deletion, so that the deletion
+                                guard allows it. */
+    bool dry_run;            /* True if the deletion guard should check the removals without
+                                recording them. */
     meshsync_bytes removals; /* Array of struct msy_removal for the guard; owned by the caller. */
     meshsync_bytes meta;     /* Raw msgpack map or empty; owned by the caller. */
 };
@@ -60,12 +64,12 @@ void msy_request_reset(struct msy_request *request);
 meshsync_status msy_request_add(struct msy_request *request, const struct msy_intent *intent);
 /* Reads the next intent. Start with *at = 0. Returns false at the end. */
 bool msy_request_next(const struct msy_request *request, size_t *at, struct msy_intent *intent);
-/* Format of a context: u8 1, the first bytes of the store id, then a varint LSN and a varint index
- * for each dot. */
+/* Format of a causal context: u8 1, the first bytes of the store id, then a varint LSN and a varint
+ * index for each dot. */
 enum { MSY_CONTEXT_STORE_BYTES = 8, MSY_CONTEXT_HEAD_BYTES = 1 + MSY_CONTEXT_STORE_BYTES };
-/* The context of an EXACT intent. It is encoded as varints: the op kind, read_lsn, and then an LSN
- * and an index for each dot. The intent fails with E_CONFLICT if its path or an ancestor path was
- * written after read_lsn. */
+/* The decoded `context` field of an MSY_INTENT_EXACT intent. The field is encoded as varints: the
+ * op kind, read_lsn, and then an LSN and an index for each dot. The intent fails with E_CONFLICT if
+ * its path or an ancestor path was written after read_lsn. */
 struct msy_exact {
     uint32_t kind; /* enum msy_op_kind. */
     uint64_t read_lsn;

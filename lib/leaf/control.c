@@ -201,9 +201,11 @@ meshsync_status msy_control_header(const struct msy_record *record,
     return memcmp(hash, record->hash, sizeof hash) == 0 ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
 }
 
-/* A scan of the state visits a large change once for each of its values. Verifying the record's
- * checksum on every visit would make the scan quadratic. A large record therefore gets two cheaper
- * checks: its header must match its hash, and its LSN must match the index. */
+/*
+ * Reads and checks the log record at an LSN. A scan reads a large record once for each value in it,
+ * so verifying the checksum every time would take quadratic time. A large record therefore gets two
+ * cheaper checks instead. Its header must match its hash, and its LSN must match the index.
+ */
 meshsync_status msy_control_record_at(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                       struct msy_record *record, struct msy_change_header *scratch)
 {

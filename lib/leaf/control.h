@@ -43,9 +43,9 @@ struct msy_control_row {
 /* Parses a row into *out, or returns E_NOT_FOUND to skip the row. */
 typedef meshsync_status (*msy_control_read_fn)(const struct msy_control_row *row, void *out);
 
-/* Iterates in name order over the control records whose path is (word, name), starting after the
- * name `after`. Calls read_row for each record, and stops at the first one that read_row does not
- * skip. Returns the result of that call, or E_END if no record is left. */
+/* Finds the next control record whose path is (word, name), in name order, starting after the name
+ * given by `after`. Calls read_row for each record until a call returns something other than
+ * E_NOT_FOUND. Returns the result of that call, or E_END if no record is left. */
 meshsync_status msy_control_next(struct msy_store_txn *txn, uint32_t space, const char *word,
                                  meshsync_bytes after, msy_control_read_fn read_row, void *out);
 
@@ -55,14 +55,18 @@ meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_
                                     meshsync_bytes *payload);
 /* Gets the array inside a MSGPACK value. Returns false for a value of another type. */
 bool msy_control_array(meshsync_bytes payload, meshsync_bytes *array);
-/* Returns true if word is the first component of a control record's path. */
+/* Returns true if the first component of a control record's path equals the `word` argument. */
 bool msy_control_is(meshsync_bytes path, const char *word);
-/* Returns true for control records that take effect even if their change is excluded. There are two
- * groups. Records that define permissions are evaluated by the permission rules instead. The other
- * exempt records only determine which changes are accepted into the log. */
+/*
+ * Returns true for control records that take effect even if their change is excluded as
+ * unauthorized. Some of these records define permissions, and the permission rules decide
+ * separately whether they are valid. The rest only determine which changes are accepted into the
+ * log.
+ */
 bool msy_control_is_exempt(meshsync_bytes collection, meshsync_bytes path);
-/* Returns true for a record that format version 1 would misread: "access", "upgrade", or a version
- * 2 invitation. payload is the encoded value of the op. */
+/* Returns true for a control record that a node limited to format version 1 would misread. Such
+ * records are "access", "upgrade" and version 2 invitations. `payload` is the encoded value of the
+ * op. */
 bool msy_control_needs_v2(meshsync_bytes path, meshsync_bytes payload);
 /* Parses the change header of a log record. Returns E_STORE_CORRUPT if it does not match the
  * record's hash. */

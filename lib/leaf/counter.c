@@ -7,9 +7,9 @@
 
 #include "base/dynamic_array.h"
 
-/* Returns true if reset a replaces reset b of the same actor. The greater reset wins, so the order
- * of arrival does not matter. The sums break ties, because a faulty author can state different sums
- * for one sequence number. */
+/* Returns true if reset `a` wins over reset `b`, where both apply to the same actor. The reset with
+ * the greater sequence number wins, so the order of arrival does not matter. Ties are broken by the
+ * sums, because a faulty author can state different sums for one sequence number. */
 static bool leaf_reset_wins(const struct msy_leaf_reset *a, const struct msy_leaf_reset *b)
 {
     if (a->seq != b->seq) {

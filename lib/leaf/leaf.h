@@ -27,8 +27,9 @@ struct msy_leaf_entry {
     uint32_t payload_crc; /* CRC32C of a payload that is not inline. */
 };
 
-/* A counter reset for one actor. It cancels the actor's increments up to seq, whose sums are plus
- * and minus. A leaf keeps only the greatest reset for each actor. */
+/* A counter reset for one actor. It cancels the actor's increments up to sequence number `seq`. The
+ * `plus` and `minus` fields hold the sums of the cancelled increments. A leaf keeps only the reset
+ * with the greatest `seq` for each actor. */
 struct msy_leaf_reset {
     struct msy_actor actor;
     uint64_t seq;

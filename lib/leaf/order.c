@@ -118,8 +118,9 @@ static int order_numbers(const meshsync_value *a, const meshsync_value *b)
     return a->type == MESHSYNC_VALUE_INT ? -1 : 1;
 }
 
-/* Older releases do not know the types ARRAY and ROW, and compare such values by their stored
- * bytes. This release does the same, because all nodes must choose the same winner. */
+/* Compares two values by their stored bytes. Older releases do this for the types ARRAY and ROW,
+ * which they do not know. This release must do the same, so that all nodes choose the same
+ * winner. */
 static int order_stored(const meshsync_value *a, const meshsync_value *b)
 {
     uint8_t fronts[2][MSY_VALUE_FRONT_BYTES];

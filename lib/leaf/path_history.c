@@ -173,7 +173,7 @@ static struct msy_pathlog_change *pathlog_cache_entry(struct msy_pathlog *back)
     return change;
 }
 
-/* Represents a stub as a change without ops. */
+/* Loads a stub (a compacted change) as if it were a change without ops. */
 static void pathlog_load_stub(struct msy_pathlog *back, const struct msy_record *record)
 {
     struct msy_change *parsed = back->parsed;

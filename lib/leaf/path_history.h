@@ -17,12 +17,12 @@
 struct msy_pathlog_op {
     uint64_t first;      /* First 8 bytes of the path, big endian. Most comparisons need only
                             these. */
-    uint64_t before;     /* LSN of the previous write to the path, or 0 if there is none or it is in
-                            this same change. */
+    uint64_t before;     /* LSN of the previous write to the path. 0 if there is none, or if the
+                            previous write is in the same change. */
     uint32_t collection; /* Index into the change's collections. */
     uint32_t index;
     uint32_t at;   /* Offset in the change. */
-    bool redacted; /* The op's value was erased, and the op now reads as a delete. */
+    bool redacted; /* True if the op's value was erased. The op is then treated as a delete. */
 };
 
 struct msy_pathlog_change {
@@ -33,8 +33,9 @@ struct msy_pathlog_change {
     uint64_t seq;
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
     bool local;
-    bool authorized;      /* The change is authorized (msy_history_authorized()). */
-    bool stub;            /* The change is a stub. It has no ops, so a path's history ends here. */
+    bool authorized;      /* True if the change is authorized (msy_history_authorized()). */
+    bool stub;            /* True if compaction replaced the change with a stub. A stub has no ops,
+                             so a path's history ends there. */
     meshsync_bytes bytes; /* Borrowed from the store transaction or from the `copy` buffer. */
     const struct msy_pathlog_op *ops;
     const struct msy_ref *refs;
@@ -56,16 +57,17 @@ struct msy_pathlog {
     msy_change_wants_fn wants; /* Filter on the paths to index, or NULL for all. */
     const void *wants_user;
     struct msy_buf places; /* Scratch: positions of the ops that pass the filter. */
-    struct msy_buf *copy;  /* Borrowed, may be NULL. If set, only one change is cached, and its
-                              bytes are copied here so that they outlive the transaction. */
+    /* Borrowed; may be NULL. If not NULL, only one change is cached at a time. The change's bytes
+     * are copied to this buffer, so that they outlive the transaction. */
+    struct msy_buf *copy;
 };
 
 void msy_pathlog_init(struct msy_pathlog *back, struct msy_alloc *alloc, struct msy_store_txn *txn,
                       uint32_t space);
 void msy_pathlog_reset(struct msy_pathlog *back);
-/* Empties the cache and sets the filter `wants`. Only ops whose paths pass the filter are indexed
- * from then on; NULL indexes all ops. A filter makes large changes load about ten times faster.
- * user is borrowed until the next call. */
+/* Empties the cache and installs `wants` as the path filter. Afterwards, only ops whose paths pass
+ * the filter are indexed. If `wants` is NULL, all ops are indexed. With a filter, large changes
+ * load about ten times faster. The `user` pointer is borrowed until the next call. */
 void msy_pathlog_filter(struct msy_pathlog *back, msy_change_wants_fn wants, const void *user);
 void msy_pathlog_fini(struct msy_pathlog *back);
 /* Loads the change at an LSN. The result is valid until back->generation changes. A stub yields a

@@ -46,8 +46,8 @@ static bool writers_in_partition(const struct msy_writers *writers, uint32_t has
     return (hash & (writers->parts - 1)) == writers->part;
 }
 
-/* Halves the partition of path hashes that the index covers. Keeps the half that contains the hash
- * `wanted`. */
+/* Halves the range of path hashes that the index covers, to save memory. Keeps the half that
+ * contains the hash given by `wanted`. */
 static void writers_halve(struct msy_writers *writers, uint32_t wanted)
 {
     uint32_t kept = 0;

@@ -2,23 +2,23 @@
 /*
  * Finds the previous write to a path when compaction has broken the path's history.
  *
- * The log normally links each op to the previous write to its path. Compaction breaks the link in
- * two ways. It replaces a change with a stub, which has no links (log/compact_watermark.h). It also
- * deletes empty leaves, so the next write to such a path finds no predecessor. The changes before a
- * break can still matter, because they can hold a concurrent value or a CLEAR of a whole set or
- * map.
+ * The log normally links each op to the previous write to its path. Compaction breaks these links
+ * in two ways. First, it replaces changes with stubs, which have no links
+ * (log/compact_watermark.h). Second, it deletes empty leaves, so the next write to the same path
+ * finds no predecessor. The changes before a broken link can still matter. They can hold a
+ * concurrent value, or a CLEAR op for a whole set or map.
  *
- * Only a few historical reads need these changes, so nothing is stored on disk. The first lookup
- * reads the remaining changes before the watermark and builds an index in memory, at 8 bytes per
- * op.
+ * Only a few historical reads need such changes, so no index is stored on disk. Instead, the first
+ * lookup builds an index in memory, at 8 bytes per op. It does so by reading all remaining changes
+ * before the compaction watermark.
  */
 #ifndef MSY_LEAF_PATH_WRITERS_H
 #define MSY_LEAF_PATH_WRITERS_H
 
 #include "log/log.h"
 
-/* Maximum number of ops in the index. If there are more, the index covers one partition of the
- * paths, and the log is read again for each other partition. */
+/* Maximum number of ops in the index. If there are more ops, the paths are partitioned by hash and
+ * only one partition is indexed. Looking up a path in another partition then rereads the log. */
 enum { MSY_WRITERS_OPS_MAX = 8 << 20 };
 
 struct msy_writers {
@@ -26,7 +26,8 @@ struct msy_writers {
     uint64_t *ops; /* Owned, ascending. Each item holds bits of the path's hash, then the LSN. */
     uint32_t ops_count, ops_cap, ops_max;
     uint64_t horizon;     /* The index covers the log before this LSN; 0 if it is not built. */
-    bool dead_too;        /* The index includes ops that compaction has marked dead. */
+    bool dead_too;        /* True if the index includes ops that were superseded by a compacted
+                             change. */
     uint32_t part, parts; /* Indexed partition: hash % parts == part. parts is a power of two. */
 };
 
@@ -39,7 +40,7 @@ struct msy_writers_query {
     uint32_t space;
     meshsync_bytes collection; /* Collection name. */
     meshsync_bytes path;
-    bool dead_too; /* Also find ops that compaction has marked dead. */
+    bool dead_too; /* True to also find ops that were superseded by a compacted change. */
 };
 /* Sets *before to the LSN of the last change that wrote the path before lsn, or to 0 if there is
  * none. Stubs are ignored. If two paths have the same hash, the result can be a change that wrote

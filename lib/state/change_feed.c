@@ -23,9 +23,10 @@ static void feed_cursor(const uint8_t *store_id, uint32_t space, uint64_t lsn, u
 }
 
 /*
- * Extends a cursor with the position of the last invalidation mark that the feed has seen (struct
- * msy_invalidation). The cursor's LSN does not imply this position, because the mark can change
- * without a new log record. A position of 0 means that an OVERFLOW event is still pending.
+ * Appends marked_at to a cursor. marked_at identifies the last invalidation of earlier changes that
+ * the feed has seen (struct msy_invalidation). It cannot be derived from the cursor's LSN, because
+ * an invalidation can occur without a new log record. A value of 0 means that an OVERFLOW event is
+ * still pending.
  */
 static void feed_cursor_marked(meshsync_cursor *cursor, uint64_t marked_at)
 {
@@ -33,7 +34,8 @@ static void feed_cursor_marked(meshsync_cursor *cursor, uint64_t marked_at)
     msy_put_be64(cursor->bytes + MSY_CURSOR_BYTES, marked_at);
 }
 
-/* Sets feed->outdated if a new invalidation mark affects events that were already delivered. */
+/* Sets feed->outdated if changes that the feed has already delivered have since been invalidated
+ * (struct msy_invalidation). */
 static meshsync_status feed_check_marks(struct msy_feed_reader *feed, struct msy_store_txn *txn)
 {
     struct msy_invalidation marked;
@@ -46,7 +48,8 @@ static meshsync_status feed_check_marks(struct msy_feed_reader *feed, struct msy
     return status;
 }
 
-/* Starts a feed without a cursor. It has delivered no events, so it cannot be outdated. */
+/* Starts a feed without a cursor. Such a feed has delivered no events, so earlier invalidations do
+ * not affect it. */
 static meshsync_status feed_fresh(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                                   meshsync_error *error)
 {
@@ -192,10 +195,10 @@ void msy_feed_fini(struct msy_feed_reader *feed)
 }
 
 /*
- * Sets *counts if the record has events to deliver. Also marks the feed as outdated if this node
- * has compacted ops of the record since the feed started. Such an op may have deleted a value that
- * the feed has already delivered. Ops that were compacted by a peer are handled by the invalidation
- * mark instead.
+ * Sets *counts to true if the log record has events to deliver. Also sets feed->outdated if this
+ * node has compacted any of the record's ops since the feed started. A compacted op may have
+ * deleted a value that the feed has already delivered. If a peer compacted the ops,
+ * feed_check_marks() detects that instead.
  */
 static meshsync_status feed_has_events(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                                        uint64_t lsn, const struct msy_record *record, bool *counts)
@@ -259,7 +262,8 @@ static meshsync_status feed_load(struct msy_feed_reader *feed, struct msy_store_
                    : msy_store_suspect(txn, feed->next_lsn, MESHSYNC_E_STORE_CORRUPT);
     }
     status = msy_history_epoch(txn, feed->space, &feed->change->header.actor, &epoch);
-    /* A missing epoch is corruption, because an actor's first change precedes its others. */
+    /* If the actor's epoch is missing, the store is corrupt, because an actor's first change always
+     * arrives before its other changes. */
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
@@ -337,8 +341,8 @@ static meshsync_status feed_fill(struct msy_feed_reader *feed, uint32_t index,
     return msy_token_make(&tip, 1, &event->version);
 }
 
-/* Handles the end of the log. Delivers an OVERFLOW event if the feed is outdated, which tells the
- * reader to reread the state. Otherwise returns E_END. */
+/* Handles the end of the log. If feed->outdated is set, delivers an OVERFLOW event, which tells the
+ * application to reread the state. Otherwise returns E_END. */
 static meshsync_status feed_end(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                                 meshsync_event *event, meshsync_error *error)
 {
@@ -380,8 +384,8 @@ meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn
             if (!feed_wants(feed, change->collections[op->collection], op->path)) {
                 continue;
             }
-            bool dead = false; /* Skip ops marked dead, because the feed cannot deliver the
-                                  compacted op that superseded them. */
+            bool dead = false; /* Skip an op that was superseded by a compacted op, because the feed
+                                  could not report that it was superseded. */
             meshsync_status status =
                 msy_history_dead(txn, feed->space, feed->parsed_lsn, index, &dead);
             if (status != MESHSYNC_OK) {

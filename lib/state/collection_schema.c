@@ -22,7 +22,7 @@ bool msy_schema_field(meshsync_bytes *left, meshsync_bytes *name, meshsync_bytes
 }
 
 /* Parses the columns: [name, type, name, type, ...]. If this release cannot represent one of the
- * columns, it ignores them all. */
+ * columns, all columns are ignored. */
 static void schema_fields(struct msy_cursor *cursor, struct msy_schema *schema)
 {
     meshsync_bytes name;
@@ -85,7 +85,7 @@ bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema)
     bool known = msy_mp_uint(&cursor, &priority) && priority <= MESHSYNC_PRIORITY_BULK;
     schema->priority = known ? (int32_t)priority : MESHSYNC_PRIORITY_NORMAL;
     if (count >= 8 && (!msy_mp_uint(&cursor, &schema->born) || !msy_mp_uint(&cursor, &views))) {
-        schema->born = 0; /* A later release wrote something else here. */
+        schema->born = 0; /* Ignore the element, because a later release may use it differently. */
     } else if (count >= 9) {
         schema_fields(&cursor, schema);
     }
@@ -158,7 +158,8 @@ static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy
     return found ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
 }
 
-/* If `rewind` is not NULL, the leaf is rewound first. */
+/* Reads a schema from its stored leaf. If `rewind` is not NULL, the leaf is first rewound to an
+ * earlier version. */
 static meshsync_status schema_from_leaf(struct msy_store_txn *txn, meshsync_bytes key,
                                         meshsync_bytes value, struct msy_rewind *rewind,
                                         struct msy_schema *schema)
@@ -186,7 +187,7 @@ static size_t schema_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes 
     return len;
 }
 
-/* Fills in the name and the local number, if the collection has one yet. */
+/* Fills in the collection's name, and its local number if one has been assigned. */
 static meshsync_status schema_name(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
                                    struct msy_schema *schema)
 {
@@ -234,8 +235,8 @@ meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, 
         status = schema_from_leaf(txn, state, value, rewind, schema);
     }
     if (status == MESHSYNC_E_NOT_FOUND && rewind != NULL) {
-        return msy_schema_find_past(txn, space, name, NULL, schema); /* The collection was created
-                                                                        later. */
+        /* The collection did not exist at that version, so use its current schema. */
+        return msy_schema_find_past(txn, space, name, NULL, schema);
     }
     return status == MESHSYNC_OK ? schema_name(txn, space, name, schema) : status;
 }

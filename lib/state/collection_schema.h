@@ -19,7 +19,8 @@ struct msy_schema {
     uint64_t lsn;    /* LSN of the schema record. */
     uint64_t born;   /* Timestamp of the collection's creation, or 0 if this record created it. */
     uint32_t others; /* Bit t is set if the collection was concurrently created with type t. */
-    uint32_t views;  /* Bit v is set if the collection previously had view v. */
+    uint32_t views;  /* Bit v is set if the collection previously used view v (enum
+                        meshsync_view). */
     uint32_t fields_count;
     meshsync_bytes fields; /* Columns, for msy_schema_field(). Borrowed from the transaction. */
 };
@@ -43,8 +44,8 @@ const char *msy_schema_type_name(int32_t type);
 /* Gets the schema of a collection. Returns E_NOT_FOUND if the collection does not exist. */
 meshsync_status msy_schema_find(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
                                 struct msy_schema *schema);
-/* Like msy_schema_find(), but rewinds the schema record first if `rewind` is not NULL. If the
- * collection did not exist yet in the rewound state, returns its current schema. */
+/* Like msy_schema_find(), but gets the schema at the earlier version that `rewind` selects, unless
+ * `rewind` is NULL. If the collection did not exist at that version, gets the current schema. */
 struct msy_rewind;
 meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
                                      struct msy_rewind *rewind, struct msy_schema *schema);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads and writes checkpoint records. They determine which changes are stable, that is, can no
- * longer be excluded by an access decision. */
+/* Reads and writes checkpoint records, which determine the stable changes. A change is stable if no
+ * grant or revocation can exclude it any more. */
 #include "state/compact_checkpoint.h"
 
 #include "access/record_history.h"
@@ -87,8 +87,8 @@ static meshsync_status checkpoint_entry(const struct msy_checkpoints *in,
     return msy_cut_first_beyond(in->txn, in->alloc, in->space, &tips, until);
 }
 
-/* Sets *until to the first LSN that the device's record does not cover. Clones of a device can
- * write concurrent records; the lowest LSN is then used. */
+/* Sets *until to the first LSN that the device's "checkpoint" or "seen" record does not cover. If
+ * clones of the device wrote concurrent records, the lowest such LSN is used. */
 static meshsync_status checkpoint_record(const struct msy_checkpoints *in, const char *word,
                                          const uint8_t device[32], uint64_t *until)
 {
@@ -120,10 +120,11 @@ meshsync_status msy_checkpoint_acked(const struct msy_checkpoints *in, const uin
 /* ---- Stability ---- */
 
 /*
- * Sets *until to 0 if an access decision lies at or after *until. An administrator who has not seen
- * the decision can still invalidate it by revoking its author. That could exclude changes that the
- * decision had authorized. It could also reinstate an administrator who has acknowledged nothing. A
- * decision is ignored if the device that it concerns also joined at or after *until.
+ * Sets *until to 0 if the log has an access decision (a grant or revocation) at or after *until.
+ * Such a decision is not final: an administrator who has not seen it can still revoke its author.
+ * Revoking the author could exclude changes that the decision had authorized. It could also
+ * reinstate an administrator who has acknowledged nothing. Decisions about a device that joined at
+ * or after *until are ignored.
  */
 static meshsync_status checkpoint_limit_by_decisions(const struct msy_checkpoints *in,
                                                      uint64_t *until)
@@ -174,7 +175,8 @@ meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in, uint64_t *
     return status == MESHSYNC_OK ? checkpoint_limit_by_decisions(in, until) : status;
 }
 
-/* The recovery key (level 0) is not a node and acknowledges nothing, so it is skipped. */
+/* Finds the administrator who has acknowledged the least. Skips the recovery key (level 0), which
+ * is not a node and never acknowledges anything. */
 meshsync_status msy_checkpoint_stable(const struct msy_checkpoints *in,
                                       const struct msy_perms *perms, const uint8_t *except,
                                       struct msy_stable *stable)

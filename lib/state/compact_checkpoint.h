@@ -24,15 +24,16 @@ struct msy_checkpoints {
     uint32_t space;
 };
 
-/* Sets *allowed if nodes may compact the space and accept stubs from peers. This is the case if the
- * space was created as version 1, or was created as compactable. *known is false on a new node that
- * has not received the space's first change yet. */
+/* Sets *allowed to true if nodes may compact the space and accept stubs from peers. This is the
+ * case if the space was created as version 1, or with compaction enabled. Sets *known to false if
+ * this node has not yet received the space's first change. */
 meshsync_status msy_checkpoint_allowed(struct msy_store_txn *txn, uint32_t space, bool *known,
                                        bool *allowed);
 
 /* Returns true for the path of a "checkpoint" or "seen" record. */
 bool msy_checkpoint_is(meshsync_bytes path);
-/* Appends the array of a "checkpoint" or "seen" record that covers the log up to LSN `last`. */
+/* Appends the msgpack array for a "checkpoint" or "seen" record. The record acknowledges the log up
+ * to LSN `last`. */
 meshsync_status msy_checkpoint_write(const struct msy_checkpoints *in, uint64_t last,
                                      struct msy_buf *array);
 /* Parses the array of a "checkpoint" or "seen" record. The tips point into the array. Returns false
@@ -43,9 +44,9 @@ bool msy_checkpoint_read(meshsync_bytes array, struct msy_decision_list *tips);
 meshsync_status msy_checkpoint_acked(const struct msy_checkpoints *in, const uint8_t device[32],
                                      uint64_t *until);
 
-/* Sets *lsn to the most recent checkpoint record of any member, or to 0 if there is none. If until
- * is not NULL, it receives the first LSN that the checkpoint does not cover. It receives 0 if there
- * is an access decision that the checkpoint does not cover. */
+/* Sets *lsn to the LSN of the newest checkpoint record by any member, or to 0 if there is none. If
+ * `until` is not NULL, sets *until to the first LSN that the checkpoint does not cover. *until is 0
+ * if the checkpoint does not cover every access decision. */
 meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in, uint64_t *lsn,
                                     uint64_t *until);
 
@@ -54,8 +55,8 @@ struct msy_stable {
                            awaited. */
     uint8_t device[32]; /* The administrator whose acknowledgement is furthest behind. */
 };
-/* Computes how much of the log is stable. If except is not NULL, that device is assumed to have
- * acknowledged everything. */
+/* Computes how much of the log is stable, that is, acknowledged by every administrator. If `except`
+ * is not NULL, the device `except` is assumed to have acknowledged everything. */
 meshsync_status msy_checkpoint_stable(const struct msy_checkpoints *in,
                                       const struct msy_perms *perms, const uint8_t *except,
                                       struct msy_stable *stable);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides how much history compaction may discard. History is kept for tags, for lagging peers, for
- * the retention period, and until the administrators have acknowledged it. */
+/* Decides how much history compaction may discard. A change is kept if a tag or a lagging peer
+ * needs it, or if it is within the retention period. It is also kept until all administrators have
+ * acknowledged it. */
 #include "state/compact_retention.h"
 
 #include <string.h>
@@ -133,8 +134,9 @@ static void limit_block(struct msy_limit *keep, int32_t held_by, uint64_t lsn, u
     keep->held_ms = ms;
 }
 
-/* Stops compaction at the oldest change that a tag needs. Ignores aliases, tags whose version is
- * already compacted, and tags that a name clash has made unreadable. */
+/* Lowers the compaction limit to the oldest change that a tag needs. Ignores aliases and tags whose
+ * version is already compacted. Also ignores a tag that is unreadable because its name was defined
+ * twice concurrently. */
 static meshsync_status limit_tag(struct limit_scan *scan, const struct msy_tag *tag)
 {
     struct msy_cut cut;
@@ -145,8 +147,8 @@ static meshsync_status limit_tag(struct limit_scan *scan, const struct msy_tag *
     }
     msy_cut_init(&cut, scan->alloc);
     meshsync_status status = msy_cut_find(&cut, scan->txn, scan->space, &tag->tips, &missing);
-    /* If some of the tag's changes have not arrived, it is unknown which history the tag needs, so
-     * keep all of it. */
+    /* If some of the tag's changes have not arrived, keep all history, because the tag might need
+     * any of it. */
     uint64_t from = missing > 0 ? scan->watermark.lsn : cut.from;
     msy_cut_fini(&cut);
     if (status == MESHSYNC_E_FORGOTTEN) {
@@ -177,11 +179,11 @@ static meshsync_status limit_tags(struct limit_scan *scan)
 }
 
 /*
- * Stops compaction at the first change that a peer lacks. The peer's row in the PEERS table holds
- * the LSN up to which the peer has all of this node's changes. The timestamp of the next change
- * shows roughly when the peer was last connected. If that change is already compacted, the peer no
- * longer blocks compaction. Under continuous writes, the row of a connected peer can be out of
- * date. The peer's current lag is then used instead.
+ * Lowers the compaction limit to the first change that a peer lacks. The PEERS table stores the LSN
+ * up to which the peer has all of this node's changes. The timestamp of the first missing change
+ * shows roughly when the peer was last connected. If the first missing change is already compacted,
+ * the peer no longer blocks compaction. Under continuous writes, the stored LSN of a connected peer
+ * can be out of date. The peer's current lag is then used instead.
  */
 static meshsync_status limit_peer(struct limit_scan *scan, meshsync_bytes key, meshsync_bytes value)
 {
@@ -191,7 +193,7 @@ static meshsync_status limit_peer(struct limit_scan *scan, meshsync_bytes key, m
     }
     const uint8_t *device = key.data + 4;
     if (params->perms != NULL && !msy_perms_now(params->perms, device).member) {
-        return MESHSYNC_OK; /* A revoked device receives no more changes. */
+        return MESHSYNC_OK; /* Ignore a revoked device, because it receives no more changes. */
     }
     const uint64_t until = scan->keep->lsn;
     uint64_t from = msy_get_be64(value.data) + 1;
@@ -206,8 +208,8 @@ static meshsync_status limit_peer(struct limit_scan *scan, meshsync_bytes key, m
         lacks.ms + MSY_LIMIT_PEER_OFFLINE_MS < params->now_ms) {
         return status;
     }
-    /* An administrator keeps blocking compaction after MSY_LIMIT_PEER_OFFLINE_MS, so the report
-     * distinguishes it from other peers. */
+    /* Report an administrator differently from other peers, because an administrator still blocks
+     * compaction after MSY_LIMIT_PEER_OFFLINE_MS. */
     const bool is_admin =
         params->perms != NULL && msy_perms_now(params->perms, device).level < MSY_RULES_LEVELS;
     limit_block(scan->keep, is_admin ? MESHSYNC_HELD_BY_ADMINISTRATOR : MESHSYNC_HELD_BY_PEER,
@@ -228,9 +230,9 @@ static meshsync_status limit_peers(struct limit_scan *scan)
     return row.status;
 }
 
-/* Stops compaction at the first change within the retention period. The search includes the changes
- * of other spaces, because a historical read maps a time to a position in the log that all spaces
- * share. */
+/* Lowers the compaction limit to the first change within the retention period. Changes of other
+ * spaces count too. The reason is that all spaces share one log, and a historical read converts a
+ * time to a position in that log. */
 static meshsync_status limit_retention(struct limit_scan *scan)
 {
     const struct msy_limit_params *params = scan->params;
@@ -299,7 +301,9 @@ meshsync_status msy_limit_to_stable(const struct msy_checkpoints *in, const stru
     uint64_t first = stable.until > watermark.lsn ? stable.until : watermark.lsn;
     status = msy_checkpoint_weigh(in, keep->lsn, 1, &first);
     if (status != MESHSYNC_OK || first == 0) {
-        keep->lsn = stable.until; /* Only control records remain, and those are never compacted. */
+        /* No administrator is reported as blocking, because the unacknowledged changes hold only
+         * control records, which are never compacted. */
+        keep->lsn = stable.until;
         return status;
     }
     status = msy_control_timestamp(in->txn, first, &hlc);

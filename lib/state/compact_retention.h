@@ -8,14 +8,15 @@
 
 #include "state/compact_checkpoint.h"
 
-/* A peer that has been offline this long no longer blocks compaction. When it returns, it receives
- * stubs for the compacted changes, and then asks a peer which values are still live. */
+/* A peer that has been offline this long no longer blocks compaction. On reconnecting, such a peer
+ * receives stubs in place of the compacted changes. It must then ask another node which values are
+ * still live. */
 #define MSY_LIMIT_PEER_OFFLINE_MS (UINT64_C(14) * 24 * 60 * 60 * 1000)
 
 struct msy_limit_params {
     uint64_t now_ms;     /* Unix time. */
     uint64_t keep_ms;    /* Retention period; 0 keeps no history. */
-    uint32_t collection; /* Collection whose watermark is to advance (log/compact_collections.h). */
+    uint32_t collection; /* The collection to compact (log/compact_collections.h). */
     /* Returns the number of changes that a connected peer lacks, or UINT64_MAX if the peer is not
      * connected. May be NULL. */
     uint64_t (*lag)(void *user, const uint8_t device[MESHSYNC_NODE_ID_BYTES]);

@@ -24,8 +24,8 @@ static meshsync_status merge_reserve(struct msy_view *view, uint32_t count)
     return MESHSYNC_OK;
 }
 
-/* Reads the header of the change at an LSN. Uses the index to confirm that the record belongs to
- * this LSN, because verifying the checksum would mean reading the whole change. */
+/* Reads the header of the change at an LSN. The log's index is used to confirm that the record
+ * belongs to this LSN. Verifying the checksum instead would require reading the whole change. */
 static meshsync_status merge_header(struct msy_view *view, uint64_t lsn, uint64_t *hash_prefix)
 {
     struct msy_record record;
@@ -48,7 +48,8 @@ static meshsync_status merge_header(struct msy_view *view, uint64_t lsn, uint64_
 uint32_t msy_merge_kind(const struct msy_leaf *leaf, int32_t type)
 {
     static const uint32_t precedence[] = {MSY_OP_VALUE, MSY_OP_ADD, MSY_OP_MEMBER, MSY_OP_MARKER};
-    /* A counter collection prefers the sum, even if another program wrote a value to the path. */
+    /* In a counter collection, read the counter's sum, even if another program also wrote a plain
+     * value to the path. */
     size_t first = type == MESHSYNC_COUNTER ? 1 : 0;
     for (size_t n = 0; n < sizeof precedence / sizeof precedence[0]; n++) {
         size_t k = first == 1 && n < 2 ? 1 - n : n;
@@ -74,7 +75,8 @@ static int merge_order(const void *a, const void *b)
                                (const struct msy_sibling_order *)b);
 }
 
-/* The order is (HLC, actor, seq, index). Uncommitted writes have no timestamp yet and sort last. */
+/* Sorts siblings by (HLC, actor, seq, index). Uncommitted writes have no timestamp yet and sort
+ * last. */
 meshsync_status msy_merge_sort(struct msy_view *view, uint32_t kind)
 {
     uint32_t count = 0;
@@ -134,7 +136,7 @@ static meshsync_status merge_extreme(struct msy_view *view, bool greatest, meshs
     return status;
 }
 
-/* Gets an actor's device from the actor's first change. */
+/* Gets the device that an actor belongs to, by reading the actor's first change. */
 static meshsync_status merge_device(struct msy_view *view, const struct msy_actor *actor,
                                     uint8_t device[MESHSYNC_NODE_ID_BYTES])
 {

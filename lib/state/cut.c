@@ -14,7 +14,8 @@
 #include "wire/msgpack_check.h"
 
 enum { CUT_GAPS_BYTES_MAX = 1 << 30, CUT_PREFIX_BYTES = 8 };
-/* The `touched` filter covers at most this many ops outside the cut, with 32 bits per op. */
+/* The `touched` filter has 32 bits per op. It is not built if the changes missing from the cut have
+ * this many ops or more. */
 enum { CUT_TOUCHED_OPS_MAX = 16384, CUT_TOUCHED_BYTES = CUT_TOUCHED_OPS_MAX * 4 };
 
 void msy_cut_init(struct msy_cut *cut, struct msy_alloc *alloc)
@@ -108,7 +109,7 @@ static uint8_t *cut_bit(const struct msy_cut *cut, meshsync_bytes key, uint8_t *
 void msy_cut_enter(const struct msy_cut *cut, meshsync_bytes key, struct msy_rewind *rewind)
 {
     bool touched = cut->touched.len == 0;
-    /* Check the ancestor paths too, because a CLEAR there also affects this path. */
+    /* Check the ancestor paths too, because a CLEAR op at an ancestor also affects this path. */
     for (size_t len = MSY_STATE_PREFIX_BYTES; len < key.len && !touched;) {
         uint8_t bit = 0;
         len += msy_path_first_bytes(msy_bytes(key.data + len, key.len - len));
@@ -117,7 +118,8 @@ void msy_cut_enter(const struct msy_cut *cut, meshsync_bytes key, struct msy_rew
     rewind->from = touched ? cut->from : cut->last + 1;
 }
 
-/* Adds the paths of one change to the filter. *left is the filter's remaining capacity in ops. */
+/* Adds the paths that one change wrote to the cut->touched filter. *left is the number of ops that
+ * the filter can still take. */
 static meshsync_status cut_touch_change(struct msy_cut *cut, struct msy_store_txn *txn,
                                         uint32_t space, uint64_t lsn, struct msy_change *change,
                                         uint32_t *left)
@@ -200,7 +202,8 @@ static meshsync_status cut_mark(struct msy_cut *cut, struct msy_store_txn *txn, 
     if (msy_store_has_compacted(txn)) {
         meshsync_status status = msy_history_record_raw(txn, lsn, &record);
         if (status != MESHSYNC_OK || msy_record_lacks_ops(&record)) {
-            /* The cut omits this change, but compaction has lost the values that it superseded. */
+            /* Reading at the cut needs the values that this change superseded, but compaction has
+             * discarded them. */
             return status == MESHSYNC_OK ? MESHSYNC_E_FORGOTTEN : status;
         }
     }
@@ -218,8 +221,8 @@ static meshsync_status cut_mark(struct msy_cut *cut, struct msy_store_txn *txn, 
     return MESHSYNC_OK;
 }
 
-/* Marks the changes up to cut->last that are not in the cut. To find them, it plans a stream for an
- * imaginary peer that has exactly the changes in the cut. */
+/* Marks the changes up to cut->last that are not in the cut. They are found by asking the sync
+ * planner what it would send to a peer that has only the cut's changes. */
 static meshsync_status cut_find_gaps(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
                                      const struct msy_vector *tips, struct msy_vector *now)
 {
@@ -241,8 +244,8 @@ static meshsync_status cut_find_gaps(struct msy_cut *cut, struct msy_store_txn *
     return status;
 }
 
-/* Translates each tip to its current chain in this node's log, because its actor may have forked
- * since the tip was recorded. */
+/* Looks up each tip in this node's log and adds it to `tips`. If the tip's actor has forked since
+ * the tip was recorded, the tip gets the id of its branch. */
 static meshsync_status cut_find_tips(struct msy_store_txn *txn, uint32_t space,
                                      struct msy_decision_list left, struct msy_vector *tips,
                                      uint64_t *last, uint64_t *missing)
@@ -345,8 +348,8 @@ static meshsync_status cut_lsn(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Moves tip back to the last change of its chain at or before LSN `last`. The chain's first change
- * must be at or before that LSN. */
+/* Moves tip back to its actor's last change at or before LSN `last`. The actor's first change must
+ * be at or before that LSN. */
 static meshsync_status cut_search(struct msy_store_txn *txn, uint32_t space, uint64_t last,
                                   uint64_t first_seq, struct msy_tip *tip)
 {
@@ -375,8 +378,8 @@ static meshsync_status cut_search(struct msy_store_txn *txn, uint32_t space, uin
     return status;
 }
 
-/* Moves tip back to its device's last change at or before LSN `last`, crossing epochs if necessary.
- * Sets tip->seq to 0 if there is no such change. */
+/* Moves tip back to its device's last change at or before LSN `last`. That change may belong to an
+ * earlier actor id (epoch) of the device. Sets tip->seq to 0 if there is no such change. */
 static meshsync_status cut_go_back(struct msy_store_txn *txn, uint32_t space, uint64_t last,
                                    struct msy_tip *tip, bool *left_chain)
 {
@@ -435,9 +438,9 @@ static int cut_order_devices(const void *a, const void *b)
                   ((const struct cut_of_device *)b)->device, MESHSYNC_NODE_ID_BYTES);
 }
 
-/* Drops every tip that another tip implies. Such tips occur only when two chains of a cloned device
- * lead back to a common chain. It is therefore enough to compare the tips of each device with each
- * other. */
+/* Drops every tip that is an ancestor of another tip. This happens only when a cloned device has
+ * two branches with a common history. It is therefore enough to compare the tips of each device
+ * with each other. */
 static meshsync_status cut_keep_greatest(struct msy_store_txn *txn, uint32_t space,
                                          struct cut_of_device *all, uint32_t count,
                                          struct msy_vector *tips)
@@ -514,8 +517,8 @@ static int cut_order(const void *a, const void *b)
     return left->seq < right->seq ? -1 : 1;
 }
 
-/* Writes the tips with actor ids. The ids of fork lines are not portable, because other nodes may
- * know a different set of forks. */
+/* Encodes the tips, identifying each by its actor id. The local id of a fork's branch cannot be
+ * used, because other nodes may know a different set of forks. */
 static meshsync_status cut_put_tips(struct msy_store_txn *txn, uint32_t space,
                                     struct msy_vector *tips, struct msy_buf *out)
 {

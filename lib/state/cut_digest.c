@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Computes the digest of all collections at a cut. Unlike the current digest, which commits update
- * incrementally, this one is computed by reading every value at the cut. It therefore verifies the
- * data that a reader of the cut sees. Declared in state/cut.h. */
+/* Computes the digest of all collections at a cut. The digest of the current state is updated
+ * incrementally, but the digest of a cut is computed by reading every value. It therefore verifies
+ * the data that a reader of the cut sees. Declared in state/cut.h. */
 #include "state/cut.h"
 
 #include "log/log.h"
@@ -19,16 +19,18 @@ struct sum_author {
 
 struct sum {
     const struct msy_cut *cut; /* NULL to use the current leaves. */
-    bool totals;               /* Sum the totals of counters instead of their increments. */
+    bool totals;               /* True to hash each counter's totals instead of its individual
+                                  increments. */
     struct msy_store_txn *txn; /* Borrowed. */
     uint32_t space;
     struct msy_rewind rewind;
     struct msy_leaf leaf;
     struct msy_change change;        /* Scratch. */
     struct msy_change_header header; /* Scratch. */
-    struct msy_lthash dots;          /* Sum of the current collection. */
+    struct msy_lthash dots;          /* LtHash sum of the current collection. */
     uint64_t entries;
-    struct sum_author authors[SUM_AUTHORS]; /* Cache by LSN: many leaves share one large change. */
+    struct sum_author authors[SUM_AUTHORS]; /* Authors of changes, cached by LSN, because many
+                                               leaves can come from one large change. */
 };
 
 static void sum_add(struct sum *sum, const struct msy_dot *dot, const uint8_t *op_hash)
@@ -43,7 +45,8 @@ static void sum_add(struct sum *sum, const struct msy_dot *dot, const uint8_t *o
     sum->entries += 1;
 }
 
-/* Adds an op whose hash is not stored in a leaf and must be recomputed. */
+/* Recomputes the hash of an op and adds it to the LtHash sum. Used when the leaf does not store the
+ * op's hash. */
 static meshsync_status sum_op(struct sum *sum, const struct msy_pathlog_change *found,
                               const struct msy_pathlog_op *op)
 {
@@ -60,8 +63,8 @@ static meshsync_status sum_op(struct sum *sum, const struct msy_pathlog_change *
     return status;
 }
 
-/* Adds a counter to the sum, in a space that hashes every increment and reset instead of the
- * counter's totals. The leaf does not list these ops, so they are read from the log. */
+/* Adds every increment and reset of a counter to the LtHash sum. Used in spaces whose digest does
+ * not use counter totals. The ops are read from the log, because the leaf does not list them. */
 static meshsync_status sum_counter(struct sum *sum, meshsync_bytes path, uint64_t lsn)
 {
     while (lsn != 0) {
@@ -91,7 +94,7 @@ static meshsync_status sum_counter(struct sum *sum, meshsync_bytes path, uint64_
     return MESHSYNC_OK;
 }
 
-/* Adds an entry that the rewind restored, which has no op hash. */
+/* Adds an entry that the rewind restored to the LtHash sum. Such an entry has no stored op hash. */
 static meshsync_status sum_restored(struct sum *sum, meshsync_bytes path,
                                     const struct msy_leaf_entry *entry)
 {
@@ -192,7 +195,8 @@ static meshsync_status sum_all(struct sum *sum, uint8_t running[MESHSYNC_DIGEST_
     return row.status;
 }
 
-/* The caller must pass *out to sum_close(), even after a failure. */
+/* Allocates the state for computing a digest. The caller must pass *out to sum_close(), even after
+ * a failure. */
 static meshsync_status sum_open(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
                                 struct sum **out)
 {
@@ -233,8 +237,8 @@ meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *
     if (status == MESHSYNC_OK) {
         status = msy_cut_retained(cut, txn, space, MSY_WATERMARKS_HIGHEST);
     }
-    if (status == MESHSYNC_OK) { /* A cut from before the space's upgrade must keep its original
-                                    digest. */
+    if (status == MESHSYNC_OK) { /* Hash counters as the space did at the cut, so that upgrading the
+                                    space does not change an old cut's digest. */
         status = msy_access_totals(txn, space, sum_cut_has, cut, &sum->totals);
     }
     if (status == MESHSYNC_OK) {

@@ -39,8 +39,8 @@ static meshsync_status diff_init_rewind(struct msy_diff *diff, size_t place, uin
     if (status == MESHSYNC_OK && diff->collection.len > 0 && msy_store_has_compacted(diff->txn)) {
         status = msy_control_number(diff->txn, diff->space, diff->collection, &collection);
         collection =
-            status == MESHSYNC_OK ? collection : MSY_WATERMARKS_LOWEST; /* The collection has no
-                                                                           data. */
+            status == MESHSYNC_OK ? collection : MSY_WATERMARKS_LOWEST; /* A collection without data
+                                                                           has no number yet. */
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (status == MESHSYNC_OK) {
@@ -56,7 +56,7 @@ meshsync_status msy_diff_begin(struct msy_diff *diff, struct msy_store_txn *txn)
 {
     uint64_t last_lsn = 0;
     diff->txn = txn;
-    diff->left_out = true; /* Makes the first step collect paths. */
+    diff->left_out = true; /* Makes the first call of diff_step() collect the paths. */
     meshsync_status status = msy_history_last_lsn(txn, &last_lsn);
     for (size_t i = 0; i < 2 && status == MESHSYNC_OK; i++) {
         status = msy_view_init(&diff->views[i], diff->alloc, txn, NULL, diff->space, &diff->merge);
@@ -138,8 +138,8 @@ static void diff_sort_paths(struct msy_diff *diff)
     }
 }
 
-/* Returns true if the path needs no comparison of its own. Either it was already compared, or it
- * lies below the cleared path that is being scanned. */
+/* Returns true if the path can be skipped. This is the case if it was already compared, or if the
+ * current scan of a cleared subtree will reach it. */
 static bool diff_passed(const struct msy_diff *diff, const struct msy_diff_path *path)
 {
     const struct msy_diff_path last = {.collection = (const uint8_t *)diff->name,
@@ -206,7 +206,8 @@ static meshsync_status diff_change(struct msy_diff *diff, uint64_t lsn)
 
 enum { DIFF_BITS_LOG2_MIN = 12, DIFF_BITS_EACH = 16 };
 
-/* A fast, weak hash: it runs for every op of every older change, and a false positive is cheap. */
+/* Hashes a path for the filter. The hash is fast but weak, because it runs for every op of every
+ * older change, and a false positive is cheap. */
 static uint64_t diff_hash(const struct msy_diff *diff, meshsync_bytes path)
 {
     uint64_t first = 0;
@@ -228,7 +229,8 @@ static bool diff_is_wanted(const void *user, meshsync_bytes path)
     return (diff->wanted[bit / 64] >> (bit % 64) & 1) != 0;
 }
 
-/* Adds a path to the filter, and also its ancestors, because a CLEAR there affects the path. */
+/* Adds a path and its ancestors to the filter. The ancestors are needed because a CLEAR op at an
+ * ancestor affects the path. */
 static void diff_want_path(struct msy_diff *diff, meshsync_bytes path)
 {
     for (size_t len = msy_path_first_bytes(path);;
@@ -241,9 +243,9 @@ static void diff_want_path(struct msy_diff *diff, meshsync_bytes path)
     }
 }
 
-/* Builds a filter that matches the candidate paths. Their previous values can be in large old
- * changes, and the filter avoids indexing the other ops of those changes. No filter is built if a
- * candidate path was cleared, because its descendants are not known yet. */
+/* Builds a filter that matches the paths to compare. The previous value of a path can be in a large
+ * old change. With the filter, the unrelated ops of such a change need not be indexed. No filter is
+ * built if one of the paths was cleared, because its descendants are not known yet. */
 static meshsync_status diff_want(struct msy_diff *diff)
 {
     uint32_t log2 = DIFF_BITS_LOG2_MIN;

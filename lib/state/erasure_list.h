@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lists the erasures of a space (docs/guides/erasure.md). Every erasure writes the same control
- * path, so the history of that path lists them all. This node carries out erasures in log order,
- * and sets a flag in the log record of each finished one. */
+/*
+ * Lists the erasures of a space (docs/guides/erasure.md). Every erasure writes a record at the same
+ * control path, so the history of that path lists all erasures. This node carries out erasures in
+ * log order. When an erasure is finished, the node sets a flag in the erasure's log record.
+ */
 #ifndef MSY_STATE_ERASURE_LIST_H
 #define MSY_STATE_ERASURE_LIST_H
 
@@ -22,7 +24,7 @@ struct msy_erased {
     struct msy_pathlog_change *change; /* The current erasure; valid until the next lookup. */
     bool done;
 };
-/* The caller must call msy_erased_fini(), even after a failure. */
+/* Initializes the iterator. The caller must call msy_erased_fini(), even after a failure. */
 meshsync_status msy_erased_init(struct msy_erased *erased, struct msy_alloc *alloc,
                                 struct msy_store_txn *txn, uint32_t space);
 void msy_erased_fini(struct msy_erased *erased);

@@ -66,8 +66,8 @@ static meshsync_status keylog_leaf(struct msy_keylog *keylog, struct msy_store_t
     if (status == MESHSYNC_OK) {
         status = keylog_push(keylog, leaf->last_lsn);
     }
-    /* In a compacted store, the path's history can end at a stub although earlier values are still
-     * live. Therefore also push the change that wrote each live value. */
+    /* If the store is compacted, also push the change that wrote each live value. Following the
+     * path's history could miss these changes, because the history ends at the first stub. */
     const uint32_t count = msy_store_has_compacted(txn) ? leaf->entries_count : 0;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         const uint64_t lsn = leaf->entries[i].lsn;
@@ -89,7 +89,7 @@ static meshsync_status keylog_leaves(struct msy_keylog *keylog, struct msy_store
         row.status = keylog_leaf(keylog, txn, leaf, row.key, row.value);
     }
     status = row.status;
-    /* Include the ancestor paths, because a CLEAR there also affects this path. */
+    /* Include the ancestor paths, because a CLEAR op at an ancestor also affects this path. */
     for (size_t len = msy_path_first_bytes(path); len < path.len && status == MESHSYNC_OK;
          len += msy_path_first_bytes(msy_bytes(path.data + len, path.len - len))) {
         meshsync_bytes value;
@@ -174,8 +174,8 @@ static meshsync_status keylog_report_op(struct msy_keylog *keylog,
     return MESHSYNC_OK;
 }
 
-/* Pushes the previous write to the op's path. The heap has capacity for it, because the current
- * change was just popped. */
+/* Pushes the LSN of the previous write to the op's path onto the heap. The heap has room, because
+ * the current change was just popped. */
 static meshsync_status keylog_follow(struct msy_keylog *keylog,
                                      const struct msy_pathlog_change *found,
                                      const struct msy_pathlog_op *at)
@@ -188,8 +188,8 @@ typedef meshsync_status (*keylog_fn)(struct msy_keylog *keylog,
                                      const struct msy_pathlog_change *found,
                                      const struct msy_pathlog_op *at);
 
-/* Visits a change's ops at the path, its descendants and its ancestors. At an ancestor,
- * keylog_follow() visits every op, but other visitors see only CLEAR ops. */
+/* Calls `visit` for a change's ops at the requested path, its descendants and its ancestors. At
+ * ancestor paths, only CLEAR ops are visited, unless `visit` is keylog_follow(). */
 static meshsync_status keylog_visit(struct msy_keylog *keylog,
                                     const struct msy_pathlog_change *found, keylog_fn visit)
 {
@@ -216,7 +216,7 @@ static meshsync_status keylog_visit(struct msy_keylog *keylog,
     return status;
 }
 
-/* Reads a change's header and looks up its author, chain and lineage. */
+/* Reads a change's header, and looks up the change's author, tip and commit metadata. */
 static meshsync_status keylog_read(struct msy_keylog *keylog, struct msy_store_txn *txn,
                                    const struct msy_pathlog_change *found, struct msy_tip *tip,
                                    struct msy_epoch *epoch)

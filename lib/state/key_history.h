@@ -36,8 +36,9 @@ struct msy_keylog_query {
     meshsync_bytes collection; /* Collection name. */
     meshsync_bytes path;       /* Encoded path. */
 };
-/* Returns E_NOT_FOUND if the collection does not exist, or E_LIMIT if there are too many paths.
- * Every failure sets an error message. After a failure, only msy_keylog_fini() may be called. */
+/* Initializes the iterator. Returns E_NOT_FOUND if the collection does not exist, or E_LIMIT if
+ * there are too many paths. Every failure sets an error message. After a failure, only
+ * msy_keylog_fini() may be called. */
 meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *alloc,
                                 const struct msy_keylog_query *of, meshsync_error *error);
 void msy_keylog_fini(struct msy_keylog *keylog);

@@ -57,9 +57,9 @@ static bool view_begins_with(meshsync_bytes key, meshsync_bytes start)
     return key.data != NULL && key.len >= start.len && memcmp(key.data, start.data, start.len) == 0;
 }
 
-/* Called when key was not found, to check whether its row exists but has a damaged key. Damage does
- * not move a row, so it would be a neighbour of the missing key. The leaf checksum covers the key,
- * and therefore reveals such a row. */
+/* Checks whether a key was not found only because its stored copy is damaged. A damaged row stays
+ * in place, so it would be next to the position of the missing key. The checksums of the
+ * neighbouring leaves reveal such damage, because they cover the key. */
 static meshsync_status view_absent(struct msy_view *view, meshsync_bytes key,
                                    const struct msy_store_neighbours *beside)
 {
@@ -104,9 +104,12 @@ meshsync_status msy_view_leaf(const struct msy_view *view, meshsync_bytes key, m
     return msy_rewind(view->rewind, key, leaf);
 }
 
-/* Gives a provisional number to a collection that has only uncommitted writes. A collection gets
+/*
+ * Gives a provisional number to a collection that has only uncommitted writes. A collection gets
  * its real number only when its first data is committed. Without provisional numbers, two new
- * collections would have the same state keys. The store never uses numbers from this range. */
+ * collections would have the same state keys. Provisional numbers come from a range that the store
+ * never uses.
+ */
 static meshsync_status view_provisional_number(struct msy_view *view, meshsync_bytes name)
 {
     uint8_t key[5 + MESHSYNC_NAME_BYTES_MAX];
@@ -154,7 +157,8 @@ meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection
     }
     view->schema_known = false;
     if (view->cut != NULL) {
-        view->rewind->from = view->cut->from; /* Undo msy_cut_enter() for the last path. */
+        view->rewind->from = view->cut->from; /* Reset the value that msy_cut_enter() set for the
+                                                 previous path. */
     }
     meshsync_status status = msy_schema_find_past(
         view->txn, view->space, collection, view->past_schema ? view->rewind : NULL, &view->schema);
@@ -162,7 +166,8 @@ meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection
         status = view_provisional_number(view, collection);
     }
     if (status == MESHSYNC_OK) {
-        /* Retention differs between collections, so check this collection's history. */
+        /* Check that this collection's history reaches back to the cut, because each collection has
+         * its own retention. */
         status = view->cut != NULL && view->schema.collection != 0
                      ? msy_horizon_check_cut(view->txn, view->space, view->schema.collection,
                                              view->cut, error)

@@ -9,8 +9,8 @@
 /* Gets the encoded leaf at a state key, preferring the overlay of uncommitted writes. Returns
  * E_NOT_FOUND if there is none. */
 meshsync_status msy_view_value(struct msy_view *view, meshsync_bytes key, meshsync_bytes *value);
-/* Decodes a stored leaf and applies the view's rewind or expiry filter. Returns E_STORE_CORRUPT if
- * the leaf is damaged. */
+/* Decodes a stored leaf, and then rewinds it or removes its expired values, as `view` specifies.
+ * Returns E_STORE_CORRUPT if the leaf is damaged. */
 meshsync_status msy_view_leaf(const struct msy_view *view, meshsync_bytes key, meshsync_bytes value,
                               struct msy_leaf *leaf);
 /* Loads the schema of a collection into view->schema. */
@@ -23,12 +23,12 @@ meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, mesh
  * path has no data or the collection does not exist. */
 meshsync_status msy_view_exact(struct msy_view *view, meshsync_bytes collection,
                                meshsync_bytes path, meshsync_entry *entry, meshsync_error *error);
-/* Sets *lives if any descendant of the path has data. key must be the key that msy_view_value()
- * read last. */
+/* Sets *lives to true if any descendant of the path has data. `key` must be the key most recently
+ * passed to msy_view_value(). */
 meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *lives);
-/* A range for msy_view_seek(), which finds the smallest state key in [low, high), or the greatest
- * if descending is set. Uncommitted writes take precedence. The function returns E_END if the range
- * is empty. */
+/* The range [low, high) of state keys for msy_view_seek(). That function finds the smallest key in
+ * the range, or the greatest if `descending` is set. Uncommitted writes take precedence over stored
+ * data. If the range is empty, msy_view_seek() returns E_END. */
 struct msy_view_range {
     struct msy_store_iter *iter;
     struct msy_store_iter *over; /* Iterator over uncommitted writes, or NULL. */

@@ -148,7 +148,8 @@ meshsync_status msy_policy_next_history(struct msy_store_txn *txn, uint32_t spac
                                         struct msy_policy *policy, uint32_t *collection)
 {
     meshsync_status status = MESHSYNC_E_NOT_FOUND;
-    while (status == MESHSYNC_E_NOT_FOUND) { /* Also skips collections without data. */
+    while (status == MESHSYNC_E_NOT_FOUND) { /* This loop also skips collections that have no
+                                                data. */
         char after[sizeof policy->name];
         memcpy(after, policy->name, sizeof after);
         status = msy_policy_next(txn, space, msy_key_name(after), policy);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reads the policy of a collection: its retention, TTL and deletion guard. The policy has its own
- * control record, separate from the schema. It therefore survives when the schema is rewritten,
- * even by an older release (docs/internals/format.md, section 7). These functions only read a store
- * transaction.
+ * control record, separate from the schema. The policy therefore survives when the schema is
+ * rewritten, even by an older release (docs/internals/format.md, section 7). These functions only
+ * read a store transaction.
  */
 #ifndef MSY_STATE_POLICY_RECORD_H
 #define MSY_STATE_POLICY_RECORD_H
@@ -26,8 +26,8 @@ struct msy_policy {
     struct msy_policy_guard guard;
     uint32_t count;       /* Number of elements in the record. */
     meshsync_bytes first; /* The encoded retention elements, kept for rewriting the record. */
-    meshsync_bytes last;  /* The raw elements after the guard. `first` and `last` are borrowed from
-                             the transaction. */
+    meshsync_bytes last;  /* The encoded elements that follow the deletion guard's thresholds. The
+                             `first` and `last` fields are borrowed from the transaction. */
 };
 
 /* Values of the record's "history" element. Any other value retains all history. */

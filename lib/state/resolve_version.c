@@ -16,8 +16,8 @@
 
 enum { RESOLVE_TIPS_MAX = 10, HLC_COUNTER_BITS = 16 };
 
-/* A time below this value was probably given in seconds by mistake. The value is the year 1973 in
- * Unix milliseconds, but the year 5138 in Unix seconds. */
+/* A time below this value was probably given in seconds instead of milliseconds. As a Unix time,
+ * the value means the year 1973 in milliseconds, but the year 5138 in seconds. */
 #define RESOLVE_SECONDS_MAX UINT64_C(100000000000)
 
 bool msy_resolve_parse_time(const char *text, uint64_t *ms)
@@ -62,7 +62,8 @@ meshsync_status msy_resolve_check_bound(struct msy_store_txn *txn, uint32_t spac
 {
     struct resolve_genesis genesis;
     meshsync_status status = resolve_genesis(txn, space, &genesis, error);
-    /* A time on the first day of 1970, such as time:0, deliberately means "from the start". */
+    /* Do not treat a time on the first day of 1970 as a mistake. Callers use time:0 to mean "from
+     * the start". */
     const bool suspect = strict || (ms > MSY_DAY_MS && ms < RESOLVE_SECONDS_MAX);
     return status == MESHSYNC_OK && suspect && ms + MSY_DAY_MS < genesis.ms
                ? resolve_too_early(ms, genesis.ms, error)
@@ -72,10 +73,10 @@ meshsync_status msy_resolve_check_bound(struct msy_store_txn *txn, uint32_t spac
 /* ---- Positions in the log ---- */
 
 /*
- * Corrects *lsn if the backward search for the time ms entered compacted history. `reached` is the
- * LSN at which the search stopped. Stubs have no timestamps, so a stub before a watermark can be
- * later than ms. If that is possible, *lsn is moved before the watermark, and the read then fails
- * as compacted.
+ * Corrects *lsn if the backward search for time `ms` entered compacted history. `reached` is the
+ * LSN at which the search stopped. Compacted changes have no timestamps, so one of them may be
+ * newer than `ms`. In that case, *lsn is moved to before the compaction watermark, so that the read
+ * fails with E_FORGOTTEN.
  */
 static meshsync_status resolve_clamp_to_watermarks(struct msy_store_txn *txn, uint32_t space,
                                                    uint64_t ms, uint64_t reached, uint64_t *lsn)
@@ -93,10 +94,10 @@ static meshsync_status resolve_clamp_to_watermarks(struct msy_store_txn *txn, ui
 }
 
 /*
- * Finds the LSN that corresponds to a time, searching backwards from the end of the log. A change
- * with a timestamp after that time must also have arrived after it. A remote change with an earlier
- * timestamp proves nothing, because it may have arrived long after it was written. The search
- * therefore stops only at an earlier local change, or at compacted history.
+ * Finds the LSN that corresponds to time `ms`, searching backwards from the end of the log. A
+ * change with a timestamp after `ms` must also have arrived after `ms`. A remote change with an
+ * earlier timestamp may still have arrived after `ms`. The search therefore stops only at a local
+ * change with an earlier timestamp, or at compacted history.
  */
 static meshsync_status resolve_time(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
                                     uint64_t *lsn)
@@ -151,9 +152,9 @@ static meshsync_status resolve_check(struct msy_store_txn *txn, uint32_t space, 
         return status;
     }
     if (ms < genesis.ms) {
-        /* The time is before the space's first change. If the space was compacted, report the
-         * oldest readable time instead. Accept the time if it still maps to a change of the space,
-         * which happens when the founder's clock was ahead. */
+        /* The time is before the space's first change. If the space was compacted, the error
+         * reports the oldest readable time. The time is accepted if it still maps to a change of
+         * the space. That can happen when the founder's clock was ahead. */
         status = msy_horizon_check(txn, space, MSY_WATERMARKS_LOWEST, lsn, error);
         return status != MESHSYNC_OK || lsn >= genesis.lsn
                    ? status
@@ -204,8 +205,8 @@ static meshsync_status resolve_token(struct msy_store_txn *txn, uint32_t space,
     return MESHSYNC_OK;
 }
 
-/* Returns true for "now", for "time:...", and for text that starts like 2026-07 and then ends or
- * continues with a time of day. */
+/* Returns true if the text is "now" or starts with "time:". Also returns true for a date that
+ * starts like 2026-07, with or without a time of day. */
 static bool resolve_looks_like_time(const char *text)
 {
     if (strcmp(text, "now") == 0 || strncmp(text, "time:", 5) == 0) {

@@ -15,16 +15,16 @@
  */
 meshsync_status msy_resolve_version(struct msy_store_txn *txn, uint32_t space, const char *version,
                                     struct msy_cut *cut, meshsync_error *error);
-/* Returns true if text is reserved and cannot be a tag name: a version token, "now", or text that
- * starts like 2026-07-01 or "time:". Do not reserve more names when adding a time format, because
- * existing tags with those names would become unreadable. */
+/* Returns true if text is reserved and cannot be a tag name. Version tokens and "now" are reserved,
+ * as is text that starts like 2026-07-01 or "time:". When adding a time format, do not reserve more
+ * names, because existing tags with those names would become unreadable. */
 bool msy_resolve_is_reserved(const char *text);
 /* Returns true if a version should be interpreted as a tag name. An existing tag takes precedence
  * over a time. */
 bool msy_resolve_is_tag(struct msy_store_txn *txn, uint32_t space, const char *version);
 /* Validates one bound of a time range. Returns E_INVALID if the time appears to be in Unix seconds.
- * If strict is set, also rejects a time more than a day before the space was created. That
- * tolerance allows "since an hour ago" in a space that is only minutes old. */
+ * If `strict` is true, also rejects a time more than a day before the space was created. The
+ * one-day margin allows "since an hour ago" in a space that is only minutes old. */
 meshsync_status msy_resolve_check_bound(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
                                         bool strict, meshsync_error *error);
 /* Parses a time with msy_date_parse(). */

@@ -236,9 +236,9 @@ void msy_scanner_close(struct msy_scanner *walk)
 
 /* ---- Stepping ---- */
 
-/* Returns true if a sorts before b. As a shortcut, it first compares the first eight bytes (space
- * and collection) as one integer. This usually decides the comparison with the upper bound of a
- * scan. */
+/* Returns true if key a sorts before key b. As a shortcut, the first eight bytes (space and
+ * collection) are compared as one integer. The shortcut is usually enough when b is the upper bound
+ * of a scan. */
 static bool scan_less(meshsync_bytes a, meshsync_bytes b)
 {
     if (a.len >= 8 && b.len >= 8) {
@@ -273,7 +273,8 @@ static meshsync_status scan_candidate(struct msy_scanner *walk, meshsync_bytes *
     return msy_view_seek(&range, key, value);
 }
 
-/* Shrinks the range to skip all keys that start with prefix, or only that key if exact is set. */
+/* Shrinks the scan's range to skip all keys that start with `prefix`. If `exact` is true, skips
+ * only the key equal to `prefix`. */
 static meshsync_status scan_skip(struct msy_scanner *walk, meshsync_bytes prefix, bool exact)
 {
     if (walk->descending) {
@@ -339,8 +340,8 @@ static meshsync_status scan_conflict(struct msy_scanner *walk, meshsync_bytes ke
     return status == MESHSYNC_OK ? msy_view_show(view, entry, error) : status;
 }
 
-/* Produces one entry per child path in a shallow scan: the child's own value, or a marker if only
- * its descendants have data. */
+/* Produces one entry for a child path in a non-recursive scan. The entry holds the child's own
+ * value, or a marker if only the child's descendants have data. */
 static meshsync_status scan_shallow(struct msy_scanner *walk, meshsync_bytes key,
                                     meshsync_entry *entry, meshsync_error *error)
 {

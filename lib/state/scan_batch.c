@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Returns the entries of a scan in batches. Keys are copied into chunks of memory, and so are
- * values that would otherwise become invalid during the batch. A chunk never moves, and its
+/* Returns the entries of a scan in batches. Keys are copied into chunks of memory. A value is
+ * copied too if it would otherwise become invalid during the batch. A chunk never moves, and its
  * contents stay valid until the next batch. */
 #include <string.h>
 
@@ -32,7 +32,8 @@ void msy_scanner_free_batch(struct msy_scanner *walk)
     batch_free(walk, &walk->chunks);
 }
 
-/* Starts a batch. One chunk is kept for reuse, because most batches need only one. */
+/* Starts a batch by releasing the previous batch's memory. One chunk of memory is kept for reuse,
+ * because most batches need only one. */
 static void batch_begin(struct msy_scanner *walk)
 {
     if (walk->chunks != NULL) {
@@ -59,8 +60,8 @@ static uint8_t *batch_reserve(struct msy_scanner *walk, size_t bytes)
     return chunk->bytes + chunk->used;
 }
 
-/* Decodes the key of the current entry into the chunk. The key is the path component that follows
- * the scan's base path. */
+/* Decodes the key of the current entry into the buffer `chunk`. The key is the path component that
+ * follows the scan's base path. */
 static void batch_key(struct msy_scanner *walk, uint8_t *chunk, meshsync_bytes *key)
 {
     const struct msy_view *view = walk->view;
@@ -75,8 +76,8 @@ static void batch_key(struct msy_scanner *walk, uint8_t *chunk, meshsync_bytes *
     walk->chunks->used += key->len;
 }
 
-/* Copies a value's bytes if reading the next entry, or a write in the transaction, could change
- * them. */
+/* Copies a value's bytes if they could change before the batch ends. Reading the next entry or
+ * writing in the transaction can change them. */
 static meshsync_status batch_value(struct msy_scanner *walk, meshsync_bytes *bytes)
 {
     const struct msy_buf *scratch = &walk->view->scratch;
@@ -108,8 +109,9 @@ meshsync_status msy_scanner_next_batch(struct msy_scanner *walk, meshsync_entry 
     while (status == MESHSYNC_OK && *count < count_max && copied < BATCH_BYTES_MAX) {
         meshsync_entry *entry = &entries[*count];
         uint8_t *chunk =
-            batch_reserve(walk, MSY_KEY_BYTES_MAX); /* Reserve first, because a scan cannot step
-                                                       back. */
+            batch_reserve(walk, MSY_KEY_BYTES_MAX); /* Reserve memory before reading the entry,
+                                                       because a scan cannot step back if allocation
+                                                       fails. */
         status = chunk == NULL ? msy_fail(error, MESHSYNC_E_NO_MEMORY, "scan: no memory")
                                : msy_scanner_next(walk, entry, error);
         if (status == MESHSYNC_OK) {

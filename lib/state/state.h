@@ -62,9 +62,10 @@ struct msy_view {
                                    NULL. */
     struct msy_rewind *rewind;  /* Borrowed rewind for historical reads, or NULL for the current
                                    state. Cannot be combined with `over`. */
-    const struct msy_cut *cut;  /* The cut that `rewind` is set to, or NULL if the caller configured
-                                   the rewind directly. Borrowed. */
-    uint64_t now_ms;    /* Unix time. Values that have expired by then are hidden; 0 hides none. */
+    const struct msy_cut *cut;  /* Borrowed. The cut at which the `rewind` field reads, or NULL if
+                                   the caller configured the rewind directly. */
+    uint64_t now_ms;    /* Current Unix time. Values that have expired by this time are hidden. If
+                           0, no values are hidden. */
     uint64_t expiry_ms; /* Expiry time of the last value returned; 0 if it does not expire. */
     uint32_t space;
     uint8_t store_id[16];
@@ -78,10 +79,13 @@ struct msy_view {
     struct msy_buf scratch;   /* For merge functions. */
     struct msy_schema schema; /* Schema of the most recently used collection. */
     bool schema_known;
-    bool brief;                     /* Return entries without a context. */
-    bool past_schema;               /* Use the collection's schema as of the rewound state. */
-    bool ordered;                   /* `order` is up to date for `leaf`. */
-    bool absent;                    /* Nothing is stored at or below the path that was read last. */
+    bool brief;                     /* True to return entries without a causal context. */
+    bool past_schema;               /* True to use the schema that the collection had at the version
+                                       being read. */
+    bool ordered;                   /* True if the `order` array is up to date for the current
+                                       leaf. */
+    bool absent;                    /* True if nothing is stored at or below the path that was read
+                                       last. */
     uint8_t key[MSY_KEY_BYTES_MAX]; /* Describes the last entry returned. */
     size_t key_len;
     struct msy_change_header header; /* Scratch. */
@@ -112,7 +116,8 @@ struct msy_scanner {
     size_t base_len; /* Length of the key prefix that all scanned paths share. */
     uint64_t left;   /* Maximum number of entries still to return; UINT64_MAX for no limit. */
     bool descending, deep, conflicts, done;
-    bool stepped; /* iter is on the last entry returned, so no seek is needed. */
+    bool stepped; /* True if the iterator is positioned on the last entry returned, so that no seek
+                     is needed. */
     struct msy_store_iter *iter, *over_iter;
     char collection_name[MESHSYNC_NAME_BYTES_MAX + 1];
     struct msy_scanner_chunk *chunks; /* Owned. Copies made for the last batch. */
@@ -125,17 +130,18 @@ meshsync_status msy_scanner_conflicts(struct msy_scanner *walk, struct msy_view 
 /* Gets the next entry. Returns E_END after the last. */
 meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry,
                                  meshsync_error *error);
-/* Gets up to count_max entries, with decoded keys and without contexts. They stay valid until the
- * next batch. *count must be 0 on entry and is set even on failure. Returns E_END after the last
- * entry. */
+/* Gets up to count_max entries, with decoded keys and without causal contexts. The entries stay
+ * valid until the next batch. *count must be 0 on entry, and is set even on failure. Returns E_END
+ * after the last entry. */
 meshsync_status msy_scanner_next_batch(struct msy_scanner *walk, meshsync_entry *entries,
                                        size_t count_max, size_t *count, meshsync_error *error);
 void msy_scanner_close(struct msy_scanner *walk);
 
 /*
- * Applies an intent to a transaction's overlay, as the writer will at commit. view->over must be a
- * write transaction on an in-memory store. New dots are provisional and numbered from *next_index.
- * Checks the collection and the path (E_NOT_FOUND, E_INVALID), but not the intent's condition.
+ * Applies an intent (a requested write) to the transaction's uncommitted state, with the same
+ * effect that the commit will have. view->over must be a write transaction on an in-memory store.
+ * New dots are provisional and numbered from *next_index. Returns E_NOT_FOUND or E_INVALID for a
+ * bad collection or path. The intent's condition is not checked.
  */
 meshsync_status msy_overlay_apply(struct msy_view *view, const struct msy_intent *intent,
                                   uint32_t *next_index, meshsync_error *error);
@@ -157,9 +163,9 @@ meshsync_status msy_collection_describe(struct msy_store_txn *txn, uint32_t spac
 
 /*
  * Format of a feed cursor: 8 bytes of the store id, be32 space, be64 LSN and be32 op index. An
- * optional be64 follows. It holds the position of the last invalidation mark that the feed reported
- * (struct msy_invalidation), or 0 if an OVERFLOW event is pending. An empty cursor means the
- * beginning of the log.
+ * optional be64 follows, which identifies the last invalidation of earlier changes that the feed
+ * reported (struct msy_invalidation). That be64 is 0 if an OVERFLOW event is pending. An empty
+ * cursor means the beginning of the log.
  */
 enum { MSY_CURSOR_BYTES = 8 + 4 + 8 + 4, MSY_CURSOR_MARKED_BYTES = MSY_CURSOR_BYTES + 8 };
 
@@ -175,36 +181,42 @@ struct msy_feed_reader {
     uint8_t store_id[16];
     struct msy_change *change; /* The parsed change; owned. */
     uint64_t parsed_lsn;
-    struct msy_actor chain; /* The change's actor id, or its fork line id after a fork. Used in
-                               version tokens. */
+    struct msy_actor chain; /* The actor id to use in version tokens. If the change's actor has
+                               forked, this is the id of the change's branch. */
     struct msy_buf hashes;  /* Scratch. */
     struct msy_buf copy;    /* Copy of the change's bytes, so that events outlive the
                                transaction. */
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t device[32];
     bool local;
-    uint64_t marked_at; /* Position (`at`) of the last invalidation mark that the feed has seen. */
+    uint64_t marked_at; /* Position of the last invalidation of earlier changes that the feed has
+                           seen (msy_invalidation.at). */
     uint64_t watermark; /* Compaction watermark when the feed started. */
     uint64_t moves;     /* msy_watermarks_progress() when the feed started. */
-    /* An OVERFLOW event is pending. Either a change that the feed has passed was excluded or
-     * reinstated, or some changes were compacted before the feed could deliver them. */
+    /* True if an OVERFLOW event is pending. This happens when a change behind the feed's position
+     * is excluded or reinstated. It also happens when changes are compacted before the feed
+     * delivers them. */
     bool outdated;
     struct msy_alloc *alloc;
 };
-/* Starts at the beginning of the log if options->from is empty, unless options->from_now is set.
- * Returns E_INVALID if the cursor is not valid for this store and space. */
+/* Initializes a feed. If options->from is empty and options->from_now is not set, the feed starts
+ * at the beginning of the log. Returns E_INVALID if the cursor is not valid for this store and
+ * space. */
 meshsync_status msy_feed_init(struct msy_feed_reader *feed, struct msy_alloc *alloc,
                               struct msy_store_txn *txn, uint32_t space,
                               const meshsync_feed_options *options, meshsync_error *error);
 void msy_feed_fini(struct msy_feed_reader *feed);
-/* Gets the cursor that follows all changes visible in txn. */
+/* Gets a cursor positioned after all changes that are visible in txn. */
 meshsync_status msy_feed_end(struct msy_store_txn *txn, uint32_t space, meshsync_cursor *cursor);
-/* Gets the cursor that follows the change at an LSN. */
+/* Gets a cursor positioned after the change at an LSN. */
 meshsync_status msy_feed_after(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                meshsync_cursor *cursor);
-/* Gets the next event, or returns E_END if there is none yet. The caller sets event->space. The
- * event's pointers stay valid until the next call. If delivered changes were later excluded, or
- * changes were compacted before delivery, an OVERFLOW event follows all other events. */
+/*
+ * Gets the next event, or returns E_END if there is none yet. The caller sets event->space. The
+ * event's pointers stay valid until the next call. An OVERFLOW event reports that delivered changes
+ * were later excluded, or that changes were compacted before delivery. It is delivered after all
+ * other events.
+ */
 meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                               meshsync_event *event, meshsync_error *error);
 
@@ -219,13 +231,13 @@ int32_t msy_feed_type(uint32_t kind, bool control);
  * diff collects these candidate paths from the log and reads each at both cuts. If the paths do not
  * all fit in memory, the diff works in several passes, in path order.
  */
-/* A candidate path. The pointers point into the log. */
+/* A path that may differ between the two cuts. The pointers point into the log. */
 struct msy_diff_path {
     const uint8_t *collection;
     const uint8_t *path;
     uint16_t path_len;
     uint8_t collection_len;
-    bool below; /* The path was cleared, so its descendants may differ too. */
+    bool below; /* True if a CLEAR op removed the path, so that its descendants may differ too. */
 };
 
 struct msy_diff {
@@ -246,7 +258,8 @@ struct msy_diff {
     struct msy_rewind rewinds[2]; /* The rewinds of the two views. */
     struct msy_diff_path *paths;  /* Ascending. */
     uint32_t paths_count, paths_cap, paths_next;
-    struct msy_diff_path bound; /* If left_out is set, paths after this one were deferred. */
+    struct msy_diff_path bound; /* If left_out is true, the paths after `bound` are deferred to a
+                                   later pass. */
     bool left_out;
     uint64_t *wanted; /* Owned. Hash filter of the paths that may be looked up. */
     uint32_t wanted_bits_log2;
@@ -256,9 +269,9 @@ struct msy_diff {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t path_len; /* 0 before the first path. */
-    size_t root_len; /* Length of the cleared ancestor being scanned, or 0. */
-    bool walking;    /* The scan of descendants is in progress. */
-    bool pending;    /* The current path has not been compared yet. */
+    size_t root_len; /* Length of the cleared path whose descendants are being scanned, or 0. */
+    bool walking;    /* True while the descendants of a cleared path are being scanned. */
+    bool pending;    /* True if the current path has not been compared yet. */
 };
 
 /* Parameters of a diff. The diff borrows the cuts, the collection name and the prefix. */

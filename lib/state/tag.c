@@ -61,7 +61,8 @@ static bool tag_parse(meshsync_bytes payload, struct msy_tag *tag)
     }
     if (tag->note.len > MESHSYNC_TAG_NOTE_BYTES_MAX ||
         (tag->note.len > 0 && memchr(tag->note.data, 0, tag->note.len) != NULL)) {
-        tag->note = msy_bytes(NULL, 0); /* This release never writes such a note. */
+        tag->note = msy_bytes(NULL, 0); /* Ignore the note. This release never writes one in this
+                                           form. */
     }
     return true;
 }
@@ -71,9 +72,11 @@ struct tag_one {
     struct msy_sibling_order order;
 };
 
-/* Returns true if `one` wins over `best`, a concurrent record for the same name. Between two
- * aliases, the last writer wins. Sets *clash if the records are two tags with different cuts, or a
- * tag and an alias. These cannot be merged, because tags are immutable. */
+/*
+ * Returns true if the record `one` wins over the record `best`, which concurrently defines the same
+ * name. Between two aliases, the last writer wins. Sets *clash if the records are two tags with
+ * different cuts, or a tag and an alias. Such records cannot be merged, because tags are immutable.
+ */
 static bool tag_replaces(const struct tag_one *one, const struct tag_one *best, bool *clash)
 {
     const bool alias = one->tag.of[0] != '\0';
@@ -182,7 +185,8 @@ meshsync_status msy_tag_find(struct msy_store_txn *txn, uint32_t space, meshsync
     return status == MESHSYNC_OK && !tag_take_name(name, tag->name) ? MESHSYNC_E_NOT_FOUND : status;
 }
 
-/* Skips deleted tags, and names that are invalid in this release. */
+/* Parses one row of a tag listing. Skips deleted tags, and names that are invalid in this
+ * release. */
 static meshsync_status tag_read_row(const struct msy_control_row *row, void *out)
 {
     struct msy_tag *tag = (struct msy_tag *)out;
@@ -239,9 +243,9 @@ meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const
         MSY_TAG_ALIASES_MAX);
 }
 
-/* Checks that this node still has all the data of a tag. If the node has received stubs, it cannot
- * tell this from its log, because it does not know what the compacted changes did. It then computes
- * the digest of the cut and compares it with the tag's digest. */
+/* Checks that this node still has all the data of a tag. If the node has received stubs, the log
+ * cannot answer this, because stubs do not show what the compacted changes did. In that case, the
+ * function computes the digest of the tag's cut and compares it with the digest in the tag. */
 static meshsync_status tag_prove(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_tag *tag, struct msy_cut *cut)
 {

@@ -15,7 +15,7 @@ struct msy_tag {
     meshsync_bytes note;
     uint8_t digest[MESHSYNC_DIGEST_BYTES]; /* Digest of the cut, as stated by the tag's creator. */
     uint64_t lsn;                          /* LSN of the record. */
-    bool clash; /* A concurrent record gives this name a different meaning. */
+    bool clash; /* True if a concurrent record defines the same name differently. */
 };
 
 /* Gets a tag or alias by name, without following aliases. Returns E_NOT_FOUND if there is none. */
@@ -25,8 +25,9 @@ meshsync_status msy_tag_find(struct msy_store_txn *txn, uint32_t space, meshsync
  * E_END after the last. */
 meshsync_status msy_tag_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
                              struct msy_tag *tag);
-/* Finds a tag by name, following aliases. Returns E_NOT_FOUND, E_CONFLICT for a name clash, or
- * E_STATE if the aliases form a cycle or too long a chain. Every failure sets an error message. */
+/* Finds a tag by name, following aliases. Returns E_NOT_FOUND if there is no such tag, or
+ * E_CONFLICT if concurrent records define the name differently. Returns E_STATE if the aliases form
+ * a cycle or too long a chain. Every failure sets an error message. */
 meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const char *name,
                                 struct msy_tag *tag, meshsync_error *error);
 /* Finds a tag's cut in this node's log. Returns E_NOT_FOUND if some of its changes have not
@@ -36,8 +37,8 @@ meshsync_status msy_tag_cut(struct msy_store_txn *txn, uint32_t space, const str
 /* Combines msy_tag_resolve() and msy_tag_cut(). */
 meshsync_status msy_tag_find_cut(struct msy_store_txn *txn, uint32_t space, const char *name,
                                  struct msy_cut *cut, meshsync_error *error);
-/* Appends the context of all records with this name, for use in a conditional write. Returns
- * E_NOT_FOUND if there are none. */
+/* Appends a causal context that lists all tag records with this name, for use in a conditional
+ * write. Returns E_NOT_FOUND if there are none. */
 meshsync_status msy_tag_context(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
                                 struct msy_buf *out);
 /* Encodes the control path of a tag and returns its length. An empty name gives the prefix of all

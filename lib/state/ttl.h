@@ -11,8 +11,8 @@
 /* Removes the values that expire at or before now_ms (Unix time) from a leaf in memory. */
 meshsync_status msy_leaf_drop_expired(struct msy_store_txn *txn, struct msy_leaf *leaf,
                                       uint64_t now_ms);
-/* Makes *leaf point to a leaf without expired values, leaving the original unchanged. If the store
- * has values with a TTL, the result is a filtered copy in scratch. */
+/* Points *leaf at a version of the leaf without expired values. The original leaf is not modified.
+ * If the store has values with a TTL, the result is a filtered copy in `scratch`. */
 meshsync_status msy_leaf_unexpired(struct msy_store_txn *txn, const struct msy_leaf **leaf,
                                    uint64_t now_ms, struct msy_leaf *scratch);
 

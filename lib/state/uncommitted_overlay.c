@@ -62,8 +62,9 @@ static void overlay_drop(struct msy_leaf *leaf, uint32_t kind, bool all)
     }
 }
 
-/* Removes the entries that the committed op will supersede: all of them, or only those in the
- * intent's context if it has one. */
+/* Removes the entries that the write will supersede when it is committed. If the intent has a
+ * causal context, only the entries in that context are removed. Otherwise all entries are
+ * removed. */
 static void overlay_drop_seen(struct overlay *at)
 {
     const struct msy_intent *intent = at->intent;
@@ -89,8 +90,8 @@ static meshsync_status overlay_reset(struct msy_leaf *leaf)
     rest.plus += leaf->plus;
     rest.minus += leaf->minus;
     rest.seq = UINT64_MAX;
-    /* If the transaction has already reset this counter, extend the existing provisional reset.
-     * `rest` does not include the sums of that reset. */
+    /* If the transaction has already reset this counter, add to the existing provisional reset. Its
+     * sums must be kept, because the `rest` variable does not include them. */
     for (uint32_t i = 0; i < leaf->resets_count; i++) {
         if (leaf->resets[i].seq == UINT64_MAX) {
             leaf->resets[i].plus += rest.plus;
@@ -170,7 +171,8 @@ static meshsync_status overlay_clear(struct overlay *at, meshsync_bytes path_key
     }
 }
 
-/* Writing a field removes any scalar values at its ancestor paths. */
+/* Removes any scalar values at the ancestors of a path, because writing a map field replaces
+ * them. */
 static meshsync_status overlay_erase_above(struct overlay *at, meshsync_bytes path,
                                            uint32_t collection)
 {
@@ -197,8 +199,8 @@ static meshsync_status overlay_erase_above(struct overlay *at, meshsync_bytes pa
 static meshsync_status overlay_intent(struct overlay *at, meshsync_bytes key)
 {
     const struct msy_intent *intent = at->intent;
-    /* A write with a context removes only the dots in that context, so ancestor and descendant
-     * paths are left alone. */
+    /* If the write has a causal context, it removes only the dots in that context, and leaves
+     * ancestor and descendant paths alone. */
     bool whole = intent->condition != MESHSYNC_WITH_CONTEXT;
     bool map = at->view->schema.type == MESHSYNC_MAP && whole;
     bool tree = map || (at->view->schema.type == MESHSYNC_SET && whole);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the note in a change's lineage (its metadata) that identifies the change as an undo. */
+/* Reads the note in a change's metadata that identifies the change as an undo. */
 #include "state/undo_note.h"
 
 #include "leaf/control.h"

@@ -6,11 +6,11 @@
 #include "log/log.h"
 #include "wire/change.h"
 
-/* Key of the note that an undo adds to the lineage (metadata) of each change that it writes. The
- * note describes what was undone. */
+/* An undo adds a note with this key to the metadata of each change that it writes. The note
+ * describes what was undone. */
 #define MSY_UNDO_NOTE "undo"
 
-/* Finds the MSY_UNDO_NOTE note in a change's lineage. Returns false if there is none. */
+/* Finds the MSY_UNDO_NOTE entry in a change's metadata. Returns false if there is none. */
 bool msy_undo_note(meshsync_bytes meta, meshsync_bytes *text);
 /* Like msy_undo_note(), for the change at an LSN. note->data is NULL unless the change is an undo
  * in this space. */
