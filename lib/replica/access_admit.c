@@ -11,11 +11,12 @@
 #include "state/state.h"
 
 enum {
-    ADMIT_HEAD_START_MS = 2000,    /* Time during which only the ticket's issuer admits a guest. */
-    ADMIT_SLOT_MS = 500,           /* Length of the time slot in which one other member admits
-                                      it. */
-    ADMIT_SLOTS = 16,              /* Number of slots. The ids of the member and the guest select a
-                                      slot. */
+    ADMIT_HEAD_START_MS = 2000,    /* Time during which only the ticket's issuer admits a joining
+                                      device. */
+    ADMIT_SLOT_MS = 500,           /* Length of the time slot in which one other member may admit
+                                      the device. */
+    ADMIT_SLOTS = 16,              /* Number of slots. The ids of the member and the joining device
+                                      select a slot. */
     ADMIT_RECORD_BYTES_MAX = 1024, /* Large enough for an access decision with an empty cutoff. */
     ADMIT_REVOKED_MAX = 1024,      /* Maximum revocations per change; the next batch does the
                                       rest. */
@@ -24,8 +25,8 @@ enum {
 
 /* ---- Devices of the same user ---- */
 
-/* Replaces `device` with its user's first device. A user adds each further device with a same-user
- * invitation, so this follows those invitations backward. */
+/* Replaces `device` with the first device of the same user. Each further device of a user joins
+ * with a same-user invitation, so this function follows those invitations backward. */
 static meshsync_status admit_owner(struct msy_replica *replica, uint32_t space, uint8_t device[32])
 {
     struct msy_query query;
@@ -70,7 +71,7 @@ struct admit_guest {
     uint8_t key[32]; /* Key of the invitation that the guest used. */
     struct msy_query_invite invite;
     uint32_t actions; /* Actions to grant to the guest. */
-    bool may;         /* This device may admit the guest, now or later. */
+    bool may;         /* True if this node may admit the joining device, now or later. */
 };
 
 static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_space_state *space,
@@ -163,8 +164,8 @@ static struct msy_guest *admit_find(struct msy_replica *replica, uint32_t space,
     return NULL;
 }
 
-/* Returns the time at which this device will admit the guest, unless another member does so
- * first. */
+/* Returns the time at which this node will admit the joining device, unless another member admits
+ * it first. */
 static uint64_t admit_due_ms(const struct msy_replica *replica, const struct admit_guest *guest)
 {
     const uint8_t *self = msy_identity_public(replica->identity);
@@ -174,8 +175,8 @@ static uint64_t admit_due_ms(const struct msy_replica *replica, const struct adm
                : replica->now_ms + ADMIT_HEAD_START_MS + turn * ADMIT_SLOT_MS;
 }
 
-/* Collects the waiting guests after the control records have changed. If the list fills up, the
- * remaining guests are collected after the listed guests have been admitted. */
+/* Lists the devices that await admission. Call after the control records have changed. If the list
+ * fills up, the remaining devices are listed after the first ones have been admitted. */
 static meshsync_status admit_collect(struct msy_replica *replica, struct msy_space_state *space)
 {
     uint8_t device[32] = {0};
@@ -200,7 +201,8 @@ static meshsync_status admit_collect(struct msy_replica *replica, struct msy_spa
 
 /* ---- Guests that used a withdrawn ticket ---- */
 
-/* Adds to a request the revocation of a guest that used a withdrawn ticket, and raises an alarm. */
+/* Adds to `request` a record that revokes `device`, which joined with a withdrawn ticket. Also
+ * raises an alarm. */
 static meshsync_status admit_revoke(struct msy_replica *replica, struct msy_space_state *space,
                                     const uint8_t device[32], struct msy_request *request)
 {
@@ -208,9 +210,9 @@ static meshsync_status admit_revoke(struct msy_replica *replica, struct msy_spac
     struct msy_query query;
     msy_query_init(&query, replica->alloc);
     meshsync_status status = msy_query_read(&query, replica->txn, space->number, device);
-    /* If the guest first appeared in this batch, the revocation excludes all of its changes. If
-     * this node already treated the guest as a member, its changes stay in effect, because this
-     * node may have acknowledged them in a checkpoint. */
+    /* If the device first appeared in this batch, the revocation excludes all of its changes. If
+     * this node already treated the device as a member, the device's existing changes stay
+     * authorized. This node may have acknowledged those changes in a checkpoint. */
     if (status == MESHSYNC_OK && (space->perms == NULL || space->perms_unsure ||
                                   msy_perms_now(space->perms, device).member)) {
         status = msy_query_cutoff(&query, replica->txn, space->number,
@@ -227,8 +229,8 @@ static meshsync_status admit_revoke(struct msy_replica *replica, struct msy_spac
                : status;
 }
 
-/* On an administrator's node, revokes the guests that joined with a ticket after this administrator
- * had withdrawn it. */
+/* If this device is an administrator, revokes every device that joined with a ticket that this
+ * administrator had already withdrawn. */
 static meshsync_status admit_revoke_late(struct msy_replica *replica, struct msy_space_state *space)
 {
     const uint8_t *self = msy_identity_public(replica->identity);
@@ -262,8 +264,8 @@ static bool admit_enabled(const struct msy_space_state *space)
            !space->row.joining;
 }
 
-/* Removes from the list each guest whose waiting time is over, and admits the guest if it is still
- * eligible. */
+/* Processes each waiting device whose delay has elapsed: removes the device from the list, and
+ * admits it if it is still eligible. */
 static meshsync_status admit_due(struct msy_replica *replica)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -300,6 +302,6 @@ meshsync_status msy_admit_pass(struct msy_replica *replica)
     if (status == MESHSYNC_OK && replica->guests_count > 0) {
         status = admit_due(replica);
     }
-    /* No guest is admitted until the damaged record has been repaired. */
+    /* If a record is damaged, no device is admitted until the record has been repaired. */
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }

@@ -10,9 +10,9 @@
 #include "replica/required_rights.h"
 #include "state/state.h"
 
-/* Applies the stored refusal note (access/refusal_reasons.h) to the commit. A revocation with a
- * verified signature blocks writes even while its dependencies are missing. An unsigned report from
- * a peer never blocks a write. */
+/* Checks whether a peer has reported that this device is refused (access/refusal_reasons.h). If the
+ * report contains a revocation with a verified signature, writes are blocked, even if the
+ * revocation's dependencies are missing. An unsigned report never blocks a write. */
 static meshsync_status check_refusal_note(struct msy_commit *at)
 {
     struct msy_refusal_note note;
@@ -28,7 +28,8 @@ static meshsync_status check_refusal_note(struct msy_commit *at)
             (struct msy_access){.why = MSY_ACCESS_REMOVED, .level = MSY_RULES_LEVEL_OTHERS};
         return status;
     }
-    note.reason = MESHSYNC_REFUSAL_NONE; /* The note is obsolete; later commits can skip it. */
+    note.reason = MESHSYNC_REFUSAL_NONE; /* Clear the obsolete refusal, so that later commits skip
+                                            this check. */
     return status == MESHSYNC_OK ? msy_refusal_write(at->replica->txn, at->space->number, &note)
                                  : status;
 }
@@ -173,7 +174,7 @@ meshsync_status msy_permit_check(const struct msy_commit *at, const struct msy_i
     }
     if (control &&
         (msy_control_is(intent->path, "member") || msy_control_is(intent->path, "ahead"))) {
-        return MESHSYNC_OK; /* A device writes these records on its own behalf. */
+        return MESHSYNC_OK; /* These two kinds of control record require no permission. */
     }
     if (control && msy_control_is(intent->path, "invite")) {
         return at->rights.member && ((actions & MSY_ACTION_INVITE) != 0 || check_own_invite(intent))
@@ -197,7 +198,8 @@ meshsync_status msy_permit_check(const struct msy_commit *at, const struct msy_i
     if (!removes && (actions & MSY_ACTION_WRITE) == 0) {
         return check_refuse(at, intent, "write", error);
     }
-    /* A write to a map may supersede values at ancestor and descendant paths. */
+    /* A write to a map counts as a delete too, because it may supersede values at ancestor and
+     * descendant paths. */
     removes = removes || at->collection->type == MESHSYNC_MAP;
     return !removes || (actions & MSY_ACTION_DELETE) != 0
                ? MESHSYNC_OK

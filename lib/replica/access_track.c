@@ -57,7 +57,7 @@ void msy_track_fork(struct msy_space_state *space)
 }
 
 /* Returns true if all data changes of `device` are authorized. The result is cached in the device's
- * access slot, which msy_replica_is_member() has already filled. */
+ * entry of replica->access. msy_replica_is_member() must already have filled that entry. */
 static bool track_is_unrestricted(struct msy_replica *replica, const struct msy_space_state *space,
                                   const uint8_t device[32])
 {
@@ -81,7 +81,8 @@ meshsync_status msy_track_change(struct msy_replica *replica, struct msy_space_s
 {
     if (space->row.version != 2 ||
         (!track_has_control(&replica->change) && track_is_unrestricted(replica, space, device))) {
-        return MESHSYNC_OK; /* This change is evaluated later if the device's permissions change. */
+        return MESHSYNC_OK; /* The change is authorized. It is evaluated again if the device's
+                               permissions change. */
     }
     if (!msy_array_grow(replica->alloc, &space->unevaluated, &space->unevaluated_cap,
                         space->unevaluated_count + 1, sizeof *space->unevaluated)) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Collects the new changes and control records of a batch that may affect authorization. They are
- * evaluated at the end of the batch (replica/access_update.h). */
+/* Collects the new changes and control records of a batch that may affect authorization.
+ * replica/access_update.h evaluates them at the end of the batch. */
 #ifndef MSY_REPLICA_ACCESS_TRACK_H
 #define MSY_REPLICA_ACCESS_TRACK_H
 
@@ -8,16 +8,16 @@
 
 /* Returns the newest permission snapshot of the space, or NULL if none has been built. */
 struct msy_perms *msy_track_latest_perms(const struct msy_space_state *space);
-/* Call when a control op at `path` is applied. Marks the permission snapshot as stale if the record
- * can affect permissions. */
+/* Marks the permission snapshot as stale if the control record at `path` can affect permissions.
+ * Call whenever a control op is applied. */
 void msy_track_control(struct msy_space_state *space, meshsync_bytes path);
-/* Call when the founder's "upgrade" record is applied. Switches the space to version 2. */
+/* Switches the space to version 2. Call when the founder's "upgrade" record is applied. */
 meshsync_status msy_track_upgrade(struct msy_replica *replica, struct msy_space_state *space);
-/* Call when a fork is detected. The permission snapshot must be rebuilt, because a fork splits an
+/* Marks the permission snapshot as stale. Call when a fork is detected, because a fork splits an
  * actor's history into chains with new ids. */
 void msy_track_fork(struct msy_space_state *space);
-/* Call after applying replica->change, which `device` signed. Queues the change for evaluation
- * unless it is known to be authorized. */
+/* Queues replica->change for an authorization check, unless the change is known to be authorized.
+ * Call after applying the change. `device` is its author. */
 meshsync_status msy_track_change(struct msy_replica *replica, struct msy_space_state *space,
                                  const uint8_t device[32], uint64_t lsn);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rebuilds a space's permission snapshot at the end of a batch, finds the changes that have gained
- * or lost authorization, and raises the related alarms. */
+/* Rebuilds a space's permission snapshot at the end of a batch. Also finds the changes that have
+ * gained or lost authorization, and raises the related alarms. */
 #include "replica/access_update.h"
 
 #include <stdlib.h>
@@ -18,15 +18,16 @@ enum { UPDATE_EDITS = MSY_ACTION_WRITE | MSY_ACTION_DELETE };
 struct update_scan {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    struct msy_perms *before; /* The snapshot that the stored exclusion marks reflect, or NULL. */
+    struct msy_perms *before; /* The previous permission snapshot, or NULL. The stored exclusion
+                                 marks agree with it. */
     struct msy_perms *after;
     uint8_t (*devices)[32]; /* Sorted devices whose permissions have changed. Owned. */
     uint32_t devices_count, devices_cap;
     struct msy_exclusion *marks; /* Owned. */
     uint32_t marks_count, marks_cap;
-    bool joining;    /* This device has not been admitted yet. */
-    bool unreadable; /* A change could not be read. */
-    bool lost;       /* A change that has lost its authorization is already compacted. */
+    bool joining;    /* True if this device has not been admitted yet. */
+    bool unreadable; /* True if a change could not be read. */
+    bool lost;       /* True if a change lost its authorization after it was compacted. */
 };
 
 /* ---- Evaluating one change ---- */
@@ -46,9 +47,9 @@ static uint32_t update_needs(const struct msy_change *change)
     return needs;
 }
 
-/* Returns true if the changes of `device` are provisionally treated as authorized. While this
- * device is joining, that applies to its own changes and to the changes of the devices that it
- * invited. */
+/* Returns true if the changes of `device` are provisionally treated as authorized. This happens
+ * only while this node is joining. It applies to this node's own device and to any device that this
+ * node invited. */
 static bool update_is_provisional(const struct update_scan *scan, const uint8_t device[32])
 {
     return scan->joining && !msy_perms_now(scan->after, device).member &&
@@ -56,8 +57,8 @@ static bool update_is_provisional(const struct update_scan *scan, const uint8_t 
             msy_guests_has(scan->after, MSY_GUESTS_EXPECTED, device));
 }
 
-/* Evaluates whether the change at `lsn` is authorized, and queues a new exclusion mark if the
- * stored mark is wrong. */
+/* Evaluates whether the change at `lsn` is authorized. If the result differs from the stored
+ * result, queues an update. */
 static meshsync_status update_evaluate(struct update_scan *scan, uint64_t lsn,
                                        struct msy_rules_answer answer)
 {
@@ -126,8 +127,8 @@ static meshsync_status update_compare(struct update_scan *scan)
     return MESHSYNC_OK;
 }
 
-/* Evaluates the changes of a chain with sequence numbers in (behind, last]. The device has the same
- * permissions throughout this range. */
+/* Evaluates the changes of `chain` whose sequence numbers are greater than `behind` and at most
+ * `last`. The device must have the same permissions throughout this range. */
 static meshsync_status update_range(struct update_scan *scan, const uint8_t device[32],
                                     const struct msy_actor *chain, uint64_t behind, uint64_t last)
 {
@@ -135,8 +136,8 @@ static meshsync_status update_range(struct update_scan *scan, const uint8_t devi
     const uint32_t powers = msy_powers_granted(scan->after, now);
     meshsync_status status = MESHSYNC_OK;
     if (powers == MSY_POWERS_ALL && !msy_store_has_excluded(scan->replica->txn)) {
-        return MESHSYNC_OK; /* The whole range was authorized and still is, so there is no need to
-                               read it. */
+        return MESHSYNC_OK; /* Every change in the range was authorized and still is, so skip the
+                               range. */
     }
     if (scan->before != NULL && !scan->space->perms_forked) { /* After a fork, the snapshots' chains
                                                                  are not comparable. */
@@ -155,7 +156,8 @@ static meshsync_status update_range(struct update_scan *scan, const uint8_t devi
     return status;
 }
 
-/* Re-evaluates the chains of `device`, walking backward from `tip`. */
+/* Re-evaluates the authorization of the changes of `device`, from `tip` backward through the
+ * device's epochs. */
 static meshsync_status update_walk(struct update_scan *scan, const uint8_t device[32],
                                    struct msy_tip tip)
 {
@@ -251,8 +253,8 @@ static meshsync_status update_scan_new(struct update_scan *scan)
 
 /* ---- Alarms ---- */
 
-/* Raises an alarm. Returns the alarm's error structure for the caller to fill in, or NULL if out of
- * memory. */
+/* Raises an alarm, and returns its error structure, which the caller fills in. Returns NULL if out
+ * of memory. */
 static meshsync_error *update_alarm(const struct update_scan *scan)
 {
     struct msy_replica_effect *effect = msy_replica_effect(scan->replica, MSY_REPLICA_ALARM);
@@ -362,10 +364,13 @@ static meshsync_status update_alarm_late(struct update_scan *scan)
 }
 
 /*
- * Raises an alarm if an access decision excludes a change that compaction has already passed. The
- * values that the change superseded may be lost. This can happen if the change seemed stable, or
- * was compacted before this node knew of an upgrade. A node that still awaits live-set
- * reconciliation does not raise the alarm, because a later decision may cancel the exclusion.
+ * Raises an alarm if an access decision excludes a change that compaction has already processed.
+ * The values that the change overwrote may be lost. This can happen if all administrators seemed to
+ * have acknowledged the change. It can also happen if this node compacted the change before
+ * learning of the space's upgrade.
+ *
+ * No alarm is raised while this node is still catching up with a compacted peer, because a later
+ * decision may cancel the exclusion.
  */
 static meshsync_status update_alarm_lost(struct update_scan *scan)
 {
@@ -432,14 +437,15 @@ static meshsync_status update_exclude(struct update_scan *scan)
                                  : status;
 }
 
-/* Writes the space's access row. Other threads rebuild their permission snapshots when this row
- * changes. An `lsn` of 0 means that the exclusion marks may be wrong. */
+/* Writes `lsn` to the space's access row in the store. Other threads rebuild their permission
+ * snapshots when this row changes. An `lsn` of 0 means that the stored list of excluded changes may
+ * be wrong. */
 static meshsync_status update_put_row(struct msy_replica *replica, uint32_t space, uint64_t lsn)
 {
     uint8_t key[5];
     uint8_t value[8];
     msy_put_be64(value, lsn);
-    replica->repaired = true; /* The batch must be committed. */
+    replica->repaired = true; /* Force the batch to be committed. */
     return msy_store_put(replica->txn, MSY_TABLE_SPACES,
                          msy_key_space(key, space, MSY_SPACE_ROW_ACCESS),
                          msy_bytes(value, sizeof value), MSY_PUT_ANY);
@@ -466,7 +472,7 @@ static meshsync_status update_snapshot(struct msy_replica *replica, struct msy_s
     return status;
 }
 
-/* Finds the changes whose stored exclusion mark is now wrong. */
+/* Finds the changes that have gained or lost authorization. */
 static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
 {
     struct msy_replica *replica = scan->replica;
@@ -481,9 +487,9 @@ static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
                                  MSY_GUESTS_EXPECTED, self);
     }
     if (status == MESHSYNC_OK && renewed) {
-        /* When this device is admitted, recheck all changes, because some were authorized only
-         * provisionally. The recheck also finds stubs of changes that were excluded long ago. These
-         * stubs do not indicate lost data. */
+        /* If this device has just been admitted, recheck all changes, because some were authorized
+         * only provisionally. The recheck may find stubs of changes that were excluded long ago.
+         * Such stubs do not mean that data was lost. */
         const bool all =
             member && !was_member && (scan->space->row.joining || scan->space->admitted);
         scan->before = all ? NULL : before;
@@ -495,8 +501,9 @@ static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
     if (status == MESHSYNC_OK) {
         status = update_scan_new(scan);
     }
-    /* A new member skips the alarm about withdrawn and expired tickets. All other members are new
-     * to it, and most of their tickets have expired by now. */
+    /* If this device has just become a member, skip the alarm about withdrawn and expired tickets.
+     * The device sees all other members for the first time, and most of their tickets have expired
+     * by now. */
     return status == MESHSYNC_OK && renewed && was_member ? update_alarm_late(scan) : status;
 }
 
@@ -505,7 +512,8 @@ static meshsync_status update_space(struct msy_replica *replica, struct msy_spac
     struct update_scan scan = {.replica = replica, .space = space};
     meshsync_status status = update_snapshot(replica, space);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        /* Keep the stored marks until the record is repaired, then re-evaluate everything. */
+        /* Leave the excluded changes as they are until the damaged record is repaired. Everything
+         * is re-evaluated after the repair. */
         space->perms_unsure = true;
         space->perms_stale = false;
         space->unevaluated_count = 0;
@@ -545,8 +553,8 @@ static meshsync_status update_space(struct msy_replica *replica, struct msy_spac
         space->perms = space->perms_next;
         space->perms_next = NULL;
         space->perms_generation += 1;
-        space->stable_lsn = 0; /* Recompute this, as the new snapshot may have reinstated a
-                                  device. */
+        space->stable_lsn = 0; /* Force a recomputation, because the new snapshot may have
+                                  reinstated a device. */
     }
     if (!renewed && !scan.unreadable) {
         return MESHSYNC_OK;
@@ -615,8 +623,7 @@ meshsync_status msy_authz_now(struct msy_replica *replica, struct msy_space_stat
         *access =
             (struct msy_access){.member = now.member, .actions = now.actions, .level = now.level};
         if (now.member && now.actions == MSY_ACTIONS_ALL) {
-            return MESHSYNC_OK; /* A device with all rights needs no explanation, so skip the
-                                   lookup. */
+            return MESHSYNC_OK; /* The lookup below only explains missing rights, so skip it. */
         }
     }
     return status == MESHSYNC_OK ? msy_access_may_by(replica->txn, space->number, device,

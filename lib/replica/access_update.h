@@ -20,11 +20,12 @@ meshsync_status msy_authz_now(struct msy_replica *replica, struct msy_space_stat
 /* Raises the alarm "DEVICE joined SPACE ", followed by the text `how`. */
 meshsync_status msy_authz_alarm_guest(struct msy_replica *replica, struct msy_space_state *space,
                                       const uint8_t device[32], const char *how);
-/* Updates the exclusion marks. Call after a batch, before the final flush of its leaves. */
+/* Updates the stored list of excluded (unauthorized) changes. Call after a batch, before the final
+ * flush of its leaves. */
 meshsync_status msy_authz_end(struct msy_replica *replica);
 void msy_authz_fini(struct msy_replica *replica, struct msy_space_state *space);
-/* Discards the permission state of a space. Call when a space that a ticket described as version 2
- * turns out to be version 1. */
+/* Discards the permission state of a space. Call if the ticket said that the space is version 2,
+ * but the space turns out to be version 1. */
 meshsync_status msy_authz_drop(struct msy_replica *replica, struct msy_space_state *space);
 
 #endif

@@ -34,7 +34,8 @@ meshsync_status msy_apply_digest(struct msy_replica *replica, uint32_t space, ui
     if (add) {
         digest->entries += 1;
     } else {
-        if (digest->entries == 0) { /* The leaf had the dot, but the digest is empty. */
+        if (digest->entries == 0) { /* An empty digest cannot contain the dot that is being
+                                       removed. */
             return MESHSYNC_E_STORE_CORRUPT;
         }
         digest->entries -= 1;
@@ -141,8 +142,8 @@ static void apply_drop_head(struct msy_space_state *space, const struct msy_acto
     }
 }
 
-/* Removes the previous epoch's last change from the version vector when a new epoch continues from
- * it. That change is no longer a tip. */
+/* Removes the last change of the previous epoch from the version vector. Call when a new epoch
+ * continues from that change, which is then no longer a tip. */
 static meshsync_status apply_drop_tip(struct msy_replica *replica, uint32_t space,
                                       const struct msy_place *place, uint64_t seq)
 {
@@ -158,7 +159,8 @@ static meshsync_status apply_drop_tip(struct msy_replica *replica, uint32_t spac
                : MESHSYNC_OK;
 }
 
-/* Updates the version vector. The vector lists only the epochs that no later epoch continues. */
+/* Updates the version vector. An epoch is listed in the vector only until a later epoch continues
+ * it. */
 static meshsync_status apply_clock(struct msy_replica *replica, const struct msy_space_state *space,
                                    const struct msy_change_header *header,
                                    const struct msy_place *place, const struct msy_tip *tip)
@@ -287,8 +289,8 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     return MESHSYNC_OK;
 }
 
-/* Drops the deferred kills that are waiting for ops of the change `tip`. The change arrived as a
- * stub, so its ops will never arrive. */
+/* Deletes the stored kill references that are waiting for ops of the change `tip`. That change
+ * arrived as a stub, so its ops will never arrive. */
 static meshsync_status apply_drop_kills(struct msy_replica *replica, uint32_t space,
                                         const struct msy_tip *tip)
 {
@@ -355,7 +357,7 @@ struct apply_op {
     const uint8_t *hash; /* Hash of the change. */
     uint32_t index;
     uint32_t collection; /* Local collection number. */
-    bool control;        /* The op is in the control collection. */
+    bool control;        /* True if the op is in the control collection. */
     uint64_t lsn;
 };
 
@@ -374,8 +376,8 @@ static meshsync_bytes apply_kill_key(uint8_t key[MSY_KILL_KEY_BYTES], const stru
     return msy_bytes(key, MSY_KILL_KEY_BYTES);
 }
 
-/* Stores a kill reference whose target dot has not arrived yet. This can happen because a faulty
- * author may supersede a dot without listing the dot's change as a dependency. */
+/* Stores a reference to a superseded dot that has not arrived yet. This case arises if a faulty
+ * author supersedes a dot without listing the dot's change as a dependency. */
 static meshsync_status apply_defer_kill(const struct apply_op *at, const struct msy_ref *ref,
                                         uint32_t index)
 {
@@ -414,8 +416,9 @@ static meshsync_status apply_is_killed(const struct apply_op *at, uint64_t lsn_b
     return status;
 }
 
-/* Sets *killed if a deferred kill supersedes the dot of this op. In a version 1 space, the deferred
- * kill is then deleted. `lsn_before` is the LSN of the previous change that wrote the path. */
+/* Sets *killed if an op that arrived earlier has already superseded this op. In a version 1 space,
+ * the stored kill reference is then deleted. `lsn_before` is the LSN of the previous change that
+ * wrote the path. */
 static meshsync_status apply_was_killed(const struct apply_op *at, uint64_t lsn_before,
                                         bool *killed)
 {
@@ -549,7 +552,8 @@ static meshsync_status apply_clear_leaf(void *user, meshsync_bytes key, struct m
         struct msy_ref ref;
         bool covers = false;
         if (entry.lsn == at->lsn) {
-            i++; /* A CLEAR does not cover ops of its own change; they need kill references. */
+            i++; /* A CLEAR op does not delete ops of its own change. Only explicit kill references
+                    do. */
             continue;
         }
         meshsync_status status = msy_replica_ref(at->replica, entry.lsn, &ref);
@@ -605,7 +609,7 @@ static meshsync_status apply_effect(const struct apply_op *at, struct msy_ws_lea
     case MSY_OP_CLEAR: return apply_clear_op(at);
     case MSY_OP_ADD: msy_leaf_add_delta(&leaf->leaf, msy_apply_delta(at->op->payload)); break;
     case MSY_OP_RESET: status = msy_apply_reset(&leaf->leaf, at->op->payload); break;
-    default: /* This includes unknown op kinds, whose dots stay live until they are superseded. */
+    default: /* Unknown op kinds also come here. Their dots stay live until they are superseded. */
         status = apply_was_killed(at, leaf->lsn_before, &killed);
         if (status == MESHSYNC_OK && !killed) {
             status = apply_add_entry(at, leaf);

@@ -23,7 +23,8 @@ meshsync_status msy_apply_change(struct msy_replica *replica, struct msy_space_s
  * hash. The preceding change must already be stored. */
 meshsync_status msy_apply_stub(struct msy_replica *replica, struct msy_space_state *space,
                                const struct msy_change_header *header, const struct msy_tip *tip);
-/* Marks the leaf as written by `lsn`, and saves the leaf's previous LSN in replica->previous. */
+/* Records that the change at `lsn` wrote the leaf, and saves the leaf's previous LSN in
+ * replica->previous. */
 meshsync_status msy_apply_touch(struct msy_replica *replica, struct msy_ws_leaf *leaf,
                                 uint32_t op_index, uint64_t lsn);
 /* Grows replica->previous to hold `ops_count` ops. */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks the chains whose changes are held (not applied yet) because their timestamps are too far
+ * Tracks the actors whose changes are held (not applied yet) because their timestamps are too far
  * in the future. The changes themselves stay in the pending queue if they fit
- * (replica/pending_queue.h). A held change and the changes that depend on it should not be
- * requested again before their release time.
+ * (replica/pending_queue.h). A held change and its dependents should not be requested again until
+ * the change can be applied.
  */
 #include "replica/clock_held.h"
 
@@ -31,7 +31,8 @@ uint64_t msy_held_until(struct msy_replica *replica, uint32_t space, const struc
     return held != NULL && held->seq <= tip->seq ? held->until_ms : 0;
 }
 
-/* Writes a message that names the device and the release time. Called once per chain. */
+/* Writes a message that says which device's changes are held, and until when. Called once per
+ * actor. */
 static void held_describe(struct msy_replica *replica, const struct msy_held *held,
                           struct msy_replica_effect *effect)
 {
@@ -45,7 +46,7 @@ static void held_describe(struct msy_replica *replica, const struct msy_held *he
     }
 }
 
-/* Emits a HELD effect. Consecutive changes of one chain share a single effect. */
+/* Emits a HELD effect. Consecutive changes of one actor share a single effect. */
 static meshsync_status held_report(struct msy_replica *replica, const struct msy_held *held,
                                    const struct msy_tip *tip, bool is_new)
 {
@@ -76,7 +77,8 @@ meshsync_status msy_held_add(struct msy_replica *replica, uint32_t space, const 
     struct msy_held *held = held_find(replica, space, &tip->actor);
     const bool is_new = held == NULL;
     if (held == NULL) {
-        /* The list is full: evict the oldest chain, which may then be requested again. */
+        /* If the list is full, evict the oldest entry. That actor's changes may then be requested
+         * again. */
         if (replica->held_count == MSY_HELD_MAX) {
             memmove(replica->held, replica->held + 1, (MSY_HELD_MAX - 1) * sizeof *held);
             replica->held_count -= 1;

@@ -6,7 +6,7 @@
 
 #include "replica/machine.h"
 
-/* Clears all holds of a space. */
+/* Discards the list of held changes for one space. */
 void msy_held_clear(struct msy_replica *replica, uint32_t space);
 /* Returns the time at which the missing change `tip` may be accepted, or 0 if it is not held. */
 uint64_t msy_held_until(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip);
@@ -14,7 +14,7 @@ uint64_t msy_held_until(struct msy_replica *replica, uint32_t space, const struc
  * if the change fits in the pending queue. */
 meshsync_status msy_held_add(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip,
                              uint64_t until_ms, bool kept);
-/* Removes the holds that have expired by `now_ms`. */
+/* Removes the entries for held changes whose waiting time has ended by `now_ms`. */
 void msy_held_expire(struct msy_replica *replica, uint64_t now_ms);
 
 #endif

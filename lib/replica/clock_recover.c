@@ -2,11 +2,11 @@
 /*
  * Recovers after this device's clock has run ahead and been corrected (docs/internals/design.md).
  *
- * Peers do not apply future-dated changes, or any change that depends on them, until their time
- * arrives. The device therefore starts a new epoch that follows its last change before the clock
- * jump. The first change of that epoch vouches for the future-dated changes, which tells peers to
- * accept them despite their timestamps. A peer that understands this applies those changes
- * immediately, followed by the new epoch.
+ * Peers do not apply a future-dated change or its dependents until the change's timestamp is
+ * reached. The device therefore starts a new epoch from its last change before the clock jump. The
+ * first change of the new epoch vouches for the future-dated changes: it tells peers to accept them
+ * despite their timestamps. A peer that supports vouching applies the future-dated changes
+ * immediately, and then the new epoch.
  */
 #include "replica/clock_recover.h"
 
@@ -16,8 +16,8 @@
 #include "replica/common.h"
 
 enum {
-    RECOVER_WAIT_MS = 3000, /* If peers still lack a change after this time, they are holding it
-                               back. */
+    RECOVER_WAIT_MS = 3000, /* If peers have not applied a change after this time, assume that they
+                               are holding it back. */
     RECOVER_RETRY_MS = 10 * 60 * 1000
 };
 
@@ -26,9 +26,9 @@ void msy_replica_recover_clock(struct msy_replica *replica)
     replica->recovers_clock = true;
 }
 
-/* Looks for a local change that is future-dated, while the peers' clocks agree with the local
- * clock. Waits until the change has had time to reach the peers. Then emits AHEAD, so that the
- * caller can check whether the peers accepted the change. */
+/* Looks for a future-dated local change. Call only while the peers' clocks agree with the local
+ * clock. Once such a change has had time to reach the peers, emits an AHEAD effect. The caller then
+ * checks whether the peers accepted the change. */
 static meshsync_status recover_suspect(struct msy_replica *replica)
 {
     struct msy_suspect *suspect = &replica->suspect;
@@ -110,7 +110,8 @@ static meshsync_status recover_alarm(struct msy_replica *replica, uint64_t last_
     return MESHSYNC_OK;
 }
 
-/* Recovers all spaces together, because they share one HLC. */
+/* Performs clock recovery in every space. The spaces must recover together, because they share one
+ * HLC. */
 static meshsync_status recover_all(struct msy_replica *replica)
 {
     struct msy_vector tips;

@@ -12,8 +12,8 @@
 #include "wire/value.h"
 
 enum {
-    SKEW_TIPS_MAX = 64, /* With more future-dated chains, the local clock is assumed to be
-                           behind. */
+    SKEW_TIPS_MAX = 64, /* If more actors than this have future-dated changes, assume that the local
+                           clock is behind. */
     SKEW_RECORD_BYTES_MAX = 256,
     SKEW_TIMEOUT_MS = 5 * 60 * 1000 /* Maximum wait for a change that a device has vouched for. */
 };
@@ -101,9 +101,9 @@ static meshsync_status skew_tip(struct msy_replica *replica, uint32_t space,
     return MESHSYNC_OK;
 }
 
-/* Walks backward from `tip` through the future-dated epochs. If `tips` is not NULL, adds the last
- * change of each such epoch to it. Sets *last to the last change that is not future-dated;
- * last->seq is 0 if there is none. */
+/* Finds the device's last change that is not future-dated, searching backward from `tip`, and
+ * stores it in *last. If there is no such change, last->seq is 0. If `tips` is not NULL, it
+ * receives the last change of each future-dated epoch. */
 static meshsync_status skew_chain(struct msy_replica *replica, uint32_t space, struct msy_tip tip,
                                   uint64_t limit, struct msy_vector *tips, struct msy_tip *last)
 {
@@ -213,7 +213,7 @@ static meshsync_status skew_write(struct msy_buf *out, const struct msy_tip *tip
     return msy_mp_put_bin(out, msy_bytes(tip->hash, sizeof tip->hash));
 }
 
-/* The record's path is ("ahead", actor). */
+/* The path of a vouching record is ("ahead", actor). */
 meshsync_status msy_skew_vouch(struct msy_replica *replica, struct msy_request *request,
                                const struct msy_tip *tip)
 {
@@ -261,8 +261,8 @@ bool msy_skew_vouched(struct msy_replica *replica, uint32_t space, const struct 
     return vouched != NULL && tip->seq <= vouched->seq;
 }
 
-/* Remembers that a device has vouched for `tip`, and schedules the waiting future-dated changes for
- * another attempt. */
+/* Records that a device has vouched for the timestamp of the change `tip`. Also schedules a retry
+ * of the future-dated changes in the pending queue. */
 static struct msy_vouched *skew_note(struct msy_replica *replica, uint32_t space,
                                      const struct msy_tip *tip)
 {
@@ -335,7 +335,8 @@ void msy_skew_expire(struct msy_replica *replica)
     for (uint32_t i = 0; i < replica->vouched_count; i++) {
         struct msy_vouched *vouched = &replica->vouched[i];
         if (!vouched->missed && replica->now_ms - vouched->since_ms > SKEW_TIMEOUT_MS) {
-            vouched->missed = true; /* Retry the changes that were waiting for it. */
+            vouched->missed = true; /* Retry the changes that were waiting for the missing
+                                       change. */
             msy_pending_accepted(&replica->pending, vouched->space, &vouched->actor, vouched->seq);
         }
     }

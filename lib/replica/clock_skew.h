@@ -21,18 +21,19 @@ meshsync_status msy_skew_before(struct msy_replica *replica, uint32_t space, str
  * is not future-dated. */
 meshsync_status msy_skew_collect(struct msy_replica *replica, const struct msy_space_state *space,
                                  struct msy_vector *tips, struct msy_tip *own);
-/* Adds to `request` the record by which this device vouches for the change `tip`. */
+/* Adds a vouching record to `request`. The record tells peers to accept the future-dated change
+ * `tip`. */
 meshsync_status msy_skew_vouch(struct msy_replica *replica, struct msy_request *request,
                                const struct msy_tip *tip);
 /* Returns true if a device has vouched for the timestamp of the change `tip`. */
 bool msy_skew_vouched(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip);
-/* Processes the vouching records in replica->change. If a record vouches for a change that is not
- * stored yet, sets *missing to that change, which must be applied first. Otherwise missing->seq is
- * 0. */
+/* Processes the vouching records in replica->change. If a record refers to a change that is not
+ * stored yet, sets *missing to the tip of that change. The missing change must be applied first. If
+ * nothing is missing, missing->seq is 0. */
 meshsync_status msy_skew_read_vouches(struct msy_replica *replica, uint32_t space,
                                       struct msy_tip *missing);
-/* Stops waiting for a change that a device has vouched for, if the change has not arrived in time.
- * Call on each tick. */
+/* Stops waiting for changes that were named in a vouching record but have not arrived in time. Call
+ * on each tick. */
 void msy_skew_expire(struct msy_replica *replica);
 
 #endif

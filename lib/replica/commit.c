@@ -139,8 +139,8 @@ static meshsync_status commit_apply_request(struct msy_commit *at,
     return status;
 }
 
-/* Fills in the op hashes and payload offsets, which were unknown while the change was being built,
- * and adds the new dots to the digests. */
+/* Fills in the op hashes and payload offsets of the new leaf entries. These values were unknown
+ * while the change was being built. Also adds the new dots to the digests. */
 static meshsync_status commit_complete_entries(struct msy_commit *at,
                                                const struct msy_change *change)
 {
@@ -185,11 +185,9 @@ static void commit_sign(void *user, meshsync_bytes message,
                        msy_identity_public(replica->identity));
 }
 
-/*
- * Lists the heads as the change's dependencies, except for the head of this device's own chain. The
- * caller has already merged the heads to fit the format's limit. A head whose timestamp is later
- * than this change's is omitted, because peers have not applied that future-dated head yet.
- */
+/* Lists the heads as the change's dependencies, except for this device's own head. The caller must
+ * already have reduced the number of heads to the format's limit. Heads with a later timestamp than
+ * the new change are omitted, because peers have not applied them yet. */
 static meshsync_status commit_heads(struct msy_replica *replica, struct msy_space_state *space,
                                     struct msy_change_header *header)
 {
@@ -221,9 +219,9 @@ static meshsync_status commit_heads(struct msy_replica *replica, struct msy_spac
     return status;
 }
 
-/* Chooses the random tag of a new epoch, avoiding the epochs that are already stored. A clone of
- * this machine may have chosen the same tag. Starting the clone's epoch again would create a fork
- * that every node except this one would detect. */
+/* Chooses a random tag for a new epoch, and makes sure that no stored epoch has the same id. A
+ * clone of this machine may already have used the tag. Reusing the tag would create a fork, which
+ * only the other nodes would detect. */
 static meshsync_status commit_choose_tag(struct msy_replica *replica, uint32_t space)
 {
     struct msy_change_header *header = &replica->header;
@@ -361,7 +359,8 @@ static meshsync_status commit_merge_heads(struct msy_replica *replica,
                                           struct msy_space_state *space)
 {
     meshsync_status status = MESHSYNC_OK;
-    uint32_t before = UINT32_MAX; /* Future-dated heads cannot be merged. */
+    uint32_t before = UINT32_MAX; /* Stop when the count no longer falls: future-dated heads cannot
+                                     be merged. */
     while (space->heads.count > MSY_CHANGE_HEADS_MAX && space->heads.count < before &&
            status == MESHSYNC_OK) {
         before = space->heads.count;
@@ -378,8 +377,8 @@ static bool commit_is_refusal(meshsync_status status)
            status == MESHSYNC_E_LIMIT || status == MESHSYNC_E_REFUSED;
 }
 
-/* Checks and applies one request. A refused request is answered here; any other error fails the
- * batch. */
+/* Checks and applies one request. If the request is refused, reports the refusal to the requester.
+ * Any other error fails the whole batch. */
 static meshsync_status commit_one(struct msy_commit *at, const struct msy_replica_event *event,
                                   bool *taken)
 {
@@ -492,7 +491,8 @@ meshsync_status msy_commit_record(struct msy_replica *replica, struct msy_space_
     struct msy_tip tip;
     const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = record->array};
     (void)msy_path_append(path, &len, sizeof path,
-                          msy_key_name(record->word)); /* Both parts fit. */
+                          msy_key_name(record->word)); /* The buffer is large enough for both path
+                                                          components. */
     (void)msy_path_append(path, &len, sizeof path, msy_bytes(record->device, 32));
     msy_request_init(&request, replica->alloc);
     msy_buf_init(&payload, replica->alloc, MSY_CHANGE_BYTES_MAX);

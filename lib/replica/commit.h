@@ -10,12 +10,12 @@
  * be COMMIT events for `space`, and must be eligible for group commit. */
 meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_state *space,
                                  const struct msy_replica_event *events, uint32_t count);
-/* Commits an internal request of the state machine as one change, and sets *tip to that change.
- * Emits no answer. */
+/* Commits an internal request of the state machine as one change, and sets *tip to that change. No
+ * DONE effect is emitted. */
 meshsync_status msy_commit_own(struct msy_replica *replica, struct msy_space_state *space,
                                struct msy_request *request, struct msy_tip *tip);
 
-/* A control record at the path (word, device). */
+/* A control record whose path consists of the `word` and `device` fields. */
 struct msy_own_record {
     const char *word;
     const uint8_t *device;

@@ -162,7 +162,8 @@ static meshsync_status replica_number(struct msy_replica *replica,
     if (status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
-    if (!make) { /* The collection may be declared but not yet written to. */
+    if (!make) { /* The collection may have a schema but no number yet, if it has never been
+                    written. */
         status = msy_schema_find(replica->txn, space->number, name, &schema);
     }
     return make || status == MESHSYNC_OK ? replica_new_collection(replica, space, name, number)
@@ -184,8 +185,9 @@ meshsync_status msy_replica_collection(struct msy_replica *replica, struct msy_s
     uint32_t number = 0;
     struct msy_collection_state *slot = replica->collection_last;
     *collection = NULL;
-    if (slot == NULL || !replica_slot_is(slot, space, name)) { /* Comparing is cheaper than
-                                                                  hashing. */
+    if (slot == NULL || !replica_slot_is(slot, space, name)) { /* Try the most recently used slot
+                                                                  first, which avoids hashing the
+                                                                  name. */
         uint64_t at = msy_hash_short(replica->set.hash_key, name) + space->number;
         slot = &replica->collections[at & (MSY_COLLECTION_CACHE_SLOTS - 1)];
         replica->collection_last = slot;
@@ -243,7 +245,8 @@ meshsync_status msy_replica_ref(struct msy_replica *replica, uint64_t lsn, struc
     }
     struct msy_tip name;
     meshsync_status status = msy_history_record_raw(replica->txn, lsn, &record);
-    if (status == MESHSYNC_OK) { /* The reference goes into a signed change, so check the record. */
+    if (status == MESHSYNC_OK) { /* Verify the record, because the reference will become part of a
+                                    signed change. */
         status =
             msy_store_suspect(replica->txn, lsn, replica_record_id(replica, &record, lsn, &name));
     }

@@ -10,7 +10,8 @@ struct msy_space_state *msy_replica_space(struct msy_replica *replica, uint32_t 
 meshsync_status msy_replica_add_space(struct msy_replica *replica,
                                       const struct msy_space_row_descriptor *row, uint32_t number,
                                       struct msy_space_state **space);
-/* Arranges for the mesh state machine to reload the row of this space. */
+/* Notes that the space's stored descriptor has changed, so that the mesh state machine reloads
+ * it. */
 void msy_replica_space_changed(struct msy_replica *replica, const struct msy_space_state *space);
 meshsync_status msy_replica_put_row(struct msy_replica *replica,
                                     const struct msy_space_state *space);

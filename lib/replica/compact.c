@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Compacts the log of a space. The compaction watermark, the log position up to which the space is
- * compacted, advances one change at a time.
+ * Compacts the log of a space. The compaction watermark is the log position up to which the space
+ * is compacted. It advances one change at a time.
  *
- * When the watermark passes a change, the earlier ops that this change overwrote or deleted are
- * marked as superseded. A change with no live ops is replaced by a stub. A change with few live ops
- * is trimmed (rewritten without its superseded ops) after the watermark has reached its target.
+ * When the watermark passes a change, the ops that the change overwrote or deleted are marked as
+ * superseded. A change with no live ops is replaced by a stub. A change with few live ops is
+ * trimmed, that is, rewritten without its superseded ops. Trimming starts after the watermark has
+ * reached the requested position.
  *
- * A collection can have its own watermark, which processes only the ops of that collection. A
+ * A collection can have its own watermark, which applies only to the ops of that collection. A
  * change stays intact until all of its ops have been processed.
  */
 #include "replica/compact.h"
@@ -20,16 +21,19 @@
 #include "replica/compact_liveness.h"
 #include "replica/compact_trim.h"
 
-/* Upper limits on the work of one step, regardless of the event's work limiter. */
+/* Upper limits on the work of one compaction step. They apply even if the event's limiter allows
+ * more. */
 enum { COMPACT_OPS_MAX = 65536, COMPACT_RECORDS_MAX = 65536 };
-/* Free space to allow per op. In a nearly full store, this keeps each step small enough to fit. */
+/* Free space that compaction requires per op. In a nearly full store, this limits the number of ops
+ * in a step so that the step fits. */
 enum { COMPACT_OP_BYTES = 512 };
 
 struct msy_compaction {
     struct msy_alloc *alloc;
     struct msy_liveness *liveness;
-    struct msy_change change; /* The change that the watermark is passing. */
-    struct msy_buf bytes;     /* Copy of that change; a write invalidates borrowed bytes. */
+    struct msy_change change; /* The change that is being processed. */
+    struct msy_buf bytes;     /* Copy of the change's bytes, because a store write invalidates
+                                 borrowed bytes. */
     struct msy_buf record;
     struct msy_buf leaves;           /* Length-prefixed keys of the leaves that can be deleted. */
     struct msy_change_header header; /* Scratch header for reading other changes. */
@@ -41,12 +45,12 @@ struct compact_step {
     struct msy_space_state *space;
     struct msy_compaction *own;
     uint32_t collection; /* The collection whose watermark advances. */
-    bool divided;        /* The space has several watermarks. */
+    bool divided;        /* True if the space has several watermarks. */
     struct msy_watermark watermark;
-    uint64_t end;     /* Target LSN of the watermark. */
+    uint64_t end;     /* LSN at which the watermark should stop. */
     uint32_t stubbed; /* Number of changes replaced by stubs. */
     uint32_t trimmed;
-    bool trims; /* More changes are waiting to be trimmed. */
+    bool trims; /* True if more changes are waiting to be trimmed. */
     uint32_t ops;
 };
 
@@ -98,8 +102,8 @@ static meshsync_status compact_new(struct msy_replica *replica)
 
 /* ---- Per-collection watermarks ---- */
 
-/* Gives each collection with a retention policy its own watermark. The policies are read in every
- * step, so that history is not compacted after a new policy says to keep it. */
+/* Creates a separate watermark for each collection that has a retention policy. The policies are
+ * read in every step, so that a new policy protects the history immediately. */
 static meshsync_status compact_split(struct compact_step *at)
 {
     struct msy_store_txn *txn = at->replica->txn;
@@ -129,7 +133,8 @@ static meshsync_status compact_owns(const struct compact_step *at, uint32_t coll
     return status;
 }
 
-/* Sets *passed if the watermarks of the change's other collections have all passed the change. */
+/* Sets *passed if the change `target` is below the watermark of every other collection that it
+ * writes to. */
 static meshsync_status compact_passed(const struct compact_step *at,
                                       const struct msy_liveness_entry *target, bool *passed)
 {
@@ -185,9 +190,9 @@ static meshsync_status compact_forked(const struct compact_step *at, const struc
 }
 
 /*
- * Sets *proven if the change before `next` has a valid signature of its own. That signature may
- * never have been verified, because the signature of a later change authenticates all earlier
- * changes of the actor. Once `next` is a stub, a new node must rely on the earlier change's own
+ * Sets *proven if the change before `next` has a valid signature. That signature may never have
+ * been verified, because a later change's signature authenticates all earlier changes of the actor.
+ * Once `next` becomes a stub, its signature is gone, so a new node must verify the earlier
  * signature.
  */
 static meshsync_status compact_proven(const struct compact_step *at, const struct msy_tip *next,
@@ -268,8 +273,8 @@ static meshsync_status compact_to_stub(struct compact_step *at, struct msy_liven
     return status;
 }
 
-/* Replaces a change with a stub if it has no live ops, or queues it for trimming if it has few. The
- * watermark must have reached the change. */
+/* Replaces a change with a stub if the change has no live ops. If the change has only a few live
+ * ops, queues it for trimming. The watermark must have reached the change. */
 static meshsync_status compact_reclaim(struct compact_step *at, struct msy_liveness_entry *target)
 {
     bool passed = msy_liveness_obsolete(target) || (!target->listed && msy_liveness_sparse(target));
@@ -285,8 +290,8 @@ static meshsync_status compact_reclaim(struct compact_step *at, struct msy_liven
     return msy_watermark_queue_trim(at->replica->txn, at->space->number, target->lsn);
 }
 
-/* Tries again to compact the predecessor of the current change. The predecessor may have had no
- * live ops, but was kept because it was its actor's last change. */
+/* Tries again to compact the predecessor of the current change. An actor's last change is kept even
+ * if it has no live ops, but the predecessor is no longer the last. */
 static meshsync_status compact_predecessor(struct compact_step *at)
 {
     const struct msy_change_header *header = &at->own->change.header;
@@ -307,8 +312,8 @@ static meshsync_status compact_predecessor(struct compact_step *at)
 /* ---- Processing one change ---- */
 
 /* Sets *written if an ancestor of `path` was written at or after the watermark. In that case the
- * leaf at `path` must be kept even if it is empty. The leaf's history shows which values were
- * superseded by the write to the ancestor. */
+ * leaf at `path` must be kept even if it is empty. Its history is needed to find the values that
+ * the ancestor's write superseded. */
 static meshsync_status compact_written_above(const struct compact_step *at, uint32_t collection,
                                              meshsync_bytes path, bool *written)
 {
@@ -334,9 +339,9 @@ static meshsync_status compact_written_above(const struct compact_step *at, uint
     return status;
 }
 
-/* Examines the leaf that an op wrote. Sets *kept if the path has a counter, whose history must stay
- * complete. A leaf that is no longer needed is queued for deletion. It is not deleted yet, because
- * the rest of the change may still fail. */
+/* Examines the leaf that an op wrote. Sets *kept if the path has a counter, because a counter's
+ * history must stay complete. If the leaf is no longer needed, queues it for deletion. The deletion
+ * is deferred because processing the rest of the change may fail. */
 static meshsync_status compact_leaf(struct compact_step *at, uint32_t collection,
                                     const struct msy_op *op, bool *kept)
 {
@@ -357,7 +362,7 @@ static meshsync_status compact_leaf(struct compact_step *at, uint32_t collection
     *kept = leaf->has_counter;
     bool needed = leaf->entries_count > 0 || leaf->has_counter || op->kind == MSY_OP_CLEAR ||
                   leaf->last_lsn != at->watermark.lsn;
-    if (!needed) { /* No later change has written this path. */
+    if (!needed) { /* If the leaf is empty and has no later write, check its ancestors. */
         status = compact_written_above(at, collection, op->path, &needed);
     }
     if (status == MESHSYNC_OK && !needed) {
@@ -367,8 +372,8 @@ static meshsync_status compact_leaf(struct compact_step *at, uint32_t collection
     return status;
 }
 
-/* Deletes the queued leaves. This is done last, because a damaged record can interrupt the
- * processing of a change. */
+/* Deletes the leaves that compact_leaf() queued. Call last, because a damaged record can interrupt
+ * the processing of a change. */
 static meshsync_status compact_leaves(struct compact_step *at)
 {
     struct msy_cursor cursor;
@@ -379,13 +384,13 @@ static meshsync_status compact_leaves(struct compact_step *at)
     while (status == MESHSYNC_OK && msy_cursor_be32(&cursor, &len) &&
            msy_cursor_bytes(&cursor, len, &key)) {
         status = msy_store_del(at->replica->txn, MSY_TABLE_STATE, key);
-        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Two ops may share a
-                                                                           path. */
+        /* The leaf may be queued twice, if two ops share a path. */
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     return status;
 }
 
-/* Marks the target of a kill reference as superseded. Sets *missing if the target is not stored and
+/* Marks the op that `kill` refers to as superseded. Sets *missing if that op is not stored yet and
  * may still arrive. */
 static meshsync_status compact_kill(struct compact_step *at, const struct msy_kill *kill,
                                     struct msy_liveness_op *op, bool *missing)
@@ -411,13 +416,13 @@ static meshsync_status compact_kill(struct compact_step *at, const struct msy_ki
                                                                 : status;
 }
 
-/* Marks the earlier ops that the current change superseded. Sets *keeps if the current change must
- * be kept. */
+/* Marks every op that the current change overwrote or deleted as superseded. Sets *keeps if the
+ * current change must not be compacted. */
 static meshsync_status compact_ops(struct compact_step *at, bool *keeps)
 {
     const struct msy_change *change = &at->own->change;
     struct msy_collection_state *collection = NULL;
-    uint32_t asked = UINT32_MAX; /* The collection to which `owns` applies. */
+    uint32_t asked = UINT32_MAX; /* The collection for which `owns` was last computed. */
     bool owns = true;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
@@ -498,8 +503,8 @@ static meshsync_status compact_change(struct compact_step *at, const struct msy_
     if (status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }
-    /* A damaged record stopped the watermark before this change. Some changes that this change
-     * superseded may already be stubs, so record that those stubs depend on it. */
+    /* A damaged record prevents the watermark from passing this change. However, changes that it
+     * superseded may already have become stubs. Record this change as a dependency of the stubs. */
     status = msy_watermark_add_stub_dep(at->replica->txn, at->space->number, &header->actor,
                                         header->seq);
     return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
@@ -511,8 +516,9 @@ static uint64_t compact_ops_max(const struct compact_step *at)
     return fit < COMPACT_OPS_MAX ? fit : COMPACT_OPS_MAX;
 }
 
-/* Records that any node which receives stubs from this node also needs the newest erasure
- * (log/compact_watermark.h). Call before compacting or trimming any change. */
+/* Records the newest erasure as a dependency of this node's stubs (log/compact_watermark.h). Any
+ * node that receives the stubs also needs the erasure. Call before compacting or trimming any
+ * change. */
 static meshsync_status compact_note_erasure(const struct compact_step *at)
 {
     struct msy_replica *replica = at->replica;
@@ -526,8 +532,8 @@ static meshsync_status compact_note_erasure(const struct compact_step *at)
 
 /* ---- Trimming ---- */
 
-/* Chooses to drop an op if it is superseded or is a delete. The watermark has passed the op, so any
- * ops that it superseded are already marked. */
+/* Decides whether trimming drops an op. Superseded ops and deletes are dropped. A delete is no
+ * longer needed, because the ops that it removed are already marked as superseded. */
 static meshsync_status compact_choose(const struct msy_trim_op *op, enum msy_op_form *form)
 {
     *form = op->dead || op->op->kind == MSY_OP_ERASE ? MSY_OP_DROPPED : MSY_OP_INTACT;
@@ -559,7 +565,7 @@ static meshsync_status compact_trim_some(struct compact_step *at, struct msy_rep
                                          meshsync_error *error)
 {
     uint64_t lsn = 0;
-    bool enough = at->ops > 0; /* This step has already advanced the watermark. */
+    bool enough = at->ops > 0; /* Do not trim in a step that has advanced the watermark. */
     meshsync_status status = msy_history_next_trim(at->replica->txn, at->space->number, &lsn);
     status = status == MESHSYNC_OK && !enough ? compact_note_erasure(at) : status;
     while (status == MESHSYNC_OK && !enough) {
@@ -668,8 +674,8 @@ static meshsync_status compact_step(struct compact_step *at, const struct msy_re
     return status;
 }
 
-/* Computes the target of the watermark. Fills in `error` if the space cannot be compacted. Returns
- * E_BUSY if the target is not known until the next step. */
+/* Computes at->end, the LSN at which the watermark should stop. Fills in `error` if the space
+ * cannot be compacted. Returns E_BUSY if the LSN cannot be known until the next step. */
 static meshsync_status compact_plan(struct compact_step *at, const struct msy_replica_event *event,
                                     meshsync_error *error)
 {

@@ -5,8 +5,8 @@
 
 #include "replica/machine.h"
 
-/* Frees the information about changes that is cached between steps. Call this whenever a log record
- * is rewritten. */
+/* Frees the cache that compaction keeps between steps. Call this function whenever a log record is
+ * rewritten. */
 void msy_compaction_drop(struct msy_replica *replica);
 /* Handles a COMPACT event: advances the space's compaction watermark in log order. */
 meshsync_status msy_compaction(struct msy_replica *replica, struct msy_space_state *space,

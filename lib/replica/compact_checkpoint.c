@@ -8,9 +8,10 @@
 #include "replica/common.h"
 #include "state/state.h"
 
-/* Maximum size of a checkpoint record, which is reached with the maximum number of tips. */
+/* Maximum size of a checkpoint record. It allows for the maximum number of tips. */
 enum { CHECKPOINT_RECORD_BYTES_MAX = 1 << 22 };
-/* A checkpoint is requested once a change has waited this long, even if few changes are waiting. */
+/* If a change has waited this long for a checkpoint, request one even if few changes are
+ * waiting. */
 enum { CHECKPOINT_WAIT_MS_MAX = 24 * 60 * 60 * 1000 };
 
 static struct msy_checkpoints checkpoint_context(const struct msy_replica *replica,
@@ -19,7 +20,8 @@ static struct msy_checkpoints checkpoint_context(const struct msy_replica *repli
     return (struct msy_checkpoints){replica->txn, replica->alloc, space->number};
 }
 
-/* Commits a record at the path (word, this device) that acknowledges all stored changes. */
+/* Commits a control record in which this device acknowledges all stored changes. The record's path
+ * consists of `word` and the device key. */
 static meshsync_status checkpoint_sign(struct msy_replica *replica, struct msy_space_state *space,
                                        const char *word)
 {
@@ -28,7 +30,8 @@ static meshsync_status checkpoint_sign(struct msy_replica *replica, struct msy_s
         .word = word, .device = msy_identity_public(replica->identity), .if_absent = false};
     struct msy_buf array;
     if (msy_replica_is_ahead(replica)) {
-        return MESHSYNC_OK; /* Peers would treat the change as future-dated. */
+        return MESHSYNC_OK; /* Write nothing, because peers would treat the change as
+                               future-dated. */
     }
     msy_buf_init(&array, replica->alloc, CHECKPOINT_RECORD_BYTES_MAX);
     meshsync_status status = msy_checkpoint_write(&in, replica->lsn_last, &array);
@@ -38,12 +41,12 @@ static meshsync_status checkpoint_sign(struct msy_replica *replica, struct msy_s
         space->acked_lsn = replica->lsn_last;
     }
     msy_buf_fini(&array);
-    return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status; /* With too many tips, write
-                                                                 nothing. */
+    return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status; /* If there are too many tips, skip
+                                                                 the checkpoint. */
 }
 
-/* Gets this device's permissions, and brings the permission snapshot and the stored leaves up to
- * date with the batch. */
+/* Gets this device's permissions. Also updates the permission snapshot and flushes the leaves, so
+ * that both reflect the current batch. */
 static meshsync_status checkpoint_own_access(struct msy_replica *replica,
                                              struct msy_space_state *space, struct msy_access *own)
 {
@@ -101,8 +104,8 @@ static bool checkpoint_alone(const struct msy_perms *perms, const uint8_t self[3
     return true;
 }
 
-/* Raises *lsn to the first LSN that is not stable. If `except` is not NULL, that device is treated
- * as having acknowledged all changes. */
+/* Raises *lsn to the LSN of the first change that some administrator has not acknowledged. If
+ * `except` is not NULL, that device is treated as having acknowledged all changes. */
 static meshsync_status checkpoint_stable_lsn(const struct msy_replica *replica,
                                              const struct msy_space_state *space,
                                              const uint8_t *except, uint64_t *lsn)
@@ -124,13 +127,15 @@ meshsync_status msy_checkpoint_limit(struct msy_replica *replica, struct msy_spa
 {
     const uint8_t *self = msy_identity_public(replica->identity);
     struct msy_access own;
-    const bool same = !space->perms_stale && space->perms_next == NULL; /* No new decisions. */
+    /* True if the batch has no new access decisions. */
+    const bool same = !space->perms_stale && space->perms_next == NULL;
     if (space->row.version != 2 || (same && *end <= space->stable_lsn)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = checkpoint_own_access(replica, space, &own);
     if (status == MESHSYNC_OK && space->perms_next != NULL && !space->perms_unsure) {
-        return MESHSYNC_E_BUSY; /* The batch's decisions take effect only at its end. */
+        return MESHSYNC_E_BUSY; /* Access decisions in this batch take effect only when the batch
+                                   ends. */
     }
     const bool evaluated = status == MESHSYNC_OK && !space->row.joining && !space->perms_unsure;
     const bool alone = evaluated && checkpoint_alone(space->perms, self);
@@ -140,9 +145,9 @@ meshsync_status msy_checkpoint_limit(struct msy_replica *replica, struct msy_spa
     if (status == MESHSYNC_OK && evaluated) {
         status = checkpoint_stable_lsn(replica, space, alone ? self : NULL, &space->stable_lsn);
     }
-    /* An administrator can compact without waiting for its own acknowledgement, because its own
-     * decisions never exclude a change that it already has. An erasure must still wait for that
-     * acknowledgement, because the other nodes need it. */
+    /* An administrator may compact before acknowledging the checkpoint itself, because its own
+     * decisions never exclude a change that it already has. An erasure, however, must wait for this
+     * administrator's acknowledgement, because the other nodes need the acknowledgement. */
     uint64_t limit = space->stable_lsn;
     if (status == MESHSYNC_OK && evaluated && bytes > 0 && own.level < MSY_RULES_LEVELS) {
         status = checkpoint_stable_lsn(replica, space, self, &limit);
@@ -169,8 +174,8 @@ static meshsync_status checkpoint_acknowledge(struct msy_replica *replica,
     if (status == MESHSYNC_OK && last != 0) {
         status = msy_checkpoint_acked(&in, self, &until);
     }
-    /* A checkpoint also acknowledges every earlier change, so its author need not acknowledge it
-     * separately. */
+    /* Acknowledge the latest checkpoint unless this device has already done so. Writing a
+     * checkpoint counts as acknowledging it. */
     return status == MESHSYNC_OK && until < last ? checkpoint_sign(replica, space, "seen") : status;
 }
 
@@ -185,6 +190,6 @@ meshsync_status msy_checkpoint_ack_pass(struct msy_replica *replica)
             status = checkpoint_acknowledge(replica, space);
         }
     }
-    /* Nothing is acknowledged until the damaged record has been repaired. */
+    /* If a record is damaged, no checkpoint is acknowledged until the record has been repaired. */
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }

@@ -11,11 +11,12 @@
 #include "replica/machine.h"
 
 /*
- * Lowers *end to the first LSN that is not stable. Returns E_BUSY if that LSN is not known until
- * the next batch.
+ * Lowers *end to the LSN of the first change that not all administrators have acknowledged. Returns
+ * E_BUSY if that LSN cannot be known until the next batch.
  *
- * If `bytes` is not 0, this may first request a checkpoint for the changes before *end. It does so
- * if the changes that still need a checkpoint total at least `bytes` bytes, or are a day old.
+ * If `bytes` is not 0, this function may first request a checkpoint for the changes before *end.
+ * The request is made if the changes without a checkpoint total at least `bytes` bytes, or are a
+ * day old.
  */
 meshsync_status msy_checkpoint_limit(struct msy_replica *replica, struct msy_space_state *space,
                                      uint64_t bytes, uint64_t *end);

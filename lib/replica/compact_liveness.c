@@ -8,8 +8,8 @@
 #include "wire/msgpack_check.h"
 
 enum {
-    /* Cache sizes; each must be a power of two. Rereading a large change takes milliseconds, so
-     * large changes have separate slots where small changes cannot evict them. */
+    /* Cache sizes, each a power of two. Large changes have their own slots, so that small changes
+     * cannot evict them. Rereading a large change takes milliseconds. */
     LIVENESS_SMALL = 256,
     LIVENESS_LARGE = 256,
     LIVENESS_PARTS = 1024,
@@ -17,8 +17,8 @@ enum {
     LIVENESS_STRIDE = 32 /* The offset of every 32nd op is cached. */
 };
 
-/* Bitmap of the superseded ops in one part of a change. It combines the stored marks with the marks
- * of this step. */
+/* Bitmap of the superseded ops in one range of a change's ops. It combines the stored bits with the
+ * bits set in the current compaction step. */
 struct liveness_part {
     uint64_t lsn; /* 0 if the slot is empty. */
     uint32_t part;
@@ -104,7 +104,8 @@ static uint32_t liveness_parts(const struct msy_liveness_entry *entry)
     return (entry->ops + MSY_DEAD_PART_OPS - 1) / MSY_DEAD_PART_OPS;
 }
 
-/* Writes the pending marks of a change, or discards them if `drop` is set. */
+/* Writes the modified bitmaps of a change's superseded ops to the store. If `drop` is set, discards
+ * the bitmaps instead. */
 static meshsync_status liveness_flush_entry(struct msy_liveness *cache,
                                             struct msy_liveness_entry *entry, bool drop)
 {
@@ -131,14 +132,15 @@ meshsync_status msy_liveness_flush(struct msy_liveness *cache)
 
 void msy_liveness_evict(struct msy_liveness *cache, struct msy_liveness_entry *entry)
 {
-    /* Discard the unwritten marks. A change that became a stub does not need them. */
-    (void)liveness_flush_entry(cache, entry, true); /* Writes nothing, so it cannot fail. */
+    /* Discard the unwritten bitmaps of superseded ops, because a stub has no ops. */
+    (void)liveness_flush_entry(cache, entry, true); /* This call writes nothing, so it cannot
+                                                       fail. */
     liveness_drop(cache, entry);
 }
 
 /* ---- Changes ---- */
 
-/* Stores the local numbers of the change's collections after the op offsets. */
+/* Stores the local numbers of the change's collections in entry->places, after the op offsets. */
 static meshsync_status liveness_numbers(struct msy_liveness *cache,
                                         struct msy_liveness_entry *entry)
 {
@@ -147,8 +149,8 @@ static meshsync_status liveness_numbers(struct msy_liveness *cache,
         const meshsync_bytes name = cache->change.collections[i];
         meshsync_status status =
             msy_replica_collection(cache->replica, cache->space, name, false, &collection);
-        if (status != MESHSYNC_OK) { /* The collection got its number when the change was
-                                        applied. */
+        if (status != MESHSYNC_OK) { /* The number must exist, because it was assigned when the
+                                        change was applied. */
             return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         }
         entry->places[entry->places_count + i] = collection->number;
@@ -184,8 +186,8 @@ static meshsync_status liveness_read(struct msy_liveness *cache, struct msy_live
     }
     meshsync_bytes note;
     meshsync_status status = liveness_numbers(cache, entry);
-    /* A change with a control record is normally kept whole. An undo is an exception, because its
-     * restored values could otherwise never be trimmed. */
+    /* A change that contains a control record is normally never trimmed. An undo may be trimmed,
+     * however, because otherwise its restored values would stay in the log forever. */
     entry->stays =
         entry->stays || (entry->has_control && !msy_undo_note(change->header.meta, &note));
     return status;
@@ -283,7 +285,8 @@ static meshsync_status liveness_match(struct msy_liveness *cache,
     return MESHSYNC_OK;
 }
 
-/* Loads the bitmap for part `number` of a change. */
+/* Loads one bitmap of a change's superseded ops. `number` selects the range of ops that the bitmap
+ * covers. */
 static meshsync_status liveness_open(struct msy_liveness *cache,
                                      const struct msy_liveness_entry *entry, uint32_t number,
                                      struct liveness_part **found)

@@ -3,9 +3,9 @@
  * Tracks how many ops of each change are still live while the compaction watermark advances
  * (replica/compact.h).
  *
- * A kill reference supersedes its target only if both ops are at the same path. To make this check
- * cheap for large changes, the offsets of their ops are cached between steps. Marks for superseded
- * ops are collected during a step and written at its end.
+ * An op can supersede another op only if both are at the same path. To make this check cheap, the
+ * op offsets of each change are cached between compaction steps. The bitmaps of superseded ops are
+ * updated in memory during a step, and written when the step ends.
  */
 #ifndef MSY_REPLICA_COMPACT_LIVENESS_H
 #define MSY_REPLICA_COMPACT_LIVENESS_H
@@ -21,12 +21,12 @@ struct msy_liveness_entry {
     uint32_t values; /* Number of ops that can be superseded, including ops already removed. */
     uint32_t dead;   /* Number of ops that are marked as superseded. */
     uint32_t dropped;
-    bool stays;       /* The change has ops that are kept forever. */
-    bool has_control; /* The change has a control op, so it never becomes a stub. */
-    bool listed;      /* The change is known to be queued for trimming. */
+    bool stays;       /* True if the change has ops that are kept forever. */
+    bool has_control; /* True if the change has a control op, and therefore never becomes a stub. */
+    bool listed;      /* True if the change is known to be queued for trimming. */
     /* Private to the cache: */
-    bool counted;     /* The number of superseded ops is valid for this step. */
-    bool dirty;       /* The change has marks that are not yet written. */
+    bool counted;     /* True if `dead` is valid for the current compaction step. */
+    bool dirty;       /* True if the change's bitmaps of superseded ops have unwritten updates. */
     uint32_t *places; /* Offset of every 32nd op, then the local collection numbers. Owned. */
     uint32_t places_count, collections_count;
 };
@@ -44,16 +44,16 @@ static inline bool msy_liveness_obsolete(const struct msy_liveness_entry *entry)
     return entry->ops > 0 && !entry->stays && !entry->has_control && entry->dead == entry->values;
 }
 
-/* Returns true if at most half of the change's remaining ops are needed, so that it is worth
- * trimming. Each trim thus halves the change, and all trims together cost at most twice as much as
- * the first. */
+/* Returns true if the change is worth trimming, because at most half of its remaining ops are
+ * needed. Each trim therefore halves the change, so all trims together cost at most twice as much
+ * as the first. */
 static inline bool msy_liveness_sparse(const struct msy_liveness_entry *entry)
 {
     const uint32_t left = entry->ops - entry->dropped;
     return left > 0 && !entry->stays && 2 * (entry->values - entry->dead) <= left;
 }
 
-/* The target of a kill reference. The target is superseded only if it is at `path` in
+/* Identifies an op to be marked as superseded. The op is marked only if it is at `path` in
  * `collection`. */
 struct msy_liveness_op {
     uint64_t lsn;
@@ -65,19 +65,20 @@ struct msy_liveness_op {
 /* Returns NULL if out of memory. */
 struct msy_liveness *msy_liveness_new(struct msy_replica *replica);
 void msy_liveness_free(struct msy_liveness *cache);
-/* Starts a step. Marks are reloaded, because other code may have added some since the last step. */
+/* Starts a compaction step. Invalidates the cached bitmaps of superseded ops, because other code
+ * may have changed them since the last step. */
 void msy_liveness_begin(struct msy_liveness *cache, struct msy_space_state *space);
-/* Gets the information about the change at `lsn`, borrowed until the next call. Returns
- * E_STORE_CORRUPT if the record is missing or damaged. */
+/* Gets the cache entry for the change at `lsn`. The entry is valid until the next call. Returns
+ * E_STORE_CORRUPT if the log record is missing or damaged. */
 meshsync_status msy_liveness_get(struct msy_liveness *cache, uint64_t lsn,
                                  struct msy_liveness_entry **entry);
 /* Marks an op as superseded, provided that the op is at the given path and its kind can be
  * superseded. */
 meshsync_status msy_liveness_supersede(struct msy_liveness *cache, const struct msy_liveness_op *op,
                                        struct msy_liveness_entry **entry);
-/* Discards the entry and the pending marks of a change that has become a stub. */
+/* Discards the cache entry and the unwritten bitmaps of a change that has become a stub. */
 void msy_liveness_evict(struct msy_liveness *cache, struct msy_liveness_entry *entry);
-/* Writes all pending marks. */
+/* Writes all modified bitmaps of superseded ops to the store. */
 meshsync_status msy_liveness_flush(struct msy_liveness *cache);
 
 #endif

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Trims a change: rewrites its log record with some ops dropped or their values redacted. Also
- * updates the marks and leaves that refer to the record. */
+ * updates the record's bitmap of superseded ops, and the leaves that refer to the record. */
 #include "replica/compact_trim.h"
 
 #include "replica/apply.h"
 #include "wire/change_trim.h"
 
-/* One unit of work is the cost of hashing and writing one op. Reading TRIM_READ_SHARE ops costs one
- * unit, and so does rewriting TRIM_OP_BYTES bytes. */
+/* Trimming is measured in units of work. One unit is the cost of hashing and writing one op.
+ * Reading TRIM_READ_SHARE ops, or rewriting TRIM_OP_BYTES bytes, also counts as one unit. */
 enum { TRIM_READ_SHARE = 8, TRIM_OP_BYTES = 512 };
 
-/* ---- Marks and leaves ---- */
+/* ---- Superseded ops and leaves ---- */
 
 static meshsync_status trim_note(struct msy_replica *replica, uint32_t space, uint64_t lsn)
 {
@@ -29,8 +29,8 @@ static meshsync_status trim_note(struct msy_replica *replica, uint32_t space, ui
     return status;
 }
 
-/* Updates the payload offsets in the leaves. If `moves` is false, only reads the leaves, so that
- * damage is found before anything is written. */
+/* Updates the payload offsets in the leaves. If `moves` is false, only reads the leaves, which lets
+ * the caller detect damage before writing anything. */
 static meshsync_status trim_leaves(struct msy_replica *replica, uint32_t space, uint64_t lsn,
                                    bool moves)
 {

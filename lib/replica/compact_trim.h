@@ -17,15 +17,16 @@ struct msy_trim_op {
     uint64_t lsn;
     const struct msy_op *op;
     uint32_t index;
-    bool dead; /* The op is marked as superseded. */
+    bool dead; /* True if the op is marked as superseded. */
 };
 
 struct msy_trim {
     uint64_t lsn;
-    /* Chooses the new form of an op. Must not write to the store or use replica->change. */
+    /* Callback that decides whether an op is kept, redacted or dropped. It must not write to the
+     * store or use replica->change. */
     meshsync_status (*choose)(const struct msy_trim_op *op, enum msy_op_form *form);
     void *user;
-    bool only_smaller; /* Rewrite only if the record shrinks by at least an eighth. */
+    bool only_smaller; /* If true, rewrite the record only if it shrinks by at least an eighth. */
     /* Results: */
     uint32_t ops;  /* Number of ops trimmed. */
     uint32_t work; /* Work done, in units of one op hashed and written. */
@@ -35,13 +36,13 @@ struct msy_trim {
  * for the new record. Nothing has been written if the result is E_BUSY or E_STORE_CORRUPT. */
 meshsync_status msy_trim(struct msy_replica *replica, struct msy_space_state *space,
                          struct msy_trim *trim);
-/* Updates the leaves after the record at `lsn` was replaced by replica->change, which is a
- * differently trimmed copy of the same change. This is needed because leaves refer to large values
- * by their offset in the record. */
+/* Updates the payload offsets in the leaves that refer to the log record at `lsn`. Leaves refer to
+ * large values by their offset in the record. Call after replacing the record with replica->change,
+ * a differently trimmed copy of the same change. */
 meshsync_status msy_trim_move(struct msy_replica *replica, uint32_t space, uint64_t lsn);
-/* Marks the removed ops of replica->change as superseded. Call after a trimmed change from a peer
- * has been stored at `lsn`. Set `unreconciled` if this node does not know which earlier ops were
- * superseded by the dropped ops. */
+/* Marks the removed ops of replica->change as superseded. Call after storing a peer's trimmed
+ * change at `lsn`. Pass true for `unreconciled` if this node does not know which earlier ops the
+ * dropped ops had overwritten. */
 meshsync_status msy_trim_received(struct msy_replica *replica, uint32_t space, uint64_t lsn,
                                   bool unreconciled);
 
@@ -49,9 +50,9 @@ meshsync_status msy_trim_received(struct msy_replica *replica, uint32_t space, u
  * does not have the space's genesis record yet, and so cannot tell. */
 meshsync_status msy_trim_allowed(struct msy_replica *replica, const struct msy_space_state *space,
                                  bool *known);
-/* Makes all earlier versions of the space unreadable. Call after accepting changes with missing
- * ops, whose effect on those versions is unknown. Live-set reconciliation corrects only the current
- * values. */
+/* Raises the compaction watermark to the end of the log, which makes all earlier versions of the
+ * space unreadable. Call after accepting changes with missing ops. The effect of those ops on
+ * earlier versions is unknown, and reconciling with a peer corrects only the current values. */
 meshsync_status msy_trim_raise(struct msy_replica *replica, uint32_t space);
 
 #endif

@@ -15,8 +15,8 @@ struct reset_sums {
     struct msy_alloc *alloc;
 };
 
-/* Finds or adds the sums of `actor`, and raises their sequence number to at least `seq`. Returns
- * NULL if out of memory. */
+/* Returns the entry for `actor` in `sums`, adding it if necessary. Raises the entry's sequence
+ * number to at least `seq`. Returns NULL if out of memory. */
 static struct msy_leaf_reset *reset_item(struct reset_sums *sums, const struct msy_actor *actor,
                                          uint64_t seq)
 {
@@ -57,7 +57,7 @@ static meshsync_status reset_add(struct reset_sums *sums, const struct msy_actor
     return MESHSYNC_OK;
 }
 
-/* The current position of the walk through a path's history. */
+/* The current position in a backward scan of a path's history. */
 struct reset_place {
     meshsync_bytes collection; /* Name of the collection. */
     meshsync_bytes path;
@@ -187,15 +187,14 @@ static void reset_self(const struct msy_commit *at, struct msy_tip *self)
     }
 }
 
-/* Returns true if a leaf's sums may omit some increments, because the increments were excluded or
- * undone. */
+/* Returns true if the counter totals in a leaf may omit increments that were excluded or undone. */
 static bool reset_sums_partial(const struct msy_replica *replica, bool undo_by_ref)
 {
     return undo_by_ref || msy_store_has_excluded(replica->txn);
 }
 
-/* Computes the amounts that the change being built has added to a counter. Used when the leaf's
- * sums may omit some increments. On entry, *plus and *minus are the leaf's sums. */
+/* Computes how much the change being built has added to a counter. Used when the leaf's totals may
+ * omit excluded or undone increments. On entry, *plus and *minus hold the leaf's totals. */
 static meshsync_status reset_own(struct msy_commit *at, const struct msy_ws_leaf *leaf,
                                  uint64_t *plus, uint64_t *minus)
 {
@@ -226,14 +225,16 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
     meshsync_status status = reset_history(at, path, reset_start(at, leaf), &sums);
     if (status == MESHSYNC_OK && partial && leaf->reset_lsn != at->lsn) {
         status = reset_own(at, leaf, &plus, &minus);
-    } else { /* The leaf's sums include every increment in the history, so subtract those. */
+    } else { /* Subtract the increments found in the history, all of which are included in the
+                leaf's totals. */
         for (uint32_t i = 0; i < sums.count; i++) {
             plus -= sums.items[i].plus;
             minus -= sums.items[i].minus;
         }
     }
     if (status == MESHSYNC_OK && (plus != 0 || minus != 0)) {
-        /* The remainder was added by the current change, so attribute it to that change. */
+        /* Any remaining amount was added by the change being built, so attribute it to that
+         * change's actor. */
         struct msy_tip self;
         reset_self(at, &self);
         struct msy_leaf_reset *own = reset_item(&sums, &self.actor, self.seq);
@@ -245,8 +246,8 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
         }
     }
     if (status == MESHSYNC_OK && partial) {
-        /* The reset subtracts every increment ever made to this counter, so the leaf's sums must
-         * include them all. */
+        /* Make the leaf's totals include every increment ever made to this counter, because the
+         * reset subtracts all of those increments. */
         leaf->reset_lsn = at->lsn;
         leaf->leaf.plus = 0;
         leaf->leaf.minus = 0;

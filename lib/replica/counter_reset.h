@@ -11,10 +11,10 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
                                          meshsync_bytes path, struct msy_buf *payload);
 
 /*
- * Recomputes the counters that `change` resets from their histories (docs/internals/format.md).
- * Does nothing unless the counters' sums may omit excluded or undone increments. Call after the
- * change is in the log. Set `own` for a local commit, in which only the resets that undo increments
- * need to be recomputed.
+ * Recomputes each counter that `change` resets, using the counter's history
+ * (docs/internals/format.md). Does nothing if no increment can have been excluded or undone. Call
+ * after the change is in the log. Pass true for `own` if the change is a local commit. In that
+ * case, only resets that undo increments cause a recomputation.
  */
 meshsync_status msy_reset_recompute(struct msy_replica *replica, struct msy_space_state *space,
                                     const struct msy_change *change, bool own);

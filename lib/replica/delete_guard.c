@@ -19,8 +19,9 @@ enum { GUARD_ROW_BYTES = 8 + 4 * MSY_GUARD_MINUTES, GUARD_KEY_BYTES = 7 + 4 + 4 
 
 /* ---- Guarded collections ---- */
 
-/* Builds the key of a guard's row in the META table: "removed", be32 space, be32 collection. The
- * value is a be64 minute, then a be32 deletion count for that minute and each preceding minute. */
+/* Builds the key of a delete guard's row in the META table: "removed", be32 space, be32 collection.
+ * The row's value starts with a time in minutes (be64). One deletion count (be32) follows for each
+ * minute of the window, newest first. */
 static meshsync_bytes guard_key(uint8_t key[GUARD_KEY_BYTES], const struct msy_guard *guard)
 {
     const meshsync_bytes name = msy_key_name(MSY_META_REMOVED);
@@ -85,8 +86,8 @@ static meshsync_status guard_insert(struct msy_replica *replica, uint32_t at,
     return guard_read(replica, guard);
 }
 
-/* Reloads the guard policy of a collection if a control record may have changed. Keeps the recent
- * deletion counts. Invalidates pointers to guards. */
+/* Reloads the delete guard policy of a collection if a control record may have changed. The recent
+ * deletion counts are kept. Any pointer into replica->guards becomes invalid. */
 static meshsync_status guard_load_policy(struct msy_replica *replica, struct msy_space_state *space,
                                          meshsync_bytes name)
 {
@@ -173,7 +174,7 @@ void msy_guard_fini(struct msy_replica *replica)
 static void guard_pass_time(struct msy_guard *guard, uint64_t minute)
 {
     if (minute <= guard->minute) {
-        return; /* If the clock was set back, the counts must not expire early. */
+        return; /* If the clock was set back, do nothing, so that the counts do not expire early. */
     }
     const uint64_t passed = minute - guard->minute;
     const uint32_t gone = passed < MSY_GUARD_MINUTES ? (uint32_t)passed : MSY_GUARD_MINUTES;
@@ -240,9 +241,9 @@ static meshsync_status guard_scan_leaf(void *user, meshsync_bytes key, struct ms
     return scan->found < scan->enough ? MESHSYNC_OK : MESHSYNC_E_END;
 }
 
-/* Counts the live entries of the collection. The count may stop once it reaches `enough`. For
- * registers and sets, the count comes from the digest. Other types are scanned until twice that
- * many entries are found, so that the next deletions need no scan. */
+/* Counts the live entries of the collection, and may stop early after finding `enough` entries. For
+ * registers and sets, the count comes from the digest. For other types, the scan continues to twice
+ * `enough`, so that the next deletions need no scan. */
 static meshsync_status guard_live(struct msy_replica *replica, struct msy_guard *guard,
                                   uint64_t enough, uint64_t *live)
 {
@@ -263,8 +264,8 @@ static meshsync_status guard_live(struct msy_replica *replica, struct msy_guard 
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Returns E_REFUSED if `count` new deletions, together with `earlier` recent deletions, exceed the
- * guard. In that case, sets *of to the number of entries that existed before all these
+/* Returns E_REFUSED if the new deletions (`count`) plus the recent deletions (`earlier`) exceed the
+ * guard's limit. In that case, sets *of to the number of entries that existed before all these
  * deletions. */
 static meshsync_status guard_evaluate(struct msy_replica *replica, struct msy_guard *guard,
                                       uint64_t count, uint64_t earlier, uint64_t *of)
@@ -294,8 +295,10 @@ enum guard_action { GUARD_PUTS, GUARD_ERASES, GUARD_CLEARS };
 struct guard_item {
     struct msy_guard *guard;
     meshsync_bytes path;
-    meshsync_bytes context; /* GUARD_ERASES: the dots to delete, or data == NULL for all dots. */
-    uint32_t kills;         /* Number of kill references in a peer's op, or UINT32_MAX for all. */
+    meshsync_bytes context; /* For GUARD_ERASES, the dots to delete. If context.data is NULL, all
+                               dots are deleted. */
+    uint32_t kills;         /* Number of dots that a peer's op deletes, or UINT32_MAX if it deletes
+                               all. */
     uint32_t order;
     enum guard_action what;
 };
@@ -311,12 +314,12 @@ static int guard_order(const void *a, const void *b)
     return order != 0 ? order : (left->order < right->order ? -1 : 1);
 }
 
-/* The sorted items of one collection. */
+/* The writes and deletes of one collection, sorted by path. */
 struct guard_group {
     struct msy_replica *replica;
     const struct guard_item *items;
     uint32_t count;
-    uint32_t cleared; /* Position of the range delete whose leaves are being visited. */
+    uint32_t cleared; /* Index, in the request or change, of the range delete being counted. */
     uint64_t removed;
 };
 
@@ -325,7 +328,7 @@ static bool guard_put_again(const struct guard_group *group, meshsync_bytes path
 {
     uint32_t low = 0;
     uint32_t high = group->count;
-    while (low < high) { /* Find the first item after the path. */
+    while (low < high) { /* Find the first item whose path sorts after `path`. */
         const uint32_t middle = low + (high - low) / 2;
         if (msy_bytes_compare(group->items[middle].path, path) <= 0) {
             low = middle + 1;
@@ -373,7 +376,7 @@ static meshsync_status guard_count_erased(struct guard_group *group, const struc
     return status;
 }
 
-/* Counts the entries that are live now and that the items would delete. */
+/* Counts the live entries that the deletes in `group` would remove. */
 static meshsync_status guard_count(struct guard_group *group)
 {
     meshsync_bytes cleared = {NULL, 0};
@@ -382,7 +385,7 @@ static meshsync_status guard_count(struct guard_group *group)
         const struct guard_item *item = &group->items[i];
         if (cleared.data != NULL && item->path.len >= cleared.len &&
             memcmp(item->path.data, cleared.data, cleared.len) == 0) {
-            continue; /* Already counted with an ancestor path. */
+            continue; /* This path was already counted as part of an ancestor's range delete. */
         }
         if (item->what == GUARD_CLEARS) {
             cleared = item->path;
@@ -426,8 +429,8 @@ static meshsync_status guard_each(struct msy_replica *replica, struct guard_item
 
 /* ---- Requests ---- */
 
-/* Describes the effect of an intent on a guarded collection. Returns false if the collection has no
- * guard. */
+/* Fills in *item with the effect of one requested write on a guarded collection. Returns false if
+ * the collection has no delete guard. */
 static bool guard_item_of(struct msy_replica *replica, struct msy_space_state *space,
                           const struct msy_intent *intent, struct guard_item *item)
 {
@@ -451,8 +454,8 @@ static bool guard_item_of(struct msy_replica *replica, struct msy_space_state *s
     return true;
 }
 
-/* Sets *removes if the request deletes anything, and loads the policies of the collections that it
- * deletes from. */
+/* Sets *removes if the request deletes anything. Also loads the policy of each collection from
+ * which the request deletes. */
 static meshsync_status guard_removes(struct msy_replica *replica, struct msy_space_state *space,
                                      const struct msy_request *request, bool *removes)
 {
@@ -567,8 +570,8 @@ struct guard_seen {
     const struct msy_change *change;
 };
 
-/* Finds the newest change of the space. Deleted values can still be read at the version that this
- * change identifies. */
+/* Finds the newest change of the space. Call before a peer's deletion is applied: the change then
+ * identifies a version at which the deleted values are still readable. */
 static meshsync_status guard_last(const struct msy_replica *replica,
                                   const struct msy_space_state *space, struct msy_tip *last)
 {
@@ -621,7 +624,8 @@ static meshsync_status guard_note(struct msy_replica *replica, struct msy_guard 
     uint64_t of = 0;
     meshsync_status status = MESHSYNC_OK;
     if (removed == 0 || ms + GUARD_OLD_MS < replica->now_ms) {
-        return MESHSYNC_OK; /* Ignore old deletions: a joining node receives all of them. */
+        return MESHSYNC_OK; /* Ignore old deletions, because a joining node receives every deletion
+                               ever made. */
     }
     if (ms > from_ms + GUARD_WINDOW_MS || ms + GUARD_WINDOW_MS < from_ms) {
         guard->others_from_ms = ms;

@@ -17,8 +17,8 @@ meshsync_status msy_guard_check(struct msy_replica *replica, struct msy_space_st
 /* Emits a GUARD effect if a peer's change exceeds a guard. Call before the change is applied. */
 meshsync_status msy_guard_observe(struct msy_replica *replica, struct msy_space_state *space,
                                   const struct msy_change *change);
-/* Stores the recent deletion counts, so that the guard also works for programs that exit after each
- * commit. */
+/* Stores the recent deletion counts. This lets the delete guard work even for programs that exit
+ * after each commit. */
 meshsync_status msy_guard_write(struct msy_replica *replica);
 void msy_guard_fini(struct msy_replica *replica);
 

@@ -23,9 +23,9 @@ static meshsync_status causes_has(struct msy_replica *replica, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Finds a missing change that a CLEAR or RESET op references. Without this check, the op's effect
- * would depend on the order of arrival. The op of an honest author references only its own change
- * and that change's dependencies, so it never causes an extra wait. */
+/* Finds a change that a CLEAR or RESET op references but that is not stored yet. Without this
+ * check, the op's effect would depend on the order of arrival. An honest author references only the
+ * op's own change and its dependencies, so the check delays only faulty changes. */
 static meshsync_status causes_missing_seen(struct msy_replica *replica, uint32_t space,
                                            const struct msy_op *op, struct msy_tip *missing)
 {
@@ -59,8 +59,9 @@ static meshsync_status causes_missing_seen(struct msy_replica *replica, uint32_t
     return good ? status : MESHSYNC_E_INTERNAL; /* The parser has checked the format. */
 }
 
-/* Finds a missing change among the changes that an access decision lists as its cutoff. Without
- * this check, the meaning of the decision would depend on which changes this node has. */
+/* Finds a change that an access decision references but that is not stored yet. A decision
+ * references the last changes that it leaves unaffected. Without this check, the decision's meaning
+ * would depend on which changes this node has. */
 static meshsync_status causes_missing_from(struct msy_replica *replica, uint32_t space,
                                            const struct msy_op *op, struct msy_tip *missing)
 {
@@ -82,13 +83,14 @@ static meshsync_status causes_missing_from(struct msy_replica *replica, uint32_t
     return status;
 }
 
-/* Finds a missing change that a counter undo references. Without this check, an undone increment
- * that arrived after the undo would still take effect. */
+/* Finds a change whose increment `op` undoes but that is not stored yet. Without this check, an
+ * increment that arrived after its undo would still take effect. */
 static meshsync_status causes_missing_undone(struct msy_replica *replica, uint32_t space,
                                              const struct msy_op *op, struct msy_tip *missing)
 {
     const struct msy_change *change = &replica->change;
-    uint32_t looked = 0; /* References to the same change are adjacent. */
+    uint32_t looked = 0; /* The last reference checked. References to the same change are
+                            adjacent. */
     bool has = true;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < op->kills_count && has && status == MESHSYNC_OK; i++) {

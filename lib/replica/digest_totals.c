@@ -13,8 +13,8 @@ bool msy_totals_in(void *replica, uint32_t space)
     return state != NULL && state->row.totals;
 }
 
-/* Advances *collection to the first collection at or after it that has a counter. Returns E_END if
- * there is none. */
+/* Finds the first collection that contains a counter, starting at *collection, and stores its
+ * number there. Returns E_END if there is none. */
 static meshsync_status totals_next(struct msy_replica *replica, uint32_t space,
                                    uint32_t *collection)
 {
@@ -65,12 +65,15 @@ meshsync_status msy_totals_settle(struct msy_replica *replica, struct msy_space_
     }
     meshsync_status status = msy_access_totals(replica->txn, space->number, NULL, NULL, &due);
     space->totals_asked = status == MESHSYNC_OK;
-    if (status != MESHSYNC_OK || !due) { /* Damage must not stop writes; retry after repair. */
+    if (status != MESHSYNC_OK || !due) { /* If the store is damaged, let writes continue and retry
+                                            after the repair. */
         return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
     }
-    msy_repair_drop(replica); /* A running repair would compare digests of the old format. */
+    msy_repair_drop(replica); /* Cancel any running repair, which would compare digests of the old
+                                 format. */
     space->row.totals = true;
-    replica->upgraded = true; /* Refuse peers that do not support totals before sending more. */
+    replica->upgraded = true; /* Before sending more data, refuse peers that lack the new digest
+                                 format. */
     msy_replica_space_changed(replica, space);
     status = totals_sum(replica, space->number);
     if (status == MESHSYNC_OK) {

@@ -4,8 +4,8 @@
  *
  * In the first format, each increment of a counter is a permanent element of the digest. In the
  * second format, each counter is a single element, computed from its totals. The second format can
- * therefore be computed from the leaves alone. A space starts with the first format. It switches
- * when a genesis or upgrade record that selects the second format arrives.
+ * therefore be computed from the leaves alone. A space starts with the first format. A genesis or
+ * upgrade record can select the second format, and the space switches when that record arrives.
  */
 #ifndef MSY_REPLICA_DIGEST_TOTALS_H
 #define MSY_REPLICA_DIGEST_TOTALS_H

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Deletes all rows of a space after this node has left it and erased its local copy. This
- * background deletion is called the sweep. The space itself disappears at once, but its rows are
- * deleted in parts, so that other commits can run in between. The list of erased spaces is stored,
- * so the sweep resumes after a crash.
+ * Deletes all rows of a space after this node has left the space and erased its local copy. This
+ * background deletion is called the sweep. The space disappears at once, but its rows are deleted
+ * in batches, so that other commits can run in between. The list of erased spaces is stored, so the
+ * deletion resumes after a crash.
  */
 #include "replica/drop_space.h"
 
 #include "base/error.h"
 
-/* The tables to sweep, in order. Log records are found through the actor index, so they are deleted
- * together with that index, which comes last. */
+/* The tables from which an erased space's rows are deleted, in order. The actor index comes last.
+ * Log records are found through that index and deleted together with its rows. */
 static const enum msy_table sweep_tables[] = {
     MSY_TABLE_STATE,  MSY_TABLE_CLOCK, MSY_TABLE_HEADS, MSY_TABLE_KILLS,    MSY_TABLE_DIGEST,
     MSY_TABLE_SPACES, MSY_TABLE_NAMES, MSY_TABLE_PEERS, MSY_TABLE_BY_ACTOR,
@@ -105,10 +105,11 @@ static meshsync_status sweep_row(struct msy_replica *replica)
         sweep->from_len = len;
         if (table == MSY_TABLE_BY_ACTOR && lsn != 0) {
             status = msy_store_del(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn));
-            if (status == MESHSYNC_E_NOT_FOUND) { /* The change is a stub. */
+            if (status == MESHSYNC_E_NOT_FOUND) { /* If there is no log record, the change is stored
+                                                     as a stub. */
                 status = msy_stubs_del(replica->txn, lsn);
-                /* Leave a damaged row of stubs in place, as it may also hold stubs of other
-                 * spaces. */
+                /* If the row that holds the stub is damaged, leave the row in place. It may also
+                 * hold stubs of other spaces. */
                 status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
             }
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -171,8 +172,9 @@ meshsync_status msy_sweep_tick(struct msy_replica *replica)
     if (status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }
-    /* Do not fail the batch: no caller waits for the sweep, and other writes must continue. The
-     * sweep is retried when the store is next opened. */
+    /* If the store is damaged, log a warning instead of failing the batch, so that other writes
+     * continue. No caller waits for this background deletion, and it is retried when the store is
+     * next opened. */
     msy_log_write(replica->log, MSY_LOG_WARN, "replica",
                   "cannot delete the rows of erased space %u: %s", replica->sweep.space,
                   meshsync_strerror(status));

@@ -5,15 +5,16 @@
 
 #include "replica/machine.h"
 
-/* Deletes the descriptor of an erased space and queues its other rows for the sweep. */
+/* Deletes the descriptor of an erased space, and queues its other rows for background deletion. */
 meshsync_status msy_sweep_add(struct msy_replica *replica, uint32_t space);
-/* Selects the next erased space to sweep, if there is one. */
+/* Selects the next erased space whose rows must be deleted, if there is one. */
 meshsync_status msy_sweep_next(struct msy_replica *replica);
-/* Deletes rows of erased spaces until none remain or the work limiter ends the step. */
+/* Deletes rows of erased spaces until none remain or the limiter `brake` asks to stop. */
 meshsync_status msy_sweep_step(struct msy_replica *replica, struct msy_replica_limiter *brake);
 /* Deletes up to `rows` rows. */
 meshsync_status msy_sweep_rows(struct msy_replica *replica, uint32_t rows);
-/* Deletes some rows on a tick. Damage is logged and does not fail the batch. */
+/* Deletes some rows of erased spaces. Call on each tick. If the store is damaged, logs a warning
+ * instead of failing the batch. */
 meshsync_status msy_sweep_tick(struct msy_replica *replica);
 
 #endif

@@ -3,8 +3,8 @@
  * Removes (redacts) erased values from the log, a small amount of work at a time.
  *
  * The values of a key are found by following the key's history, so the cost depends on the length
- * of that history. Before the compaction watermark, the histories are incomplete. That part of the
- * log is scanned instead, once for all erasures in progress.
+ * of that history. Below the compaction watermark, key histories are incomplete, so that part of
+ * the log is scanned instead. One scan serves all erasures in progress.
  */
 #include "replica/erasure.h"
 
@@ -29,8 +29,8 @@ enum {
     ERASURE_KEYS_ENOUGH = 65536 /* Further erasures wait once this many keys are in progress. */
 };
 
-/* A key to erase, and the op that erases it. The op is a CLEAR, or a delete in the case of a
- * follow-up erasure (replica/erasure_copies.h). */
+/* A key to erase, and the op that erases it. The op is normally a CLEAR. It is a plain delete if it
+ * erases a copy that an undo restored (replica/erasure_copies.h). */
 struct erasure_key {
     meshsync_bytes collection, path; /* Stored in the arena. */
     uint64_t lsn;
@@ -43,7 +43,7 @@ struct msy_erasure {
     uint32_t number;               /* Number of the space. */
     uint64_t *lsns;                /* LSNs of the unfinished erasures, newest first. */
     uint32_t lsns_count, lsns_cap;
-    uint32_t first; /* The erasures from this index on are in progress. */
+    uint32_t first; /* Index in `lsns` of the first erasure that is in progress. */
     struct msy_arena arena;
     struct erasure_key *keys; /* Sorted. */
     uint32_t keys_count, keys_cap;
@@ -52,9 +52,10 @@ struct msy_erasure {
     struct msy_keylog trace;
     uint64_t found;                 /* LSN of the next change to redact, or 0 if none. */
     uint64_t scanned;               /* Next LSN to scan before the watermark. */
-    uint64_t until;                 /* The scan must reach at least this LSN. */
+    uint64_t until;                 /* The scan of the log must reach at least this LSN. */
     uint32_t work;                  /* Valid for the current slice of work. */
-    const struct erasure_key *read; /* The key loaded in `change` and `vector`, or NULL. */
+    const struct erasure_key *read; /* The key whose erasing op is loaded in `change` and `vector`,
+                                       or NULL. */
     struct msy_change change;
     struct msy_vector vector;
 };
@@ -80,7 +81,7 @@ void msy_erasure_drop(struct msy_replica *replica)
 /* ---- Finding unfinished erasures ---- */
 
 /* Lists the unfinished erasures, newest first. Erasures are carried out in log order, so the search
- * normally ends at the first finished erasure. If the store has excluded changes, the search
+ * normally stops at the newest finished erasure. If the store has excluded changes, the search
  * continues, because an older erasure may have been skipped. */
 static meshsync_status erasure_list(struct msy_erasure *job, struct msy_erased *erased)
 {
@@ -142,8 +143,8 @@ static meshsync_status erasure_add_keys(struct msy_erasure *job, struct msy_path
     return status;
 }
 
-/* Finds the unfinished erasures. Collects the keys of the oldest erasures that all administrators
- * have acknowledged. */
+/* Finds the unfinished erasures, and collects the keys to erase, oldest erasure first. Only
+ * erasures that all administrators have acknowledged are included. */
 static meshsync_status erasure_plan(struct msy_erasure *job, struct msy_erased *erased)
 {
     meshsync_status status = erasure_list(job, erased);
@@ -269,7 +270,8 @@ static meshsync_status erasure_covers(struct msy_erasure *job, const struct eras
     return status;
 }
 
-/* Chooses to redact an op if it was superseded by an erasure of its path or of an ancestor path. */
+/* Decides whether to redact an op. An op is redacted if an erasure of its path, or of an ancestor
+ * path, superseded it. */
 static meshsync_status erasure_choose(const struct msy_trim_op *op, enum msy_op_form *form)
 {
     struct msy_erasure *job = (struct msy_erasure *)op->user;
@@ -321,7 +323,7 @@ static bool erasure_has_value(const meshsync_history_change *change)
     return has;
 }
 
-/* Takes one step back in the history of the current key. */
+/* Moves to the previous change in the history of the key being erased. */
 static meshsync_status erasure_trace(struct msy_erasure *job, uint64_t past)
 {
     const struct erasure_key *key = &job->keys[job->traced];
@@ -351,7 +353,8 @@ static meshsync_status erasure_trace(struct msy_erasure *job, uint64_t past)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Finds the next change before the watermark that is not a stub. Returns E_END if there is none. */
+/* Finds the next change below the compaction watermark, skipping stubs. Returns E_END if there is
+ * none. */
 static meshsync_status erasure_scan(struct msy_erasure *job, uint64_t past)
 {
     uint8_t key[8];
@@ -368,7 +371,8 @@ static meshsync_status erasure_scan(struct msy_erasure *job, uint64_t past)
     return row.status == MESHSYNC_OK && job->found == 0 ? MESHSYNC_E_END : row.status;
 }
 
-/* Does one slice of work. Returns E_END once all values are redacted. */
+/* Redacts values until the work limit for one call is reached. Returns E_END once all values are
+ * redacted. */
 static meshsync_status erasure_advance(struct msy_erasure *job)
 {
     struct msy_watermark watermark;
@@ -394,12 +398,12 @@ static meshsync_status erasure_finish(struct msy_erasure *job)
     for (uint32_t i = job->lsns_count; i > job->first && status == MESHSYNC_OK; i--) {
         status = msy_apply_flag(job->replica, job->lsns[i - 1], MSY_RECORD_ERASED);
     }
-    job->space->erasure_controls = 0; /* Check for further erasures. */
+    job->space->erasure_controls = 0; /* Force a new search for unfinished erasures. */
     return status;
 }
 
-/* Runs one slice of work for a space. Returns E_BUSY or E_STORE_CORRUPT if the erasure cannot
- * continue now. */
+/* Does a limited amount of erasure work in one space. Returns E_BUSY or E_STORE_CORRUPT if the
+ * erasure cannot continue now. */
 static meshsync_status erasure_slice(struct msy_replica *replica, struct msy_space_state *space)
 {
     if (replica->erasure != NULL && replica->erasure->number != space->number) {
@@ -419,7 +423,8 @@ static meshsync_status erasure_slice(struct msy_replica *replica, struct msy_spa
         return status;
     }
     if (msy_store_flagged_space(replica->store) == space->number) {
-        return MESHSYNC_E_STORE_CORRUPT; /* A running repair relies on the offsets of ops. */
+        return MESHSYNC_E_STORE_CORRUPT; /* Wait for the repair, because redaction would move ops
+                                            whose offsets the repair uses. */
     }
     msy_compaction_drop(replica);
     msy_store_use_reserve(replica->txn);
@@ -460,10 +465,10 @@ meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks)
 }
 
 /*
- * Requests the checkpoint that an erasure needs before its values can be redacted. Members may have
- * to request it too, because an administrator's checkpoint does not cover their concurrent writes.
- * One checkpoint serves all members. Each member therefore waits for a different time, so that few
- * of them send a request.
+ * Requests the checkpoint that an erasure needs before its values can be redacted. An ordinary
+ * member may also have to request a checkpoint, because an administrator's checkpoint does not
+ * cover the member's concurrent writes. One checkpoint serves all members, so each member waits for
+ * a different time to avoid duplicate requests.
  */
 static meshsync_status erasure_ask(struct msy_replica *replica, struct msy_space_state *space,
                                    bool waits)
@@ -505,7 +510,7 @@ meshsync_status msy_erasure_event(struct msy_replica *replica, struct msy_space_
         space->unevaluated_count == 0 && !space->perms_stale && space->perms_next == NULL;
     meshsync_status status = MESHSYNC_OK;
     if (settled) {
-        /* Finish another space's erasures first. */
+        /* If another space has an erasure in progress, finish that erasure first. */
         struct msy_space_state *first =
             replica->erasure != NULL ? msy_replica_space(replica, replica->erasure->number) : NULL;
         status = erasure_slice(replica, first != NULL && !first->erased ? first : space);
@@ -536,9 +541,12 @@ meshsync_status msy_erasure_event(struct msy_replica *replica, struct msy_space_
 
 /* ---- Repaired records ---- */
 
-/* Chooses to redact every superseded value of a repaired record. The damaged record does not show
- * which values had been redacted, but all of them are marked as superseded. Redacting the other
- * superseded values is harmless, because no read returns them. */
+/*
+ * Decides whether to redact an op of a repaired record: every superseded value is redacted. The
+ * damaged record no longer shows which values were redacted, but every redacted value is also
+ * marked as superseded. Redacting additional superseded values is harmless, because no read returns
+ * them.
+ */
 static meshsync_status erasure_choose_superseded(const struct msy_trim_op *op,
                                                  enum msy_op_form *form)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds copies of erased values, and commits a follow-up erasure for them. A copy arises when one
- * node restores a value with an undo while another node erases the value. */
+/* Finds copies of erased values, and commits a second erasure that removes the copies. A copy
+ * arises when one node restores a value with an undo while another node erases the value. */
 #include "replica/erasure_copies.h"
 
 #include "replica/access_track.h"
@@ -25,7 +25,7 @@ struct copies {
     uint8_t *marks;                  /* COPIES_* flags for each op of the undo. */
     struct msy_vector vector;        /* Version vector of the current CLEAR. */
     struct msy_request request;
-    bool erased; /* The space has an erasure. */
+    bool erased; /* True if the space has an erasure. */
 };
 
 static meshsync_status copies_covered(const struct copies *at, const struct msy_ref *ref, bool *is)
@@ -34,9 +34,9 @@ static meshsync_status copies_covered(const struct copies *at, const struct msy_
                                 ref->seq, is);
 }
 
-/* Sets *erased if the op restores a value that the current CLEAR erased. The first kill reference
- * of a restored value points to the original value. If the original was itself restored by an undo,
- * the references are followed further back. */
+/* Sets *erased if the op restores a value that the current CLEAR op erased. A restoring op
+ * identifies the original value in its first kill reference. If the original value was itself
+ * restored by an undo, the references are followed further back. */
 static meshsync_status copies_trace(struct copies *at, const struct msy_pathlog_op *op,
                                     bool *erased)
 {
@@ -82,7 +82,8 @@ static meshsync_status copies_trace(struct copies *at, const struct msy_pathlog_
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Marks the restored values of the current undo that one op of an erasure affects. */
+/* Compares one op of an erasure with the current undo. Sets COPIES_* flags on each restored value
+ * that the op affects. */
 static meshsync_status copies_mark(struct copies *at, const struct msy_pathlog_change *erasure,
                                    const struct msy_pathlog_op *op)
 {
@@ -135,7 +136,7 @@ static meshsync_status copies_mark_all(struct copies *at)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Adds a delete of one copy to the request. */
+/* Adds an op to the request that deletes one restored copy of an erased value. */
 static meshsync_status copies_delete(struct copies *at, const struct msy_pathlog_op *op)
 {
     struct msy_replica *replica = at->replica;
@@ -155,7 +156,8 @@ static meshsync_status copies_delete(struct copies *at, const struct msy_pathlog
         return status;
     }
     size_t len = msy_put_varint(context, MSY_OP_ERASE);
-    len += msy_put_varint(context + len, INT64_MAX); /* Later writes are not conflicts. */
+    len += msy_put_varint(context + len, INT64_MAX); /* Use the maximum LSN, so that later writes do
+                                                        not cause a conflict. */
     len += msy_put_varint(context + len, at->undo->lsn);
     len += msy_put_varint(context + len, op->index);
     const struct msy_intent intent = {.type = MSY_INTENT_EXACT,
@@ -167,8 +169,8 @@ static meshsync_status copies_delete(struct copies *at, const struct msy_pathlog
     return msy_request_add(&at->request, &intent);
 }
 
-/* Fills the request with deletes for the copies in the undo at `lsn`. Sets *more if the request is
- * full. */
+/* Finds the erased values that the undo at `lsn` restored, and adds a delete for each to the
+ * request. Sets *more if the request is full. */
 static meshsync_status copies_find(struct copies *at, uint64_t lsn, bool *more)
 {
     enum { OPS_MAX = 4096 }; /* The paths of this many ops fit in one change. */
@@ -195,7 +197,7 @@ static meshsync_status copies_find(struct copies *at, uint64_t lsn, bool *more)
 
 static meshsync_status copies_erase(struct copies *at, uint64_t lsn)
 {
-    /* The lineage {"why": "erased"}. */
+    /* The commit's metadata: {"why": "erased"} in msgpack. */
     static const uint8_t meta[] = {0x81, 0xa3, 'w', 'h', 'y', 0xa6, 'e', 'r', 'a', 's', 'e', 'd'};
     meshsync_status status = MESHSYNC_OK;
     for (bool more = true; more && status == MESHSYNC_OK;) {
@@ -215,8 +217,8 @@ static meshsync_status copies_erase(struct copies *at, uint64_t lsn)
     return status;
 }
 
-/* Sets *from to the LSN at which the search for undos starts. If a new erasure has arrived, the
- * search goes back to the first change that the erasure's author had not seen. */
+/* Sets *from to the LSN at which to start searching the log for undos. If a new erasure has
+ * arrived, the search starts at the first change that its author had not seen. */
 static meshsync_status copies_reach(struct copies *at, uint64_t *from)
 {
     struct msy_store_txn *txn = at->replica->txn;
@@ -234,8 +236,8 @@ static meshsync_status copies_reach(struct copies *at, uint64_t *from)
             msy_pathlog_read(erased.change, &erased.change->ops[i], &said);
         }
         if (said.kind == MSY_OP_CLEAR) {
-            unseen = 1; /* Start at the beginning after a fork, as a version vector is then
-                           ambiguous. */
+            unseen = 1; /* If the store has a fork, search the whole log, because version vectors
+                           are then ambiguous. */
             status = msy_clear_read_vector(said.payload, &at->vector);
             if (status == MESHSYNC_OK && !msy_store_forked(txn)) {
                 status = msy_cut_first_lacking(txn, at->space->number, &at->vector, &unseen);
@@ -276,8 +278,9 @@ static meshsync_status copies_run(struct copies *at)
     return status;
 }
 
-/* Evaluates the authorization of the new commits. A follow-up erasure requests its checkpoint
- * immediately instead of on a tick, because a node that only applies a bundle gets no ticks. */
+/* Evaluates the authorization of the commits that erased the copies, and requests the checkpoint
+ * that they need. The request cannot wait for a tick, because a node that only applies a bundle
+ * gets no ticks. */
 static meshsync_status copies_settle(const struct copies *at)
 {
     uint64_t end = at->replica->lsn_last + 1;
@@ -307,7 +310,7 @@ meshsync_status msy_erasure_copies(struct msy_replica *replica, struct msy_space
     msy_pathlog_fini(&at.chain);
     msy_pathlog_fini(&at.own);
     space->copies_lsn = status == MESHSYNC_OK ? 0 : space->copies_lsn;
-    /* A later batch retries after the damage is repaired. */
+    /* If the store is damaged, a later batch retries after the repair. */
     const bool repairs = at.erased || msy_store_flagged_space(replica->store) == space->number;
     status = status == MESHSYNC_E_STORE_CORRUPT && repairs ? MESHSYNC_OK : status;
     return status == MESHSYNC_OK && replica->lsn_last != last ? copies_settle(&at) : status;

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Records which changes of an actor a newly detected fork affects, so that their paths can be
- * rebuilt at the end of the batch. */
+/* Records which changes are affected by a newly detected fork. The paths that those changes wrote
+ * are rebuilt at the end of the batch. */
 #include "replica/forks_affected.h"
 
 #include "log/log.h"
 #include "replica/common.h"
 
-/* Looks up the actor's first known fork. If that fork comes after change `seq`, sets *until to the
- * fork's sequence number; otherwise *until is UINT64_MAX. Sets *before if the fork is at or before
- * change `seq`. */
+/* Looks up the actor's first known fork. Sets *before if the fork's sequence number is at most
+ * `seq`. If the fork comes later than `seq`, sets *until to the fork's sequence number. Otherwise
+ * *until is UINT64_MAX. */
 static meshsync_status affected_first_fork(struct msy_store_txn *txn, uint32_t space,
                                            const struct msy_actor *actor, uint64_t seq,
                                            uint64_t *until, bool *before)
@@ -27,7 +27,8 @@ static meshsync_status affected_first_fork(struct msy_store_txn *txn, uint32_t s
         const uint64_t at = msy_get_be64(row.key.data + sizeof key - sizeof seq);
         *before = at <= seq;
         *until = at > seq ? at : *until;
-        row.status = MESHSYNC_E_END; /* All changes after the first fork are on a fork line. */
+        row.status = MESHSYNC_E_END; /* Only the first fork matters, because all later changes are
+                                        already on a branch. */
     }
     return row.status;
 }
@@ -41,7 +42,8 @@ meshsync_status msy_forks_note_affected(struct msy_replica *replica, uint32_t sp
     if (status != MESHSYNC_OK || before) {
         return status;
     }
-    /* Rebuilding a path needs its whole history, which may have been compacted. */
+    /* If there are too many forks, or the store is compacted, schedule a repair of the whole space.
+     * Rebuilding a single path needs the path's complete history. */
     if (replica->forked_count == MSY_FORKED_MAX || msy_store_has_compacted(replica->txn)) {
         msy_store_flag_space(replica->store, space);
         return MESHSYNC_OK;

@@ -3,10 +3,10 @@
  * Tracks how a fork affects the changes that were applied before the fork was detected.
  *
  * Range deletes and counter resets reference changes by actor and sequence number. Such a reference
- * becomes ambiguous when two changes share a sequence number. From then on, the op covers only the
- * changes that it causally depends on (leaf/clear.h). This makes no difference for an honest
- * author, but a faulty author may have referenced other changes. The paths written by the branch
- * that arrived first are therefore rebuilt.
+ * becomes ambiguous when two changes share a sequence number. After a fork, a range delete or reset
+ * therefore covers only its causal dependencies (leaf/clear.h). This makes no difference for an
+ * honest author, but a faulty author may have referenced other changes. The paths written by the
+ * branch that arrived first must therefore be rebuilt.
  */
 #ifndef MSY_REPLICA_FORKS_AFFECTED_H
 #define MSY_REPLICA_FORKS_AFFECTED_H

@@ -34,8 +34,8 @@ static meshsync_status forks_put(struct msy_replica *replica, uint32_t space,
                : status;
 }
 
-/* Records in the metadata that the store has forks. The next open needs this before it reads
- * anything else. */
+/* Records in the META table that the store has forks. When the store is next opened, this fact must
+ * be known before anything else is read. */
 static meshsync_status forks_mark(struct msy_replica *replica)
 {
     uint8_t count[8] = {0};
@@ -84,8 +84,9 @@ static meshsync_status forks_alarm(struct msy_replica *replica, uint32_t space,
     return MESHSYNC_OK;
 }
 
-/* Records a fork between `tip` and the stored change at `lsn`, which have the same sequence number.
- * `tip` starts a new index path, and each of the two changes starts a new chain. */
+/* Records a fork between the change `tip` and the stored change at `lsn`, which have the same
+ * sequence number. Each of the two branches gets a new chain id. The branch of `tip` also gets a
+ * new id in the actor index, which is returned in *path. */
 static meshsync_status forks_begin(struct msy_replica *replica, uint32_t space,
                                    const struct msy_tip *tip, const uint8_t *before, uint64_t lsn,
                                    struct msy_actor *path)
@@ -103,16 +104,16 @@ static meshsync_status forks_begin(struct msy_replica *replica, uint32_t space,
     memcpy(fork_line.hash, record.hash, sizeof fork_line.hash);
     msy_change_fork_line_id(&replica->hasher, &twin, &id);
     msy_track_fork(msy_replica_space(replica, space));
-    if (msy_actor_equal(path, &tip->actor)) { /* An index path with another id is already a fork
-                                                 line. */
+    if (msy_actor_equal(path, &tip->actor)) { /* If `path` is not the actor's own id, the changes
+                                                 are already on a branch of an earlier fork. */
         status = msy_forks_note_affected(replica, space, path, tip->seq);
     }
     if (status == MESHSYNC_OK) {
         status = forks_mark(replica);
     }
     if (status == MESHSYNC_OK) {
-        status = forks_put(replica, space, &id, &fork_line); /* Already stored if this is a third
-                                                                branch. */
+        status = forks_put(replica, space, &id, &fork_line); /* If this is a third branch, the row
+                                                                already exists. */
     }
     msy_change_fork_line_id(&replica->hasher, tip, path);
     memcpy(fork_line.hash, tip->hash, sizeof fork_line.hash);
@@ -127,7 +128,8 @@ static meshsync_status forks_begin(struct msy_replica *replica, uint32_t space,
     return forks_alarm(replica, space, tip, twin.hash);
 }
 
-/* Starts a fork line if the sequence number of `tip` is already used on `path`. */
+/* Records a fork if a change with the sequence number of `tip` is already indexed under the id
+ * `path`. */
 static meshsync_status forks_detect(struct msy_replica *replica, uint32_t space,
                                     const struct msy_tip *tip, const uint8_t *before,
                                     struct msy_actor *path)

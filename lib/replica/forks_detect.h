@@ -10,11 +10,11 @@
 struct msy_place {
     struct msy_actor path; /* Id under which the change is indexed (its index path). */
     bool has_before;
-    struct msy_actor before; /* Index path of the preceding change. */
+    struct msy_actor before; /* Id under which the preceding change is indexed. */
     uint64_t before_seq;     /* Sequence number of the preceding change. */
 };
-/* Computes the position of the change `tip`, whose dependencies must all be stored. If its sequence
- * number is already used, starts a fork line and raises an alarm. */
+/* Computes the position of the change `tip` in its actor's history. All dependencies of the change
+ * must be stored. If its sequence number is already used, records a fork and raises an alarm. */
 meshsync_status msy_forks_place(struct msy_replica *replica, uint32_t space,
                                 const struct msy_change_header *header, const struct msy_tip *tip,
                                 uint32_t flags, struct msy_place *place);

@@ -5,7 +5,8 @@
 
 #include "replica/machine.h"
 
-/* Call after a batch, before authorization is evaluated. */
+/* Rebuilds the paths affected by the forks found in this batch. Call after the batch, before
+ * authorization is evaluated. */
 meshsync_status msy_forks_rebuild(struct msy_replica *replica);
 
 #endif

@@ -5,8 +5,9 @@
 
 #include "replica/machine.h"
 
-/* Returns how many of the leading events to combine into one change. Only commits to the same space
- * are combined. An explicit transaction, or a commit with lineage, always gets its own change. */
+/* Returns how many events at the start of `events` to combine into one change. Only commits to the
+ * same space are combined. An explicit transaction, or a commit with metadata, always gets its own
+ * change. */
 uint32_t msy_group_count(const struct msy_replica_event *events, uint32_t count);
 
 #endif

@@ -39,7 +39,8 @@ meshsync_status msy_commit_kill(struct msy_commit *at, struct msy_ws_leaf *leaf,
     if (old.lsn == at->lsn) {
         msy_builder_kill_own(&at->replica->builder, old.index);
         msy_leaf_remove(&leaf->leaf, entry);
-        return MESHSYNC_OK; /* The dot was never added to the digest. */
+        return MESHSYNC_OK; /* A dot of the change being built is not in the digest yet, so there is
+                               nothing to remove. */
     }
     meshsync_status status = msy_replica_ref(at->replica, old.lsn, &ref);
     if (status != MESHSYNC_OK) {
@@ -64,13 +65,13 @@ static bool intent_select_seen(const struct msy_leaf_entry *entry, const void *o
            msy_context_has(intent->context, entry->lsn, entry->index);
 }
 
-/* Selects the entries that the version vector of a CLEAR op cannot cover. These are the entries
- * written by this change, and future-dated entries. Future-dated changes are left out of the vector
- * because other nodes would have to wait for them before applying the CLEAR. */
+/* Selects the leaf entries that a CLEAR op cannot delete through its version vector: entries of the
+ * change being built, and future-dated entries. The vector omits future-dated changes, because
+ * other nodes would have to wait for them before applying the CLEAR. */
 static bool intent_select_uncovered(const struct msy_leaf_entry *entry, const void *of)
 {
     const struct msy_commit *at = (const struct msy_commit *)of;
-    uint64_t stamp = UINT64_MAX; /* A damaged record is reported later, when it is read again. */
+    uint64_t stamp = UINT64_MAX; /* If the record is damaged, a later read reports the damage. */
     if (entry->lsn == at->lsn || at->space->ahead_hlc <= at->replica->hlc.last) {
         return entry->lsn == at->lsn;
     }
@@ -87,7 +88,7 @@ static bool intent_select_kind(const struct msy_leaf_entry *entry, const void *o
 struct intent_selection {
     intent_select_fn selects;
     const void *of;
-    const struct msy_intent *intent; /* If NULL, already superseded values are not referenced. */
+    const struct msy_intent *intent; /* If NULL, the op references live values only. */
 };
 
 static bool intent_selects_any(const struct msy_leaf *leaf,
@@ -165,10 +166,10 @@ const uint8_t msy_commit_nil[1] = {0xc0};
 struct intent_below {
     struct msy_commit *at;
     size_t path_len;         /* Length of the path whose subtree is visited. */
-    bool others;             /* A CLEAR is needed: it was requested, or the subtree has older
-                                dots. */
-    struct msy_buf own;      /* Paths whose dots a CLEAR cannot cover, each after its be16
-                                length. */
+    bool others;             /* True if a CLEAR op is needed: it was requested, or the subtree has
+                                older dots. */
+    struct msy_buf own;      /* Paths that need an explicit delete. Each path is preceded by its
+                                length (be16). */
     struct msy_buf counters; /* Descendant paths that have a counter. */
     struct msy_buf vector;   /* Payload of the CLEAR. */
 };
@@ -270,8 +271,8 @@ static meshsync_status intent_kill_covered(void *user, meshsync_bytes key, struc
     return MESHSYNC_OK;
 }
 
-/* Collects the tips of all chains. The tips use actor ids, because the ids of chains are local to
- * this store. */
+/* Builds the version vector of the space in `vector`. The entries use actor ids, because the ids of
+ * forked branches are local to this store. */
 static meshsync_status intent_vector(struct msy_commit *at, struct msy_vector *vector)
 {
     struct msy_vector chains;
@@ -342,7 +343,8 @@ static meshsync_status intent_reset(struct msy_commit *at, meshsync_bytes path)
     return status;
 }
 
-/* Adds a CLEAR op, which supersedes all dots at and below `path` that its version vector covers. */
+/* Adds a CLEAR op. The op carries a version vector, and deletes every dot at or below `path` that
+ * the vector includes. */
 static meshsync_status intent_clear_covered(struct msy_commit *at, meshsync_bytes path,
                                             struct msy_buf *vector)
 {
@@ -386,8 +388,9 @@ static meshsync_status intent_clear_below(struct intent_below *below, meshsync_b
     return intent_clear_covered(at, path, &below->vector);
 }
 
-/* Deletes all visible values at and below a path with one CLEAR op. First deletes, by explicit
- * reference, the dots that the CLEAR cannot cover. Also resets each counter below the path. */
+/* Deletes all visible values at and below a path with one CLEAR op. Values that the CLEAR's version
+ * vector cannot include are first deleted by explicit reference. Also resets each counter below the
+ * path. */
 static meshsync_status intent_clear(struct msy_commit *at, const struct msy_intent *intent)
 {
     const meshsync_bytes path = intent->path;
@@ -437,9 +440,11 @@ static meshsync_status intent_delete(struct msy_commit *at, const struct msy_int
 
 /* ---- Writing ---- */
 
-/* Flags each ancestor of a field as having a descendant. If `erases` is set, also deletes the
- * scalar values at the ancestors, because writing a field turns a scalar into a map. `erases` is
- * false for a write with a context, which must supersede only the values in its context. */
+/*
+ * Sets the `below` flag on each ancestor of the field being written. If `erases` is true, also
+ * deletes the ancestors' scalar values, because writing a field turns a scalar into a map. `erases`
+ * is false for a write with a context, which may supersede only the values that the caller read.
+ */
 static meshsync_status intent_visit_ancestors(struct msy_commit *at,
                                               const struct msy_intent *intent, bool erases)
 {
@@ -466,8 +471,8 @@ static meshsync_status intent_visit_ancestors(struct msy_commit *at,
 }
 
 /* Sets *has if any leaf exists below `path`. Empty leaves count too, because clearing them is
- * harmless. Earlier changes of the batch are flushed so that the scan finds their leaves. Writes of
- * the current change are detected by the `below` flag of their ancestors. */
+ * harmless. Earlier changes of the batch are flushed first, so that the scan finds their leaves.
+ * Writes of the current change are detected through the `below` flag of the leaf at `path`. */
 static meshsync_status intent_has_below(struct msy_commit *at, meshsync_bytes path, bool *has)
 {
     struct msy_ws_leaf *leaf = NULL;
@@ -495,8 +500,8 @@ static meshsync_status intent_has_below(struct msy_commit *at, meshsync_bytes pa
     return row.status;
 }
 
-/* Deletes everything that a new map value replaces: scalar values at its ancestors, all values
- * below it, and a counter at its own path. */
+/* Deletes everything that a new value in a map replaces. This includes scalar values at ancestor
+ * paths, all values at descendant paths, and any counter at the path itself. */
 static meshsync_status intent_displace(struct msy_commit *at, const struct msy_intent *intent)
 {
     const meshsync_bytes path = intent->path;
@@ -515,7 +520,7 @@ static meshsync_status intent_displace(struct msy_commit *at, const struct msy_i
             return status;
         }
     }
-    return intent_reset(at, path); /* The value replaces a counter. */
+    return intent_reset(at, path); /* The new value also replaces any counter at this path. */
 }
 
 /* Adds an op that supersedes the selected entries of its leaf. */
@@ -570,15 +575,15 @@ static meshsync_status intent_add(struct msy_commit *at, const struct msy_intent
     }
     msy_cursor_init(&cursor, intent->payload);
     if (!msy_mp_read(&cursor, &head)) {
-        return MESHSYNC_E_INTERNAL; /* The library built this request. */
+        return MESHSYNC_E_INTERNAL; /* This cannot happen, because the library built the request. */
     }
     memcpy(&delta, &head.number, sizeof delta);
     msy_leaf_add_delta(&leaf->leaf, delta);
     return msy_commit_op(at, leaf, MSY_OP_ADD, intent->path, intent->payload);
 }
 
-/* Writes a set element, or a marker that makes an empty map or set exist. The new dot supersedes
- * the visible dots of the same kind, so the element or marker is present only once. */
+/* Writes a set element, or a marker that represents an empty map or set. The new dot supersedes the
+ * visible dots of the same kind, so the element or marker is present only once. */
 static meshsync_status intent_presence(struct msy_commit *at, const struct msy_intent *intent,
                                        uint32_t kind)
 {

@@ -10,11 +10,12 @@ extern const uint8_t msy_commit_nil[1];
 
 /* Applies one checked intent to the leaves and to the change builder. */
 meshsync_status msy_commit_intent(struct msy_commit *at, const struct msy_intent *intent);
-/* Adds an op with the kill references collected so far. If the op creates a live dot, adds the dot
- * to the leaf. */
+/* Adds an op to the change being built. The op supersedes the dots that were passed to
+ * msy_commit_kill() since the previous op. If the op creates a live dot, the dot is added to the
+ * leaf. */
 meshsync_status msy_commit_op(struct msy_commit *at, struct msy_ws_leaf *leaf, uint32_t kind,
                               meshsync_bytes path, meshsync_bytes payload);
-/* Removes one entry from a leaf and adds a kill reference for it to the op being built. */
+/* Removes one entry from a leaf, and records that the next op supersedes that entry. */
 meshsync_status msy_commit_kill(struct msy_commit *at, struct msy_ws_leaf *leaf, uint32_t entry);
 /* Gets the leaf at `path` in the current collection. */
 meshsync_status msy_commit_leaf(struct msy_commit *at, meshsync_bytes path,

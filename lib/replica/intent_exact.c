@@ -17,7 +17,7 @@ meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *
     struct msy_exact exact;
     struct msy_watermark watermark;
     if (!msy_exact_read(intent->context, &exact)) {
-        return MESHSYNC_E_INTERNAL; /* The library built this request. */
+        return MESHSYNC_E_INTERNAL; /* This cannot happen, because the library built the request. */
     }
     meshsync_status status = msy_watermark_read(at->replica->txn, at->space->number, &watermark);
     if (status != MESHSYNC_OK) {
@@ -31,8 +31,9 @@ meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *
         if (status != MESHSYNC_OK) {
             return status;
         }
-        /* A path without a leaf may also have been written: compaction may have removed both the
-         * delete and the empty leaf. */
+        /* Report a conflict if the path was written after the caller's read. If the path has no
+         * leaf, compaction may have removed the evidence of such a write, so check the watermark
+         * instead. */
         if (leaf->leaf.last_lsn > exact.read_lsn ||
             (leaf->leaf.last_lsn == 0 && watermark.lsn > exact.read_lsn + 1)) {
             return msy_fail(error, MESHSYNC_E_CONFLICT, "the path was written concurrently");
@@ -41,7 +42,8 @@ meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *
     return MESHSYNC_OK;
 }
 
-/* Adds a kill reference to a dot that is already superseded or was never a value. */
+/* Makes the next op reference a dot that is not in the leaf. Such a dot is already superseded, or
+ * was never a value. */
 static meshsync_status exact_reference(struct msy_commit *at, uint64_t lsn, uint32_t index)
 {
     struct msy_ref ref;

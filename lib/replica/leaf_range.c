@@ -12,8 +12,8 @@ struct range_portion {
     bool end;
 };
 
-/* Collects the next portion of keys with `prefix`, starting at `from`, or after it if `skip` is
- * set. */
+/* Collects the next group of keys that start with `prefix`, beginning at the key `from`. If `skip`
+ * is set, `from` itself is omitted. */
 static meshsync_status range_collect(struct msy_replica *replica, meshsync_bytes prefix,
                                      meshsync_bytes from, bool skip, struct range_portion *portion)
 {

@@ -19,20 +19,20 @@ enum {
     MSY_COLLECTION_CACHE_SLOTS = 1024,
     /* Number of leaves that a batch keeps in memory before an intermediate flush. */
     MSY_WRITESET_LEAVES_MAX = 100000,
-    /* Limits for state repair. A pass keeps at most MSY_REPAIR_PASS_MAX leaves in memory, at 150
-     * bytes or more each. A tick processes at most MSY_REPAIR_SLICE_MAX ops, dots and leaves, which
-     * takes about 20 ms. */
+    /* Limits for state repair. One pass over the log keeps at most MSY_REPAIR_PASS_MAX leaves in
+     * memory, and each leaf takes at least 150 bytes. One tick processes at most
+     * MSY_REPAIR_SLICE_MAX ops, dots and leaves, which takes about 20 ms. */
     MSY_REPAIR_PASS_MAX = 50000,
     MSY_REPAIR_SLICE_MAX = 10000,
-    /* Number of rows of an erased space that are deleted immediately (MSY_SWEEP_ROWS), and on each
-     * later tick (MSY_SWEEP_TICK_ROWS). The limits are small so that other writes are barely
+    /* When a space is erased, MSY_SWEEP_ROWS of its rows are deleted immediately. Each later tick
+     * deletes up to MSY_SWEEP_TICK_ROWS more. The limits are small so that other writes are barely
      * delayed. */
     MSY_SWEEP_ROWS = 128,
     MSY_SWEEP_TICK_ROWS = 2048
 };
 
-/* Caches the reference of the change at an LSN. The reference is immutable, so the entry never
- * needs to be invalidated. */
+/* Caches the actor, sequence number and hash prefix of the change at an LSN. These values never
+ * change, so the entry is never invalidated. */
 struct msy_ref_slot {
     uint64_t lsn;
     uint32_t flags; /* Flags of the change's log record. */
@@ -64,36 +64,38 @@ struct msy_access_slot {
     bool member;
     uint64_t controls;         /* Value of space->controls when cached, or 0 if the slot is
                                   empty. */
-    uint64_t perms_generation; /* Snapshot generation for which `unrestricted` is valid, or 0. */
-    bool unrestricted; /* The permission snapshot authorizes all data changes of the device. */
+    uint64_t perms_generation; /* Value of space->perms_generation when `unrestricted` was computed,
+                                  or 0. */
+    bool unrestricted;         /* True if all data changes of the device are authorized. */
 };
 
 struct msy_space_state {
     uint32_t number;
     struct msy_space_row_descriptor row;
     bool erased;
-    bool admitted; /* This device was admitted after the last permission evaluation. */
-    bool warned;   /* A write has already logged that this device is not admitted. */
-    /* This device has started an epoch since the store was opened. */
+    bool admitted; /* True if this device was admitted after the last permission evaluation. */
+    bool warned;   /* True if a warning that this device is not admitted has been logged. */
+    /* True if this device has started an epoch since the store was opened. */
     bool has_epoch;
-    bool has_own; /* `own` holds this device's last change, from any epoch. */
+    bool has_own; /* True if `own` holds this device's last change, from any epoch. */
     struct msy_own_row own;
     struct msy_vector
-        heads;          /* Sorted by the id under which each is indexed (replica/forks_detect.h). */
+        heads;          /* Sorted by the id that the actor index uses (replica/forks_detect.h). */
     uint64_t ahead_hlc; /* Upper bound on the heads' timestamps. It is 0 if no head is future-dated,
                            and UINT64_MAX if unknown. */
     struct msy_vector heads_stored; /* The heads as last written to their table. */
     uint64_t changes;
-    bool dirty;           /* `own`, `heads` or `changes` must be written. */
-    bool control_dirty;   /* Control records changed; retry the changes that await membership. */
-    bool control_changed; /* Control records changed in this batch. */
-    bool members_changed; /* A SPACES effect must report a change of membership. */
-    bool totals_asked;    /* The control records have been checked for the digest format. */
+    bool dirty;           /* True if `own`, `heads` or `changes` must be written. */
+    bool control_dirty;   /* True if new control records may unblock changes that await their
+                             author's admission. */
+    bool control_changed; /* True if control records changed in this batch. */
+    bool members_changed; /* True if a SPACES effect must report a change of membership. */
+    bool totals_asked;    /* True if the digest format has been looked up in the control records. */
     uint64_t controls;    /* Generation of the control records: starts at 1, and increases whenever
                              a control record may have changed. */
     uint64_t guards_controls;  /* Value of `controls` when the guards were read, or 0. */
-    bool guarded;              /* At least one collection has a guard. */
-    uint64_t admit_controls;   /* Value of `controls` at the last search for waiting guests. */
+    bool guarded;              /* True if any collection has a delete guard. */
+    uint64_t admit_controls;   /* Value of `controls` at the last search for devices to admit. */
     uint64_t erasure_controls; /* Value of `controls` at the last search for erasures. */
     uint64_t erasure_lsn;      /* LSN of the newest unfinished erasure, or 0 if none. */
     uint64_t erasure_since_ms; /* When a tick first found an unfinished erasure, or 0. */
@@ -102,17 +104,18 @@ struct msy_space_state {
     /* Checkpoint state of a version 2 space; not persistent (replica/compact_checkpoint.h): */
     uint64_t checkpoint_controls; /* Value of `controls` at the last search for checkpoints. */
     uint64_t acked_lsn;           /* LSN of this device's last checkpoint or acknowledgement. */
-    uint64_t stable_lsn;          /* Changes before this LSN are stable under the current
-                                     permissions. */
+    uint64_t stable_lsn;          /* All administrators have acknowledged the changes before this
+                                     LSN. */
     /* Permission state of a version 2 space (replica/access_update.h): */
-    struct msy_perms *perms;      /* The snapshot that matches the exclusion marks, or NULL.
-                                     Owned. */
+    struct msy_perms *perms;      /* The permission snapshot that has been applied to the log, or
+                                     NULL. Owned. */
     struct msy_perms *perms_next; /* A newer snapshot built in this batch, or NULL. Owned. */
-    bool perms_stale;             /* Control records are newer than both snapshots. */
-    bool perms_unsure;            /* The exclusion marks may not match the snapshot. */
-    bool perms_forked;            /* A fork has made the snapshot's chains obsolete. */
+    bool perms_stale;             /* True if control records are newer than both snapshots. */
+    bool perms_unsure;            /* True if the stored list of excluded changes may be wrong. */
+    bool perms_forked;            /* True if a fork has invalidated the chain ids in the
+                                     snapshot. */
     uint64_t perms_generation;    /* Generation of the snapshot; increases when it is replaced. */
-    uint64_t *unevaluated;        /* LSNs of new changes that must be evaluated. Owned. */
+    uint64_t *unevaluated;        /* LSNs of new changes that need an authorization check. Owned. */
     uint32_t unevaluated_count, unevaluated_cap;
 };
 
@@ -121,20 +124,20 @@ struct msy_added {
     struct msy_ws_leaf *leaf;
     uint32_t index;
     uint32_t collection; /* Local collection number. */
-    bool counter;        /* The op is an increment or a reset, whose dot is never superseded. */
+    bool counter;        /* True for an increment or a reset, whose dot is never superseded. */
 };
 
-/* The changes at the end of a peer's chain that are held (not applied yet), because they are
- * future-dated or depend on a future-dated change. */
+/* The latest changes of one actor, which are held (not applied yet). They are future-dated or
+ * depend on a future-dated change. */
 enum { MSY_HELD_MAX = 64 };
 struct msy_held {
     uint32_t space;
     struct msy_actor actor;
     uint64_t seq;      /* Sequence number of the first held change. */
-    uint64_t until_ms; /* Release time of the last held change, in Unix ms as returned by
-                          msy_replica_accept_ms(). */
-    uint64_t again_ms; /* Release time of the first change that did not fit in memory, or 0 if all
-                          fit. */
+    uint64_t until_ms; /* Time at which the last held change can be applied, in Unix ms as returned
+                          by msy_replica_accept_ms(). */
+    uint64_t again_ms; /* Time at which to request the changes that did not fit in memory, or 0 if
+                          all changes fit. */
 };
 
 /* Future-dated changes that are accepted anyway, because a device has vouched for them after
@@ -145,7 +148,7 @@ struct msy_vouched {
     struct msy_actor actor;
     uint64_t seq; /* Last sequence number vouched for. */
     uint64_t since_ms;
-    bool missed; /* The changes did not arrive in time and are no longer awaited. */
+    bool missed; /* True if the changes did not arrive in time and are no longer awaited. */
 };
 
 /* A future-dated local change that peers may not have applied. */
@@ -166,7 +169,7 @@ struct msy_guard {
     /* Deletions by this node: */
     uint64_t minute;                     /* Unix time, in minutes, of removed[0]. */
     uint32_t removed[MSY_GUARD_MINUTES]; /* Deletions per minute, newest first. */
-    bool dirty;                          /* The counts must be written. */
+    bool dirty;                          /* True if the counts must be written. */
     uint64_t asked;                      /* Deletions in the current request. */
     uint64_t live_known;                 /* Lower bound on the number of live entries, or 0 if
                                             unknown. */
@@ -181,7 +184,8 @@ struct msy_guard {
 struct msy_guest {
     uint32_t space;
     uint8_t device[32];
-    uint64_t due_ms; /* When this device will admit it, unless another member does so first. */
+    uint64_t due_ms; /* Time at which this node admits the device, unless another member does so
+                        first. */
 };
 
 /* A buffered row of the peers table. */
@@ -195,7 +199,7 @@ struct msy_peer_row {
 
 /* Progress of deleting the rows of an erased space. */
 struct msy_sweep {
-    uint32_t space; /* 0 if no space is being swept. */
+    uint32_t space; /* 0 if no rows are being deleted. */
     uint32_t table; /* Index of the current table. `from` is the last key deleted from it. */
     uint8_t from[MSY_KEY_BYTES_MAX];
     size_t from_len;
@@ -242,7 +246,8 @@ struct msy_replica {
     struct msy_buf record;
     struct msy_added *added;
     uint32_t added_count, added_cap;
-    uint64_t *previous; /* For each op of the current change, the LSN that last wrote its path. */
+    uint64_t *previous; /* For each op of the current change, the LSN of the previous write to the
+                           op's path. */
     uint32_t previous_cap;
     struct msy_ref_slot *refs;
     struct msy_supersede_cache
@@ -258,9 +263,10 @@ struct msy_replica {
     struct msy_vouched vouched[MSY_VOUCHED_MAX];
     uint32_t vouched_count;
     struct msy_suspect suspect;
-    bool peers_agree;     /* The peers' clocks agree with the local clock. */
-    bool recovers_clock;  /* The next tick performs clock recovery (replica/clock_recover.h). */
-    uint64_t ahead_at_ms; /* Earliest time for the next clock recovery attempt. */
+    bool peers_agree;                /* True if the peers' clocks agree with the local clock. */
+    bool recovers_clock;             /* True if the next tick must recover from a clock jump
+                             (replica/clock_recover.h). */
+    uint64_t ahead_at_ms;            /* Earliest time for the next clock recovery attempt. */
     struct msy_clock_trust *ticking; /* Comes from the options, or points to own_ticking. */
     struct msy_clock_trust own_ticking;
     struct msy_replica_stats stats;
@@ -276,14 +282,17 @@ struct msy_replica {
     uint32_t guests_count;
     uint64_t decided_lsn; /* LSN of the batch's first version 2 change with control records, or
                              0. */
-    bool upgraded;        /* A space switched to version 2 or to counter totals in this batch. */
+    bool upgraded;        /* True if this batch switched a space to version 2 or to the second
+                             digest format. */
     bool spaces_changed;
     uint32_t space_changed; /* Number of the space that changed, or 0 if several did. */
     struct msy_sweep sweep;
-    bool refusal_written; /* A refusal note was written in this batch. */
-    bool swept;           /* This batch deleted expired values or rows of an erased space. */
-    bool compacted;       /* This batch compacted changes or recorded a peer's compaction. */
-    bool repaired;        /* This batch rewrote a record of the log or of the state. */
+    bool refusal_written; /* True if this batch stored why peers refuse this device. */
+    bool swept;           /* True if this batch deleted expired values or rows of an erased
+                             space. */
+    bool compacted;       /* True if this batch compacted changes or recorded a peer's
+                             compaction. */
+    bool repaired;        /* True if this batch rewrote a record of the log or of the state. */
     struct msy_compaction *compaction; /* State of the running compaction, or NULL. Owned. */
     struct msy_erasure *erasure;       /* State of the erasures in progress, or NULL. Owned. */
     uint32_t erased;                   /* Number of values redacted since the store was opened. */
@@ -295,7 +304,7 @@ struct msy_replica {
     uint32_t forked_count;
 };
 
-/* The remaining room in a change for references to values that are already superseded
+/* The room that remains in a change for extra references, which name already superseded values
  * (replica/supersede.h). */
 struct msy_kill_budget {
     uint32_t kills, bytes;
@@ -311,9 +320,11 @@ struct msy_commit {
     uint64_t lsn;                            /* LSN of the change being built. */
     bool explicit_txn;
     struct msy_access rights; /* Permissions of this device. */
-    bool unadmitted;          /* This device may write, but peers might refuse its changes. */
-    bool flushed;             /* The state table reflects all earlier changes. */
-    bool exact;               /* The change contains an exact intent (replica/intent_exact.h). */
+    bool unadmitted;          /* True if peers might refuse this device's changes because it is not
+                                 admitted. */
+    bool flushed;             /* True if the state table reflects all earlier changes. */
+    bool exact;               /* True if a write in the change lists the dots that it supersedes
+                                 (replica/intent_exact.h). */
     struct msy_kill_budget kill_budget;
     meshsync_bytes meta;
 };

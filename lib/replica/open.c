@@ -53,8 +53,8 @@ static meshsync_status open_new_store(struct msy_replica *replica)
     return status;
 }
 
-/* Fails unless the store is empty, so that a store that has lost its format record is not mistaken
- * for a new store. */
+/* Fails unless the store is empty. This prevents a store that has lost its format record from being
+ * treated as new. */
 static meshsync_status open_check_empty(struct msy_replica *replica, meshsync_error *error)
 {
     struct msy_store_stats stats;
@@ -68,8 +68,8 @@ static meshsync_status open_check_empty(struct msy_replica *replica, meshsync_er
     return status;
 }
 
-/* Checks the store's format and identity, so that a store with a newer format is refused before
- * anything is written. Sets *fresh if the store is new. */
+/* Checks the store's format and identity, and sets *fresh if the store is new. Call before any
+ * write, so that a store with a newer format is left untouched. */
 static meshsync_status open_check(struct msy_replica *replica, bool *fresh, meshsync_error *error)
 {
     meshsync_bytes value;

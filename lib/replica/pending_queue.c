@@ -117,9 +117,8 @@ static bool pending_same(const struct msy_pending_item *item, uint32_t space,
 
 bool msy_pending_has(const struct msy_pending *pending, uint32_t space, const struct msy_tip *tip)
 {
-    /* Search only the likely lists: changes that await a valid signature, changes that await this
-     * change's predecessor, and the `waiting` list. A change that awaits another dependency is not
-     * found, but queueing it twice is harmless. */
+    /* Search only the three lists in which the change is likely to be. If the change awaits a
+     * dependency other than its predecessor, it is not found, but queueing it twice is harmless. */
     const struct msy_actor *actor = &tip->actor;
     const struct msy_pending_item *lists[] = {
         pending->buckets[pending_bucket(pending, space, actor, tip->seq)],

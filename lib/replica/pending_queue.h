@@ -4,7 +4,8 @@
  * future-dated, or if it lacks a dependency, a valid signature or proof of its author's membership.
  *
  * The changes are kept in memory, with a total limit and a limit per actor. Version vectors do not
- * include them, so a change that is dropped or lost in a restart is fetched again.
+ * include queued changes. A change that is dropped, or lost in a restart, is therefore fetched
+ * again.
  */
 #ifndef MSY_REPLICA_PENDING_QUEUE_H
 #define MSY_REPLICA_PENDING_QUEUE_H
@@ -33,7 +34,7 @@ struct msy_pending_item {
     struct msy_actor wants; /* For MSY_PENDING_DEPENDENCY: the actor of the missing change. */
     uint64_t wants_seq;
     uint64_t until_ms;
-    bool proven; /* A signature on this change or on a successor has been verified. */
+    bool proven; /* True if a signature on this change or on a successor has been verified. */
     size_t len;
     uint8_t bytes[];
 };
@@ -42,14 +43,15 @@ enum { MSY_PENDING_BUCKETS = 1024 };
 
 struct msy_pending {
     struct msy_alloc *alloc;
-    struct msy_pending_item *buckets[MSY_PENDING_BUCKETS]; /* DEPENDENCY and PROOF items, hashed by
-                                                              the awaited change. */
-    struct msy_pending_item *waiting;                      /* MEMBER and TIME items. */
-    struct msy_pending_item *ready;                        /* Items to retry, oldest first. */
+    /* Items that await a dependency or a valid signature, hashed by the awaited change. */
+    struct msy_pending_item *buckets[MSY_PENDING_BUCKETS];
+    struct msy_pending_item *waiting; /* Items that await their author's
+                                                              admission, or are future-dated. */
+    struct msy_pending_item *ready;   /* Items to retry, oldest first. */
     struct msy_pending_item **ready_end;
     uint64_t bytes;
     uint64_t count;
-    uint64_t held;                             /* Number of TIME items. */
+    uint64_t held;                             /* Number of future-dated items. */
     uint64_t dropped;                          /* Number of changes dropped because of the
                                                   limits. */
     uint64_t actor_bytes[MSY_PENDING_BUCKETS]; /* Bytes queued per actor. Actors with the same hash
@@ -68,17 +70,18 @@ bool msy_pending_has(const struct msy_pending *pending, uint32_t space, const st
 /* Moves the changes that were waiting for change `seq` of `actor` to the ready list. */
 void msy_pending_accepted(struct msy_pending *pending, uint32_t space,
                           const struct msy_actor *actor, uint64_t seq);
-/* Call when a verified change names `tip` as its predecessor, which authenticates `tip`. If `tip`
- * was waiting for that, moves it to the ready list and returns true. */
+/* If the change `tip` is waiting for a valid signature, moves it to the ready list and returns
+ * true. Call when a verified change names `tip` as its predecessor, because that authenticates
+ * `tip`. */
 bool msy_pending_proven(struct msy_pending *pending, uint32_t space, const struct msy_tip *tip);
 /* Returns the waiting change that follows `tip` in its chain, or NULL if there is none. The item is
  * borrowed until the next call. */
 const struct msy_pending_item *msy_pending_successor(const struct msy_pending *pending,
                                                      uint32_t space, const struct msy_tip *tip);
-/* Moves the changes that await their author's membership in `space` to the ready list. Call when
- * the space's control records change. */
+/* Schedules a retry of the changes in `space` whose authors were not yet members. Call when the
+ * space's control records change. */
 void msy_pending_members(struct msy_pending *pending, uint32_t space);
-/* Moves the future-dated changes whose release time has been reached to the ready list. */
+/* Schedules a retry of the future-dated changes that can be applied at `now_ms`. */
 void msy_pending_time(struct msy_pending *pending, uint64_t now_ms);
 /* Discards the waiting changes of a space. */
 void msy_pending_drop_space(struct msy_pending *pending, uint32_t space);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Removes the effects of unauthorized changes from the state, or restores them. This updates the
- * changes' exclusion marks, rebuilds the affected leaves from the log, and adjusts the digests. */
+/* Removes the effects of unauthorized changes from the state, and restores the effects of changes
+ * that are authorized again. Records each change's new status, rebuilds the affected leaves from
+ * the log, and adjusts the digests. */
 #include "replica/rebuild_leaves.h"
 
 #include <stdlib.h>
@@ -15,25 +16,27 @@
 #include "state/state.h"
 
 enum {
-    /* Changes are processed in parts of about this total size, which bounds the list of affected
+    /* Changes are processed in groups of about this many bytes, to bound the list of affected
      * paths. */
     EXCLUDE_PART_BYTES = 4 << 20,
     /* Number of rebuilt leaves after which the write set is flushed and its memory reused. */
     EXCLUDE_LEAVES = 512
 };
 
-/* A path that the marked changes touched. */
+/* A path written by a change that is being excluded or reinstated. */
 struct exclude_path {
     meshsync_bytes key; /* Key in the state table; stored in the arena. */
-    bool below;         /* All descendant paths are affected too. */
+    bool below;         /* True if all descendant paths are affected too. */
 };
 
 struct exclude {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    bool rebuild_only;           /* Rebuild the leaves without changing any exclusion mark. */
-    bool changed;                /* At least one leaf has changed. */
-    struct msy_exclusion *marks; /* The changes in the current part whose mark was just changed. */
+    bool rebuild_only;           /* If true, rebuild the leaves without excluding or reinstating any
+                                    change. */
+    bool changed;                /* True if at least one leaf has changed. */
+    struct msy_exclusion *marks; /* The changes in the current group that were just excluded or
+                                    reinstated. */
     uint32_t marks_count, marks_cap;
     struct exclude_path *paths;
     uint32_t paths_count, paths_cap;
@@ -93,8 +96,8 @@ static meshsync_status exclude_mark(struct exclude *at, const struct msy_exclusi
                : msy_excluded_mark(txn, at->space->number, mark->lsn, mark->authorized);
 }
 
-/* Always returns false, because a leaf that is rebuilt from scratch does not yet include any
- * change. */
+/* Callback that tells whether the stored leaf includes a change. Always returns false, because the
+ * leaf is being rebuilt from scratch. */
 static bool exclude_counted_none(const void *user, uint64_t lsn, bool holds)
 {
     (void)user;
@@ -153,8 +156,8 @@ static meshsync_status exclude_op(struct exclude *at, const struct msy_exclusion
     uint8_t key[MSY_KEY_BYTES_MAX];
     struct msy_pathlog_decoded said;
     msy_pathlog_read(found, op, &said);
-    /* Rebuilding after a fork skips CLEAR ops, because a fork of their own author does not change
-     * their meaning. */
+    /* When rebuilding after a fork, skip CLEAR ops. A fork in the history of a CLEAR's own author
+     * does not affect what the CLEAR deletes. */
     if (at->rebuild_only ? said.kind == MSY_OP_CLEAR
                          : msy_control_is_exempt(found->collections[op->collection], said.path)) {
         return MESHSYNC_OK;
@@ -173,7 +176,7 @@ static meshsync_status exclude_op(struct exclude *at, const struct msy_exclusion
                : status;
 }
 
-/* Records the paths that a marked change touched. */
+/* Adds the paths that one change wrote to the list of paths to rebuild. */
 static meshsync_status exclude_change(struct exclude *at, const struct msy_exclusion *mark)
 {
     struct msy_pathlog_change *found = NULL;
@@ -279,7 +282,8 @@ static meshsync_status exclude_diff(struct exclude *at, meshsync_bytes key, stru
         } else if (order > 0) {
             status = exclude_dot_added(at, key, &leaf->entries[k]);
         } else {
-            leaf->entries[k] = at->before[i]; /* Keep the complete stored entry. */
+            leaf->entries[k] = at->before[i]; /* Reuse the stored entry, which already has its hash
+                                                 and payload. */
         }
         at->changed = at->changed || order != 0;
         i += order <= 0 ? 1 : 0;
@@ -314,8 +318,8 @@ static meshsync_status exclude_leaf(struct exclude *at, meshsync_bytes key)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    const uint64_t last_lsn = leaf->leaf.last_lsn; /* The path's history includes excluded
-                                                      changes. */
+    const uint64_t last_lsn = leaf->leaf.last_lsn; /* Keep last_lsn, because a path's history
+                                                      includes excluded changes. */
     const uint32_t count = leaf->leaf.entries_count;
     if (!msy_array_grow(at->replica->alloc, &at->before, &at->before_cap, count,
                         sizeof *at->before)) {
@@ -338,8 +342,8 @@ static meshsync_status exclude_leaf(struct exclude *at, meshsync_bytes key)
     return status == MESHSYNC_OK && at->leaves >= EXCLUDE_LEAVES ? exclude_flush(at) : status;
 }
 
-/* Advances `key` to the first stored leaf at or after it that has `prefix`. Returns E_END if there
- * is none. */
+/* Finds the first stored leaf whose key starts with `prefix` and is not less than `key`. Stores
+ * that leaf's key in `key`. Returns E_END if there is none. */
 static meshsync_status exclude_next(const struct exclude *at, meshsync_bytes prefix,
                                     uint8_t key[MSY_KEY_BYTES_MAX + 1], size_t *key_len)
 {
@@ -357,8 +361,8 @@ static meshsync_status exclude_next(const struct exclude *at, meshsync_bytes pre
     return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
 }
 
-/* Rebuilds all leaves with `prefix`. Every path that was ever written has a leaf, so the rebuild
- * adds no leaves during the scan. */
+/* Rebuilds all leaves whose keys start with `prefix`. The rebuild adds no leaves during the scan,
+ * because every path that was ever written already has a leaf. */
 static meshsync_status exclude_below(struct exclude *at, meshsync_bytes prefix)
 {
     uint8_t key[MSY_KEY_BYTES_MAX + 1];
@@ -405,10 +409,10 @@ static meshsync_status exclude_leaves(struct exclude *at)
     return status == MESHSYNC_OK ? exclude_flush(at) : status;
 }
 
-/* ---- Parts ---- */
+/* ---- Groups of changes ---- */
 
-/* Marks the next group of changes, up to EXCLUDE_PART_BYTES, and updates the state. Sets *taken to
- * the number of marks consumed. */
+/* Excludes or reinstates the next group of changes, up to EXCLUDE_PART_BYTES, and updates the
+ * state. Sets *taken to the number of elements of `marks` that were processed. */
 static meshsync_status exclude_part(struct exclude *at, const struct msy_exclusion *marks,
                                     uint32_t count, uint32_t *taken)
 {
@@ -432,8 +436,8 @@ static meshsync_status exclude_part(struct exclude *at, const struct msy_exclusi
     return status == MESHSYNC_OK ? exclude_leaves(at) : status;
 }
 
-/* Stores an invalidation mark. It tells change feeds that changes which they may already have
- * reported were excluded or reinstated. */
+/* Records that changes were excluded or reinstated after they had been committed. Change feeds need
+ * this record, because they may already have reported those changes. */
 static meshsync_status exclude_invalidate(struct exclude *at, const struct msy_exclusion *marks)
 {
     const struct msy_replica *replica = at->replica;
@@ -465,8 +469,8 @@ static meshsync_status exclude_all(struct exclude *at, const struct msy_exclusio
     msy_change_init(at->change, replica->alloc);
     at->rewind.counted = at->rebuild_only ? exclude_counted_none : exclude_counted;
     at->rewind.user = at;
-    /* Before the upgrade to version 2, a kill reference that arrived before its dot was not kept.
-     * The rebuild must allow for that. */
+    /* Tell the rebuild whether the space was upgraded from version 1. If an op arrived before the
+     * dot that it superseded, version 1 did not keep the op's reference to that dot. */
     const struct msy_perms *perms = msy_track_latest_perms(at->space);
     at->rewind.early_dropped = perms != NULL && msy_perms_upgraded(perms);
     meshsync_status status = at->rebuild_only ? MESHSYNC_OK : exclude_invalidate(at, marks);
@@ -485,7 +489,7 @@ static meshsync_status exclude_all(struct exclude *at, const struct msy_exclusio
     return status;
 }
 
-/* Sets *due if any of the marks differs from the stored mark. */
+/* Sets *due if any change in `marks` is not yet in the requested state (excluded or authorized). */
 static meshsync_status exclude_needed(const struct msy_replica *replica,
                                       const struct msy_space_state *space,
                                       const struct msy_exclusion *marks, uint32_t count, bool *due)
@@ -512,8 +516,9 @@ static meshsync_status exclude_run(struct msy_replica *replica, struct msy_space
     if (status == MESHSYNC_OK) {
         status = exclude_all(&at, marks, count);
     }
-    replica->repaired = true; /* The batch must be committed. */
-    msy_repair_drop(replica); /* A running repair would use the old exclusion marks. */
+    replica->repaired = true; /* Force the batch to be committed. */
+    msy_repair_drop(replica); /* Cancel any running repair, which would use the old set of excluded
+                                 changes. */
     if (at.change != NULL) {
         msy_change_fini(at.change);
         msy_free(replica->alloc, at.change, sizeof *at.change);

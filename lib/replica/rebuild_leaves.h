@@ -18,14 +18,14 @@ struct msy_exclusion {
  * Changes applied earlier in the batch are taken into account.
  *
  * Time and memory depend on the number of affected paths and the length of their histories. The
- * call invalidates all memory that is borrowed from the write set or was copied into it. Returns
- * E_NOT_FOUND if the space has no change at one of the LSNs.
+ * call invalidates all pointers into the write set, including copies made by msy_writeset_keep().
+ * Returns E_NOT_FOUND if the space has no change at one of the LSNs.
  */
 meshsync_status msy_exclude(struct msy_replica *replica, struct msy_space_state *space,
                             const struct msy_exclusion *marks, uint32_t count);
-/* Rebuilds the leaves that the changes in `marks` wrote, without excluding or reinstating anything.
- * Only the LSNs in `marks` are used. This is needed after a fork, which can change the meaning of
- * range deletes and counter resets. */
+/* Rebuilds the leaves written by the changes in `marks`, without excluding or reinstating anything.
+ * Only the LSNs in `marks` are used. Call after a fork, which can alter the effect of range deletes
+ * and counter resets. */
 meshsync_status msy_exclude_rebuild(struct msy_replica *replica, struct msy_space_state *space,
                                     const struct msy_exclusion *marks, uint32_t count);
 

@@ -30,7 +30,7 @@ struct receive_item {
     uint8_t prev[MSY_CHANGE_HASH_BYTES];
     bool duplicate;
     bool proven;
-    bool checked; /* The change's own signature has been checked. */
+    bool checked; /* True if the change's own signature has been checked. */
 };
 
 struct receive_counts {
@@ -86,9 +86,9 @@ static meshsync_status receive_inspect(struct msy_replica *replica, struct msy_s
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Gets the key that must have signed a change. An actor's first change contains the key, which the
- * actor id authenticates. For a later change, the key comes from the cache or from the stored first
- * change. */
+/* Gets the device key that must have signed a change. An actor's first change contains the key, and
+ * the actor id authenticates it. For a later change, the key comes from the cache or from the
+ * stored first change. */
 static meshsync_status receive_device(struct msy_replica *replica, uint32_t space,
                                       const struct msy_change_header *header, uint8_t device[32])
 {
@@ -99,8 +99,8 @@ static meshsync_status receive_device(struct msy_replica *replica, uint32_t spac
     return msy_replica_device(replica, space, &header->actor, device);
 }
 
-/* Verifies the signature of a change and sets item->proven. A store or memory failure is returned
- * as an error, because it is no evidence of forgery. */
+/* Verifies the signature of a change and sets item->proven. If the store or an allocation fails,
+ * returns the error instead of treating the change as forged. */
 static meshsync_status receive_check(struct msy_replica *replica, struct msy_space_state *space,
                                      struct receive_item *item)
 {
@@ -111,14 +111,14 @@ static meshsync_status receive_check(struct msy_replica *replica, struct msy_spa
     if (item->proven || item->checked) {
         return MESHSYNC_OK;
     }
-    /* This header has been parsed successfully before. */
+    /* This header was parsed successfully when the change arrived. */
     meshsync_status status =
         msy_change_parse_header(item->bytes, &replica->header, &header_bytes, &signature, &body);
     if (status == MESHSYNC_OK) {
         status = receive_device(replica, space->number, &replica->header, device);
     }
     if (status == MESHSYNC_E_NOT_FOUND) {
-        return MESHSYNC_OK; /* The change will wait for its actor's first change. */
+        return MESHSYNC_OK; /* The key is unknown until the actor's first change arrives. */
     }
     if (status == MESHSYNC_OK) {
         item->checked = true;
@@ -127,9 +127,9 @@ static meshsync_status receive_check(struct msy_replica *replica, struct msy_spa
     return status;
 }
 
-/* Authenticates the changes of a delivery, from last to first. A change needs no signature check if
- * an authenticated successor contains its hash. One signature thus covers all consecutive changes
- * of an actor. */
+/* Authenticates a batch of received changes, from last to first. A change needs no signature check
+ * if an authenticated successor contains its hash. One signature thus covers all consecutive
+ * changes of an actor. */
 static meshsync_status receive_prove(struct msy_replica *replica, struct msy_space_state *space,
                                      struct receive_item *items, uint32_t count)
 {
@@ -203,8 +203,8 @@ static meshsync_status receive_report_missing(struct msy_replica *replica, uint3
 {
     static const uint8_t no_hash[MSY_CHANGE_HASH_BYTES];
     if (memcmp(tip->hash, no_hash, sizeof no_hash) == 0) {
-        return MESHSYNC_OK; /* A CLEAR or RESET gives no hash to request. Peers will advertise the
-                               change. */
+        return MESHSYNC_OK; /* A dependency of a CLEAR or RESET op has no hash, so it cannot be
+                               requested. Peers will advertise it later. */
     }
     struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_MISSING);
     if (effect == NULL) {
@@ -250,8 +250,8 @@ static meshsync_status receive_admits_itself(struct msy_replica *replica,
     return MESHSYNC_OK;
 }
 
-/* Returns true if the change is the founder's upgrade. That is the only version 2 change that a
- * version 1 space accepts. Other version 2 changes wait for the upgrade. */
+/* Returns true if the change is the founder's upgrade of the space to version 2. A version 1 space
+ * accepts no other version 2 change, so other such changes wait for the upgrade. */
 static bool receive_upgrades(const struct msy_change *change, const struct msy_space_state *space,
                              const uint8_t device[32])
 {
@@ -371,9 +371,9 @@ static meshsync_status receive_prove_by_successor(struct msy_replica *replica,
     return status;
 }
 
-/* Raises an alarm if a change that is waiting for its dependencies revokes this device. Such a
- * revocation might never be applied here. Members send nothing else to a revoked device, not even
- * the revocation's dependencies. */
+/* Raises an alarm if a change revokes this device but cannot be applied because its dependencies
+ * are missing. The dependencies may never arrive, because members send a revoked device nothing but
+ * the revocation. */
 static meshsync_status receive_alarm_revoked(struct msy_replica *replica,
                                              struct msy_space_state *space,
                                              const struct receive_item *item)
@@ -414,8 +414,8 @@ static meshsync_status receive_alarm_revoked(struct msy_replica *replica,
     return MESHSYNC_OK;
 }
 
-/* Queues a change whose dependency `missing` is not stored. If that dependency is waiting because
- * it is future-dated, the change waits until the same time. */
+/* Queues a change whose dependency `missing` is not stored. If the dependency is future-dated, the
+ * queued change is held until the dependency can be applied. */
 static meshsync_status receive_gate_cause(struct msy_replica *replica,
                                           struct msy_space_state *space, struct receive_item *item,
                                           const struct msy_tip *missing)
@@ -503,7 +503,8 @@ static meshsync_status receive_one(struct msy_replica *replica, struct msy_space
     bool flag = false;
     uint64_t lsn = 0;
     meshsync_status status = MESHSYNC_OK;
-    if (!item->duplicate) { /* A delivery may contain the same change twice. */
+    if (!item->duplicate) { /* Check again, because a peer may send the same change twice in one
+                               batch. */
         status = msy_history_find(replica->txn, space->number, &item->tip.actor, item->tip.seq,
                                   item->tip.hash, &lsn);
         item->duplicate = status == MESHSYNC_OK;
@@ -578,7 +579,7 @@ static meshsync_status receive_split(struct msy_replica *replica, struct msy_spa
     while (msy_cursor_left(&cursor) > 0 && status == MESHSYNC_OK) {
         uint32_t len = 0;
         meshsync_bytes bytes;
-        /* items_max is the number of complete changes, so any further bytes are malformed. */
+        /* If bytes remain after the last complete change, the input is malformed. */
         if (*count == items_max || !msy_cursor_be32(&cursor, &len) ||
             !msy_cursor_bytes(&cursor, len, &bytes)) {
             return MESHSYNC_E_PROTOCOL;
@@ -589,7 +590,7 @@ static meshsync_status receive_split(struct msy_replica *replica, struct msy_spa
     return status;
 }
 
-/* Returns the number of complete length-prefixed changes in a delivery. */
+/* Returns the number of complete length-prefixed changes in `delivery`. */
 static uint32_t receive_count(meshsync_bytes delivery)
 {
     struct msy_cursor cursor;
@@ -606,9 +607,9 @@ static uint32_t receive_count(meshsync_bytes delivery)
     return count;
 }
 
-/* Emits VERIFIED, which allows the changes to be forwarded before they are durable. The effect is
- * not emitted if any change was rejected or is waiting. It is also not emitted if permissions have
- * changed, because some peers may have just been revoked. */
+/* Emits a VERIFIED effect, which allows the received changes to be forwarded before they are
+ * durable. No effect is emitted if any change was rejected or is waiting. Nor is one emitted if
+ * permissions have changed, because some peers may have just been revoked. */
 static meshsync_status receive_early(struct msy_replica *replica,
                                      const struct msy_space_state *space,
                                      const struct msy_replica_event *event,
@@ -628,7 +629,8 @@ static meshsync_status receive_early(struct msy_replica *replica,
     return MESHSYNC_OK;
 }
 
-/* Processes the changes of one delivery, and the pending changes that they unblock. */
+/* Processes one batch of changes from a peer. Also retries any pending change that the batch
+ * unblocks. */
 static meshsync_status receive_all(struct msy_replica *replica, struct msy_space_state *space,
                                    struct receive_item *items, uint32_t count,
                                    struct receive_counts *counts)

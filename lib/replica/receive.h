@@ -7,9 +7,9 @@
 
 meshsync_status msy_receive_changes(struct msy_replica *replica, struct msy_space_state *space,
                                     const struct msy_replica_event *event);
-/* Call when a new change of `actor` arrives. If the actor is this node's current epoch, then the
- * change must come from a clone of this running machine. In that case, raises an alarm and makes
- * the next commit start a new epoch. */
+/* Detects a clone of this running node. Call when a new change of `actor` arrives. If `actor` is
+ * this node's current epoch, only a clone can have written the change. In that case, raises an
+ * alarm and makes the next commit start a new epoch. */
 meshsync_status msy_receive_own_epoch(struct msy_replica *replica, struct msy_space_state *space,
                                       const struct msy_actor *actor);
 /* Retries the pending changes that have become ready. */

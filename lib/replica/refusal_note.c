@@ -15,18 +15,20 @@ meshsync_status msy_refusal_now(struct msy_replica *replica, const struct msy_sp
     meshsync_status status =
         msy_refusal_own(&perms_cache, replica->txn, space->number, &self, refusal);
     msy_perms_cache_fini(&perms_cache);
-    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* No reason is known. */
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* If the store is damaged,
+                                                                         report no reason. */
 }
 
-/* Stores the refusal note if it contains new information, and logs the resulting refusal. */
+/* Stores why peers refuse this device, unless `note` adds nothing to the stored reason. Also logs
+ * the refusal. */
 static meshsync_status refusal_store(struct msy_replica *replica, struct msy_space_state *space,
                                      const struct msy_refusal_note *note)
 {
     struct msy_refusal_note old;
     meshsync_refusal now = {.size = sizeof now};
     meshsync_status status = msy_refusal_read(replica->txn, space->number, &old);
-    const bool damaged = status == MESHSYNC_E_STORE_CORRUPT; /* The new note replaces a damaged
-                                                                note. */
+    const bool damaged = status == MESHSYNC_E_STORE_CORRUPT; /* If the stored reason is damaged,
+                                                                overwrite it. */
     status = damaged ? MESHSYNC_OK : status;
     if (status == MESHSYNC_OK && old.seq != 0) {
         status = msy_refusal_now(replica, space, &now);
@@ -72,9 +74,9 @@ meshsync_status msy_refusal_reported(struct msy_replica *replica, struct msy_spa
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
-/* Finds the administrator that signed the bytes in replica->record. The signer's key may be
- * unavailable, because only the first change of an epoch contains it. This therefore tries the key
- * of every administrator that outranks this device. Returns E_END if no key matches. */
+/* Finds the administrator that signed the bytes in replica->record. Only the first change of an
+ * epoch contains the signer's key, and that change may be missing. The function therefore tries the
+ * key of every administrator that outranks this device. Returns E_END if no key matches. */
 static meshsync_status refusal_signer(struct msy_replica *replica,
                                       struct msy_perms_cache *perms_cache,
                                       const struct msy_space_state *space, const uint8_t *signature,

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Maintains the stored note that explains why peers refuse this device
- * (access/refusal_reasons.h). */
+/* Maintains the stored record of why peers refuse this device (access/refusal_reasons.h). */
 #ifndef MSY_REPLICA_REFUSAL_NOTE_H
 #define MSY_REPLICA_REFUSAL_NOTE_H
 

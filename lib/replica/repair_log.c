@@ -2,7 +2,7 @@
 /*
  * Rewrites a damaged log record from a copy of the change that a peer sent.
  *
- * The copy must have the hash that the intact local data refers to. The rest of the record is
+ * The copy's hash must match the hash found in undamaged local data. The rest of the record is
  * derived from the index and the earlier records. In particular, the log is scanned from the start
  * to find the previous change that wrote each op's path.
  */
@@ -16,8 +16,8 @@
 #include "replica/erasure.h"
 #include "state/state.h"
 
-/* Maximum number of earlier log records to scan. A record later in the log is not repaired, because
- * the scan would stall the writer. */
+/* Maximum number of log records that a repair scans. A damaged record beyond this position is not
+ * repaired, because the scan would stall the writer. */
 #define REPAIR_RECORDS_MAX 1000000u
 
 /* An open-addressing hash table that maps each path of the change to its first op. */
@@ -80,7 +80,8 @@ static meshsync_status repair_paths_make(struct msy_replica *replica, struct rep
     return MESHSYNC_OK;
 }
 
-/* Records `lsn`, the LSN of the earlier change `before`, for each path that both changes write. */
+/* Finds the paths written by both the change being repaired and the earlier change `before`. For
+ * each such path, stores the earlier change's `lsn` in replica->previous. */
 static void repair_visit(struct msy_replica *replica, const struct repair_paths *paths,
                          const struct msy_change *before, uint64_t lsn)
 {
@@ -126,8 +127,8 @@ static meshsync_status repair_previous(struct msy_replica *replica, uint32_t spa
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Gets the expected full hash of a change from the version vector or from the next change in the
- * chain. Sets *known if the hash was found. */
+/* Gets the full hash that the change `tip` should have. The hash comes from the version vector or
+ * from the actor's next change. Sets *known if the hash was found. */
 static meshsync_status repair_expected_hash(struct msy_replica *replica, uint32_t space,
                                             const struct msy_tip *tip,
                                             uint8_t hash[MSY_CHANGE_HASH_BYTES], bool *known)
@@ -174,7 +175,8 @@ static meshsync_status repair_signed(struct msy_replica *replica, uint32_t space
     const struct msy_change *change = &replica->change;
     uint8_t device[32];
     meshsync_status status = MESHSYNC_OK;
-    if (change->header.seq == 1) { /* The actor id, already verified, covers this key. */
+    if (change->header.seq == 1) { /* A first change contains the device key, which the verified
+                                      actor id authenticates. */
         memcpy(device, change->header.device, sizeof device);
     } else {
         status = msy_replica_device(replica, space, &change->header.actor, device);
@@ -188,9 +190,9 @@ static meshsync_status repair_signed(struct msy_replica *replica, uint32_t space
     return status;
 }
 
-/* Sets *good if the parsed change is the change that the damaged record contained. The full hash is
- * compared if it is known. The hash is unknown at the end of an epoch, for example, and the index
- * and the signature are then checked instead. */
+/* Sets *good if the peer's copy is the same change that the damaged record contained. If the
+ * expected hash is known, the hashes are compared. Otherwise, for example at the end of an epoch,
+ * the index and the signature are checked. */
 static meshsync_status repair_matches(struct msy_replica *replica, uint32_t space,
                                       const struct msy_tip *tip, bool *good)
 {
@@ -208,12 +210,12 @@ static meshsync_status repair_matches(struct msy_replica *replica, uint32_t spac
 }
 
 /*
- * Reconstructs the flags of the record. The flags for a local commit are copied from the damaged
- * record, but only for changes of this device.
+ * Reconstructs the flags of a damaged record. If this device wrote the change, the flags that
+ * describe a local commit are copied from the damaged record.
  *
- * A record before the watermark is flagged to be kept permanently, because it is unknown whether
- * its ops are still needed. So is a record that has ops marked as superseded. Those marks may
- * belong to ops that were trimmed and were never values.
+ * A record below the compaction watermark is flagged to be kept permanently, because its ops may
+ * still be needed. A record with ops marked as superseded is also kept permanently. The marked ops
+ * may have been trimmed ops that never held values.
  */
 static meshsync_status repair_flags(struct msy_replica *replica, uint32_t space, uint64_t lsn,
                                     uint32_t *flags)
@@ -266,10 +268,10 @@ static meshsync_status repair_all_dead(struct msy_replica *replica, uint32_t spa
 }
 
 /*
- * Handles a peer's copy that is trimmed differently from the original record. If the copy lacks ops
- * that are still needed, schedules a rebuild of the state from the log. A dropped op may also be
- * needed if the watermark has not passed its change, because the ops that it superseded are not
- * marked yet.
+ * Handles a peer's copy of a change that is trimmed differently from the original record. If the
+ * copy lacks ops that are still needed, schedules a rebuild of the state from the log. Until
+ * compaction has processed the change, every dropped op counts as needed. The values that such an
+ * op overwrote are not yet marked as superseded.
  */
 static meshsync_status repair_adjust(struct msy_replica *replica, struct msy_space_state *space,
                                      uint64_t lsn)
@@ -364,8 +366,8 @@ static void repair_done(struct msy_replica *replica, uint64_t lsn)
                   "damaged record %llu of the log was repaired", (unsigned long long)lsn);
 }
 
-/* Returns OK for the errors that only prevent this repair: missing or damaged data, or a copy that
- * does not match. */
+/* Converts errors that affect only this repair to OK, so that the batch continues. Such errors are
+ * missing or damaged data, and a copy that does not match. */
 static meshsync_status repair_end(meshsync_status status)
 {
     const bool ours = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ||
@@ -401,8 +403,8 @@ meshsync_status msy_repair_record(struct msy_replica *replica, struct msy_space_
         status = msy_trim_allowed(replica, space, &good);
     }
     if (status == MESHSYNC_OK && good) {
-        /* A stub stays a stub. Restoring its ops could resurrect deleted values, because the
-         * changes that superseded them may have been compacted. */
+        /* If the damaged record was a stub, write a stub again. Restoring its ops could resurrect
+         * deleted values, because the deletes may have been compacted. */
         status = stub ? msy_watermark_accept_stub(replica->txn, space->number, lsn, tip)
                       : repair_write(replica, space->number, lsn, tip->hash);
         if (status == MESHSYNC_OK) {

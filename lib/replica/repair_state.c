@@ -2,16 +2,17 @@
 /*
  * Repairs a state that does not match the log, while writes continue. A repair starts, for example,
  * when a peer with the same changes has a different digest. Either node may be wrong, so each node
- * checks its own state. The log is replayed into a separate copy of the state, called the model, a
- * little on each tick:
+ * checks its own state. Each tick replays a part of the log into a separate copy of the state,
+ * called the model:
  *
  *            replayed up to the last               all dots counted
  *   REPLAY  ---------------------------->  COUNT  ------------------>  COMPARE  -> next pass or end
  *            change at the start                                       (also replays new changes)
  *
  * Each pass covers a subset of the leaves, which bounds memory. A stored leaf that differs from the
- * model is rewritten. A digest is a sum, so its error stays the same while writes continue. The
- * error is measured as of the start of the repair, and subtracted at the end.
+ * model is rewritten. A digest is a sum, so later writes do not change the amount by which it is
+ * wrong. That amount is computed for the state at the start of the repair, and subtracted at the
+ * end.
  */
 #include "replica/repair_state.h"
 
@@ -91,7 +92,8 @@ static meshsync_status repair_keep_sum(struct msy_replica *replica, struct msy_r
 }
 
 /* Saves the current digests. An unreadable digest is skipped, and is replaced by the recomputed
- * value at the end. That is safe because its collection cannot be written in the meantime. */
+ * value when the repair ends. Replacing it is safe, because a collection with an unreadable digest
+ * cannot be written. */
 static meshsync_status repair_keep_sums(struct msy_replica *replica, struct msy_repair *repair)
 {
     struct msy_store_iter *iter = NULL;
@@ -110,7 +112,7 @@ static meshsync_status repair_keep_sums(struct msy_replica *replica, struct msy_
             break;
         }
         uint32_t collection = status == MESHSYNC_OK ? msy_get_be32(key.data + 4) : last;
-        if (collection != last) { /* A collection has one row or two. */
+        if (collection != last) { /* Skip the second row of a collection that has two rows. */
             last = collection;
             status = repair_keep_sum(replica, repair, collection);
         }
@@ -181,7 +183,7 @@ static meshsync_status repair_replay(struct msy_replica *replica, struct msy_rep
 {
     meshsync_status status = repair_follow(replica, repair, repair->until, left);
     if (status == MESHSYNC_OK && repair->lsn > repair->until) {
-        /* Only a complete log determines the correct state. */
+        /* Fail if changes are missing from the log, because the correct state is then unknown. */
         status = repair->seen == repair->changes ? status : MESHSYNC_E_STORE_CORRUPT;
         repair->phase = REPAIR_COUNT;
     }
@@ -226,8 +228,8 @@ static meshsync_status repair_count(struct msy_replica *replica, struct msy_repa
 
 /* ---- Comparing ---- */
 
-/* Finds the first leaf of this pass at or after the cursor. Sets *key to empty if there is none.
- * Returns E_BUSY if the work budget runs out first. */
+/* Finds the next leaf at or after the cursor, skipping leaves that the current repair pass does not
+ * cover. Sets *key to empty if there is none. Returns E_BUSY if the work budget runs out first. */
 static meshsync_status repair_next(const struct msy_repair *repair, struct msy_store_iter *iter,
                                    meshsync_bytes *key, meshsync_bytes *value, uint32_t *left)
 {
@@ -255,8 +257,8 @@ static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repai
     meshsync_bytes has = {NULL, 0}, has_value = {NULL, 0};
     meshsync_bytes should = {NULL, 0}, should_value = {NULL, 0};
     meshsync_status status = repair_next(repair, stored, &has, &has_value, left);
-    const bool others = status == MESHSYNC_E_BUSY; /* No stored leaf up to `has` belongs to this
-                                                      pass. */
+    const bool others = status == MESHSYNC_E_BUSY; /* True if the search ran out of budget at the
+                                                      key `has` without finding a leaf. */
     if (status == MESHSYNC_OK || others) {
         status = repair_next(repair, model, &should, &should_value, left);
     }
@@ -264,8 +266,8 @@ static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repai
     if (status != MESHSYNC_OK || *end) {
         return status;
     }
-    /* Skip ahead to `has`, unless the model has a leaf in the skipped range. Such a leaf is missing
-     * from the store. */
+    /* Move the cursor past the key `has`, unless the replayed state has a leaf in the skipped
+     * range. Such a leaf is missing from the store and must be added. */
     if (others && (should.len == 0 || msy_bytes_compare(has, should) < 0)) {
         repair_skip(repair, has);
         return MESHSYNC_OK;
@@ -319,7 +321,8 @@ static uint16_t repair_word(const struct msy_lthash *sum, size_t at)
     return (uint16_t)(sum->sums[at] | sum->sums[at + 1] << 8);
 }
 
-/* Corrects a stored digest by the error that it had when the repair started. */
+/* Corrects a stored digest by adding the difference between `is` and `was`. These are the correct
+ * value and the stored value at the start of the repair. */
 static meshsync_status repair_digest(struct msy_replica *replica, struct msy_repair *repair,
                                      const struct repair_sum *is, const struct repair_sum *was)
 {
@@ -430,8 +433,8 @@ meshsync_status msy_repair_tick(struct msy_replica *replica)
         msy_store_unflag_space(replica->store, suspect);
         return MESHSYNC_OK;
     }
-    /* Restart after a compaction, because the model may still contain values whose deletes have now
-     * been compacted. */
+    /* If a compaction has run, restart the repair. The replayed state may contain values whose
+     * deletes are no longer in the log. */
     if (replica->repair != NULL &&
         replica->repair->compactions != msy_store_compactions(replica->store)) {
         msy_repair_drop(replica);
@@ -451,8 +454,8 @@ meshsync_status msy_repair_tick(struct msy_replica *replica)
         replica->repaired = true;
         repair_invalidate(replica, space);
     }
-    /* A damaged log record ends the repair. The record is requested from peers, and a later
-     * mismatch starts a new repair. */
+    /* If a log record is damaged, abandon the repair. The record is requested from peers, and a
+     * later digest mismatch starts a new repair. */
     bool over = status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_NO_MEMORY;
     if (over || (status == MESHSYNC_OK && repair->phase == REPAIR_DONE)) {
         repair_end(replica, repair, status);

@@ -5,7 +5,7 @@
 
 #include "replica/machine.h"
 
-/* Runs the next slice of the repair. The write set must have been flushed. */
+/* Continues the repair for a limited amount of work. The write set must have been flushed. */
 meshsync_status msy_repair_tick(struct msy_replica *replica);
 void msy_repair_drop(struct msy_replica *replica);
 

@@ -65,11 +65,11 @@ enum msy_replica_event_type {
     MSY_REPLICA_SUPERSEDED =
         11, /* Remove the values in `bytes`, which a peer reported as superseded. Answered by
                RECEIVED. */
-    MSY_REPLICA_RECONCILED =
-        12,                   /* Mark the stubs in `bytes` as reconciled. Answered by RECEIVED. */
-    MSY_REPLICA_ERASURE = 13, /* Continue the erasures of `space`, as TICK also does. Answered by
+    MSY_REPLICA_RECONCILED = 12, /* Record that the values have been reconciled for the stubs in
+                                 `bytes`. Answered by RECEIVED. */
+    MSY_REPLICA_ERASURE = 13,    /* Continue the erasures of `space`, as TICK also does. Answered by
                                  DONE. */
-    MSY_REPLICA_REFUSAL = 14  /* A peer refuses this device in `space`. `bytes` is a u8 reason and
+    MSY_REPLICA_REFUSAL = 14 /* A peer refuses this device in `space`. `bytes` is a u8 reason and
                                  the peer's key. Reason 0 means that the peer admits this device.
                                  Not answered. */
 };
@@ -83,14 +83,14 @@ struct msy_replica_event {
     enum msy_replica_event_type type;
     uint32_t space; /* Unused by CREATE, JOIN, TICK and SWEEP. */
     uint64_t id;    /* Returned in the answer. */
-    /* If 1, emit an effect before the store commits: QUEUED for a COMMIT, or VERIFIED for CHANGES
-     * that all pass their checks. */
+    /* If 1, emit an effect before the store transaction commits. A COMMIT event emits QUEUED. A
+     * CHANGES event emits VERIFIED if all of its changes pass their checks. */
     int32_t early;
     int32_t erase;                       /* LEAVE: nonzero to erase the space's data. */
     struct msy_replica_limiter *limiter; /* SWEEP, COMPACT: consulted after each row or change.
                                             Borrowed. */
-    /* For COMPACT, the target LSN of the watermark. For a COMMIT of access decisions, the last LSN
-     * on which the decisions are based. Such a commit fails with E_CONFLICT if this device has
+    /* For COMPACT, the LSN up to which to compact. For a COMMIT of access decisions, the last LSN
+     * that was read to make the decisions. Such a commit fails with E_CONFLICT if this device has
      * since acknowledged later changes in a checkpoint. */
     uint64_t lsn;
     struct msy_request *request; /* COMMIT: borrowed for the step. */
@@ -99,8 +99,8 @@ struct msy_replica_event {
      * replica/compact_stubs.h. */
     meshsync_bytes bytes;
     const struct msy_ticket *ticket; /* JOIN: borrowed. */
-    /* COMPACT in a version 2 space: request a checkpoint once this many bytes of changes are
-     * waiting for one. If 0, never request a checkpoint. */
+    /* For COMPACT in a version 2 space. A checkpoint is requested once the changes that need one
+     * total this many bytes. If 0, no checkpoint is requested. */
     uint32_t ask_bytes;
     union {
         int32_t version;     /* CREATE: the space version; any value but 2 selects 1. */
@@ -112,26 +112,26 @@ struct msy_replica_event {
 
 enum msy_replica_effect_type {
     MSY_REPLICA_DONE = 1,      /* The outcome of an event that has an id. */
-    MSY_REPLICA_QUEUED = 2,    /* Emitted before the commit; `tip` will not change. */
+    MSY_REPLICA_QUEUED = 2,    /* Reports the new change in `tip` before it is durable. */
     MSY_REPLICA_RECEIVED = 3,  /* An event with data from a peer has been processed. */
     MSY_REPLICA_COMMITTED = 4, /* Records lsn_first to lsn_last are new and durable. */
-    /* The membership of `space` changed. If `space` is 0, the list of spaces changed instead.
-     * lsn_first is then the number of the affected space, or 0 if there are several. */
+    /* If `space` is not 0, the membership of that space changed. If `space` is 0, the list of
+     * spaces changed. In the second case, `lsn_first` holds the number of the affected space, or 0
+     * if there are several. */
     MSY_REPLICA_SPACES = 5,
     MSY_REPLICA_MISSING = 6,  /* `tip` in `space` is a missing dependency of a received change. */
     MSY_REPLICA_ALARM = 7,    /* An abnormal condition was detected; `error` describes it. */
-    MSY_REPLICA_VERIFIED = 8, /* Emitted before the commit; the event's changes passed all
-                                 checks. */
-    /* The received change `tip` will not be applied for lsn_last milliseconds, because the change
-     * or one of its dependencies is future-dated. The first such effect for a chain has a message
+    MSY_REPLICA_VERIFIED = 8, /* The event's changes passed all checks, but are not durable yet. */
+    /* The received change `tip` is delayed, because it or one of its dependencies is future-dated.
+     * `lsn_last` holds the delay in milliseconds. The first such effect for an actor has a message
      * in `error`. */
     MSY_REPLICA_HELD = 9,
     MSY_REPLICA_AHEAD = 10, /* The local change `tip` in `space` is future-dated, although the
                                peers' clocks agree with the local clock. If the peers lack the
                                change, call msy_replica_recover_clock(). */
-    MSY_REPLICA_GUARD = 11  /* `device` deleted lsn_first entries of a guarded collection. `tip`
-                               is the last change before the deletions, and `error` has a
-                               message. */
+    MSY_REPLICA_GUARD = 11  /* The peer `device` exceeded a delete guard. `lsn_first` holds the
+                               number of deleted entries. `tip` is the last change before the
+                               deletions, and `error` has a message. */
 };
 
 struct msy_replica_effect {
@@ -197,31 +197,32 @@ void msy_replica_effects_fini(struct msy_replica_effects *effects);
  * On OK, `effects` holds the outcomes, including an answer for each event that has an id. An answer
  * may carry its own error.
  *
- * Any other status, including E_STORE_FULL and E_DISK_FULL, means that the whole batch failed:
- * nothing changed on disk and `effects` is empty. The caller must answer all events with that
+ * Any other status, including E_STORE_FULL and E_DISK_FULL, means that the whole batch failed.
+ * Nothing has changed on disk, and `effects` is empty. The caller must answer all events with that
  * status, close this replica and open a new replica. E_INTERNAL means that an assertion has failed
- * in this process since the replica was opened; the caller must then not open another replica.
+ * in this process since the replica was opened. After E_INTERNAL, the caller must not open another
+ * replica.
  */
 meshsync_status msy_replica_step(struct msy_replica *replica,
                                  const struct msy_replica_event *events, uint32_t count,
                                  uint64_t now_ms, msy_replica_early_fn early, void *user,
                                  struct msy_replica_effects *effects);
-/* Returns true if the batch may use the reserved space of a full store or disk. Every event must
- * either delete data or carry records that compaction may be waiting for. Those records are access
- * decisions, and control records from peers. */
+/* Returns true if the batch may use the reserved space of a full store or disk. To qualify, each
+ * event must delete data, commit access decisions, or deliver only control records from a peer.
+ * Decisions and control records qualify because compaction may be waiting for them. */
 bool msy_replica_frees_space(const struct msy_replica_event *events, uint32_t count);
 /*
  * Sets lower and upper bounds on the peers' time, in Unix ms, until the next call. Pass 0 for a
  * bound that is unknown.
  *
- * Timestamps up to `at_least_ms` are not future-dated. While the local clock is more than
- * clock_ahead_ms_max past `at_most_ms`, COMMIT, CREATE and JOIN fail with E_CLOCK. `agree` is true
- * if the peers' clocks agree with the local clock.
+ * Timestamps up to `at_least_ms` are not future-dated. If the local clock exceeds `at_most_ms` by
+ * more than clock_ahead_ms_max, then COMMIT, CREATE and JOIN events fail with E_CLOCK. `agree` is
+ * true if the peers' clocks agree with the local clock.
  */
 void msy_replica_set_time(struct msy_replica *replica, uint64_t at_least_ms, uint64_t at_most_ms,
                           bool agree);
-/* Call if peers lack the change that an AHEAD effect reported. The next TICK then starts a new
- * epoch with the correct time. */
+/* Makes the next TICK start a new epoch with the correct time. Call if peers lack the future-dated
+ * change that an AHEAD effect reported. */
 void msy_replica_recover_clock(struct msy_replica *replica);
 void msy_replica_get_stats(const struct msy_replica *replica, struct msy_replica_stats *stats);
 

@@ -5,12 +5,13 @@
 
 #include "replica/machine.h"
 
-/* A device's powers are its rights (enum msy_action), plus the right to set policies and erase. */
+/* The MSY_POWER bits extend a device's rights (enum msy_action) with the right to set policies and
+ * to erase. */
 enum { MSY_POWER_POLICY = MSY_ACTIONS_ALL + 1, MSY_POWERS_ALL = 2 * MSY_POWER_POLICY - 1 };
-/* Returns the powers that `answer` grants. `perms` is the permission snapshot that produced the
- * answer, or NULL if there is none. */
+/* Returns the rights that `answer` grants, including MSY_POWER_POLICY if applicable. `perms` is the
+ * permission snapshot that produced the answer, or NULL if there is none. */
 uint32_t msy_powers_granted(const struct msy_perms *perms, struct msy_rules_answer answer);
-/* Returns the power that the author of an op needs, or 0 if the op is authorized regardless of its
+/* Returns the right that the author of an op needs, or 0 if the op is authorized regardless of its
  * author. The same rule applies to local commits and to changes from peers. */
 uint32_t msy_powers_needed(meshsync_bytes collection, meshsync_bytes path, bool removes);
 

@@ -50,7 +50,7 @@ meshsync_status msy_schema_conflict_check(struct msy_replica *replica, uint32_t 
         const struct msy_leaf_entry *entry = &leaf->entries[i];
         meshsync_bytes payload;
         live = live || entry->lsn == lsn;
-        /* An unreadable record is reported later, when it is needed. */
+        /* Skip an unreadable sibling. The damage is reported when the sibling is next read. */
         if (entry->lsn != lsn && entry->kind == MSY_CONTROL_KIND_VALUE &&
             msy_control_payload(replica->txn, entry, &payload) == MESHSYNC_OK &&
             msy_schema_parse(payload, &other) && other.type != made.type) {

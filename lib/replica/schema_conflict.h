@@ -5,8 +5,9 @@
 
 #include "replica/machine.h"
 
-/* Raises an alarm if the schema record that `op` has just written conflicts with a sibling at its
- * path, or reverts to an earlier view. `lsn` is the change that contains `op`. */
+/* Checks the schema record that `op` has just written. Raises an alarm if the record conflicts with
+ * a sibling, or reverts the collection to an earlier view. `lsn` identifies the change that
+ * contains `op`. */
 meshsync_status msy_schema_conflict_check(struct msy_replica *replica, uint32_t space,
                                           const struct msy_leaf *leaf, const struct msy_op *op,
                                           uint64_t lsn);

@@ -245,8 +245,8 @@ static meshsync_status spaces_apply(struct msy_replica *replica, struct msy_spac
     return status;
 }
 
-/* Gets the reason why this device is refused. Gives no reason if `ticket` is the ticket that the
- * device has already used. */
+/* Gets the reason why peers refuse this device. If the device has already joined with `ticket`,
+ * *reason is MESHSYNC_REFUSAL_NONE. */
 static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_space_state *space,
                                       const struct msy_ticket *ticket, int32_t *reason)
 {
@@ -265,8 +265,8 @@ static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_sp
     return status;
 }
 
-/* Joins a space whose data is already stored, because this device left the space or its earlier
- * ticket was refused. A device that was never admitted writes a member record for the new
+/* Joins a space whose data is already stored. This happens if the device left the space, or if its
+ * earlier ticket was refused. A device that was never admitted writes a member record for the new
  * ticket. */
 static meshsync_status spaces_rejoin(struct msy_replica *replica,
                                      const struct msy_replica_event *event,
@@ -357,8 +357,8 @@ meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_re
 }
 
 /* Corrects the space version from the founder's records, because the ticket may state the wrong
- * version. Set `complete` once the ticket's invitation has arrived. Any earlier upgrade has arrived
- * by then, so the version can also be lowered. */
+ * version. The version is lowered only if `complete` is true. Pass true once the ticket's
+ * invitation record has arrived, because any earlier upgrade has arrived by then. */
 static meshsync_status spaces_learn_version(struct msy_replica *replica,
                                             struct msy_space_state *space, bool complete)
 {
@@ -391,7 +391,8 @@ meshsync_status msy_spaces_settle(struct msy_replica *replica, struct msy_space_
         return status;
     }
     const uint8_t *device = msy_identity_public(replica->identity);
-    if (space->row.version == 2) { /* In version 2, accepted changes do not imply membership. */
+    if (space->row.version == 2) { /* In version 2, check permissions, because changes of
+                                      non-members may also be stored. */
         struct msy_access access;
         status = msy_authz_now(replica, space, device, &access);
         member = status == MESHSYNC_OK && access.member;

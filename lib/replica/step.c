@@ -346,7 +346,7 @@ static bool replica_ticks(const struct msy_replica_event *events, uint32_t count
     return ticks;
 }
 
-/* On a tick, continues the repair of a state that may not match its log. Runs after all writes of
+/* Continues any state repair in progress, if the batch contains a tick. Call after all writes of
  * the batch. */
 static meshsync_status replica_repair(struct msy_replica *replica, bool ticks)
 {
@@ -368,7 +368,8 @@ static meshsync_status replica_batch(struct msy_replica *replica,
         }
     }
     for (uint32_t i = 0; i < replica->spaces_count; i++) {
-        if (replica->spaces[i].control_dirty) { /* Local commits can also admit a device. */
+        if (replica->spaces[i].control_dirty) { /* A local commit may have admitted a device, so
+                                                   retry pending changes. */
             replica->spaces[i].control_dirty = false;
             msy_pending_members(&replica->pending, replica->spaces[i].number);
         }
@@ -397,7 +398,7 @@ static meshsync_status replica_emit_members(struct msy_replica *replica, uint32_
     return MESHSYNC_OK;
 }
 
-/* Emits COMMITTED for the records in (before, last], unless the range is empty. */
+/* Emits a COMMITTED effect for the LSNs from before + 1 to `last`, unless that range is empty. */
 static meshsync_status replica_emit_new(struct msy_replica *replica, uint64_t before, uint64_t last)
 {
     if (last <= before) {
@@ -429,15 +430,15 @@ static meshsync_status replica_emit_spaces(struct msy_replica *replica)
 static meshsync_status replica_emit_committed(struct msy_replica *replica, uint64_t lsn_before)
 {
     const uint64_t decided = replica->decided_lsn > lsn_before ? replica->decided_lsn : lsn_before;
-    /* After an upgrade, report the space first, so that peers with an older release are refused
-     * before the upgrade is sent to them. */
+    /* If a space was upgraded, emit its SPACES effect first. Peers with an older release are then
+     * refused before the upgrade is sent to them. */
     meshsync_status status = replica->upgraded ? replica_emit_spaces(replica) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && replica->upgraded) {
         status = replica_emit_members(replica, 2);
     }
-    /* Any control record may be a revocation, so report the new changes in two parts. The first
-     * part ends with the batch's first control record, and is also sent to a revoked device. That
-     * device is then refused before the second part is sent. */
+    /* Report the new changes in two parts, because any control record may revoke a device. The
+     * first part ends with the batch's first control record, so a revoked device can still receive
+     * that record. The device is then refused before the second part is sent. */
     if (status == MESHSYNC_OK) {
         status = replica_emit_new(replica, lsn_before, decided);
     }
@@ -528,7 +529,8 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
     }
     status = replica_run(replica, events, count, &wrote);
     if (msy_assert_failures() != replica->assertions) {
-        /* Memory can no longer be trusted, so write nothing and report no effects. */
+        /* After a failed assertion, memory cannot be trusted, so write nothing and report no
+         * effects. */
         status = MESHSYNC_E_INTERNAL;
     }
     if (status == MESHSYNC_OK && replica->early.count > 0 && early != NULL) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Walks a path's history in the log to find the values that are already superseded, and adds kill
- * references for them to a new op. */
+/* Searches a path's history in the log for values that are already superseded, and makes a new op
+ * reference those values. */
 #include "replica/supersede.h"
 
 #include <stdlib.h>
@@ -10,41 +10,45 @@
 #include "replica/common.h"
 #include "wire/msgpack_check.h"
 
-/* Maximum number of earlier changes to a path that a write searches for superseded values. */
+/* When a write looks for superseded values, it reads at most this many earlier changes to its
+ * path. */
 #define MSY_SUPERSEDE_OPS_MAX 64
 
 enum {
     SUPERSEDE_SLOTS = 256,      /* Slots for cached changes; must be a power of two. */
     SUPERSEDE_LARGE_OPS = 32,   /* A change with at least this many ops is cached. */
-    SUPERSEDE_KEPT_OPS_MIN = 4, /* Replaces SUPERSEDE_LARGE_OPS while half of the slots are free. */
+    SUPERSEDE_KEPT_OPS_MIN = 4, /* Lower threshold for caching, used while half of the slots are
+                                   free. */
     /* Maximum numbers of cached ops, at 24 bytes each. The first limit applies while a change is
      * being built, and the second limit applies between changes. */
     SUPERSEDE_KEPT_OPS_MAX = 1 << 20,
     SUPERSEDE_LEFT_OPS_MAX = 1 << 16,
     SUPERSEDE_PART_BYTES = 16, /* Buffer size for the first component of a path. */
-    /* The checksum of a larger record is not verified, because that would take longer than reading
-     * the needed parts. Damage can at worst produce a wrong reference, which supersedes nothing. */
+    /* Checksums are verified only for records up to this size. For a larger record, verification
+     * would take longer than reading the needed fields. Undetected damage can at worst produce a
+     * wrong reference, which supersedes nothing. */
     SUPERSEDE_CHECKED_BYTES_MAX = 4096,
-    /* Maximum bytes for one kill reference, and the additional bytes for the first reference to a
-     * given change. */
+    /* Maximum encoded size of one reference to a superseded dot (SUPERSEDE_KILL_BYTES). The first
+     * reference to each change takes up to SUPERSEDE_REF_BYTES more. */
     SUPERSEDE_KILL_BYTES = 10,
     SUPERSEDE_REF_BYTES = 40
 };
 
-/* The fields of an op that the walk through a path's history needs. */
+/* The fields of an op that are needed to scan a path's history backward. */
 struct supersede_op {
     uint64_t path;   /* Keyed hash of the collection's name and the path. */
     uint64_t before; /* LSN of the previous change that wrote the path, or 0 if there is none. */
     uint32_t index;
-    bool puts;       /* The op writes a value that no later op of its change supersedes. */
-    bool supersedes; /* The op superseded all visible values (markers and increments do not). */
-    bool clears;     /* The op also superseded all descendant paths. */
+    bool puts;       /* True if the op writes a value that no later op of its change supersedes. */
+    bool supersedes; /* True if the op superseded all visible values. Markers and counter ops do
+                        not. */
+    bool clears;     /* True if the op also superseded all descendant paths. */
 };
 
 struct supersede_change {
     uint64_t lsn; /* 0 if the slot is empty. */
     struct msy_ref ref;
-    bool complete; /* The change is local and references all older values at its paths. */
+    bool complete; /* True if the change is local and references all older values at its paths. */
     struct supersede_op *ops; /* Sorted by path and index. Owned. */
     uint32_t count;
 };
@@ -80,8 +84,8 @@ void msy_supersede_free(struct msy_supersede_cache *cache)
     msy_free(cache->alloc, cache, sizeof *cache);
 }
 
-/* Allocates the cache on first use, because a space with one writer never needs it. Returns false
- * if out of memory. */
+/* Allocates the cache on first use. A space with one writer never needs the cache. Returns false if
+ * out of memory. */
 static bool supersede_ensure_cache(struct msy_replica *replica)
 {
     if (replica->supersede == NULL) {
@@ -149,8 +153,8 @@ static bool supersede_read_tables(const struct msy_replica *replica, struct msy_
            *ops_count <= MSY_CHANGE_OPS_MAX;
 }
 
-/* Reads an op's kill references. If a reference targets an earlier op of the same change, that op
- * no longer counts as writing a value. */
+/* Reads the list of dots that an op supersedes. If one of the dots is an earlier op of the same
+ * change, clears the `puts` flag of that earlier op. */
 static bool supersede_read_kills(struct msy_cursor *cursor, struct supersede_op *ops,
                                  uint32_t index)
 {
@@ -247,8 +251,8 @@ static struct supersede_change *supersede_slot(struct msy_supersede_cache *cache
 }
 
 /* Caches a large change, so that it is read only once even if many of its paths are looked up. If
- * the cache is full, the change is treated as having no ops, and the walk through the history ends
- * there. */
+ * the cache is full, the change is treated as having no ops, which ends the backward scan of the
+ * path's history. */
 static meshsync_status supersede_keep(struct msy_supersede_cache *cache,
                                       struct supersede_change *found)
 {
@@ -270,8 +274,8 @@ static meshsync_status supersede_keep(struct msy_supersede_cache *cache,
     return MESHSYNC_OK;
 }
 
-/* Returns true if a change is local and has no exact intents. The ops of such a change reference
- * all older values at their paths. */
+/* Returns true if the ops of a change reference all older values at their paths. This holds for a
+ * local change, unless the requester listed the dots to supersede explicitly. */
 static bool supersede_is_complete(uint32_t flags)
 {
     return (flags & (MSY_RECORD_LOCAL | MSY_RECORD_EXACT)) == MSY_RECORD_LOCAL;
@@ -309,7 +313,7 @@ static meshsync_status supersede_read(struct msy_replica *replica, uint64_t lsn,
     return status == MESHSYNC_OK && keeps ? supersede_keep(cache, found) : status;
 }
 
-/* ---- Walking a path's history ---- */
+/* ---- Scanning a path's history ---- */
 
 void msy_supersede_begin(struct msy_commit *at, uint64_t ops, uint64_t bytes)
 {
@@ -320,17 +324,18 @@ void msy_supersede_begin(struct msy_commit *at, uint64_t ops, uint64_t bytes)
         supersede_clear(cache);
     }
     at->kill_budget.kills = MSY_CHANGE_KILLS_MAX / 2;
-    at->kill_budget.ops = (uint32_t)ops; /* Fits, because the requests were within their limits. */
+    at->kill_budget.ops = (uint32_t)ops; /* The cast is safe, because requests limit their number of
+                                            ops. */
     at->kill_budget.bytes = bytes < bytes_max ? (uint32_t)(bytes_max - bytes) : 0;
 }
 
-/* Parameters of the walk at one path. */
+/* Parameters for the backward scan of one path's history. */
 struct supersede_walk {
     struct msy_commit *at;
     const struct msy_leaf *leaf;
     uint64_t path;   /* Hash of the collection name and the path. */
     uint64_t newest; /* The writer has not seen changes after this LSN. */
-    bool whole;      /* Walk the whole history, including local and excluded changes. */
+    bool whole;      /* If true, scan the whole history, including local and excluded changes. */
 };
 
 /* Returns the newest LSN in a context, or UINT64_MAX for an empty context. An older value that is
@@ -354,8 +359,8 @@ static uint64_t supersede_newest(meshsync_bytes context)
     return newest;
 }
 
-/* Returns true if one more reference fits in the change. Each op that is still to come needs room
- * to reference its live values, so two entries of the reference table are reserved for it. */
+/* Returns true if the change has room for one more reference. Two entries of the reference table
+ * are reserved for each remaining op, which must be able to reference its live values. */
 static bool supersede_fits(const struct msy_commit *at)
 {
     const struct msy_change_builder *builder = &at->replica->builder;
@@ -377,9 +382,9 @@ static void supersede_kill(struct msy_commit *at, const struct msy_ref *ref, uin
     }
 }
 
-/* Adds a kill reference for each superseded value that `change` wrote at the path. Sets *lsn to the
- * next older change to visit, or to 0 if the walk is finished. An excluded change is skipped,
- * because its values were not visible and its references have no effect. */
+/* Makes the new op reference each superseded value that `change` wrote at the path. Sets *lsn to
+ * the next older change to visit, or to 0 if the backward scan is finished. An excluded change is
+ * skipped, because its values were not visible and its references have no effect. */
 static meshsync_status supersede_visit(const struct supersede_walk *walk,
                                        const struct supersede_change *change, uint64_t *lsn)
 {
@@ -410,8 +415,9 @@ static meshsync_status supersede_visit(const struct supersede_walk *walk,
     return MESHSYNC_OK;
 }
 
-/* Returns the LSN of the last change that wrote the leaf, not counting the change being built.
- * Returns 0 if there is none, or if the change being built has already added the references. */
+/* Returns the LSN at which to start the backward scan of a leaf's history. This is the last write
+ * to the leaf before the change being built. Returns 0 if there is no such write, or if the current
+ * change has already scanned this history. */
 static uint64_t supersede_start(const struct msy_commit *at, const struct msy_ws_leaf *leaf)
 {
     const struct msy_leaf *own = &leaf->leaf;
@@ -435,7 +441,8 @@ static meshsync_status supersede_last_complete(struct msy_replica *replica,
     if (leaf->has_counter) {
         return MESHSYNC_OK;
     }
-    if (live) { /* Superseding the live value needs this lookup anyway. */
+    if (live) { /* If the value is live, fill the reference cache now. Superseding the value needs
+                   the same entry. */
         status = msy_replica_ref(replica, lsn, &ref);
     }
     if (status != MESHSYNC_OK || slot->lsn == lsn) {
@@ -478,8 +485,8 @@ static meshsync_status supersede_removed(struct msy_commit *at, meshsync_bytes p
     return MESHSYNC_OK;
 }
 
-/* Sets *none if no other node's change has affected the path since this node last wrote it. For a
- * path with a single writer, this is the only check needed. */
+/* Sets *none if no other node's change has affected the path since this node last wrote it. In that
+ * case the path's history need not be scanned, which is the usual case for a single writer. */
 static meshsync_status supersede_none(struct msy_commit *at, const struct msy_leaf *leaf,
                                       meshsync_bytes path, uint64_t lsn, bool *none)
 {
@@ -505,9 +512,9 @@ static meshsync_status supersede_none(struct msy_commit *at, const struct msy_le
     return status;
 }
 
-/* Returns true for the path of an access decision. A decision references all earlier decisions
- * about its device, regardless of their author (access/rules.h). Other control records reference
- * only live values. */
+/* Returns true if `path` is the path of an access decision. A decision references all earlier
+ * decisions about the same device, regardless of their authors (access/rules.h). Other control
+ * records reference only live values. */
 static bool supersede_is_decision(meshsync_bytes path)
 {
     uint8_t access[SUPERSEDE_PART_BYTES];

@@ -15,14 +15,14 @@ enum {
     TTL_RETRY_MS = 3600000,  /* Delay before retrying a change that could not be processed. */
     TTL_DELETE_BYTES = 256,  /* Maximum store growth per delete, excluding its path. */
     TTL_CHANGE_BYTES = 2048, /* Maximum store growth per change, excluding its deletes. */
-    /* After the clock jumps forward by TTL_JUMP_MS, it is not trusted until TTL_JUMP_TICKS ticks
-     * have passed or peers confirm the time. This prevents a briefly wrong clock from deleting
-     * values early. */
+    /* If the clock jumps forward by more than TTL_JUMP_MS, no values expire for the next
+     * TTL_JUMP_TICKS ticks, unless peers confirm the time. This prevents a briefly wrong clock from
+     * deleting values early. */
     TTL_JUMP_MS = 3600000,
     TTL_JUMP_TICKS = 60
 };
 
-/* The lineage {"why": "expired"}. */
+/* The commit's metadata: {"why": "expired"} in msgpack. */
 static const uint8_t ttl_meta[] = {0x81, 0xa3, 'w', 'h', 'y', 0xa7, 'e',
                                    'x',  'p',  'i', 'r', 'e', 'd'};
 
@@ -40,7 +40,7 @@ struct ttl_run {
 
 /* ---- Time ---- */
 
-/* Returns the time up to which values may be deleted now, or 0 if the clock is not trusted. */
+/* Returns the latest expiry time that may be acted on now, or 0 if the clock is not trusted. */
 static uint64_t ttl_horizon(struct msy_replica *replica)
 {
     struct msy_clock_trust *ticking = replica->ticking;
@@ -80,7 +80,8 @@ static meshsync_status ttl_commit(struct ttl_run *at)
     return status;
 }
 
-/* Adds a delete of exactly this value to the request, if the value is still live. */
+/* Adds a delete to the request for the value written by op `index` of the change at `lsn`. Does
+ * nothing if the value is no longer live. */
 static meshsync_status ttl_op(struct ttl_run *at, uint64_t lsn, uint32_t index)
 {
     const struct msy_op *op = &at->change.ops[index];
@@ -89,7 +90,8 @@ static meshsync_status ttl_op(struct ttl_run *at, uint64_t lsn, uint32_t index)
     struct msy_ws_leaf *leaf = NULL;
     meshsync_status status =
         msy_replica_collection(at->replica, at->space, name, false, &collection);
-    if (status != MESHSYNC_OK || collection->type == 0) { /* No read can return the value. */
+    if (status != MESHSYNC_OK || collection->type == 0) { /* Without a schema, the value is
+                                                             unreadable anyway. */
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     status = msy_writeset_leaf(&at->replica->set, at->space->number, collection->number, op->path,
@@ -99,7 +101,8 @@ static meshsync_status ttl_op(struct ttl_run *at, uint64_t lsn, uint32_t index)
     }
     uint8_t context[4 * MSY_VARINT_BYTES_MAX];
     size_t len = msy_put_varint(context, MSY_OP_ERASE);
-    len += msy_put_varint(context + len, INT64_MAX); /* Later writes are not conflicts. */
+    len += msy_put_varint(context + len, INT64_MAX); /* Use the maximum LSN, so that later writes do
+                                                        not cause a conflict. */
     len += msy_put_varint(context + len, lsn);
     len += msy_put_varint(context + len, index);
     const struct msy_intent intent = {.type = MSY_INTENT_EXACT,
@@ -202,7 +205,7 @@ static meshsync_status ttl_has_live(struct ttl_run *at, uint64_t lsn, bool *live
 static meshsync_status ttl_row(struct ttl_run *at, struct msy_ttl_entry due)
 {
     struct msy_record record;
-    bool again = true; /* Retry a damaged record, which a peer will repair. */
+    bool again = true; /* If the record is damaged, retry later, after a peer has repaired it. */
     at->ops += 1;
     meshsync_status status = msy_ttl_queue_drop(at->replica->txn, due);
     if (status == MESHSYNC_OK) {
@@ -245,8 +248,8 @@ meshsync_status msy_ttl_tick(struct msy_replica *replica)
     const uint64_t now_ms = ttl_horizon(replica);
     struct msy_ttl_entry due;
     if (!msy_store_timed(replica->txn) || msy_store_flagged_space(replica->store) != 0) {
-        return MESHSYNC_OK; /* During a repair, a damaged leaf could fail the tick and so block the
-                               repair. */
+        return MESHSYNC_OK; /* Expire nothing during a repair. A damaged leaf could fail the tick,
+                               which would block the repair. */
     }
     meshsync_status status = msy_ttl_queue_first(replica->txn, &due);
     if (status != MESHSYNC_OK || due.at_ms > now_ms) {

@@ -4,7 +4,8 @@
 #include "replica/ttl_queue.h"
 
 enum {
-    TTL_HEAD_START_MS = 10000, /* Time during which only the value's writer deletes it. */
+    TTL_HEAD_START_MS = 10000, /* Time after expiry during which only the node that wrote the value
+                                  deletes it. */
     TTL_SLOT_MS = 2000,        /* Length of each other node's time slot. */
     TTL_SLOTS = 16
 };
@@ -14,8 +15,8 @@ meshsync_status msy_ttl_schedule(struct msy_replica *replica, uint64_t lsn, uint
 {
     struct msy_ttl_entry due = {.at_ms = due_ms, .lsn = lsn};
     if ((record_flags & MSY_RECORD_LOCAL) == 0) {
-        /* Count the delay from now if the value has already expired. A node that is catching up
-         * will probably receive the delete shortly. */
+        /* If the value has already expired, start the delay now. A node that is catching up will
+         * probably receive the delete from a peer shortly. */
         const uint64_t slot = msy_get_be64(msy_identity_public(replica->identity)) % TTL_SLOTS;
         due.at_ms = due_ms > replica->now_ms ? due_ms : replica->now_ms;
         due.at_ms += TTL_HEAD_START_MS + slot * TTL_SLOT_MS;

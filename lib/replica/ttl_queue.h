@@ -5,13 +5,12 @@
 
 #include "replica/machine.h"
 
-/* Schedules a check of the change at `lsn` for a value that expires at the Unix time `due_ms`. The
- * node that wrote the value checks at that time. Each other node adds its own delay, so that
- * usually only one node commits the delete. */
+/* Schedules an expiry check of the change at `lsn`. `due_ms` is the Unix time at which one of its
+ * values expires. The node that wrote the value checks at that time. Each other node adds its own
+ * delay, so that usually only one node commits the delete. */
 meshsync_status msy_ttl_schedule(struct msy_replica *replica, uint64_t lsn, uint64_t due_ms,
                                  uint32_t record_flags);
-/* Schedules the check for the earliest expiry time in a new change, if it has any value with a
- * TTL. */
+/* If a new change has values with a TTL, schedules an expiry check at the earliest expiry time. */
 meshsync_status msy_ttl_schedule_change(struct msy_replica *replica,
                                         const struct msy_change *change, uint64_t lsn,
                                         uint32_t record_flags);

@@ -148,8 +148,8 @@ static struct msy_ws_leaf *writeset_find(const struct msy_writeset *set, meshsyn
     return NULL;
 }
 
-/* Records the element that represents the leaf's counter in the digest, if the leaf has a
- * counter. */
+/* If the leaf has a counter, computes the digest element for the counter's totals and saves it in
+ * leaf->total. */
 static void writeset_note_total(const struct msy_writeset *set, struct msy_ws_leaf *leaf)
 {
     leaf->in_sum = leaf->leaf.has_counter && set->totals(set->user, leaf->space);
@@ -272,8 +272,8 @@ static void writeset_sum_chunk(void *user, uint32_t chunk)
     }
 }
 
-/* Starts summing the chunks of dots. No dot may be added until writeset_sum_finish() has collected
- * the results. */
+/* Starts hashing the queued digest updates, in groups that a helper thread can process. No update
+ * may be queued until writeset_sum_finish() has collected the results. */
 static meshsync_status writeset_sum_begin(struct msy_writeset *set)
 {
     if (set->parts == NULL && set->dots_count > 0) {
@@ -355,8 +355,8 @@ meshsync_status msy_writeset_put(struct msy_writeset *set, meshsync_bytes key,
     return status;
 }
 
-/* Replaces the counter's old digest element with the new element. This happens once for all
- * increments in the batch. */
+/* Updates the digest for a changed counter, by replacing the element for its old totals with the
+ * element for its new totals. One update covers all increments in the batch. */
 static meshsync_status writeset_move_total(struct msy_writeset *set, struct msy_ws_leaf *leaf)
 {
     static const uint8_t nonce[12];
@@ -373,7 +373,8 @@ static meshsync_status writeset_move_total(struct msy_writeset *set, struct msy_
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (was && digest->entries == 0) { /* The leaf had a counter, but the digest is empty. */
+    if (was && digest->entries == 0) { /* An empty digest cannot contain the counter's old
+                                          element. */
         return MESHSYNC_E_STORE_CORRUPT;
     }
     digest->dirty = true;
@@ -432,8 +433,8 @@ meshsync_status msy_writeset_flush_leaves(struct msy_writeset *set)
 
 /* ---- Digests ---- */
 
-/* Returns true if the batch has so few dots that they can be stored as a list of deltas. This
- * avoids updating the stored sums. */
+/* Returns true if the batch has few enough digest updates to store them as a list of deltas.
+ * Appending deltas avoids rewriting the stored digests. */
 static bool writeset_notes(const struct msy_writeset *set)
 {
     uint32_t counts[MSY_SUMS_DELTAS_MAX] = {0};
@@ -506,6 +507,6 @@ meshsync_status msy_writeset_flush(struct msy_writeset *set)
         }
     }
     set->dots_count = 0;
-    set->digests_count = 0; /* The digests are stored; the next user rereads them. */
+    set->digests_count = 0; /* The digests have been stored, and are reread when next needed. */
     return status;
 }

@@ -25,7 +25,7 @@ struct msy_ws_leaf {
     bool in_sum;
     bool dirty;
     bool existed;
-    bool below; /* The batch has written a descendant of this path. */
+    bool below; /* True if the batch has written a descendant of this path. */
 };
 
 /* The batch's update to the digest of one collection. A digest is a sum over the collection's live
@@ -36,7 +36,7 @@ struct msy_ws_digest {
     uint64_t entries;      /* Number of live dots, including the batch's. */
     uint32_t deltas_count; /* Number of stored deltas: dots not yet added to the stored sum. */
     bool dirty;
-    bool summed;           /* At least one dot has been added into `sum`. */
+    bool summed;           /* True if at least one dot has been added to `sum`. */
     struct msy_lthash sum; /* The amount to add to the stored sum. */
 };
 
@@ -49,9 +49,9 @@ struct msy_ws_dot {
 };
 
 enum { MSY_WS_POOL_ROWS = 32, MSY_WS_POOL_LEAVES = 4096 };
-/* At most MSY_WS_DOTS_MAX dots wait to be added to the digests, in chunks of MSY_WS_CHUNK_DOTS.
- * Hashing a dot takes about a microsecond, so an idle thread can sum chunks while the leaves are
- * being written. */
+/* At most MSY_WS_DOTS_MAX digest updates are queued, one per dot. They are hashed in groups of
+ * MSY_WS_CHUNK_DOTS. Each hash takes about a microsecond, so an idle thread can process the groups
+ * while the leaves are being written. */
 enum { MSY_WS_DOTS_MAX = 4096, MSY_WS_CHUNK_DOTS = 64 };
 enum { MSY_WS_CHUNKS_MAX = MSY_WS_DOTS_MAX / MSY_WS_CHUNK_DOTS };
 
@@ -69,15 +69,16 @@ struct msy_writeset {
     struct msy_ws_digest *digests;
     uint32_t digests_count, digests_cap;
     const struct msy_helper *helper; /* Borrowed; may be NULL. */
-    /* Returns true if the digests of a space use counter totals. The write set then updates those
-     * digest elements from the leaves. */
+    /* Callback that returns true if a space's digests represent each counter by its totals. If so,
+     * the write set updates the digests whenever a counter's leaf changes. */
     bool (*totals)(void *user, uint32_t space);
     void *user;
     struct msy_ws_dot *dots;
     uint32_t dots_count, dots_cap;
-    struct msy_lthash *parts;      /* One sum per chunk of dots. */
-    bool mixed[MSY_WS_CHUNKS_MAX]; /* The chunk has dots of several collections, so its sum is
-                                      unused. */
+    struct msy_lthash *parts;      /* Partial digest for each group of MSY_WS_CHUNK_DOTS queued
+                                      updates. */
+    bool mixed[MSY_WS_CHUNKS_MAX]; /* True if a group of updates spans several collections, so that
+                                      its partial digest is unused. */
     uint8_t hash_key[16];
     struct msy_buf scratch;
 };
