@@ -96,8 +96,8 @@ void msy_mesh_address_wake_at(struct msy_mesh *mesh, uint64_t at_ms)
     mesh->presence->addresses_at_ms = msy_min_u64(mesh->presence->addresses_at_ms, at_ms);
 }
 
-/* Evicts one unused address if the book has reached its soft limit. Devices in the active or
- * passive view keep their addresses. Eviction is needed because peers in a large mesh keep
+/* Evicts one unused address if the address book has reached its soft limit. Devices in the active
+ * or passive view keep their addresses. Eviction is needed because peers in a large mesh keep
  * advertising new addresses. */
 static void address_evict(struct msy_mesh *mesh)
 {

@@ -7,7 +7,8 @@
 #include "peer/peer.h"
 #include "wire/message.h"
 
-/* Maximum number of addresses whose device is not yet known. They come from beacons and DNS. */
+/* Maximum number of addresses whose device is not yet known. Such addresses come from LAN beacons
+ * and DNS. */
 #define MSY_CANDIDATES_MAX 64u
 
 struct msy_mesh_address;
@@ -16,13 +17,15 @@ struct msy_mesh_address;
 void msy_mesh_address_seed(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 void msy_mesh_address_free(struct msy_mesh *mesh);
 bool msy_mesh_address_known(struct msy_mesh *mesh, const char *text);
-/* String helpers: the length of the host in "host:port", and tests for a wildcard address and for a
- * loopback or Unix address. */
+/* msy_mesh_address_host() returns the length of the host in "host:port". msy_mesh_address_is_any()
+ * tests for a wildcard address. msy_mesh_address_is_local() tests for a loopback or Unix socket
+ * address. */
 size_t msy_mesh_address_host(const char *text);
 bool msy_mesh_address_is_any(const char *text);
 bool msy_mesh_address_is_local(const char *text);
-/* msy_mesh_address_find() returns the entry for text, or NULL. msy_mesh_address_make() also creates
- * a missing entry, and returns NULL if the book is full or memory runs out. */
+/* msy_mesh_address_find() returns the entry for the address `text`, or NULL.
+ * msy_mesh_address_make() also creates a missing entry, and returns NULL if the address book is
+ * full or memory runs out. */
 struct msy_mesh_address *msy_mesh_address_find(struct msy_mesh *mesh, const char *text);
 struct msy_mesh_address *msy_mesh_address_make(struct msy_mesh *mesh, const char *text);
 void msy_mesh_address_remove(struct msy_mesh *mesh, struct msy_mesh_address *address);

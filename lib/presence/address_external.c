@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Adds and removes this node's external addresses, which exist as long as a router forwards a port
- * to it. */
+/* Adds and removes this node's external addresses. An external address exists as long as a router
+ * forwards a port to this node. */
 #include "presence/address_external.h"
 
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Advertises listening addresses to peers and learns addresses from them
- * (docs/internals/protocol.md, section 10). Also asks the host to save learned addresses for the
- * next run. */
+ * (docs/internals/protocol.md, section 10). Also asks the host to save learned addresses, so that
+ * they survive a restart. */
 #include "presence/address_gossip.h"
 
 #include <string.h>
@@ -12,8 +12,8 @@
 #include "presence/neighbour_state.h"
 #include "presence/state.h"
 
-/* True if the address is meaningless on other machines, because it is local or includes an
- * interface name. */
+/* True if the address is meaningless on other machines: it is a loopback or Unix socket address, or
+ * includes an interface name. */
 static bool address_is_host_only(const char *text)
 {
     return msy_mesh_address_is_local(text) || strchr(text, '%') != NULL;
@@ -41,8 +41,8 @@ void msy_mesh_address_listening(struct msy_mesh *mesh, const struct msy_mesh_eve
     }
 }
 
-/* True if we may tell the peer about `device`. Both must have a session with this node in the same
- * space. */
+/* True if we may tell the peer of `link` about `device`. The peer and the device must each have a
+ * session with this node in the same space. */
 static bool address_shares(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                            const uint8_t device[MSY_DEVICE_BYTES])
 {
@@ -59,8 +59,8 @@ static bool address_shares(struct msy_mesh *mesh, const struct msy_mesh_link *li
     return false;
 }
 
-/* Appends the entries to advertise to the peer, in a fixed order. If out is NULL, only counts
- * them. */
+/* Appends to `out` the addresses to advertise to the peer, in a fixed order. If `out` is NULL, only
+ * counts the addresses. */
 static meshsync_status address_entries(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                        struct msy_buf *out, uint32_t *count)
 {
@@ -119,7 +119,8 @@ void msy_mesh_address_advertise(struct msy_mesh *mesh, struct msy_mesh_link *lin
             return;
         }
     }
-    link->plain.len = start; /* Discard the message: it is unchanged, or memory ran out. */
+    link->plain.len = start; /* Discard the message, because it equals the last one sent or memory
+                                ran out. */
 }
 
 /* Converts an advertised address to one that this node can dial. A wildcard host is replaced with
@@ -147,9 +148,9 @@ static bool address_translate(const struct msy_mesh_link *link, bool own, meshsy
     return true;
 }
 
-/* Sets *good if `device` is a member of a space that we share with the peer. While we are joining,
- * we do not know the members yet. *good then equals `trusts`, which callers set for incoming
- * addresses and clear for outgoing ones. */
+/* Sets *good to true if `device` is a member of a space that we share with the peer. While this
+ * node is still joining a space, the members are unknown, and *good is set to `trusts`. Callers
+ * pass true for incoming addresses and false for outgoing addresses. */
 static meshsync_status address_check_member(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                             const struct msy_mesh_link *link, const uint8_t *device,
                                             bool trusts, bool *good)
@@ -166,8 +167,7 @@ static meshsync_status address_check_member(struct msy_mesh *mesh, struct msy_st
         if (!*good && !space->joining) {
             status = mesh->ports.is_member(mesh->ports.user, txn, channel->space, device, good);
             if (status == MESHSYNC_E_STORE_CORRUPT) {
-                *good = false; /* Membership is unknown, which does not justify ending the
-                                  session. */
+                *good = false; /* Treat the device as a non-member instead of ending the session. */
                 status = MESHSYNC_OK;
             }
         }
@@ -175,8 +175,8 @@ static meshsync_status address_check_member(struct msy_mesh *mesh, struct msy_st
     return status;
 }
 
-/* Asks the host to save a device's address for the next run, or to delete it if `gone` is set. The
- * request is dropped if memory runs out. */
+/* Asks the host to save a device's address so that it survives a restart. If `gone` is true, asks
+ * the host to delete the address instead. The request is dropped if memory runs out. */
 static void address_persist(struct msy_mesh *mesh, const struct msy_mesh_address *address,
                             bool gone)
 {
@@ -190,8 +190,8 @@ static void address_persist(struct msy_mesh *mesh, const struct msy_mesh_address
     }
 }
 
-/* Records an address of a device. Returns true if it is new and should be advertised to other
- * peers. */
+/* Records an address of a device. Returns true if the address is new and should be advertised to
+ * other peers. */
 static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t *device,
                           bool first_hand)
 {
@@ -229,7 +229,8 @@ static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t
     return news;
 }
 
-/* Processes one advertised entry. Sets *news if other peers should learn of it. */
+/* Processes one address that the peer advertised. Sets *news to true if the address should be
+ * passed on to other peers. */
 static meshsync_status address_receive(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                        const struct msy_mesh_link *link, const uint8_t *device,
                                        meshsync_bytes advertised, bool *news)
@@ -251,10 +252,10 @@ static meshsync_status address_receive(struct msy_mesh *mesh, struct msy_store_t
 }
 
 /*
- * Marks a device's known addresses as stale before we read its new list. The mark is cleared for
- * each address that is in the new list. Machine-local addresses are not marked on a remote link,
- * because the peer omits them there. Nothing is marked if the device has another session, which may
- * belong to a clone.
+ * Marks the peer's known addresses as stale before we read its new address list. Reading the list
+ * clears the mark of each listed address. If the peer is on another machine, machine-local
+ * addresses are not marked, because the peer omits them. If the device has a second session,
+ * nothing is marked, because that session may belong to a clone.
  */
 static void address_mark_stale(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {

@@ -17,14 +17,15 @@ void msy_mesh_address_listening(struct msy_mesh *mesh, const struct msy_mesh_eve
 void msy_mesh_address_advertise(struct msy_mesh *mesh, struct msy_mesh_link *link);
 meshsync_status msy_mesh_address_on_message(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                             meshsync_bytes content);
-/* Restores an address that its device advertised during an earlier run of this node. */
+/* Restores a peer address that was saved before this node restarted. */
 void msy_mesh_address_restore(struct msy_mesh *mesh, const struct msy_mesh_event *event);
-/* Appends the addresses of device that the peer may learn, and adds their number to *count. */
+/* Appends to `out` the addresses of `device` that the peer is allowed to learn. Adds the number of
+ * appended addresses to *count. */
 meshsync_status msy_mesh_address_put(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      const struct msy_mesh_link *link, const uint8_t *device,
                                      struct msy_buf *out, uint32_t *count);
-/* Processes one advertised entry. Sets *good if the device is accepted as a member and we know an
- * address for it. */
+/* Processes one address that the peer advertised for `device`. Sets *good to true if the device is
+ * accepted as a member and we know an address for it. */
 meshsync_status msy_mesh_address_take(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       const struct msy_mesh_link *link, const uint8_t *device,
                                       meshsync_bytes advertised, bool *good);

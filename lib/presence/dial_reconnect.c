@@ -15,23 +15,24 @@
 
 /* Addresses learned from peers are dialled only while there are fewer sessions than this. */
 #define MSY_LEARNT_SESSIONS_MAX 8u
-/* Number of consecutive dial failures after which a learned address is dropped. If the device
- * itself advertised the address, it is kept and retried occasionally. */
+/* Number of consecutive dial failures after which a learned address is dropped. An address that its
+ * own device advertised is never dropped this way, but is retried occasionally. */
 #define MSY_LEARNT_FAILURES_MAX 5u
 
 /* The dial timeout exceeds the worst case of the network layer: 30 s for DNS and 5 s to connect. */
 enum { ADDRESS_DIAL_MS_MAX = 8 * MSY_HANDSHAKE_MS_MAX, ADDRESS_SHIFT_MAX = 16 };
 
-/* True if the address is dormant: its device advertised it, but has repeatedly failed to answer
- * there. A dormant address is dialled only occasionally, unless this node has no session at all. */
+/* True if the address is dormant: the device itself advertised the address, but repeated dials have
+ * failed. A dormant address is dialled only occasionally, unless this node has no session at
+ * all. */
 static bool address_is_dormant(const struct msy_mesh_address *address)
 {
     return !address->seed && address->first_hand && address->failures >= MSY_LEARNT_FAILURES_MAX;
 }
 
-/* Returns the failure count that determines the backoff. A device that is dead or has left gets the
- * longest backoff, but is still dialled. Otherwise two halves of a mesh that consider each other
- * dead would never reconnect. */
+/* Returns the failure count from which the backoff is computed. A device that is dead or has left
+ * gets the longest backoff, but is still dialled. Without those dials, two halves of a mesh that
+ * consider each other dead would never reconnect. */
 static uint32_t address_failures(const struct msy_mesh *mesh,
                                  const struct msy_mesh_address *address)
 {
@@ -39,7 +40,8 @@ static uint32_t address_failures(const struct msy_mesh *mesh,
     return gone ? ADDRESS_SHIFT_MAX : address->failures;
 }
 
-/* Exponential backoff. Half of the delay is random, so that nodes do not all dial at once. */
+/* Returns the delay before the next dial, using exponential backoff. Half of the delay is random,
+ * so that nodes do not all dial at once. */
 static uint64_t address_backoff(struct msy_mesh *mesh, uint32_t failures)
 {
     uint64_t wait_ms = (uint64_t)MSY_DIAL_BACKOFF_MS_MIN
@@ -95,9 +97,10 @@ static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address
     address->link = link->number;
     if (text == NULL) {
         if (effect != NULL) {
-            mesh->effects->count -= 1; /* Discard the DIAL effect, which has no address. */
+            mesh->effects->count -= 1; /* Discard the DIAL effect, because copying its address
+                                          failed. */
         }
-        link->lost = true; /* The host never learned of this link. */
+        link->lost = true; /* The host was never told to open this link. */
         msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "out of memory");
         return;
     }
@@ -105,8 +108,9 @@ static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address
     effect->text = text;
 }
 
-/* True if the address's device already has a session. For a seed, the session's instance id must
- * match too. A different instance may be a clone of the device, and we must connect to both. */
+/* True if the address's device already has a session. For a user-supplied address (a seed), the
+ * session's instance id must match too. A different instance may be a clone of the device, and we
+ * must connect to both instances. */
 static bool address_is_connected(const struct msy_mesh *mesh,
                                  const struct msy_mesh_address *address)
 {
@@ -122,7 +126,7 @@ static bool address_is_connected(const struct msy_mesh *mesh,
     return false;
 }
 
-/* Returns when to dial the address, or MSY_NEVER if it is not needed now. */
+/* Returns the time at which to dial the address, or MSY_NEVER if no dial is needed at present. */
 static uint64_t address_dial_at(const struct msy_mesh *mesh, const struct msy_mesh_address *address,
                                 bool few)
 {
@@ -147,9 +151,9 @@ static uint32_t address_busy(const struct msy_mesh *mesh)
     return count;
 }
 
-/* True if the address belongs to a device that appears unreachable. In a small mesh, that means the
- * address is dormant. In a large mesh, it means that SWIM reports the device as dead (not as having
- * left). */
+/* True if the address belongs to a device that appears unreachable. In a small mesh, the test is
+ * address_is_dormant(). In a large mesh, the test is whether SWIM reports the device as dead; a
+ * device that has left does not count. */
 static bool address_is_lost(const struct msy_mesh *mesh, const struct msy_mesh_address *address)
 {
     if (address_is_dormant(address) && !msy_neighbour_large_mesh(mesh)) {
@@ -246,8 +250,8 @@ void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *l
 {
     struct msy_mesh_address *address = address_of_link(mesh, link->number);
     uint64_t good_ms = mesh->keepalive_ms * MSY_SILENT_KEEPALIVES;
-    mesh->presence->addresses_at_ms = mesh->now_ms; /* With one session fewer, other addresses may
-                                                       be dialled. */
+    mesh->presence->addresses_at_ms = mesh->now_ms; /* A session has ended, so other addresses may
+                                                       now be due for dialling. */
     if (address == NULL) {
         return;
     }

@@ -7,7 +7,7 @@
 
 struct msy_mesh_address;
 
-/* Handles the FOUND event. */
+/* Adds the discovered address of an MSY_MESH_FOUND event to the addresses to dial. */
 void msy_mesh_address_discovered(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 /* Dials the addresses that are due. */
 void msy_mesh_address_due(struct msy_mesh *mesh);
@@ -17,9 +17,10 @@ void msy_mesh_address_connected(struct msy_mesh *mesh, const struct msy_mesh_lin
 void msy_mesh_address_self(struct msy_mesh *mesh, const struct msy_mesh_link *link);
 void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                             meshsync_status status, const char *message);
-/* Called when a session with device has ended, so that its addresses may be dialled again. */
+/* Allows the addresses of `device` to be dialled again. Called when a session with the device has
+ * ended. */
 void msy_mesh_address_device_gone(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
-/* Called when SWIM changes a device's state. Reschedules the dialling of the device's addresses. A
+/* Reschedules the dialling of a device's addresses after SWIM has changed the device's state. A
  * device that is dead or has left gets the longest backoff. */
 void msy_mesh_address_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
                                 bool alive);

@@ -32,16 +32,17 @@ enum {
 static const uint8_t beacon_magic[4] = {'m', 's', 'b', 1};
 static const char beacon_label[] = "meshsync beacon 1";
 
-/* Returns the host in the form that sender and receiver both hash. The brackets and interface name
- * of an IPv6 address are removed, because interface names differ between machines. */
+/* Normalizes a host address, so that the sender and the receiver of a beacon hash the same text.
+ * Removes the brackets and interface name of an IPv6 address, because interface names differ
+ * between machines. */
 static meshsync_bytes beacon_host(const char *host)
 {
     const char *first = host[0] == '[' ? host + 1 : host;
     return (meshsync_bytes){(const uint8_t *)first, strcspn(first, "%]")};
 }
 
-/* Computes a space's tag for a beacon. `head` is the beacon's header (magic, nonce, port), and
- * `host` is the sender's address. */
+/* Computes the keyed hash (the tag) that identifies a space in a beacon. `head` is the beacon's
+ * header (magic, nonce, port), and `host` is the sender's address. */
 static void beacon_tag(const struct msy_mesh_space *space, const uint8_t *head, const char *host,
                        uint8_t tag[MSY_BLIND_BYTES])
 {
@@ -54,7 +55,7 @@ static void beacon_tag(const struct msy_mesh_space *space, const uint8_t *head, 
                    (meshsync_bytes){space->discovery, sizeof space->discovery}, parts, 3);
 }
 
-/* Returns the port on which this node listens at host, or 0 if there is none. */
+/* Returns this node's listening port on the address `host`, or 0 if there is none. */
 static uint16_t beacon_port(const struct msy_mesh *mesh, const char *host)
 {
     for (uint32_t i = 0; i < mesh->presence->listening_count; i++) {
@@ -87,7 +88,8 @@ void msy_beacon_due(struct msy_mesh *mesh)
     }
     mesh->entropy.fill(mesh->entropy.user, mesh->presence->beacon_nonce,
                        sizeof mesh->presence->beacon_nonce);
-    mesh->presence->beacon_cursor += BEACON_TAGS_MAX; /* Rotate, in case not all spaces fit. */
+    mesh->presence->beacon_cursor += BEACON_TAGS_MAX; /* If not all spaces fit in one beacon,
+                                                         announce different spaces each time. */
     mesh->presence->beacon_wait_ms = wait_ms * 2;
     mesh->presence->beacon_at_ms =
         mesh->now_ms + wait_ms / 2 + msy_prng_below(&mesh->prng, wait_ms);
@@ -134,7 +136,8 @@ void msy_beacon_make(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     effect->bytes = (meshsync_bytes){bytes, len};
 }
 
-/* Rate-limits incoming beacons, because checking one costs a hash per space. */
+/* True if the rate limit allows another incoming beacon to be checked. The limit exists because
+ * each check computes one hash per space. */
 static bool beacon_rate_allows(struct msy_mesh *mesh)
 {
     if (mesh->now_ms - mesh->presence->beacons_since_ms >= 1000) {

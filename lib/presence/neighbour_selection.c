@@ -7,8 +7,8 @@
 
 #include "base/error.h"
 
-/* Number of outbound neighbours that are protected from eviction, each in a different network. An
- * attacker therefore cannot replace all neighbours by connecting to this node (an eclipse
+/* Number of outbound neighbours that are protected from eviction, each in a different network. This
+ * protection stops an attacker from replacing all neighbours by connecting to this node (an eclipse
  * attack). */
 #define MSY_NEIGHBOURS_DIALLED_MIN 2u
 /* Number of lowest-latency neighbours that are protected from eviction. */
@@ -28,7 +28,7 @@
 
 #define NOWHERE UINT32_MAX
 
-/* One step's inputs and outputs. */
+/* The state and the output effects of one step of the state machine. */
 struct view_step {
     struct msy_neighbours *view;
     struct msy_neighbours_effects *effects;
@@ -75,7 +75,7 @@ void msy_neighbours_note(struct msy_neighbours *view, const struct msy_neighbour
     if (peer != NULL) {
         uint32_t rtt_us = traits->rtt_us != 0 ? traits->rtt_us : peer->traits.rtt_us;
         peer->traits = *traits;
-        peer->traits.rtt_us = rtt_us; /* Keep the last measurement while there is no session. */
+        peer->traits.rtt_us = rtt_us; /* If unknown, keep the last measurement. */
     }
 }
 
@@ -129,8 +129,8 @@ static void passive_remove(struct msy_neighbours *view, uint32_t at)
     view->passive[at] = view->passive[--view->passive_count];
 }
 
-/* Chooses the entry to evict from a full passive view. Prefers a device that we listed in the last
- * shuffle, and otherwise picks at random. */
+/* Chooses the entry to evict from a full passive view. Prefers a device that we sent in the last
+ * shuffle message, and otherwise picks at random. */
 static uint32_t passive_pick_evicted(struct msy_neighbours *view)
 {
     for (uint32_t i = 0; i < view->shown_count; i++) {
@@ -147,10 +147,12 @@ static uint32_t passive_pick_evicted(struct msy_neighbours *view)
             return at;
         }
     }
-    return first; /* Every entry has a pending request. The reply will count as unsolicited. */
+    return first; /* All entries await a reply. The evicted one's reply will count as
+                     unsolicited. */
 }
 
-/* Finds or adds a device in the passive view. Returns NULL for this node itself or a neighbour. */
+/* Returns the device's entry in the passive view, adding the entry if necessary. Returns NULL if
+ * the device is this node itself or a neighbour. */
 static struct msy_neighbours_peer *passive_add(struct msy_neighbours *view,
                                                const struct msy_neighbours_device *device)
 {
@@ -170,7 +172,7 @@ static struct msy_neighbours_peer *passive_add(struct msy_neighbours *view,
     return peer;
 }
 
-/* Puts a device in the passive view and postpones the next request to it. */
+/* Puts a device in the passive view and postpones the next neighbour request to that device. */
 static void passive_back_off(struct msy_neighbours *view,
                              const struct msy_neighbours_device *device)
 {
@@ -196,8 +198,8 @@ static bool active_can_add(const struct msy_neighbours *view)
 
 /* --- Evicting and adding neighbours --- */
 
-/* Marks up to MSY_NEIGHBOURS_DIALLED_MIN neighbours that this node dialled, preferring distinct
- * network groups. Returns the number marked. */
+/* Selects up to MSY_NEIGHBOURS_DIALLED_MIN outbound neighbours, preferably in different networks,
+ * and flags them in `marked`. Returns the number selected. */
 static uint32_t active_mark_dialled(const struct msy_neighbours *view,
                                     bool marked[MSY_NEIGHBOURS_ACTIVE_MAX])
 {
@@ -217,9 +219,9 @@ static uint32_t active_mark_dialled(const struct msy_neighbours *view,
     return count;
 }
 
-/* Chooses a random neighbour to evict. The neighbours with the shortest round trips are protected.
- * Some neighbours that this node dialled are protected too, because an attacker cannot choose whom
- * we dial. */
+/* Chooses a random neighbour to evict. The neighbours with the shortest round-trip times are never
+ * chosen. Some outbound neighbours are exempt too, because an attacker cannot choose which devices
+ * this node dials. */
 static uint32_t active_pick_evicted(struct msy_neighbours *view)
 {
     bool stays[MSY_NEIGHBOURS_ACTIVE_MAX];
@@ -244,7 +246,7 @@ static uint32_t active_pick_evicted(struct msy_neighbours *view)
             return i;
         }
     }
-    return 0; /* Unreachable: a full view always has an unprotected neighbour. */
+    return 0; /* Not reached: a full view always has a neighbour that can be evicted. */
 }
 
 /* Adds a device to the active view, evicting a neighbour if the view is full. */
@@ -302,8 +304,8 @@ static void view_request(struct view_step *step, struct msy_neighbours_peer *pee
     view_send_verb(step, &peer->device, word);
 }
 
-/* Handles an unanswered request. A node without neighbours keeps the device in its passive view,
- * because the node itself may be offline. */
+/* Handles a neighbour request that got no reply. If this node has no neighbours, the device stays
+ * in the passive view, because this node itself may be offline. */
 static void view_unanswered(struct msy_neighbours *view, uint32_t at, bool lost)
 {
     struct msy_neighbours_peer *peer = &view->passive[at];
@@ -316,9 +318,9 @@ static void view_unanswered(struct msy_neighbours *view, uint32_t at, bool lost)
     peer->at_ms = view_jitter(view, MSY_NEIGHBOURS_REFUSED_MS);
 }
 
-/* Returns the target size of the active view. If all known devices fit in the view, the target is
- * their number. Otherwise the target grows with the number of inbound neighbours, so that this node
- * always chooses some neighbours itself. */
+/* Returns the desired size of the active view. If all known devices fit in the view, the result is
+ * the number of known devices. Otherwise the result grows with the number of inbound neighbours, so
+ * that this node always chooses some neighbours itself. */
 static uint32_t active_target(const struct msy_neighbours *view)
 {
     uint32_t known = view->active_count + view->passive_count;
@@ -335,9 +337,11 @@ static uint32_t active_target(const struct msy_neighbours *view)
     return wanted < MSY_NEIGHBOURS_ACTIVE_MAX ? wanted : MSY_NEIGHBOURS_ACTIVE_MAX;
 }
 
-/* True if `peer` should be asked before `other`. Every second request prefers the lower round-trip
- * time. The remaining requests prefer a network in which we have no outbound neighbour yet. Ties
- * are broken at random, which keeps the mesh connected. */
+/*
+ * True if `peer` should get a neighbour request before `other` does. Requests alternate between two
+ * criteria. The first prefers the lower round-trip time. The second prefers a network in which we
+ * have no outbound neighbour yet. Ties are broken at random, which keeps the mesh connected.
+ */
 static bool view_prefers(const struct msy_neighbours *view, const struct msy_neighbours_peer *peer,
                          const struct msy_neighbours_peer *other)
 {
@@ -393,7 +397,7 @@ static void active_fill(struct view_step *step)
     }
 }
 
-/* Starts a random walk that looks for a neighbour for this node. */
+/* Starts a random walk to find a new neighbour for this node. */
 static void view_walk(struct view_step *step, const struct msy_neighbours_device *by,
                       enum msy_neighbours_word word)
 {
@@ -404,10 +408,10 @@ static void view_walk(struct view_step *step, const struct msy_neighbours_device
 }
 
 /*
- * Starts a high-priority (MUST) walk for each missing neighbour, once all known devices have
- * refused. The node at the end of such a walk evicts a neighbour if necessary. Without these walks,
- * a new node that knows only nodes with full views would keep asking them, and keep a session with
- * each.
+ * If all known devices have refused to become neighbours, starts one high-priority (MUST) random
+ * walk per missing neighbour. The node at the end of the random walk evicts a neighbour if
+ * necessary. This helps a new node that knows only nodes with full views. The new node would
+ * otherwise keep asking those nodes, and keep a session with each.
  */
 static void view_force_walks(struct view_step *step)
 {
@@ -443,7 +447,7 @@ static void view_join(struct view_step *step)
 
 /* --- Shuffles --- */
 
-/* Adds up to count random devices from peers to message, skipping `except`. */
+/* Adds up to `count` random devices from `peers` to `message`, omitting `except`. */
 static void view_sample(struct msy_neighbours *view, const struct msy_neighbours_peer *peers,
                         uint32_t peers_count, uint32_t count,
                         const struct msy_neighbours_device *except,
@@ -482,9 +486,9 @@ static void view_shuffle(struct view_step *step)
         return;
     }
     if (++view->shuffles_count % MSY_NEIGHBOURS_SHUFFLES_CONTACT == 2 && view->contacts_count > 0) {
-        /* After a partition, two halves may have forgotten each other while both have enough
-         * neighbours. Only a walk that starts at a contact (a configured peer) can reconnect
-         * them. */
+        /* After a partition, two halves of the mesh may have forgotten each other, although all
+         * nodes have enough neighbours. Only a random walk that starts at a configured peer can
+         * reconnect the halves. */
         view_walk(step, &view->contacts[view_random(view, view->contacts_count)],
                   MSY_NEIGHBOURS_PLEASE);
         return;
@@ -532,10 +536,10 @@ static void view_on_shuffle(struct view_step *step, const struct msy_neighbours_
     (void)passive_add(view, &message->origin);
 }
 
-/* --- Joins and walks --- */
+/* --- Joins and random walks --- */
 
-/* Rate-limits joins and walks from non-neighbours, because each causes work at several nodes.
- * Returns false if the limit is reached. */
+/* True if the rate limit allows another JOIN or WALK message from a non-neighbour. The limit exists
+ * because each such message causes work at several nodes. */
 static bool view_join_allowed(struct msy_neighbours *view)
 {
     if (view->now_ms >= view->joins_until_ms) {
@@ -581,9 +585,12 @@ static void view_on_join(struct view_step *step, const struct msy_neighbours_dev
     (void)passive_add(view, from);
 }
 
-/* True if a walk that ends here may add a neighbour. A normal (PLEASE) walk rarely evicts an
- * existing neighbour, because evictions disrupt the paths along which changes are pushed.
- * Occasional evictions are still needed to merge two halves of a mesh whose views are full. */
+/*
+ * True if this node, as the last hop of a random walk, may add a neighbour. A normal-priority
+ * (PLEASE) random walk rarely evicts a neighbour, because evictions disrupt the routes along which
+ * changes are pushed. Occasional evictions are still needed to merge two halves of a mesh whose
+ * views are full.
+ */
 static bool view_may_add(struct msy_neighbours *view, enum msy_neighbours_word word)
 {
     if (view->active_count < MSY_NEIGHBOURS_ACTIVE_MAX) {
@@ -623,7 +630,7 @@ static void view_on_walk(struct view_step *step, const struct msy_neighbours_dev
     }
 }
 
-/* --- WORD messages --- */
+/* --- Neighbour requests and replies (WORD messages) --- */
 
 static void view_on_request(struct view_step *step, const struct msy_neighbours_device *from,
                             bool must)
@@ -636,7 +643,7 @@ static void view_on_request(struct view_step *step, const struct msy_neighbours_
         (void)passive_add(view, from);
         return;
     }
-    view_send_verb(step, from, MSY_NEIGHBOURS_YES); /* YES must precede other neighbour traffic. */
+    view_send_verb(step, from, MSY_NEIGHBOURS_YES); /* Send YES before any other message. */
     if (!taken) {
         active_add(step, from);
     }

@@ -30,12 +30,14 @@
 #define MSY_NEIGHBOURS_PASSIVE_MAX 30u
 /* Maximum number of hops of a random walk or a shuffle. */
 #define MSY_NEIGHBOURS_HOPS_MAX 6u
-/* A node adds the origin of a walk to its passive view when this many hops remain. */
+/* When a random walk has this many hops left, the current node adds the walk's origin to its
+ * passive view. */
 #define MSY_NEIGHBOURS_HOPS_PASSIVE 3u
-/* Maximum number of devices listed in one shuffle, in addition to its origin. */
+/* Maximum number of devices listed in one shuffle message, not counting the node that started the
+ * shuffle. */
 #define MSY_NEIGHBOURS_SHOWN_MAX 8u
-/* Maximum number of the origin's neighbours in one shuffle. The other devices come from its passive
- * view. */
+/* Maximum number of devices in a shuffle message that come from the active view. The other devices
+ * come from the passive view. */
 #define MSY_NEIGHBOURS_SHOWN_ACTIVE_MAX 3u
 /* Number of unanswered requests after which a device is dropped from the passive view. */
 #define MSY_NEIGHBOURS_FAILS_MAX 2u
@@ -43,24 +45,25 @@
 #define MSY_NEIGHBOURS_SHUFFLE_MS_MIN 1000u
 /* Maximum interval between shuffles. */
 #define MSY_NEIGHBOURS_SHUFFLE_MS_MAX 30000u
-/* One in this many shuffles is replaced by a walk that starts at a contact (a configured peer).
- * Such walks reconnect two halves of a mesh that no longer know of each other. */
+/* One in this many shuffles is replaced by a random walk that starts at a configured peer. These
+ * random walks reconnect two halves of a mesh that have forgotten each other. */
 #define MSY_NEIGHBOURS_SHUFFLES_CONTACT 8u
-/* When a normal-priority walk ends at a node with a full active view, it evicts a neighbour with a
- * probability of one in this number. */
+/* A normal-priority random walk may end at a node whose active view is full. That node evicts a
+ * neighbour with probability 1/N, where N is this value. */
 #define MSY_NEIGHBOURS_DISPLACE_ONE_OF 16u
-/* Initial interval between attempts to join through a contact. It doubles after each attempt. */
+/* Initial interval between attempts to join the mesh through a configured peer. The interval
+ * doubles after each attempt. */
 #define MSY_NEIGHBOURS_JOIN_MS_MIN 1000u
-/* Maximum interval between attempts to join through a contact. */
+/* Maximum interval between attempts to join the mesh through a configured peer. */
 #define MSY_NEIGHBOURS_JOIN_MS_MAX 30000u
-/* Maximum number of NEAR messages that wait for a session with their recipient. */
+/* Maximum number of NEAR messages that are queued until a session with their recipient opens. */
 #define MSY_NEIGHBOURS_POSTS_MAX 16u
-/* How long a NEAR message waits for a session with its recipient. */
+/* Maximum time for which a NEAR message is queued until a session with its recipient opens. */
 #define MSY_NEIGHBOURS_POST_MS 5000u
 
 /* Maximum number of contacts: configured peers through which the node joins the mesh. */
 #define MSY_NEIGHBOURS_CONTACTS_MAX 8u
-/* Maximum number of walks that are started for one joining node. */
+/* Maximum number of random walks that are started for one joining node. */
 #define MSY_NEIGHBOURS_WALKS_MAX 4u
 /* Maximum number of JOIN requests that are handled per second. */
 #define MSY_NEIGHBOURS_JOINS_PER_S_MAX 50u
@@ -69,13 +72,13 @@
 #define MSY_NEIGHBOURS_ASKS_MAX 3u
 /* Timeout for a request to become neighbours. */
 #define MSY_NEIGHBOURS_ANSWER_MS 1000u
-/* Delay before this node asks a device again after that device refused or evicted it. */
+/* Delay before sending another neighbour request to a device that refused or evicted this node. */
 #define MSY_NEIGHBOURS_REFUSED_MS 10000u
 /* Minimum interval between evictions, so that a burst of joining nodes cannot displace all
  * neighbours. */
 #define MSY_NEIGHBOURS_EVICT_MS 200u
-/* Maximum number of effects in one step. The worst case is the walks for a joining node, plus a
- * LEAVE and the neighbour requests. */
+/* Maximum number of effects in one step. The worst case consists of the random walks for a joining
+ * node, a LEAVE message and the neighbour requests. */
 #define MSY_NEIGHBOURS_EFFECTS_MAX 32u
 
 #define MSY_NEIGHBOURS_DEVICE_BYTES 32
@@ -85,7 +88,8 @@ struct msy_neighbours_device {
 };
 
 enum msy_neighbours_message_type {
-    MSY_NEIGHBOURS_JOIN = 1,    /* Asks the receiver to accept the sender and start walks for it. */
+    MSY_NEIGHBOURS_JOIN = 1,    /* Asks the receiver to accept the sender as a neighbour and to
+                                   start random walks for the sender. */
     MSY_NEIGHBOURS_WALK = 2,    /* Random walk that seeks a neighbour for `origin`. */
     MSY_NEIGHBOURS_WORD = 3,    /* A neighbour request or reply (enum msy_neighbours_word). */
     MSY_NEIGHBOURS_SHUFFLE = 4, /* Random walk that carries a sample of the origin's views. */
@@ -112,12 +116,13 @@ struct msy_neighbours_message {
 };
 
 enum msy_neighbours_event_type {
-    MSY_NEIGHBOURS_TICK = 1,    /* Only advances the time to now_ms. */
-    MSY_NEIGHBOURS_CONTACT = 2, /* device is a seed, through which this node can join the mesh. */
-    MSY_NEIGHBOURS_LOST = 3,    /* The session with device ended or could not be established. */
-    MSY_NEIGHBOURS_HEARD = 4,   /* `message` arrived from device. */
+    MSY_NEIGHBOURS_TICK = 1,    /* Only advances the time to `now_ms`. */
+    MSY_NEIGHBOURS_CONTACT = 2, /* `device` is a configured peer, through which this node can join
+                                   the mesh. */
+    MSY_NEIGHBOURS_LOST = 3,    /* The session with `device` ended or could not be established. */
+    MSY_NEIGHBOURS_HEARD = 4,   /* `message` arrived from `device`. */
     MSY_NEIGHBOURS_STOP = 5,    /* This node is stopping and must notify its neighbours. */
-    MSY_NEIGHBOURS_KNOWN = 6    /* device is a candidate for the passive view. */
+    MSY_NEIGHBOURS_KNOWN = 6    /* `device` is a candidate for the passive view. */
 };
 
 struct msy_neighbours_event {
@@ -128,10 +133,10 @@ struct msy_neighbours_event {
 };
 
 enum msy_neighbours_effect_type {
-    MSY_NEIGHBOURS_SEND = 1, /* Send `message` to device. */
-    MSY_NEIGHBOURS_UP = 2,   /* device has become a neighbour. */
-    MSY_NEIGHBOURS_DOWN = 3  /* device is no longer a neighbour, so its session may be closed once
-                                its output is sent. */
+    MSY_NEIGHBOURS_SEND = 1, /* Send `message` to `device`. */
+    MSY_NEIGHBOURS_UP = 2,   /* `device` has become a neighbour. */
+    MSY_NEIGHBOURS_DOWN = 3  /* `device` is no longer a neighbour. Its session may be closed after
+                                the pending output is sent. */
 };
 
 struct msy_neighbours_effect {
@@ -140,26 +145,28 @@ struct msy_neighbours_effect {
     struct msy_neighbours_message message;
 };
 
-/* Output of a step, owned by the caller. Each step resets count. */
+/* The effects that one step produces. The caller owns this struct, and each step resets `count`. */
 struct msy_neighbours_effects {
     uint32_t count;
     struct msy_neighbours_effect
-        list[MSY_NEIGHBOURS_EFFECTS_MAX + 1]; /* The extra slot absorbs overflow. */
+        list[MSY_NEIGHBOURS_EFFECTS_MAX + 1]; /* If the list is full, further effects overwrite the
+                                                 extra slot. */
 };
 
 /* Network properties of a device. A field is zero if its value is unknown. */
 struct msy_neighbours_traits {
     uint32_t rtt_us; /* Smoothed round-trip time. */
     uint32_t group;  /* Network group: a hash of the address prefix. */
-    bool dialled;    /* This node dialled the device. */
+    bool dialled;    /* True if this node dialled the device. */
 };
 
 struct msy_neighbours_peer {
     struct msy_neighbours_device device;
     struct msy_neighbours_traits traits;
-    bool asked;     /* A request is pending until at_ms. */
+    bool asked;     /* True if a neighbour request to the device awaits a reply. */
     uint32_t fails; /* Consecutive unanswered requests. */
-    uint64_t at_ms; /* Reply deadline if asked, otherwise the earliest time to ask. */
+    uint64_t at_ms; /* If `asked` is true, the reply deadline; otherwise the earliest time for the
+                       next request. */
 };
 
 struct msy_neighbours {
@@ -170,27 +177,29 @@ struct msy_neighbours {
     struct msy_neighbours_peer passive[MSY_NEIGHBOURS_PASSIVE_MAX];
     struct msy_neighbours_device contacts[MSY_NEIGHBOURS_CONTACTS_MAX];
     bool stopped;
-    uint32_t shown_count; /* Devices listed in the last shuffle; they are evicted first. */
+    uint32_t shown_count; /* Number of devices sent in the last shuffle. These devices are the first
+                             to be evicted from the passive view. */
     struct msy_neighbours_device shown[MSY_NEIGHBOURS_SHOWN_MAX];
     uint64_t now_ms;
     uint64_t shuffle_at_ms, shuffle_ms; /* Time of the next shuffle, and the current interval. */
     uint32_t shuffles_count;
     uint64_t join_at_ms, join_ms; /* Earliest time of the next JOIN, and the current backoff. */
-    uint64_t force_at_ms;         /* Earliest time of the next MUST walks. */
+    uint64_t force_at_ms;         /* Earliest time to start high-priority random walks again. */
     uint64_t evicted_at_ms;       /* When a neighbour was last evicted. */
     uint64_t joins_until_ms;      /* End of the one-second window for joins_count. */
     uint32_t joins_count;
-    uint64_t refused_count; /* Joins and walks refused by the rate limit. */
+    uint64_t refused_count; /* Number of JOIN and WALK messages refused by the rate limit. */
     uint32_t asks_count;
 };
 
-/* Initializes the views. `seed` seeds their random number generator. */
+/* Initializes the active and passive views. `seed` initializes the random number generator. */
 void msy_neighbours_init(struct msy_neighbours *view, const struct msy_neighbours_device *self,
                          uint64_t seed, uint64_t now_ms);
 /* Processes one event. Sets *timer_at_ms to the deadline for the next tick. */
 void msy_neighbours_step(struct msy_neighbours *view, const struct msy_neighbours_event *event,
                          struct msy_neighbours_effects *effects, uint64_t *timer_at_ms);
-/* Updates the traits of a device. Does nothing if the device is in neither view. */
+/* Updates the network properties of a device. Does nothing if the device is in neither the active
+ * nor the passive view. */
 void msy_neighbours_note(struct msy_neighbours *view, const struct msy_neighbours_device *device,
                          const struct msy_neighbours_traits *traits);
 /* True if the device is in the active or the passive view. */

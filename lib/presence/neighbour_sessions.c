@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Connects the neighbour views (presence/neighbour_selection.h) to sessions
- * (docs/internals/protocol.md, section 16). This file reports session changes to the views, and
- * sends the views' messages as NEAR messages. If a request is addressed to a device without a
- * session, that device is dialled.
+ * Connects the HyParView state machine (presence/neighbour_selection.h) to sessions
+ * (docs/internals/protocol.md, section 16). This file reports session changes to the state machine,
+ * and sends its output as NEAR messages. If the recipient of a request has no session, the
+ * recipient is dialled.
  */
 #include "presence/neighbour_sessions.h"
 
@@ -61,8 +61,8 @@ void msy_neighbour_note(struct msy_mesh *mesh)
 
 /* --- Sending --- */
 
-/* Writes the addresses of the devices in a message to the scratch buffer. *count stays 0 if we
- * cannot give the peer any address of the message's origin. */
+/* Writes to the scratch buffer the addresses of the devices that `message` lists. If the message
+ * has an origin node and we cannot give the peer any of its addresses, *count stays 0. */
 static meshsync_status neighbour_devices(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                          const struct msy_neighbours_message *message,
                                          uint32_t *count)
@@ -98,7 +98,7 @@ static void neighbour_write(struct msy_mesh *mesh, struct msy_mesh_link *link,
         status = neighbour_devices(mesh, link, message, &wire.addresses.count);
         if (status != MESHSYNC_OK || wire.addresses.count == 0) {
             msy_mesh_fail(mesh, status);
-            return; /* None of the devices has an address that this peer may learn. */
+            return; /* This peer is not allowed to learn any address of the listed devices. */
         }
     }
     status = msy_message_begin_near(&link->plain, &wire);
@@ -117,7 +117,7 @@ static void neighbour_enqueue(struct msy_mesh *mesh, const struct msy_neighbours
     const struct msy_neighbours_message *message = &effect->message;
     bool reachable = msy_mesh_address_has(mesh, effect->device.key);
     if (mesh->presence->neighbours.posts_count == MSY_NEIGHBOURS_POSTS_MAX) {
-        return; /* The views will retry. */
+        return; /* The queue is full. Neighbour selection will retry later. */
     }
     struct msy_neighbours_queued *post =
         &mesh->presence->neighbours.posts[mesh->presence->neighbours.posts_count];
@@ -144,7 +144,7 @@ static void neighbour_send(struct msy_mesh *mesh, const struct msy_neighbours_ef
         }
         return;
     }
-    /* Only requests justify dialling. Replies are dropped. */
+    /* The recipient has no session. Dial the recipient to deliver a request, but drop a reply. */
     bool asks =
         message->type == MSY_NEIGHBOURS_JOIN ||
         (message->type == MSY_NEIGHBOURS_WALK && neighbour_is_self(mesh, message->origin.key)) ||
@@ -191,14 +191,15 @@ void msy_neighbour_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_DEV
     } else if (near->passive_count < MSY_NEIGHBOURS_PASSIVE_MAX &&
                msy_mesh_address_has(mesh, device)) {
         neighbour_step(mesh, MSY_NEIGHBOURS_KNOWN, device,
-                       NULL); /* Every node gets this update, so never evict for it. */
+                       NULL); /* Add the device only if there is room, because every node gets this
+                                 same SWIM update. */
     }
 }
 
 /* --- Receiving --- */
 
-/* Reads the devices of a message and learns their addresses. Clears *good if the message's origin
- * is not a member with a known address. */
+/* Reads the devices that a NEAR message lists, and records their addresses. Sets *good to false if
+ * the originating node is not a member with a known address. */
 static meshsync_status neighbour_read(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                       struct msy_addresses *addresses,
                                       struct msy_neighbours_message *message, bool *good)
@@ -274,7 +275,8 @@ static void neighbour_add_sessions(struct msy_mesh *mesh)
         neighbour_step(mesh, MSY_NEIGHBOURS_KNOWN, link->device, NULL);
         if (msy_neighbour_enough(mesh)) {
             mesh->presence->neighbours.need_at_ms =
-                mesh->now_ms; /* Decide now, so that a transient peer is not advertised. */
+                mesh->now_ms; /* Decide at once whether the session is needed, so that a short-lived
+                                 peer is not advertised. */
         }
     }
 }
@@ -292,12 +294,13 @@ static void neighbour_drop_lost(struct msy_mesh *mesh)
         }
         neighbour_step(mesh, MSY_NEIGHBOURS_LOST, device.key, NULL);
         if (msy_neighbours_is_active(&mesh->presence->neighbours.views, &device)) {
-            return; /* Unreachable, but guarantees that the loop ends. */
+            return; /* Not reached; this return only guarantees that the loop ends. */
         }
     }
 }
 
-/* Sends queued messages whose session now exists, and drops those that have timed out. */
+/* Sends each queued message whose recipient now has a session, and drops the messages that have
+ * timed out. */
 static void neighbour_deliver(struct msy_mesh *mesh)
 {
     struct msy_neighbours_queued posts[MSY_NEIGHBOURS_POSTS_MAX];
@@ -349,7 +352,8 @@ void msy_neighbour_init(struct msy_mesh *mesh)
     memcpy(self.key, mesh->device, sizeof self.key);
     msy_neighbours_init(&mesh->presence->neighbours.views, &self,
                         msy_prng_below(&mesh->prng, UINT64_MAX), mesh->now_ms);
-    mesh->presence->neighbours.views_at_ms = MSY_NEVER; /* Until the first session opens. */
+    mesh->presence->neighbours.views_at_ms = MSY_NEVER; /* No timer is needed until the first
+                                                           session opens. */
     mesh->presence->neighbours.check_at_ms = MSY_NEVER;
     mesh->presence->neighbours.need_at_ms = MSY_NEVER;
 }

@@ -7,13 +7,15 @@
 #include "peer/peer.h"
 
 void msy_neighbour_init(struct msy_mesh *mesh);
-/* Handles sessions that have opened or ended, queued messages, and the timer of the views. */
+/* Processes sessions that have opened or ended, sends queued messages, and runs the HyParView
+ * timer. */
 void msy_neighbour_due(struct msy_mesh *mesh);
 /* Called when SWIM reports a new state for a device. A device that is dead or has left is removed
  * from the passive view. A device that has returned is added again. */
 void msy_neighbour_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
                              bool returned);
-/* Updates the round-trip time and network group of every device in the views. */
+/* Updates the round-trip time and address prefix hash of every device in the active and passive
+ * views. */
 void msy_neighbour_note(struct msy_mesh *mesh);
 meshsync_status msy_neighbour_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  meshsync_bytes content);

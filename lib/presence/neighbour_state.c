@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Answers questions about the neighbour views without stepping their state machine. */
+/* Queries on the active and passive views. These functions do not run the HyParView state
+ * machine. */
 #include "presence/neighbour_state.h"
 
 #include <string.h>

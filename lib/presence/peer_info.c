@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fills in the public descriptions of idle peer addresses and of SWIM members. */
+/* Fills in the public API's descriptions of SWIM members and of peer addresses that have no
+ * session. */
 #include "presence/peer_info.h"
 
 #include <stdio.h>
@@ -15,7 +16,8 @@
 static void show_address(const struct msy_mesh_address *address, meshsync_peer_info *info)
 {
     info->state = MESHSYNC_PEER_IDLE;
-    info->lag_changes = UINT64_MAX; /* Unknown: the peer may have synced with others. */
+    info->lag_changes = UINT64_MAX; /* The lag is unknown, because the peer may have synced with
+                                       other nodes. */
     info->outbound = 1;
     info->last_heard_ms = address->heard_unix_ms;
     info->last_error = address->last_error;
@@ -65,8 +67,8 @@ static void show_append(char *text, size_t size, const char *more)
     }
 }
 
-/* Appends the name of an accuser (a device that suspects the member) to the reason. Updates
- * identify an accuser by a hash, so we can name it only if we know the device. */
+/* Appends to info->reason the name of one device that suspects the member. SWIM updates identify
+ * that device only by a hash, so we can name the device only if we know it. */
 static void show_accuser(const struct msy_mesh *mesh, const struct msy_swim_update *update,
                          uint32_t index, meshsync_member_info *info)
 {

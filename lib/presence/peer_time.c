@@ -26,8 +26,7 @@ static int64_t time_offset(uint64_t unix_ms, uint64_t now_ms)
     return (int64_t)unix_ms - (int64_t)now_ms;
 }
 
-/* True if two offsets differ by more than half the allowed clock skew. Smaller differences are
- * ignored. */
+/* True if two clock offsets differ by more than half the allowed clock skew. */
 static bool time_apart(const struct msy_peer_time *times, int64_t a, int64_t b)
 {
     uint64_t distance = a > b ? (uint64_t)(a - b) : (uint64_t)(b - a);
@@ -53,7 +52,7 @@ void msy_peer_time_count(struct msy_peer_time *times, struct msy_peer_time_vote 
 {
     uint32_t kept = 0;
     times->own_ms = time_offset(unix_ms, now_ms);
-    for (uint32_t i = 0; i < count; i++) { /* Insertion sort, since there are few votes. */
+    for (uint32_t i = 0; i < count; i++) { /* Insertion sort, since there are few samples. */
         struct msy_peer_time_vote vote = votes[i];
         uint32_t at = kept;
         if (!vote.known || time_apart(times, vote.own_ms, times->own_ms)) {
@@ -109,7 +108,8 @@ int64_t msy_peer_time_ahead_ms(const struct msy_peer_time *times, uint64_t unix_
 
 /* ---- Integration with the mesh state machine ---- */
 
-/* True if this session's clock sample counts. Each device has one vote, and only members vote. */
+/* True if this session's clock sample counts towards the median. Only members count, and each
+ * device counts once. */
 static bool time_votes(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     bool member = false;
@@ -164,7 +164,8 @@ static void time_check_skew(struct msy_mesh *mesh)
     }
 }
 
-/* Requests fresh samples, because the local clock jumped or the machine was suspended. */
+/* Requests a new clock sample from every peer. Called after the local clock has jumped or the
+ * machine was suspended. */
 static void time_ask_all(struct msy_mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {

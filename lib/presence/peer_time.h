@@ -18,21 +18,22 @@ struct msy_peer_time_vote {
     uint64_t at_ms;  /* Monotonic time of the sample. */
 };
 
-/* The median of the votes. All zeros if nothing is known. */
+/* The median of the peers' clock samples. All zeros if there are no samples. */
 struct msy_peer_time {
     uint32_t votes;
     int64_t low_ms;  /* Lower median of the peers' offsets. */
-    int64_t high_ms; /* Upper median; equals low_ms for an odd number of votes. */
+    int64_t high_ms; /* Upper median; equals low_ms for an odd number of samples. */
     int64_t own_ms;
     uint64_t ahead_ms_max;
 };
 
-/* The peers' time as the replica uses it, in Unix ms. A bound is 0 if it is unknown or
- * unreliable. */
+/* Bounds on the current time according to the peers' clocks, in Unix ms. A bound is 0 if it is
+ * unknown or unreliable. */
 struct msy_peer_time_range {
-    uint64_t at_least_ms; /* Timestamps up to this time are not future-dated. */
+    uint64_t at_least_ms; /* Timestamps up to this time are not considered to be in the future. */
     uint64_t at_most_ms;  /* A clock far ahead of this time is wrong. */
-    bool agree;           /* The local clock is set and is close to the peers' time. */
+    bool agree;           /* True if the local clock has been set and is close to the peers'
+                             time. */
 };
 
 /* Prefix of every alarm about the local clock. */
@@ -43,20 +44,20 @@ struct msy_peer_time_range {
 /* The end of the year 9999. A later reading is invalid. */
 #define MSY_PEER_TIME_UNIX_MS_MAX UINT64_C(253402300799999)
 
-/* Records a reading of the peer's clock. The reading is at most rtt_ms old. Returns false if it is
- * unusable. */
+/* Records a reading of the peer's clock. The reading is at most `rtt_ms` old. Returns false if the
+ * reading is unusable. */
 bool msy_peer_time_sample(struct msy_peer_time_vote *vote, uint64_t peer_unix_ms, uint64_t unix_ms,
                           uint64_t now_ms, uint64_t rtt_ms);
-/* Computes the median of the votes, and reorders `votes`. Ignores votes from before a jump of the
- * local clock. */
+/* Computes the median of the clock samples in `votes`, and reorders that array. Ignores samples
+ * taken before a jump of the local clock. */
 void msy_peer_time_count(struct msy_peer_time *times, struct msy_peer_time_vote *votes,
                          uint32_t count, uint64_t unix_ms, uint64_t now_ms);
-/* True if the local wall clock has jumped since the votes were counted. */
+/* True if the local wall clock has jumped since the median was computed. */
 bool msy_peer_time_jumped(const struct msy_peer_time *times, uint64_t unix_ms, uint64_t now_ms);
 struct msy_peer_time_range msy_peer_time_range(const struct msy_peer_time *times, uint64_t unix_ms,
                                                uint64_t now_ms);
-/* Returns how many ms the local clock is ahead of the median: negative if it is behind, or 0 if
- * unknown. */
+/* Returns how many ms the local clock is ahead of the median of the peers' clocks. The result is
+ * negative if the local clock is behind, and 0 if the median is unknown. */
 int64_t msy_peer_time_ahead_ms(const struct msy_peer_time *times, uint64_t unix_ms,
                                uint64_t now_ms);
 
@@ -65,7 +66,8 @@ int64_t msy_peer_time_ahead_ms(const struct msy_peer_time *times, uint64_t unix_
 struct msy_mesh;
 struct msy_mesh_link;
 
-/* Recounts the votes when due, and raises an alarm if the local clock is wrong. */
+/* Periodically recomputes the median of the peers' clocks, and raises an alarm if the local clock
+ * is wrong. */
 void msy_peer_time_check(struct msy_mesh *mesh);
 /* Called when a session begins. If skew checks are enabled, schedules a PING that asks for the
  * peer's clock. */
@@ -73,7 +75,8 @@ void msy_peer_time_start(const struct msy_mesh *mesh, struct msy_mesh_link *link
 /* Records the peer's clock from the reply to the last PING. */
 void msy_peer_time_on_pong(struct msy_mesh *mesh, struct msy_mesh_link *link,
                            uint64_t peer_unix_ms);
-/* Copies the current estimate, which is valid until the next step. */
+/* Copies the current time estimate to `times`. The estimate is valid until the next step of the
+ * mesh state machine. */
 void msy_peer_time_get(const struct msy_mesh *mesh, struct msy_peer_time *times);
 
 #endif

@@ -43,12 +43,14 @@ static bool member_is_in(struct msy_mesh *mesh, uint32_t space,
     struct msy_swim_member *member = msy_swim_get(&mesh->presence->swim, device);
     if (member != NULL && member->in_space == space &&
         member->in_epoch == mesh->presence->members_epoch) {
-        return true; /* Use the cache: a TALLY checks every member, and store reads are slow. */
+        return true; /* Use the cached answer, because a TALLY message checks every member and store
+                        reads are slow. */
     }
     if (mesh->presence->members_txn == NULL &&
         msy_store_begin(mesh->store, MSY_TXN_READ, &mesh->presence->members_txn) != MESHSYNC_OK) {
         mesh->presence->members_txn = NULL;
-        return false; /* Unknown for now. A later TALLY exchange will catch up. */
+        return false; /* Membership is unknown for now. A later exchange of TALLY messages delivers
+                         any missed updates. */
     }
     meshsync_status status =
         mesh->ports.is_member(mesh->ports.user, mesh->presence->members_txn, space, device, &has);
@@ -59,9 +61,12 @@ static bool member_is_in(struct msy_mesh *mesh, uint32_t space,
     return status == MESHSYNC_OK && has;
 }
 
-/* True if we may exchange updates about `device` with the peer. The device must be a member of a
- * space that is open between the peer and this node. While we are joining, we do not know the
- * members yet. We then accept incoming updates, but send none about other devices. */
+/*
+ * True if we may exchange SWIM updates about `device` with the peer. The device must be a member of
+ * a space that is open between the peer and this node. While this node is joining a space, the
+ * members are unknown. In that case we accept incoming updates, but send no updates about other
+ * devices.
+ */
 static bool member_may_share(void *user, const uint8_t peer[MSY_DEVICE_BYTES],
                              const uint8_t device[MSY_DEVICE_BYTES], bool incoming)
 {
@@ -134,7 +139,7 @@ static meshsync_status member_step(struct msy_mesh *mesh, struct msy_swim_event 
     return status;
 }
 
-/* Registers the peer with SWIM once a space is open in the session. Returns true if it is
+/* Registers the peer with SWIM if a space is open in the session. Returns true if the peer is
  * registered. */
 static bool member_register(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
@@ -197,8 +202,8 @@ static void member_due(struct msy_mesh *mesh)
         tick.type = MSY_SWIM_TICK;
     }
     (void)member_step(mesh, &tick);
-    if (unmet && mesh->presence->members_tally_ms == MSY_NEVER) { /* Registration ran out of
-                                                                     memory. */
+    if (unmet && mesh->presence->members_tally_ms == MSY_NEVER) { /* If registering a peer ran out
+                                                                     of memory, retry later. */
         mesh->presence->members_tally_ms = mesh->now_ms + MSY_SWIM_TALLY_MS;
         mesh->presence->members_at_ms =
             msy_min_u64(mesh->presence->members_at_ms, mesh->presence->members_tally_ms);
@@ -220,7 +225,7 @@ void msy_presence_gone(struct msy_mesh *mesh, const struct msy_mesh_link *link,
 void msy_presence_leave(struct msy_mesh *mesh)
 {
     struct msy_swim_event event = {.type = MSY_SWIM_LEAVE};
-    do { /* Each step notifies some peers. Repeat until none is left. */
+    do { /* Each step notifies only some peers, so repeat until all have been notified. */
         (void)member_step(mesh, &event);
         event.type = MSY_SWIM_TICK;
     } while (mesh->presence->members->sends_count > 0);

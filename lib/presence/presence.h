@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The module header of presence, used by the mesh state machine. Presence tracks which devices are
- * alive (docs/internals/protocol.md, section 15) and how to reach them. */
+/* The interface of the presence module, used by the mesh state machine. The module tracks which
+ * devices are alive (docs/internals/protocol.md, section 15) and how to reach them. */
 #ifndef MSY_PRESENCE_PRESENCE_H
 #define MSY_PRESENCE_PRESENCE_H
 
@@ -18,7 +18,7 @@ meshsync_status msy_presence_open_link(struct msy_mesh *mesh, struct msy_mesh_li
 void msy_presence_close_link(struct msy_mesh *mesh, struct msy_mesh_link *link);
 /* Records the wall-clock time at which this node started, even if it has no peers. */
 void msy_presence_began(struct msy_mesh *mesh, uint64_t unix_ms);
-/* Schedules a membership check because a space opened in a session. `changed` means that the
+/* Schedules a membership check after a space has opened in a session. `changed` is true if the
  * members of a space have changed. */
 void msy_presence_recheck(struct msy_mesh *mesh, bool changed);
 void msy_presence_opened(struct msy_mesh *mesh, const struct msy_mesh_link *link);

@@ -11,13 +11,16 @@
 
 struct msy_mesh_address {
     char text[MSY_ADDRESS_BYTES_MAX];
-    bool seed;       /* Supplied by the user, and retried forever. */
-    bool self;       /* Leads back to this node. */
-    bool first_hand; /* Advertised by the device itself. */
-    bool advertised; /* Advertised by some peer, so it may be passed on. */
-    bool stale;      /* The device's new list of addresses has not included this one yet. */
-    bool near;       /* The device supports NEAR, so a permanent session is optional. */
-    bool sought;     /* Dial it because one of its spaces has too few sessions. */
+    bool seed;       /* True if the user supplied the address. It is then retried forever. */
+    bool self;       /* True if the address leads to this node itself. */
+    bool first_hand; /* True if the device itself advertised the address. */
+    bool advertised; /* True if some peer advertised the address, so that it may be passed on. */
+    bool stale;      /* True while the device's new address list is being read and this address has
+                        not appeared in it. */
+    bool near;       /* True if the device supports NEAR messages, which makes a permanent session
+                        optional. */
+    bool sought;     /* True if the address must be dialled because one of the device's spaces has
+                        too few sessions. */
     bool has_device;
     uint8_t device[MSY_DEVICE_BYTES];
     uint8_t instance[MSY_INSTANCE_BYTES]; /* Instance id from the last session. */
@@ -30,7 +33,7 @@ struct msy_mesh_address {
 };
 
 struct msy_presence_link {
-    bool met;                     /* The session is registered with SWIM. */
+    bool met;                     /* True if the session is registered with SWIM. */
     struct msy_session_need need; /* Which side needs the session. */
     struct msy_peer_time_vote peer_time;
     uint8_t sent_hash[16]; /* Hash of the last ADDRESSES message sent. */
@@ -55,15 +58,16 @@ struct msy_presence {
     uint32_t listening_count;
     /* LAN discovery. */
     uint8_t beacon_nonce[16]; /* Nonce of the most recent beacons. */
-    uint32_t beacon_cursor;   /* First space of the next beacon, if not all spaces fit. */
+    uint32_t beacon_cursor;   /* Index of the first space to announce in the next beacon, if not all
+                                 spaces fit. */
     uint32_t beacons_count;   /* Beacons checked since beacons_since_ms. */
     uint64_t beacons_since_ms;
     uint64_t beacon_wait_ms;
     uint64_t beacon_at_ms; /* When to send the next beacon. */
     /* Peer clocks. */
     struct msy_peer_time peer_time;
-    uint64_t peer_time_at_ms; /* The first step after this time recounts the votes. */
-    bool clock_off;           /* An alarm about the local clock is active. */
+    uint64_t peer_time_at_ms; /* Earliest time to recompute the median of the peers' clocks. */
+    bool clock_off;           /* True if an alarm about the local clock is active. */
 };
 
 #endif

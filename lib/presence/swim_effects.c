@@ -20,8 +20,8 @@ struct msy_swim_send *msy_swim_send(struct msy_swim_run *run, const struct msy_s
     return send;
 }
 
-/* Returns the state to report. For a monitored device the local verdict takes precedence, unless
- * the device announced that it left. */
+/* Returns the member state to report. If this node monitors the device, the local failure detector
+ * overrides gossip, unless the device announced that it left. */
 static enum msy_swim_state effects_state(const struct msy_swim_member *member)
 {
     if (member->peer == NULL || member->update.state == MSY_SWIM_LEFT) {

@@ -24,15 +24,16 @@
 /* The *_QUARTERS times are in quarters of the heartbeat interval. With the default interval of 2 s,
  * a failure is detected after 8.5 to 9.5 s. */
 
-/* A peer that was heard within this time is considered alive, whatever other nodes report. */
+/* If we received data from a peer within this time, the peer is considered alive, whatever other
+ * nodes report. */
 #define MSY_SWIM_TRUST_QUARTERS 6u
 /* When a peer has been silent for this long, we ask other peers whether they still hear it. */
 #define MSY_SWIM_ASK_QUARTERS 10u
 /* When a peer has been silent for this long, it is declared suspect. */
 #define MSY_SWIM_ACCUSE_QUARTERS 14u
-/* Time allowed for refuting a suspicion that all possible witnesses confirm. */
+/* Time allowed for refuting a suspicion when every peer that we can ask confirms the suspicion. */
 #define MSY_SWIM_REFUTE_QUARTERS_MIN 3u
-/* Time allowed for refuting a suspicion that no other node confirms. */
+/* Time allowed for refuting a suspicion when no other node confirms the suspicion. */
 #define MSY_SWIM_REFUTE_QUARTERS_MAX 5u
 /* Maximum number of peers that are asked at once about a silent peer. */
 #define MSY_SWIM_ASKS_MAX 3u
@@ -55,7 +56,7 @@ bool msy_swim_hears(const struct msy_swim *swim, const struct msy_swim_peer *pee
            swim->now_ms < peer->heard_ms + watch_quarters(peer, MSY_SWIM_TRUST_QUARTERS);
 }
 
-/* Returns when any node last heard from the peer. */
+/* Returns the last time at which this node or another node heard from the peer. */
 static uint64_t watch_last(const struct msy_swim_peer *peer)
 {
     return peer->heard_ms > peer->seen_ms ? peer->heard_ms : peer->seen_ms;
@@ -67,14 +68,14 @@ static uint64_t watch_suspect_at(const struct msy_swim *swim, const struct msy_s
            watch_quarters(peer, MSY_SWIM_ACCUSE_QUARTERS) * (1 + swim->health);
 }
 
-/* True if we can ask this peer about another peer now (an indirect probe). Peers on metered links
- * are excluded, because their silence means little and probes cost data. */
+/* True if we can send this peer an indirect probe now. Peers on metered links are excluded, because
+ * a missing reply from them proves little and probes use up data. */
 static bool watch_can_probe(const struct msy_swim *swim, const struct msy_swim_peer *peer)
 {
     return msy_swim_hears(swim, peer) && peer->beat_ms <= swim->beat_ms;
 }
 
-/* Counts the witnesses: the other peers that we can ask about `peer`. */
+/* Counts the other peers that we can ask for an indirect probe of `peer`. */
 static uint32_t watch_witnesses(const struct msy_swim *swim, const struct msy_swim_peer *peer)
 {
     uint32_t count = 0;
@@ -105,9 +106,11 @@ void msy_swim_check_stall(struct msy_swim *swim)
         return;
     }
     uint64_t late_ms = now_ms - swim->timer_ms;
-    uint64_t patience_s = 2 * late_ms / 1000; /* The next stall may be longer. */
+    uint64_t patience_s = 2 * late_ms / 1000; /* Ask for twice the length of this stall, because the
+                                                 next stall may be longer. */
     for (uint32_t i = 0; i < swim->peers_count; i++) {
-        /* Do not count the stall as silence: we have not yet read what the peer sent during it. */
+        /* Do not count this node's stall as silence of the peer. We have not yet read the data that
+         * the peer sent during the stall. */
         struct msy_swim_peer *peer = swim->peers[i];
         peer->heard_ms = peer->heard_ms + late_ms < now_ms ? peer->heard_ms + late_ms : now_ms;
         peer->accused_ms += peer->accused_ms != 0 ? late_ms : 0;
@@ -167,7 +170,8 @@ meshsync_status msy_swim_met(struct msy_swim_run *run, const struct msy_swim_eve
     if (peer == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    /* Reset even a peer that had a session, because it may have restarted and lost its table. */
+    /* Reset the peer's state even if it had a session before. The peer may have restarted and lost
+     * its membership table. */
     uint32_t slot = peer->slot;
     memset(peer, 0, sizeof *peer);
     peer->slot = slot;
@@ -176,11 +180,11 @@ meshsync_status msy_swim_met(struct msy_swim_run *run, const struct msy_swim_eve
     peer->live = true;
     peer->legacy = event->legacy;
     peer->sent_change = swim->change;
-    /* The side with the smaller key starts the TALLY exchange. */
+    /* The side with the smaller device key sends the first TALLY message. */
     peer->tallies =
         memcmp(swim->self->update.device, event->device, MSY_DEVICE_BYTES) < 0 ? 1u : 0u;
     if (member->update.incarnation == 0) {
-        member->update.state = MSY_SWIM_ALIVE; /* Local state only: it is not gossiped. */
+        member->update.state = MSY_SWIM_ALIVE; /* This state change is local and is not gossiped. */
     }
     peer->verdict = MSY_SWIM_ALIVE;
     msy_swim_heard(run, peer, swim->now_ms);
@@ -246,7 +250,7 @@ void msy_swim_watch_on_update(struct msy_swim_run *run, struct msy_swim_member *
     if (peer == NULL) {
         return;
     }
-    if (member->update.state == MSY_SWIM_ALIVE) { /* Another node has heard from it. */
+    if (member->update.state == MSY_SWIM_ALIVE) { /* Another node has heard from the member. */
         uint64_t seen_ms = age_ms < run->swim->now_ms ? run->swim->now_ms - age_ms : 0;
         peer->seen_ms = seen_ms > peer->seen_ms ? seen_ms : peer->seen_ms;
         peer->verdict = MSY_SWIM_ALIVE;
@@ -289,8 +293,8 @@ static void watch_probe(struct msy_swim_run *run, struct msy_swim_peer *peer)
     peer->asked_count = asked > peer->asked_count ? asked : peer->asked_count;
 }
 
-/* Marks the peer as suspect. The suspicion is gossiped only if other peers are reachable, because
- * otherwise this node may be the one that is partitioned. */
+/* Marks the peer as suspect. The suspicion is gossiped only if other peers are reachable. If none
+ * is reachable, this node itself may be cut off. */
 static void watch_suspect(struct msy_swim_run *run, struct msy_swim_peer *peer, uint32_t witnesses)
 {
     struct msy_swim *swim = run->swim;
@@ -316,7 +320,7 @@ static void watch_suspect(struct msy_swim_run *run, struct msy_swim_peer *peer, 
     msy_swim_report(run, member);
 }
 
-/* Returns the suspicion timeout. It shrinks as more witnesses confirm the suspicion. */
+/* Returns the suspicion timeout, which shrinks as more peers confirm the suspicion. */
 static uint64_t watch_refute_ms(const struct msy_swim *swim, const struct msy_swim_peer *peer,
                                 uint32_t witnesses)
 {
@@ -361,8 +365,8 @@ static void watch_declare_dead(struct msy_swim_run *run, struct msy_swim_peer *p
     }
 }
 
-/* True if failure detection for the peer is finished. That is the case once we have declared it
- * dead, and have either gossiped that or have no peer to tell. */
+/* True if failure detection for the peer is finished. We must have declared the peer dead, and have
+ * gossiped its death unless no other peer was reachable. */
 static bool watch_is_done(const struct msy_swim_peer *peer)
 {
     return peer->verdict == MSY_SWIM_DEAD && peer->accused_ms != 0 &&
@@ -380,13 +384,13 @@ static void watch_one(struct msy_swim_run *run, struct msy_swim_peer *peer)
     }
     if (swim->now_ms < watch_last(peer) + ask_ms) {
         if (!peer->live && peer->seen_ms > peer->heard_ms) {
-            msy_swim_unwatch(run, peer); /* Other nodes have a session with it. */
+            msy_swim_unwatch(run, peer); /* Other nodes have a session with the peer. */
         }
         return;
     }
     if (peer->alone && witnesses > 0) {
-        /* We judged the peer while no other peer was reachable, so the verdict was not gossiped.
-         * Repeat the detection now that other peers can be asked. */
+        /* We suspected the peer while no other peer was reachable, so the suspicion was not
+         * gossiped. Repeat failure detection now that other peers can be asked. */
         peer->alone = false;
         peer->accused_ms = 0;
         peer->heard_ms = swim->now_ms - ask_ms;
@@ -423,8 +427,8 @@ uint64_t msy_swim_watch_at(const struct msy_swim *swim, const struct msy_swim_pe
         return swim->now_ms;
     }
     if (!peer->live && peer->alone && peer->verdict == MSY_SWIM_DEAD) {
-        return watch_witnesses(swim, peer) > 0 ? swim->now_ms : UINT64_MAX; /* Wait for another
-                                                                               peer. */
+        return watch_witnesses(swim, peer) > 0 ? swim->now_ms : UINT64_MAX; /* Wait until another
+                                                                               peer is reachable. */
     }
     if (swim->now_ms < silent_ms) {
         return !peer->live && peer->seen_ms > peer->heard_ms ? swim->now_ms : silent_ms;

@@ -9,21 +9,22 @@
 #include "presence/swim_failure_detector.h"
 #include "presence/swim_table.h"
 
-/* Lifetime of an incarnation. After this time, a device that has not started a new incarnation is
- * removed from the table. */
+/* Lifetime of an incarnation. A device that starts no new incarnation within this time is removed
+ * from the membership table. */
 #define MSY_SWIM_LEASE_MS (48u * 3600000u)
-/* An update about an unknown device is ignored if its incarnation is older than this. Otherwise a
- * node that has just removed an expired device would learn it again from slower nodes. */
+/* An update about an unknown device is ignored if its incarnation is older than this limit. Without
+ * the limit, a node could remove an expired device and then learn it again from slower nodes. */
 #define MSY_SWIM_ADOPT_MS (47u * 3600000u)
-/* Time after which a suspect is declared dead if this node does not monitor it directly, in
- * quarters of the heartbeat interval. */
+/* Suspicion timeout for a member that this node does not monitor directly, in quarters of the
+ * heartbeat interval. */
 #define MSY_SWIM_HEARSAY_QUARTERS 60u
 /* Minimum interval between membership updates to one peer. */
 #define MSY_SWIM_GOSSIP_MS 100u
 
 enum {
     SWIM_AGE_ERROR_MS = 600000, /* Tolerated error in an incarnation's reported age. */
-    SWIM_SLEPT_MS_MIN = 60000   /* The wall clock must gain this much to indicate a suspend. */
+    SWIM_SLEPT_MS_MIN = 60000   /* If the wall clock advances this much more than the monotonic
+                                   clock, the machine was suspended. */
 };
 
 /* --- Sending updates --- */
@@ -80,8 +81,8 @@ static void swim_send_news(struct msy_swim_run *run, struct msy_swim_peer *peer,
     }
 }
 
-/* Members are grouped into bins by key, with one checksum per bin. Sends all members of each bin
- * whose checksum differs from the peer's. */
+/* Sends the members of each bin whose checksum differs from the peer's checksum. Members are
+ * grouped into bins by device key, and each bin has one checksum. */
 static void swim_send_bins(struct msy_swim_run *run, struct msy_swim_peer *peer,
                            struct msy_swim_send *send)
 {
@@ -122,8 +123,8 @@ static bool swim_has_pending(const struct msy_swim *swim, const struct msy_swim_
             peer->sent_change < swim->change || peer->sent_grace_s != swim->grace_s);
 }
 
-/* Schedules a send after a short random delay. If the peer sends us the same update during the
- * delay, we skip that update. */
+/* Schedules sending updates to the peer after a short random delay. An update that the peer sends
+ * us during the delay is not sent back. */
 static void swim_schedule(struct msy_swim *swim, struct msy_swim_peer *peer)
 {
     bool wait = peer->tallies == 0 && !peer->warned;
@@ -152,7 +153,7 @@ static void swim_send_updates(struct msy_swim_run *run, struct msy_swim_peer *pe
         run->effects->sends_count -= 1; /* Nothing was new to this peer, so drop the message. */
     } else {
         bool metered =
-            peer->beat_ms > swim->beat_ms; /* A metered link batches updates for longer. */
+            peer->beat_ms > swim->beat_ms; /* On a metered link, updates are batched for longer. */
         peer->tell_at_ms = swim->now_ms + (metered ? peer->beat_ms : MSY_SWIM_GOSSIP_MS);
     }
     peer->sent_grace_s = swim->grace_s;
@@ -192,9 +193,9 @@ static void swim_flush(struct msy_swim_run *run, struct msy_swim_peer *peer)
 
 /* --- Receiving updates --- */
 
-/* Handles an update about this node. We refute a false claim by starting a new incarnation.
- * Incarnation numbers are not saved, so an update from our previous run is refuted in the same
- * way. */
+/* Handles an update about this node. If the update is false, we refute it by starting a new
+ * incarnation. Incarnation numbers are not saved, so an update from before a restart is refuted in
+ * the same way. */
 static void swim_on_self(struct msy_swim *swim, const struct msy_swim_update *update)
 {
     const struct msy_swim_member *self = swim->self;
@@ -244,9 +245,9 @@ static bool swim_is_news(struct msy_swim_member *member, const struct msy_swim_u
            (update->incarnation == own->incarnation && update->state > own->state);
 }
 
-/* Handles an update that matches the known state. If it lists new accusers (nodes that suspect the
- * member), adds them, which shortens the suspicion timeout. Otherwise records that the sender is up
- * to date. */
+/* Handles an update whose incarnation and state we already know. If the update names further nodes
+ * that suspect the member, records those nodes, which shortens the suspicion timeout. Otherwise
+ * records that the sender is up to date. */
 static void swim_merge(struct msy_swim *swim, struct msy_swim_member *member,
                        const struct msy_swim_update *update, const struct msy_swim_peer *from)
 {
@@ -290,7 +291,7 @@ static void swim_on_update(struct msy_swim_run *run, struct msy_swim_peer *from,
         from->own_incarnation = update->incarnation;
     }
     if (member->peer == from && update->state != MSY_SWIM_ALIVE && update->state != MSY_SWIM_LEFT) {
-        return; /* The sender is evidently neither suspect nor dead. */
+        return; /* Ignore a claim that the sender itself is suspect or dead. */
     }
     if (!swim_is_news(member, update)) {
         swim_merge(swim, member, update, from);
@@ -298,8 +299,8 @@ static void swim_on_update(struct msy_swim_run *run, struct msy_swim_peer *from,
     }
     if (update->state != MSY_SWIM_ALIVE && member->peer != from &&
         msy_swim_hears(swim, member->peer)) {
-        /* We still hear from the device that the update reports as gone. Forward the update only to
-         * that device, so that it can refute the claim. */
+        /* The update reports a device as suspect, dead or gone, but we still hear from that device.
+         * Forward the update only to that device, so that it can refute the claim. */
         member->peer->warned = true;
         member->peer->warning = *update;
         return;
@@ -359,8 +360,8 @@ static void swim_on_tally(struct msy_swim *swim, struct msy_swim_peer *from,
 
 /* --- Timers --- */
 
-/* Returns when an unmonitored member expires or its suspicion times out. Returns UINT64_MAX for a
- * monitored member and for this node. */
+/* Returns the time at which a member expires or its suspicion times out. Returns UINT64_MAX for
+ * this node itself and for members that it monitors directly. */
 static uint64_t swim_member_at(const struct msy_swim *swim, const struct msy_swim_member *member)
 {
     uint64_t age_ms = swim->long_ms - member->born_ms;
@@ -387,7 +388,8 @@ static void swim_members_due(struct msy_swim_run *run)
                 msy_swim_remove(swim, i);
                 continue;
             }
-            member->update.state = MSY_SWIM_DEAD; /* The suspicion timed out without a verdict. */
+            member->update.state = MSY_SWIM_DEAD; /* The suspicion timed out, and no node has
+                                                     refuted or confirmed it. */
             member->since_ms = swim->now_ms;
             msy_swim_changed(swim, member, NULL);
         }
@@ -398,8 +400,8 @@ static void swim_members_due(struct msy_swim_run *run)
     swim->members_at_ms = next_ms;
 }
 
-/* Starts a new incarnation of this node, to refute a claim or before the current incarnation
- * expires. */
+/* Starts a new incarnation of this node if a false update must be refuted or the current
+ * incarnation is due for renewal. */
 static void swim_renew(struct msy_swim *swim)
 {
     struct msy_swim_member *self = swim->self;
@@ -491,8 +493,8 @@ static meshsync_status swim_event(struct msy_swim_run *run, const struct msy_swi
     return MESHSYNC_OK;
 }
 
-/* Advances the clocks, ignoring backward steps. If the wall clock advanced much further than the
- * monotonic clock, the machine is assumed to have been suspended. */
+/* Advances the SWIM clocks, which never move backwards. If the wall clock advanced much further
+ * than the monotonic clock, the machine is assumed to have been suspended. */
 static void swim_clock(struct msy_swim *swim, const struct msy_swim_event *event)
 {
     uint64_t now_ms = event->now_ms > swim->now_ms ? event->now_ms : swim->now_ms;
@@ -501,11 +503,13 @@ static void swim_clock(struct msy_swim *swim, const struct msy_swim_event *event
     bool slept = swim->unix_ms != 0 && wall_ms > passed_ms + SWIM_SLEPT_MS_MIN;
     swim->long_ms += slept ? wall_ms : passed_ms;
     if (slept) {
-        swim_compare_all(swim); /* If the clock was only reset, peers resend the expired members. */
+        swim_compare_all(swim); /* If the wall clock merely jumped, this comparison makes peers
+                                   resend the members that we expire. */
         swim->members_at_ms = now_ms;
     }
     if (swim->self->reported_unix_ms == 0) {
-        swim->self->reported_unix_ms = event->unix_ms; /* The time was unknown at initialization. */
+        swim->self->reported_unix_ms = event->unix_ms; /* The wall-clock time was unknown at
+                                                          initialization. */
     }
     swim->now_ms = now_ms;
     swim->unix_ms = event->unix_ms;
@@ -525,7 +529,8 @@ meshsync_status msy_swim_step(struct msy_swim *swim, const struct msy_swim_event
     swim_renew(swim);
     uint32_t first = swim->peers_count > 0
                          ? (uint32_t)msy_prng_below(&swim->prng, swim->peers_count)
-                         : 0; /* Start at random, in case not all sends fit. */
+                         : 0; /* Start at a random peer, in case not all messages fit in this
+                                 step. */
     for (uint32_t i = 0; i < swim->peers_count; i++) {
         swim_flush(&run, swim->peers[(first + i) % swim->peers_count]);
     }
@@ -556,7 +561,8 @@ meshsync_status msy_swim_init(struct msy_swim *swim, const struct msy_swim_optio
     swim->unix_ms = unix_ms;
     swim->timer_ms = UINT64_MAX;
     swim->members_at_ms = UINT64_MAX;
-    swim->long_ms = 2 * (uint64_t)MSY_SWIM_LEASE_MS; /* Keeps incarnation start times positive. */
+    swim->long_ms = 2 * (uint64_t)MSY_SWIM_LEASE_MS; /* This offset keeps incarnation start times
+                                                        positive. */
     msy_prng_init(&swim->prng, options->seed);
     swim->self = msy_swim_add(swim, options->self);
     if (swim->self == NULL) {

@@ -33,7 +33,8 @@
 #define MSY_SWIM_GRACE_KEPT_MS 300000u
 /* Minimum interval between comparisons of membership checksums (TALLY) after membership changes. */
 #define MSY_SWIM_TALLY_MS 1000u
-/* Maximum number of messages that one SWIM step emits. The rest follow in the next step. */
+/* Maximum number of messages that one SWIM step emits. Further messages are sent in the next
+ * step. */
 #define MSY_SWIM_SENDS_MAX 32u
 /* Maximum number of membership updates that one SWIM step emits. */
 #define MSY_SWIM_UPDATES_MAX 256u
@@ -47,8 +48,8 @@
 #define MSY_SWIM_REFUTE_MS 500u
 
 struct msy_swim_ports {
-    /* Decides whether updates about device may be sent to peer or, if `incoming` is set, accepted
-     * from peer. A NULL callback allows everything. */
+    /* Returns true if updates about `device` may be sent to `peer`. If `incoming` is true, returns
+     * true if such updates may be accepted from `peer`. A NULL callback allows everything. */
     bool (*may)(void *user, const uint8_t peer[MSY_DEVICE_BYTES],
                 const uint8_t device[MSY_DEVICE_BYTES], bool incoming);
     void *user;
@@ -56,19 +57,19 @@ struct msy_swim_ports {
 
 struct msy_swim_options {
     struct msy_alloc *alloc;
-    const uint8_t *self; /* MSY_DEVICE_BYTES, read during init. */
+    const uint8_t *self; /* This node's key (MSY_DEVICE_BYTES), read only during initialization. */
     uint64_t seed;
     uint64_t beat_ms; /* Heartbeat interval: the longest silence of a live peer. */
     struct msy_swim_ports ports;
 };
 
 enum msy_swim_event_type {
-    MSY_SWIM_TICK = 1,    /* Runs failure detection. Report HEARD events first. */
-    MSY_SWIM_MET = 2,     /* device has a new session and shares a space with this node. */
-    MSY_SWIM_HEARD = 3,   /* Data arrived from device at heard_ms. */
-    MSY_SWIM_UPDATES = 4, /* device sent MEMBERS. */
-    MSY_SWIM_SIGHT = 5,   /* device sent SIGHT. */
-    MSY_SWIM_TALLY = 6,   /* device sent TALLY. */
+    MSY_SWIM_TICK = 1,    /* Runs failure detection. The caller must pass all HEARD events first. */
+    MSY_SWIM_MET = 2,     /* `device` has a new session and shares a space with this node. */
+    MSY_SWIM_HEARD = 3,   /* Data arrived from `device` at `heard_ms`. */
+    MSY_SWIM_UPDATES = 4, /* `device` sent a MEMBERS message. */
+    MSY_SWIM_SIGHT = 5,   /* `device` sent a SIGHT message. */
+    MSY_SWIM_TALLY = 6,   /* `device` sent a TALLY message. */
     MSY_SWIM_LOOK = 7,    /* The members of a space changed. */
     MSY_SWIM_LEAVE = 8    /* This node is stopping and must notify all peers. */
 };
@@ -79,15 +80,16 @@ struct msy_swim_event {
     uint64_t unix_ms;
     const uint8_t *device; /* Unset for TICK, LOOK and LEAVE. All pointers are borrowed. */
     uint64_t heard_ms;
-    uint64_t beat_ms; /* HEARD: the peer's heartbeat interval, or 0 for the default. */
-    bool legacy;      /* MET: the peer does not support the SWIM messages. */
+    uint64_t beat_ms; /* For HEARD events: the peer's heartbeat interval, or 0 for the default. */
+    bool legacy;      /* For MET events: true if the peer does not support the SWIM messages. */
     const struct msy_swim_updates *updates;
     const struct msy_sight *sight;
     const struct msy_tally *tally;
 };
 
 enum msy_swim_send_type {
-    MSY_SWIM_SEND_UPDATES = 1, /* A MEMBERS message: a range of the step's updates. */
+    MSY_SWIM_SEND_UPDATES = 1, /* A MEMBERS message, which carries a range of the step's `updates`
+                                  array. */
     MSY_SWIM_SEND_SIGHT = 2,
     MSY_SWIM_SEND_TALLY = 3
 };
@@ -104,10 +106,10 @@ struct msy_swim_send {
 struct msy_swim_transition {
     uint8_t device[MSY_DEVICE_BYTES];
     enum msy_swim_state state;
-    bool returned; /* The device is alive after having been dead or having left. */
+    bool returned; /* True if the device was dead or had left, and is now alive again. */
 };
 
-/* Output of a step, owned by the caller. Each step resets it. */
+/* The effects that one step produces. The caller owns this struct, and each step resets it. */
 struct msy_swim_effects {
     uint32_t sends_count, updates_count, transitions_count;
     struct msy_swim_send sends[MSY_SWIM_SENDS_MAX];
@@ -116,55 +118,64 @@ struct msy_swim_effects {
         transitions[MSY_SWIM_TRANSITIONS_MAX]; /* Changes of a device's reported state. */
 };
 
-/* A monitored device. It either has a session, or has lost its session and we have not yet decided
- * whether it is dead. */
+/* A device that the failure detector monitors. Monitoring begins with a session. If the session is
+ * lost, monitoring continues until we have decided whether the device is dead. */
 struct msy_swim_peer {
     struct msy_swim_member *member;
     uint64_t beat_ms; /* The peer's heartbeat interval. */
-    uint32_t slot;    /* Index for msy_swim_bit(); unique if below 64. */
-    bool live;        /* The peer has a session. */
-    bool parted;      /* The session was closed deliberately, so monitoring ends. */
-    bool legacy;      /* The peer does not support the SWIM messages. */
-    bool scheduled;   /* A send is scheduled for tell_at_ms. */
-    bool alone;       /* We suspected the peer when no other peer could be asked. */
-    bool replies;     /* The pending TALLY is a reply. */
-    bool warned;      /* `warning` (a claim about this peer) must be sent to the peer. */
+    uint32_t slot;    /* The peer's bit number in bit masks of peers; unique if below 64. */
+    bool live;        /* True if the peer has a session. */
+    bool parted;      /* True if the session was closed deliberately, which ends monitoring. */
+    bool legacy;      /* True if the peer does not support the SWIM messages. */
+    bool scheduled;   /* True if sending is scheduled for `tell_at_ms`. */
+    bool alone;       /* True if we suspected the peer while no other peer was reachable. */
+    bool replies;     /* True if the TALLY message waiting to be sent is a reply. */
+    bool warned;      /* True if the update in `warning` must be sent to this peer, so that the peer
+                         can refute it. */
     struct msy_swim_update warning;
-    enum msy_swim_state verdict; /* Local verdict: ALIVE, SUSPECT or DEAD. */
+    enum msy_swim_state verdict; /* The local failure detector's result: ALIVE, SUSPECT or DEAD. */
     uint64_t heard_ms;           /* When this node last heard from the peer. */
     uint64_t seen_ms;            /* When another node last heard from the peer. */
     uint64_t accused_ms;         /* When this node began to suspect the peer, or 0. */
     uint64_t ask_at_ms;
     uint64_t tell_at_ms;                 /* Earliest time of the next send. */
-    uint32_t tallies;                    /* Number of checksums in the pending TALLY, or 0. */
-    uint64_t tallied_ms;                 /* When a full TALLY was last sent, or 0 if never. */
-    uint64_t sent_change;                /* Number of the last table update considered for this
-                                            peer. */
+    uint32_t tallies;                    /* Number of checksums to send in the next TALLY message,
+                                            or 0 if none is due. */
+    uint64_t tallied_ms;                 /* When a TALLY message with all checksums was last sent,
+                                            or 0 if never. */
+    uint64_t sent_change;                /* Sequence number of the last member update that was sent
+                                            to this peer or skipped. */
     uint64_t own_incarnation;            /* Latest incarnation that the peer reported for itself. */
     uint32_t sent_grace_s;               /* The grace period that was last sent to the peer. */
-    uint32_t fill;                       /* Bit mask of the bins whose members must all be sent. */
-    uint8_t fill_from[MSY_DEVICE_BYTES]; /* The device at which to resume sending bins. */
-    uint32_t asked_count;                /* Largest number of peers asked at once during this
-                                            silence. */
+    uint32_t fill;                       /* Bit mask of the checksum bins whose members must all be
+                                            sent to the peer. */
+    uint8_t fill_from[MSY_DEVICE_BYTES]; /* Device key at which to resume sending the members of the
+                                            bins in `fill`. */
+    uint32_t asked_count;                /* Largest number of indirect probes sent at once since the
+                                            peer fell silent. */
 };
 
 struct msy_swim_member {
-    struct msy_swim_update update; /* Latest update; age_s is unused. It is not gossiped while its
-                                      incarnation is 0. */
+    struct msy_swim_update update; /* The latest update about the member, with age_s unused. An
+                                      update with incarnation 0 is not gossiped. */
     uint64_t born_ms;              /* Start of the incarnation, on the long_ms clock. */
     uint64_t since_ms;             /* When the current state began. */
     uint64_t change;               /* Sequence number of the last update to this entry. */
     uint64_t known_by;             /* Bit mask of the peers that already have this update. */
-    uint32_t sum;                  /* Checksum of the update, for TALLY. */
+    uint32_t sum;                  /* Checksum of the update, for TALLY messages. */
     enum msy_swim_state reported;  /* State reported to the application, or 0 if none yet. */
     uint64_t reported_unix_ms;     /* When the reported state began. */
     uint64_t grace_ms;             /* The grace period that the member last requested. */
     uint32_t silent_s;             /* How long the member had been silent when we suspected it. */
-    uint32_t asked_count;          /* Number of peers probed before this node suspected it. */
+    uint32_t asked_count;          /* Number of peers asked for indirect probes before we suspected
+                                      the member. */
     struct msy_swim_peer *peer;    /* Owned, or NULL if the member is not monitored. */
-    uint32_t in_space;             /* Cache for the caller: a space that the member belongs to. */
-    uint64_t in_epoch;             /* The caller's generation counter for that cache entry. */
-    struct msy_swim_member *newer; /* List of members in order of `change`. */
+    uint32_t in_space;             /* A space that the member belongs to, cached here by the
+                                      caller. */
+    uint64_t in_epoch;             /* The caller's generation counter at the time when `in_space`
+                                      was cached. */
+    struct msy_swim_member *newer; /* Links of a list that orders the members by their `change`
+                                      field. */
     struct msy_swim_member *older;
 };
 
@@ -180,19 +191,20 @@ struct msy_swim {
     uint32_t members_count, members_cap;
     struct msy_swim_peer **peers; /* Borrowed from the members, in order of arrival. */
     uint32_t peers_count, peers_cap;
-    struct msy_swim_member *self; /* This node's entry in members. */
+    struct msy_swim_member *self; /* This node's entry in `members`. */
     struct msy_swim_member *newest;
     uint64_t change;
     uint64_t members_at_ms; /* Earliest deadline of any member. */
     uint64_t renew_at_ms;   /* When to start a new incarnation, on the long_ms clock. */
     uint64_t refuted_ms;
-    uint64_t refutes; /* Incarnation of this node that must be refuted, or 0. */
+    uint64_t refutes; /* Incarnation number of a false update about this node that awaits
+                         refutation, or 0. */
     uint32_t health;  /* Lifeguard score: 0 is healthy, and higher values extend timeouts. */
     uint64_t health_at_ms;
     uint32_t grace_s; /* The grace period that this node requests from its peers. */
     uint64_t grace_until_ms;
-    uint64_t refused_count; /* Devices rejected because the table was full. */
-    bool unreported;        /* A state change did not fit in the effects. */
+    uint64_t refused_count; /* Number of devices rejected because the member table was full. */
+    bool unreported;        /* True if a state change did not fit in the step's effects. */
 };
 
 meshsync_status msy_swim_init(struct msy_swim *swim, const struct msy_swim_options *options,
@@ -203,9 +215,9 @@ void msy_swim_fini(struct msy_swim *swim);
  * repeat the event. */
 meshsync_status msy_swim_step(struct msy_swim *swim, const struct msy_swim_event *event,
                               struct msy_swim_effects *effects, uint64_t *timer_at_ms);
-/* Reports that the session with device has ended. `lost` is true for a failure or timeout, and
- * false for a deliberate close by either side. This produces no effects and may be called at any
- * time, but a tick must follow soon. */
+/* Reports that the session with `device` has ended. `lost` is true for a failure or timeout, and
+ * false for a deliberate close by either side. This function produces no effects and may be called
+ * at any time. The caller must pass a TICK event soon afterwards. */
 void msy_swim_gone(struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES], bool lost);
 
 #endif

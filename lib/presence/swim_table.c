@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements the SWIM member table as a sorted array, plus a list in order of last change. */
+/* Implements the SWIM member table as a sorted array. A linked list also orders the members by the
+ * time of their last update. */
 #include "presence/swim_table.h"
 
 #include <string.h>

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Closes sessions that neither side needs (docs/internals/protocol.md, section 16). Each side
- * reports in a LEAN message whether it needs a session, and the side that dialled closes it.
+ * reports in a LEAN message whether it needs a session, and the dialling side closes the session.
  *
- * A node needs the sessions with its neighbours, all sessions while it has few neighbours, and the
- * sessions of spaces that have few sessions. Hubs, spokes, relays and pairs of nodes therefore keep
- * their sessions. A seed address that every node dials loses most of its sessions.
+ * A node needs the sessions with its neighbours. It needs all sessions while it has few neighbours.
+ * It also needs a session if one of the session's spaces has few other sessions. Hubs, spokes,
+ * relays and pairs of nodes therefore keep their sessions. In contrast, a seed node that every
+ * other node dials loses most of its sessions.
  */
 #include "presence/unneeded_sessions.h"
 
@@ -40,7 +41,7 @@ static void need_count(struct msy_mesh *mesh, const struct msy_mesh_link *link)
     }
 }
 
-/* True if a space that is open in this session would have too few sessions without it. */
+/* True if closing this session would leave one of its open spaces with too few sessions. */
 static bool need_for_space(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     for (uint32_t i = 0; i < link->channels_count; i++) {
@@ -125,8 +126,8 @@ static meshsync_status seek_address(struct msy_mesh *mesh, struct msy_store_txn 
     return status;
 }
 
-/* For each space with too few sessions, marks some addresses of its members to be dialled. They are
- * dialled even if the members are not neighbours. */
+/* For each space with too few sessions, selects some of its members to be dialled. The selected
+ * members need not be neighbours. */
 static void seek_members(struct msy_mesh *mesh)
 {
     struct msy_store_txn *txn = NULL;
@@ -146,7 +147,7 @@ static void seek_members(struct msy_mesh *mesh)
     }
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     for (uint32_t i = 0; i < 2 * count && lookups_left > 0 && status == MESHSYNC_OK; i++) {
-        /* Dead devices are tried last. They are not skipped, because they may only be cut off by a
+        /* Try dead devices last. Do not skip them, because they may only be cut off by a
          * partition. */
         struct msy_mesh_address *address = mesh->presence->addresses[(first + i) % count];
         if (address->has_device && !address->self && !address->sought &&
@@ -162,8 +163,8 @@ static void seek_members(struct msy_mesh *mesh)
 
 /* --- Timers --- */
 
-/* Returns true if neither side needs the session, and closes it after a delay. The accepting side
- * waits longer, so that normally the dialling side closes it. */
+/* Returns true if neither side needs the session, and closes the session after a delay. The
+ * accepting side uses a longer delay, so that normally the dialling side closes first. */
 static bool close_if_unneeded(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     uint64_t wait_ms = link->accepted ? 4 * (uint64_t)MSY_KEEP_SPARE_MS : MSY_KEEP_SPARE_MS;
@@ -184,8 +185,8 @@ void msy_unneeded_sessions_due(struct msy_mesh *mesh)
     for (uint32_t i = 0; i < mesh->spaces_count; i++) {
         mesh->spaces[i]->kept_count = 0;
     }
-    for (uint32_t pass = 0; pass < 2; pass++) { /* Count the unconditionally needed sessions
-                                                   first. */
+    for (uint32_t pass = 0; pass < 2; pass++) { /* The first pass counts the sessions that are
+                                                   always needed. */
         for (uint32_t i = 0; i < mesh->links_count; i++) {
             struct msy_mesh_link *link = mesh->links[i];
             if (link->state != MSY_LINK_LIVE || need_always(mesh, link) != (pass == 0)) {
@@ -203,7 +204,8 @@ void msy_unneeded_sessions_due(struct msy_mesh *mesh)
     }
     if (joins != mesh->presence->neighbours.joining) {
         mesh->presence->neighbours.joining = joins;
-        msy_mesh_address_wake(mesh); /* Any known device may be able to admit this node. */
+        msy_mesh_address_wake(mesh); /* While this node is joining a space, any known device is
+                                        worth dialling. */
     }
     again = again || joins;
     if (mesh->presence->neighbours.seek_at_ms <= mesh->now_ms && again) {

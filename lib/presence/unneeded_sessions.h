@@ -8,7 +8,8 @@
 /* Interval at which a node checks which sessions it needs. */
 #define MSY_KEEP_MS 1000u
 
-/* Reports to peers which sessions this node needs, and closes those that neither side needs. */
+/* Tells each peer whether this node needs the session with it, and closes the sessions that neither
+ * side needs. */
 void msy_unneeded_sessions_due(struct msy_mesh *mesh);
 meshsync_status msy_unneeded_sessions_on_lean(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                               meshsync_bytes content);
