@@ -5,8 +5,9 @@
  * roots. Hash functions are supplied through struct msy_hasher, so this directory contains no
  * cryptography.
  *
- * An op lists the earlier ops that it supersedes, as "kill references". A change is "trimmed" if
- * some of its ops were dropped by compaction or had their values redacted by an erasure.
+ * An op lists the earlier ops that it supersedes. The entries of this list are called "kill
+ * references". A change is "trimmed" if compaction has dropped some of its ops, or an erasure has
+ * redacted their values.
  */
 #ifndef MSY_WIRE_CHANGE_H
 #define MSY_WIRE_CHANGE_H
@@ -19,7 +20,8 @@
 
 enum {
     MSY_CHANGE_VERSION = 1,
-    MSY_CHANGE_VERSION_MAX = 2, /* For changes that a reader of version 1 would misinterpret. */
+    MSY_CHANGE_VERSION_MAX = 2, /* Version 2 marks changes that a version 1 parser would
+                                   misinterpret. */
     MSY_CHANGE_HASH_BYTES = 32,
     MSY_CHANGE_SECRET_BYTES = 16,
     MSY_CHANGE_SIGNATURE_BYTES = 64,
@@ -30,8 +32,10 @@ enum {
                                                               msy_change_prefix()). */
     MSY_HEAD_HASH_BYTES = 16,
     MSY_SALT_BYTES = 16,
-    MSY_BODY_ELEMENTS = 6, /* Array length of a body. A trimmed body has one more element. */
-    MSY_OP_ELEMENTS = 5,   /* Array length of an op. Explicit salts add one element. */
+    MSY_BODY_ELEMENTS = 6, /* Number of array elements in a body. After compaction or erasure, a
+                              body has one more. */
+    MSY_OP_ELEMENTS = 5,   /* Number of array elements in an op. An op that stores its salts has one
+                              more. */
     MSY_STREAM_PART_BYTES = 64
 };
 
@@ -47,35 +51,37 @@ enum msy_op_kind {
 
 enum msy_change_flag { MSY_CHANGE_EXPLICIT = 1 };
 
-/* How much of an op remains after trimming. A redacted or dropped op is parsed as MSY_OP_ERASE, so
- * it adds no value to the state. */
+/* How much of an op remains after compaction or erasure. A redacted or dropped op is parsed as
+ * MSY_OP_ERASE, so it adds no value to the state. */
 enum msy_op_form {
     MSY_OP_INTACT = 0,
-    MSY_OP_REDACTED =
-        1, /* Redacted: its value was erased, but its path and kill references remain. */
-    MSY_OP_DROPPED = 2 /* Dropped: only its collection is known, and its path is empty. */
+    MSY_OP_REDACTED = 1, /* The value was erased. The path and the list of superseded ops remain. */
+    MSY_OP_DROPPED = 2   /* Compaction removed the op. Only its collection is known, and its path is
+                          empty. */
 };
 
-/* How much of a change remains after trimming. The header and root are the same in every form. */
+/* How much of a change remains after compaction or erasure. The header and the Merkle root are the
+ * same in every form. */
 enum msy_change_form {
     MSY_FORM_FULL = 0,
-    MSY_FORM_REDACTED = 1, /* Trimmed, but no op was dropped. */
-    MSY_FORM_PARTIAL = 2   /* Some ops were dropped, along with their kill references. */
+    MSY_FORM_REDACTED = 1, /* Values may have been erased, but every op is still present. */
+    MSY_FORM_PARTIAL = 2   /* Some ops were removed, along with their lists of superseded ops. */
 };
 
 struct msy_hasher {
     void (*hash)(uint8_t *out, size_t out_len, const meshsync_bytes *parts, size_t parts_count);
     void (*stream)(uint8_t *out, size_t n, const uint8_t key[32], const uint8_t nonce[12]);
     void (*hash_four)(struct msy_short four[MSY_SHORTS]); /* May be NULL. */
-    /* Computes one block of the stream. Only msy_change_some_hashes() uses this. */
+    /* Computes one block of the key stream. Only msy_change_some_hashes() calls this function. */
     void (*stream_part)(uint8_t out[MSY_STREAM_PART_BYTES], uint32_t number, const uint8_t key[32],
                         const uint8_t nonce[12]);
-    const struct msy_helper *helper; /* Borrowed. If NULL, the calling thread computes all
-                                        hashes. */
+    const struct msy_helper *helper; /* A borrowed helper thread. If NULL, the calling thread
+                                        computes all hashes. */
 };
 
-/* Defines the order of the heads (causal dependencies) in a header. If an actor's history has
- * forked, two heads may have the same actor and sequence number, so the hash breaks ties. */
+/* Compares two causal dependencies (heads), to sort them in a change header. If an actor's history
+ * has forked, two heads may have the same actor and sequence number. The hash then breaks the
+ * tie. */
 static inline int msy_head_compare(const struct msy_tip *a, const struct msy_tip *b)
 {
     int order = msy_actor_compare(&a->actor, &b->actor);
@@ -85,7 +91,8 @@ static inline int msy_head_compare(const struct msy_tip *a, const struct msy_tip
     return order != 0 ? order : memcmp(a->hash, b->hash, MSY_HEAD_HASH_BYTES);
 }
 
-/* The header of a change. Fixed-size fields are copied, and the others point into the change. */
+/* The header of a change. Fixed-size fields are copied. Variable-size fields point into the encoded
+ * change. */
 struct msy_change_header {
     uint32_t version; /* 1 or 2; 0 is written as 1. */
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
@@ -94,13 +101,13 @@ struct msy_change_header {
     uint8_t prev[MSY_CHANGE_HASH_BYTES]; /* Zero when seq is 1. */
     uint64_t hlc;
     uint32_t heads_count;
-    struct msy_tip heads[MSY_CHANGE_HEADS_MAX]; /* Only the first MSY_HEAD_HASH_BYTES of hash are
-                                                   set. */
+    struct msy_tip heads[MSY_CHANGE_HEADS_MAX]; /* Only the first MSY_HEAD_HASH_BYTES of each hash
+                                                   are set. */
     uint8_t root[MSY_CHANGE_HASH_BYTES];
     uint32_t flags;
     meshsync_bytes meta; /* Raw msgpack map, or empty. */
-    /* The following members describe the actor's epoch. They are set only in its first change (seq
-     * 1). */
+    /* The following members identify the device and epoch of the actor. They are set only in the
+     * actor's first change (seq 1). */
     uint8_t device[MSY_CHANGE_DEVICE_BYTES];
     uint64_t ordinal;
     uint8_t tag[MSY_CHANGE_TAG_BYTES];
@@ -109,27 +116,30 @@ struct msy_change_header {
 };
 
 struct msy_op {
-    uint32_t collection; /* Index into collections. */
+    uint32_t collection; /* Index into the change's `collections` array. */
     uint32_t kind;
     meshsync_bytes path;    /* Encoded path. */
     meshsync_bytes payload; /* Raw msgpack value. */
-    uint32_t kills_first;   /* Index into kills. */
+    uint32_t kills_first;   /* Index into the change's `kills` array. */
     uint32_t kills_count;
-    uint32_t at;       /* Byte offset in the change. */
-    uint32_t salts_at; /* Offset of the op's explicit salts, or 0 if it has none. A redacted op has
-                          a salt and a hash there. */
+    uint32_t at; /* Byte offset in the change. */
+    /* Byte offset of the salts stored with the op, or 0 if none are stored. For a redacted op, the
+     * offset points to the path salt and the payload hash. */
+    uint32_t salts_at;
     enum msy_op_form form;
 };
 
-/* The position of an op in a change, which allows parsing it without the other ops. */
+/* The position of an op in a change. Given the position, the op can be parsed without parsing the
+ * other ops. */
 struct msy_op_place {
     uint32_t index;
     uint32_t at;
 };
 
 struct msy_kill {
-    uint32_t ref;   /* 0 for this change, otherwise refs[ref - 1]. */
-    uint32_t index; /* Index of the superseded op in that change. */
+    uint32_t ref;   /* The change that holds the superseded op: 0 for this change, otherwise
+                       refs[ref - 1]. */
+    uint32_t index; /* Index of the superseded op in the change given by `ref`. */
 };
 
 struct msy_ref {
@@ -138,7 +148,7 @@ struct msy_ref {
     uint64_t hash_prefix;
 };
 
-/* A parsed change. It owns its arrays and reuses them for the next parse. */
+/* A parsed change. The struct owns its arrays and reuses them for the next parse. */
 struct msy_change {
     meshsync_bytes bytes; /* The entire change; borrowed. */
     meshsync_bytes header_bytes;
@@ -146,8 +156,9 @@ struct msy_change {
     meshsync_bytes body_bytes;
     struct msy_change_header header;
     enum msy_change_form form;
-    const uint8_t *secret;   /* 16 bytes, or NULL if each op has explicit salts. */
-    meshsync_bytes subtrees; /* Subtree hashes that replace the dropped ops. */
+    const uint8_t *secret;   /* The 16 bytes from which salts are derived, or NULL if each op stores
+                                its salts. */
+    meshsync_bytes subtrees; /* Merkle subtree hashes that replace the ops removed by compaction. */
     uint32_t bounds_count;
     uint32_t collections_count;
     uint32_t refs_count;
@@ -173,8 +184,9 @@ void msy_change_fini(struct msy_change *change);
  */
 meshsync_status msy_change_parse(struct msy_change *change, meshsync_bytes bytes,
                                  meshsync_error *error);
-/* msy_change_pick() scans an already validated change for ops whose path satisfies `wants`, and
- * skips the other ops cheaply. It appends one struct msy_op_place per match, in ascending order. */
+/* msy_change_pick() finds the ops of an already validated change whose path is accepted by the
+ * `wants` callback. The other ops are skipped cheaply. The function appends one struct msy_op_place
+ * per match to `places`, in ascending order. */
 typedef bool (*msy_change_wants_fn)(const void *user, meshsync_bytes path);
 meshsync_status msy_change_pick(struct msy_change *change, meshsync_bytes bytes,
                                 msy_change_wants_fn wants, const void *user,
@@ -183,13 +195,14 @@ meshsync_status msy_change_pick(struct msy_change *change, meshsync_bytes bytes,
  * ops_count equals count. */
 meshsync_status msy_change_parse_some(struct msy_change *change, meshsync_bytes bytes,
                                       const struct msy_op_place *places, uint32_t count);
-/* Parses only the header, the signature and body_bytes, for the log and for routing. */
+/* Parses only the header and the signature, and locates the body. The log and the routing code need
+ * no more than this. */
 meshsync_status msy_change_parse_header(meshsync_bytes bytes, struct msy_change_header *header,
                                         meshsync_bytes *header_bytes, const uint8_t **signature,
                                         meshsync_bytes *body_bytes);
 
-/* Writes the prefix shared by all changes of a space that have header version 1: the msgpack array
- * header, the version and the space id. */
+/* Writes the leading bytes that are identical in all version 1 changes of a space. These bytes are
+ * the msgpack array header, the version and the space id. */
 void msy_change_prefix(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
                        uint8_t start[MSY_CHANGE_PREFIX_BYTES]);
 
@@ -197,43 +210,45 @@ void msy_change_prefix(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
  * msy_change_prefix(). */
 bool msy_change_has_prefix(meshsync_bytes change);
 
-/* Locates the collection names in a body. The caller reads *count names from *names with
- * msy_mp_str(). The rest of the body is not checked. */
+/* Locates the collection names in the body of a change. Sets *count to the number of names, and
+ * positions `names` for reading them with msy_mp_str(). The rest of the body is not checked. */
 bool msy_change_collections(meshsync_bytes body, struct msy_cursor *names, uint32_t *count);
-/* The fields of a body that precede its commit boundaries. */
+/* The leading fields of a change's body, up to but excluding the list of commit boundaries. */
 struct msy_body_head {
     enum msy_change_form form;
     meshsync_bytes subtrees;
     meshsync_bytes secret; /* May be empty. */
 };
 bool msy_change_read_head(struct msy_cursor *cursor, struct msy_body_head *head);
-/* True if the op at the cursor was dropped. A dropped op is encoded as its collection index instead
- * of an array. */
+/* True if compaction has removed the op at the cursor. A removed op is encoded as its collection
+ * index instead of an array. */
 static inline bool msy_change_at_dropped(const struct msy_cursor *cursor)
 {
     return msy_cursor_left(cursor) > 0 && (cursor->at[0] <= 0x7f || cursor->at[0] == 0xcc);
 }
-/* Returns the form of a body from its first bytes, or MSY_FORM_FULL if they are malformed. */
+/* Reads the first bytes of a change's body and returns its enum msy_change_form. Returns
+ * MSY_FORM_FULL if the bytes are malformed. */
 enum msy_change_form msy_change_form_of(meshsync_bytes body);
-/* True if a change has an op outside the control collection, whose name is empty. */
+/* True if a change has an op outside the control collection. The control collection is the
+ * collection with the empty name. */
 bool msy_change_has_data(meshsync_bytes change);
 
-/* Computes the change hash, H(32; header, signature). */
+/* Computes the change hash, which is the 32-byte hash of the header followed by the signature. */
 void msy_change_hash(const struct msy_hasher *hasher, meshsync_bytes header_bytes,
                      const uint8_t signature[MSY_CHANGE_SIGNATURE_BYTES],
                      uint8_t hash[MSY_CHANGE_HASH_BYTES]);
-/* Appends the signed bytes to out: "meshsync change 1" || header. */
+/* Appends to `out` the bytes that the signature covers: "meshsync change 1" || header. */
 meshsync_status msy_change_signed_bytes(meshsync_bytes header_bytes, struct msy_buf *out);
 /* Computes the actor id from the epoch fields of a header. */
 void msy_change_actor_id(const struct msy_hasher *hasher, const struct msy_change_header *header,
                          struct msy_actor *actor);
-/* Computes the id of a fork line, which is one branch of an actor's forked history. The id is a
- * hash of the actor, seq and full hash of the branch's first change. */
+/* Computes the id of one branch of an actor's forked history. The id is a hash of the actor, seq
+ * and full hash of the branch's first change. */
 void msy_change_fork_line_id(const struct msy_hasher *hasher, const struct msy_tip *first,
                              struct msy_actor *id);
-/* Computes the op hashes of a parsed change (ops_count * 32 bytes) and their root. The slots of
- * dropped ops are not written. If the change has too many or too few subtree hashes, the computed
- * root differs from the root in the header. */
+/* Computes the op hashes of a parsed change (ops_count * 32 bytes) and their Merkle root. No hash
+ * is written for ops that compaction has removed. If the change has too many or too few subtree
+ * hashes, the computed root differs from the root in the header. */
 meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
                                      const struct msy_change *change, uint8_t *hashes,
                                      uint8_t root[MSY_CHANGE_HASH_BYTES]);
@@ -252,16 +267,16 @@ void msy_change_salts(const struct msy_hasher *hasher, const struct msy_change *
 meshsync_status msy_change_check(const struct msy_hasher *hasher, const struct msy_change *change,
                                  const uint8_t hash[MSY_CHANGE_HASH_BYTES], struct msy_buf *hashes);
 
-/* Builds a change: reset the builder, add ops with their kill references, then finish. Buffers are
- * reused. msy_builder_finish() reports the first error of the earlier calls. */
+/* Builds a change. The caller resets the builder, adds the ops, and calls msy_builder_finish(),
+ * which reports the first error of the earlier calls. Buffers are reused between changes. */
 struct msy_change_builder {
     struct msy_alloc *alloc;
     struct msy_buf ops;   /* Packed ops. */
     struct msy_buf out;   /* The finished change. */
-    struct msy_buf kills; /* (ref, index) pairs for the next op. */
+    struct msy_buf kills; /* The ops that the next op supersedes, as (ref, index) pairs. */
     struct msy_ref *refs;
     uint32_t refs_count, refs_cap;
-    uint32_t *ref_slots; /* Open-addressing index of refs. */
+    uint32_t *ref_slots; /* Open-addressing hash table over `refs`. */
     uint32_t ref_slots_cap;
     char (*collections)[MESHSYNC_NAME_BYTES_MAX + 1];
     uint32_t collections_count, collections_cap;
@@ -274,23 +289,22 @@ struct msy_change_builder {
 
 void msy_builder_init(struct msy_change_builder *builder, struct msy_alloc *alloc);
 void msy_builder_fini(struct msy_change_builder *builder);
-/* Begins a new change and keeps the memory. */
+/* Begins a new change, reusing the builder's buffers. */
 void msy_builder_reset(struct msy_change_builder *builder);
-/* These functions add a kill reference to the next op. With msy_builder_kill(), that op supersedes
- * an op of another change. With msy_builder_kill_own(), it supersedes an earlier op of this
- * change. */
+/* These functions record that the next op supersedes an earlier op. msy_builder_kill() takes an op
+ * of another change, and msy_builder_kill_own() takes an op of the change being built. */
 void msy_builder_kill(struct msy_change_builder *builder, const struct msy_ref *ref,
                       uint32_t index);
 void msy_builder_kill_own(struct msy_change_builder *builder, uint32_t index);
-/* Adds an op with the kill references added since the previous op. Sets *index to the op's
- * index. */
+/* Adds an op, and sets *index to its index. The op supersedes the ops passed to msy_builder_kill()
+ * and msy_builder_kill_own() since the previous op was added. */
 meshsync_status msy_builder_op(struct msy_change_builder *builder, meshsync_bytes collection,
                                uint32_t kind, meshsync_bytes path, meshsync_bytes payload,
                                uint32_t *index);
 /* Marks the end of one commit, in a change that groups several commits. */
 void msy_builder_bound(struct msy_change_builder *builder);
 
-/* Signs header bytes prepared with msy_change_signed_bytes. */
+/* Signs a message that msy_change_signed_bytes() has prepared. */
 typedef void (*msy_sign_fn)(void *user, meshsync_bytes message,
                             uint8_t signature[MSY_CHANGE_SIGNATURE_BYTES]);
 /* The signer, hasher and randomness needed to finish a change. All are borrowed. */
@@ -307,10 +321,10 @@ struct msy_built {
     uint8_t *hash;             /* MSY_CHANGE_HASH_BYTES: the change hash. */
 };
 /*
- * Completes the header (the root, and header->actor if seq is 1) and signs the change. The encoded
- * change stays in builder->out until the next reset. built->change receives the parsed form and
- * built->hashes receives ops_count * 32 bytes. If only one commit boundary was recorded, it is
- * omitted.
+ * Completes the header and signs the change. Completing the header sets the Merkle root, and also
+ * header->actor if seq is 1. The encoded change stays in builder->out until the next reset.
+ * built->change receives the parsed form and built->hashes receives ops_count * 32 bytes. A change
+ * with a single commit stores no commit boundary.
  */
 meshsync_status msy_builder_finish(struct msy_change_builder *builder,
                                    struct msy_change_header *header,

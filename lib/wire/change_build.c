@@ -67,11 +67,12 @@ static bool builder_reserve(struct msy_change_builder *builder, void *array, uin
     return true;
 }
 
-/* ---- Table of the changes that kill references point to ---- */
+/* ---- Table of the changes that contain superseded ops ---- */
 
 static uint32_t ref_slot(const struct msy_change_builder *builder, const struct msy_ref *ref)
 {
-    /* Only lookups in this table use this hash, so any mix of the fields is good enough. */
+    /* This hash is used only for lookups in the builder's table, so any mix of the fields is good
+     * enough. */
     uint64_t mixed = (ref->hash_prefix ^ (ref->seq * UINT64_C(0x9e3779b97f4a7c15))) *
                      UINT64_C(0xd6e8feb86659fd93);
     return (uint32_t)(mixed >> 32) & (builder->ref_slots_cap - 1);
@@ -113,7 +114,8 @@ static bool ref_grow_slots(struct msy_change_builder *builder)
     return true;
 }
 
-/* Finds or adds a ref in the table. Returns its 1-based number, or 0 on failure. */
+/* Looks up a referenced change in builder->refs, adding it if necessary. Returns its 1-based
+ * number, or 0 on failure. */
 static uint32_t ref_number(struct msy_change_builder *builder, const struct msy_ref *ref)
 {
     if (!ref_grow_slots(builder)) {
@@ -344,9 +346,9 @@ static void put_body(const struct msy_change_builder *builder, const uint8_t *se
     (void)msy_buf_append(out, builder->ops.data, builder->ops.len);
 }
 
-/* Writes the header, a zero signature and the body. The header's Merkle root is still zero. The
- * root and the signature have fixed lengths, so the result can already be parsed, and both are
- * filled in later. */
+/* Writes the header, the signature and the body, with zeros in place of the Merkle root and the
+ * signature. Both are filled in later. Their lengths are fixed, so the result can already be
+ * parsed. */
 static meshsync_status builder_assemble(struct msy_change_builder *builder,
                                         const struct msy_change_header *header,
                                         const uint8_t *secret, size_t *header_len)

@@ -119,14 +119,15 @@ static void batch_add(struct hash_batch *batch, const meshsync_bytes *parts, siz
     }
 }
 
-/* Computes the root of a whole chunk, level by level. */
+/* Computes the Merkle root of CHUNK_OPS op hashes, level by level. */
 static void merkle_chunk(const struct msy_hasher *hasher, const uint8_t *hashes, uint8_t *root)
 {
     uint8_t nodes[CHUNK_OPS / 2][MSY_CHANGE_HASH_BYTES];
     struct hash_batch batch = {.hasher = hasher};
     const uint8_t *from = hashes;
     for (size_t count = CHUNK_OPS / 2; count > 0; count /= 2) {
-        /* This works in place, because each node overwrites a hash that has already been read. */
+        /* Each level is computed in place, because each new hash overwrites a hash that has already
+         * been read. */
         for (size_t i = 0; i < count; i++) {
             const meshsync_bytes parts[] = {
                 hash_text("node"),
@@ -157,9 +158,9 @@ static void hash_put_kill(uint8_t *out, const struct msy_change *change,
     msy_put_be32(out + 32, kill->index);
 }
 
-/* Writes the skeleton of ops[i] and returns its length. The skeleton is the op's index, kind and
- * collection, and the ops that it supersedes. out must be large enough. `index` is the op's index
- * in the whole change. */
+/* Writes the unsalted hash input of ops[i] to `out`, and returns its length. This input consists of
+ * the op's index, kind and collection, and the list of ops that it supersedes. `out` must be large
+ * enough. `index` is the op's index in the whole change. */
 static size_t hash_skeleton(const struct msy_change *change, uint32_t i, uint32_t index,
                             uint8_t *out)
 {
@@ -190,7 +191,8 @@ struct hash_job {
                                           parsed. */
     const uint8_t *salts;              /* Two salts per op. */
     uint8_t *hashes;                   /* One hash per op. */
-    uint8_t *rows; /* Per chunk: a byte that is 1 if all its ops are hashed, then its root. */
+    uint8_t *rows; /* One row per chunk of ops: a flag byte (1 if all its ops are hashed), then the
+                      chunk's Merkle root. */
 };
 
 /* The salted hashes of an op's path and payload. */
@@ -227,8 +229,9 @@ static void hash_op(const struct hash_job *job, struct hash_batch *batch, uint32
     batch_add(batch, whole, 4, job->hashes + (size_t)i * MSY_CHANGE_HASH_BYTES);
 }
 
-/* Hashes the ops in [first, end), which must fit in one batch. Skips ops that were dropped or
- * supersede too many ops, and then returns false. */
+/* Hashes the ops in [first, end), which must fit in one batch. Skips ops that compaction has
+ * removed, and ops that supersede more than CHUNK_KILLS_MAX ops. Returns false if any op was
+ * skipped. */
 static bool hash_some(const struct hash_job *job, uint32_t first, uint32_t end)
 {
     uint8_t skeleton[SKELETON_FIXED + MESHSYNC_NAME_BYTES_MAX + CHUNK_KILLS_MAX * KILL_BYTES];
@@ -271,7 +274,7 @@ static void hash_chunk(void *user, uint32_t chunk)
     }
 }
 
-/* Hashes the ops that the chunks have skipped. */
+/* Hashes the ops that supersede more than CHUNK_KILLS_MAX ops, which hash_some() skips. */
 static meshsync_status hash_rest(const struct hash_job *job, struct msy_buf *input)
 {
     const struct msy_change *change = job->change;
@@ -297,7 +300,7 @@ static meshsync_status hash_rest(const struct hash_job *job, struct msy_buf *inp
     return MESHSYNC_OK;
 }
 
-/* Adds the ops of one collection to tree. */
+/* Adds the op hashes of one collection to the Merkle tree `tree`. */
 static void hash_collection(const struct hash_job *job, uint32_t collection,
                             struct msy_cursor *subtrees, struct msy_tree *tree)
 {
@@ -404,7 +407,8 @@ meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
     return status;
 }
 
-/* Computes the salts of selected ops. Each block of the stream holds the salts of two ops. */
+/* Computes the salts of the selected ops. Each block of the key stream holds the salts of two
+ * ops. */
 static void hash_some_salts(const struct hash_job *job, uint8_t *salts)
 {
     static const uint8_t nonce[12];

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Converts between meshsync_lineage and the canonical msgpack map in a change header. */
+/* Converts a commit's metadata between meshsync_lineage and the canonical msgpack map in a change
+ * header. */
 #include "wire/change_lineage.h"
 
 #include <string.h>
@@ -93,7 +94,7 @@ static meshsync_status lineage_check_all(const meshsync_lineage *lineage, meshsy
     return status;
 }
 
-/* One entry of the map. text is NULL for the list of inputs. */
+/* One entry of the metadata map. `text` is NULL for the entry that lists the inputs. */
 struct lineage_pair {
     const char *name;
     const char *text;
@@ -108,8 +109,8 @@ static void lineage_smaller(struct lineage_pair *best, const char *after, const 
     }
 }
 
-/* Returns the entry with the smallest name greater than `after`, because the keys of a canonical
- * map must ascend. */
+/* Returns the entry with the smallest name greater than `after`. Entries are visited in this order
+ * because the keys of a canonical map must be sorted. */
 static struct lineage_pair lineage_next(const meshsync_lineage *lineage, const char *after)
 {
     const struct lineage_pair texts[] = {
@@ -195,8 +196,8 @@ void msy_lineage_fini(struct msy_lineage_storage *storage)
     storage->notes_cap = 0;
 }
 
-/* Stores a NUL-terminated copy of text. The reserved space has room for the NUL, because each
- * string's msgpack header took at least one byte. */
+/* Stores a NUL-terminated copy of `text`. The buffer has room for the NUL, because it is as large
+ * as the encoded map, where each string has a header. */
 static const char *lineage_copy(struct msy_lineage_storage *storage, meshsync_bytes text)
 {
     uint8_t *at = storage->text.data + storage->text.len;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encodes and decodes the lineage of a change, which records why the change was made and from which
- * inputs. The lineage is the `meta` map of the header (docs/internals/format.md, section 3). */
+/* Encodes and decodes a commit's metadata (meshsync_lineage), which records why a change was made
+ * and from which inputs. The metadata is stored as the `meta` map of the change header
+ * (docs/internals/format.md, section 3). */
 #ifndef MSY_WIRE_CHANGE_LINEAGE_H
 #define MSY_WIRE_CHANGE_LINEAGE_H
 
@@ -9,12 +10,12 @@
 #include "base/buf.h"
 #include "base/limits.h"
 
-/* Replaces the content of out with the encoded lineage, or empties out if the lineage is empty.
- * Fails with E_INVALID, E_LIMIT or E_NO_MEMORY, and sets the error message. */
+/* Encodes a commit's metadata into `out`, replacing the previous content. If there is no metadata,
+ * `out` is left empty. Fails with E_INVALID, E_LIMIT or E_NO_MEMORY, and sets the error message. */
 meshsync_status msy_lineage_write(const meshsync_lineage *lineage, struct msy_buf *out,
                                   meshsync_error *error);
 
-/* Storage for the strings and arrays that a decoded lineage points to. */
+/* Storage for the strings and arrays that a decoded meshsync_lineage points to. */
 struct msy_lineage_storage {
     struct msy_buf text;
     const char **inputs;

@@ -31,7 +31,8 @@ void msy_tree_add(const struct msy_hasher *hasher, struct msy_tree *tree, const 
     }
 }
 
-/* Merging from the right is equivalent to splitting the leaves at the largest power of two. */
+/* Returns the Merkle root by merging the remaining subtrees from right to left. The result is the
+ * same as recursively splitting the leaves at the largest power of two. */
 const uint8_t *msy_tree_root(const struct msy_hasher *hasher, struct msy_tree *tree)
 {
     while (tree->depth > 1) {
@@ -40,8 +41,8 @@ const uint8_t *msy_tree_root(const struct msy_hasher *hasher, struct msy_tree *t
     return tree->nodes[0];
 }
 
-/* Advances to the collection's next op that is still present, and counts the dropped ops on the
- * way. */
+/* Advances to the collection's next op that compaction has not removed. Adds the number of removed
+ * ops that it passes to walk->dropped. */
 static void tree_skip_dropped(struct msy_tree_walk *walk)
 {
     for (; walk->next < walk->change->ops_count; walk->next++) {

@@ -31,7 +31,7 @@ void msy_change_fini(struct msy_change *change)
 
 /* ---- Header ---- */
 
-/* [actor, seq, hash of hash_len bytes] */
+/* Parses the array [actor, seq, hash], where the hash has `hash_len` bytes. */
 static bool parse_tip(struct msy_cursor *cursor, struct msy_tip *tip, size_t hash_len)
 {
     uint32_t count = 0;
@@ -229,8 +229,8 @@ static meshsync_status parse_refs(struct msy_change *change, struct msy_cursor *
     return MESHSYNC_OK;
 }
 
-/* Checks the table of a RESET or CLEAR op. Each row holds an actor and `numbers` integers, and the
- * rows ascend by actor. */
+/* Checks the payload of a RESET or CLEAR op, which is a list of rows sorted by actor. Each row
+ * holds an actor id followed by integers. `numbers` is the count of integers per row. */
 static bool parse_actor_rows(meshsync_bytes payload, uint32_t numbers)
 {
     struct msy_cursor cursor;
@@ -323,8 +323,8 @@ static bool parse_collection(const struct msy_change *change, struct msy_cursor 
     return true;
 }
 
-/* Control records must never be dropped or redacted, because all nodes must evaluate permissions
- * from the same records. */
+/* True if the op may be dropped or redacted. Control records must stay intact, because all nodes
+ * must evaluate permissions from the same records. */
 static bool parse_may_trim(const struct msy_change *change, const struct msy_op *op)
 {
     return change->collections[op->collection].len > 0;
@@ -359,7 +359,7 @@ static bool parse_salts(const struct msy_change *change, struct msy_cursor *curs
     return salts.len == 2 * MSY_SALT_BYTES;
 }
 
-/* Parses the op at index into op. */
+/* Parses the op at the cursor into `op`. `index` is the op's index in the change. */
 static meshsync_status parse_op(struct msy_change *change, struct msy_cursor *cursor,
                                 uint32_t index, struct msy_op *op, uint32_t *collections_seen)
 {
@@ -494,8 +494,8 @@ meshsync_status msy_change_parse_some(struct msy_change *change, meshsync_bytes 
     return status;
 }
 
-/* Fast path that skips an op with a short payload and no kill references. Returns false, without
- * moving the cursor, for any other op. */
+/* Skips one op and gets its path, if the op has a short payload and supersedes no other op. For any
+ * other op, returns false without moving the cursor. */
 static bool pick_fast(struct msy_cursor *cursor, meshsync_bytes *path)
 {
     enum { HEAD_BYTES = 5, TAIL_BYTES = 3 };

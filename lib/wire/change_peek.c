@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads a change's form and collections without parsing the whole change. The functions are
- * declared in wire/change.h. */
+/* Reads a change's collections and its enum msy_change_form without parsing the whole change. The
+ * functions are declared in wire/change.h. */
 #include "wire/change.h"
 #include "wire/msgpack_check.h"
 

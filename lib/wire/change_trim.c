@@ -9,19 +9,22 @@
 
 enum { TRIM_SALTS_BYTES = 2 * MSY_SALT_BYTES };
 
-/* State of one trim. Append errors are recorded in the buffer and checked once at the end. */
+/* The state of re-encoding one change. Append errors are recorded in the output buffer and checked
+ * once at the end. */
 struct trim {
     const struct msy_hasher *hasher;
     const struct msy_change *change;
     const uint8_t *forms;
-    bool salted;     /* Write explicit salts for each op and omit the secret. */
+    bool salted;     /* True if each op stores its salts and the change's salt secret is omitted. */
     uint8_t *hashes; /* Op hashes. */
-    uint8_t *salts;  /* Op salts, if the change had a secret. */
-    uint32_t *refs;  /* New 1-based number of each ref, or 0 if no remaining op uses it. */
+    uint8_t *salts;  /* Op salts, if they were derived from the change's salt secret. */
+    uint32_t *refs;  /* New 1-based number of each referenced change, or 0 if no remaining op refers
+                        to it. */
     struct msy_buf *out;
 };
 
-/* Appends the subtrees of a run of dropped ops, and starts the next run. */
+/* Appends the Merkle subtree hashes for a run of consecutive dropped ops, and starts the next
+ * run. */
 static void trim_run(struct msy_tree *run, uint32_t end, struct msy_buf *subtrees)
 {
     (void)msy_buf_append(subtrees, run->nodes, (size_t)run->depth * MSY_CHANGE_HASH_BYTES);

@@ -8,12 +8,14 @@
 #include "wire/change.h"
 
 /*
- * Appends the trimmed change to out. `forms` holds the new enum msy_op_form of each op. A redacted
- * or dropped op cannot be restored. Only ops that write a value can be redacted, and control
- * records must stay intact. If any op is redacted, the change's salt secret is removed. With that
- * secret, an attacker could test guesses of the value against its hash.
+ * Appends to `out` a copy of the change with some ops dropped or redacted. `forms` holds the new
+ * enum msy_op_form of each op. A redacted or dropped op cannot be restored. Only ops that write a
+ * value can be redacted, and control records must stay intact. If any op is redacted, the secret
+ * from which the salts are derived is removed. Otherwise an attacker could use the secret to test
+ * guesses of the redacted value against its hash.
  *
- * Fails with E_STORE_CORRUPT if the ops do not match the root in the header, or with E_NO_MEMORY.
+ * Fails with E_STORE_CORRUPT if the ops do not match the Merkle root in the header, or with
+ * E_NO_MEMORY.
  */
 meshsync_status msy_change_trim(const struct msy_hasher *hasher, const struct msy_change *change,
                                 const uint8_t *forms, struct msy_buf *out);

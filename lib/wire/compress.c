@@ -3,22 +3,22 @@
  * memory. */
 #include "wire/compress.h"
 
-/* zstd's static-allocation API is not part of its stable interface, but has not changed since 1.3.
- * Without it, a stream's memory would not count against the node's limit. */
+/* Enables zstd's static-allocation API, so that a stream's memory counts against the node's memory
+ * limit. This API is not part of zstd's stable interface, but has not changed since version 1.3. */
 #define ZSTD_STATIC_LINKING_ONLY
 #include <zstd.h>
 
 enum { UNIT_PLAIN = 0, UNIT_PACKED = 1, HASH_LOG_MAX = 14, SLACK_BYTES = 32 };
 
-/* Each struct is the header of one memory block. zstd's workspace follows it and must be 8-byte
- * aligned. */
+/* Each of these two structs is at the start of its own memory block. zstd's workspace follows the
+ * struct and must be 8-byte aligned. */
 struct msy_compressor {
     struct msy_alloc *alloc;
     ZSTD_CStream *stream; /* Points into the same memory block. */
     size_t bytes;         /* Size of the block. */
-    size_t plain_bytes;   /* Input bytes in the current sample. */
+    size_t plain_bytes;   /* Input bytes in the current measurement of the compression ratio. */
     size_t packed_bytes;
-    size_t bypass_bytes; /* Bytes to send uncompressed before the next sample. */
+    size_t bypass_bytes; /* Bytes to send uncompressed before compression is tried again. */
     bool broken;
 };
 
@@ -104,8 +104,8 @@ void msy_compress_free(struct msy_compressor *compressor)
     }
 }
 
-/* Ends the sample once it is large enough, and pauses compression if the data shrank by less than a
- * sixteenth. */
+/* Checks the compression ratio once enough input has been compressed. Pauses compression if the
+ * data shrank by less than a sixteenth. */
 static void compress_check_ratio(struct msy_compressor *compressor)
 {
     if (compressor->plain_bytes < MSY_COMPRESS_SAMPLE_BYTES) {
@@ -197,8 +197,8 @@ void msy_decompress_free(struct msy_decompressor *decompressor)
     }
 }
 
-/* zstd gets one byte more output space than the announced length, so that a stream that produces
- * too much is detected. */
+/* Decompresses a message that must have exactly `announced` bytes. zstd is given one extra byte of
+ * output space, so that excess output is detected. */
 static bool decompress_stream(struct msy_decompressor *decompressor, struct msy_cursor *cursor,
                               size_t announced, struct msy_buf *message)
 {
@@ -208,7 +208,8 @@ static bool decompress_stream(struct msy_decompressor *decompressor, struct msy_
     while (before != in.pos + out.pos) {
         before = in.pos + out.pos;
         size_t hint = ZSTD_decompressStream(decompressor->stream, &out, &in);
-        if (ZSTD_isError(hint) || hint == 0) { /* 0: the frame ended, which is not allowed. */
+        if (ZSTD_isError(hint) || hint == 0) { /* 0 means that the zstd frame ended, which is not
+                                                  allowed. */
             return false;
         }
     }

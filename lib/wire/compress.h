@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Compresses messages with zstd. Each space in a session has its own stream in each direction, so
- * that the sizes of one space's messages reveal nothing about another space's content. Each message
- * is encoded as one unit, in one of two forms:
+ * Compresses messages with zstd. Each space in a session has its own stream in each direction. The
+ * sizes of one space's messages therefore reveal nothing about another space's content. Each
+ * encoded message (a "unit") has one of two forms:
  *
  *     u8 0, message                                 uncompressed; bypasses the stream
  *     u8 1, varint message length, zstd bytes       compressed; ends with a flush
@@ -44,18 +44,22 @@ size_t msy_decompress_bytes(void);
  * E_NO_MEMORY, and then sets *out to NULL. */
 meshsync_status msy_compress_new(struct msy_alloc *alloc, int level, struct msy_compressor **out);
 void msy_compress_free(struct msy_compressor *compressor);
-/* Encodes one message and appends it to unit. E_NO_MEMORY and E_LIMIT change nothing. After
- * E_INTERNAL the stream is unusable and the caller must close the session. */
+/* Encodes one message and appends the result to `unit`. A call that fails with E_NO_MEMORY or
+ * E_LIMIT has no effect. After E_INTERNAL the stream is unusable and the caller must close the
+ * session. */
 meshsync_status msy_compress_put(struct msy_compressor *compressor, meshsync_bytes message,
                                  struct msy_buf *unit);
-/* True if the first byte of a unit marks it as compressed. */
+/* True if the first byte of an encoded message marks the message as compressed. */
 bool msy_compress_is_packed(const uint8_t *unit);
 
 meshsync_status msy_decompress_new(struct msy_alloc *alloc, struct msy_decompressor **out);
 void msy_decompress_free(struct msy_decompressor *decompressor);
-/* Decompresses one unit and appends the result to message. Never allocates more than the limit of
- * `message` or MSY_COMPRESS_PLAIN_BYTES_MAX. E_NO_MEMORY and E_LIMIT change nothing. E_PROTOCOL
- * means that the unit is malformed: message is unchanged and the stream is unusable. */
+/*
+ * Decodes the encoded message in `unit` and appends the result to `message`. Never allocates more
+ * than the size limit of `message` or MSY_COMPRESS_PLAIN_BYTES_MAX. A call that fails with
+ * E_NO_MEMORY or E_LIMIT has no effect. If the input is malformed, returns E_PROTOCOL; `message` is
+ * then unchanged and the stream is unusable.
+ */
 meshsync_status msy_decompress_take(struct msy_decompressor *decompressor, meshsync_bytes unit,
                                     struct msy_buf *message);
 

@@ -6,7 +6,7 @@
 
 #include "wire/msgpack_check.h"
 
-/* A BYE carries the negative status as a positive number. */
+/* Status codes are negative, so a BYE message carries the absolute value. */
 enum { MESSAGE_REASON_MAX = 65535 };
 
 void msy_message_head(const uint8_t *head, uint8_t *type, uint32_t *len)
@@ -212,8 +212,8 @@ meshsync_status msy_message_put_change(struct msy_buf *out, size_t start, meshsy
     return status;
 }
 
-/* Writes the sender's device key and instance id. A short greeting carries only the parts that the
- * receiver cannot derive. */
+/* Writes the sender's device key and instance id. In the short form of the handshake greeting, the
+ * parts that the receiver can derive are omitted. */
 static void greeting_put_sender(struct msy_buf *out, const struct msy_greeting *greeting)
 {
     if (greeting->brief) {
@@ -323,8 +323,8 @@ bool msy_message_get_open(meshsync_bytes content, struct msy_open *open)
                !message_fixed(&cursor, 64, &open->proof)) {
         return false;
     }
-    /* The optional sixth element is the refusal reason. Any other value there is skipped, because a
-     * later release may have added it. */
+    /* The optional sixth element is the reason for refusing to open the space. A value that is not
+     * a valid reason is skipped, because a later release may use the element differently. */
     struct msy_cursor extra = cursor;
     uint64_t reason = 0;
     if (have > 5 && !open->grant && msy_mp_uint(&extra, &reason) && reason <= UINT8_MAX) {
@@ -521,8 +521,8 @@ bool msy_message_get_mended(meshsync_bytes content, uint32_t *channel, meshsync_
 static bool greeting_get_sender(struct msy_cursor *cursor, struct msy_greeting *greeting)
 {
     uint64_t sign = 0;
-    /* A short greeting has the sign bit of the device key here. A full greeting has the whole
-     * key. */
+    /* In the short form of the greeting, the next element is only the sign bit of the device key.
+     * In the full form, it is the whole key. */
     greeting->brief = msy_cursor_left(cursor) > 0 && cursor->at[0] <= 1;
     if (!greeting->brief) {
         return msy_mp_bin_copy(cursor, greeting->device, sizeof greeting->device) &&

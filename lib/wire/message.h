@@ -49,56 +49,65 @@ enum msy_message_type {
     MSY_MESSAGE_LIVING = 45
 };
 
-/* Feature bits of a greeting. A session may use the features that both sides have. Names in
- * capitals are the message types that a feature adds. */
+/* Feature bits that a node announces in the handshake. A session may use the features that both
+ * sides announce. Names in capitals are the message types that a feature adds. */
 enum msy_feature {
     MSY_FEATURE_CLOCK = 1,    /* CLOCK and ASK. */
     MSY_FEATURE_PACKED = 2,   /* PACKED. */
     MSY_FEATURE_NEAR = 4,     /* NEAR and LEAN. */
     MSY_FEATURE_MEMBERS = 8,  /* MEMBERS, SIGHT and TALLY. */
     MSY_FEATURE_SKETCH = 16,  /* SEEK, SKETCH and SWAP. */
-    MSY_FEATURE_SINCE = 32,   /* SINCE, the ASK for SINCE, and WANT tips without a hash. */
+    MSY_FEATURE_SINCE = 32,   /* SINCE, an ASK that requests SINCE, and WANT entries without a
+                                 hash. */
     MSY_FEATURE_MEND = 128,   /* MEND and MENDED. */
     MSY_FEATURE_TERMS = 256,  /* TERMS. */
-    MSY_FEATURE_EARLY = 512,  /* CHANGES that are not yet durable at the sender. */
+    MSY_FEATURE_EARLY = 512,  /* CHANGES messages may carry changes that are not yet durable at the
+                                 sender. */
     MSY_FEATURE_BRIEF = 1024, /* The session omits HELLO. */
-    MSY_FEATURE_ALONE = 2048, /* The sender has no other session at the time of this greeting. */
+    MSY_FEATURE_ALONE = 2048, /* The sender has no other session at the time of the handshake. */
     MSY_FEATURE_SHARE = 4096, /* SHARE, PART and FETCH. */
-    MSY_FEATURE_SHORT = 8192, /* Short greetings, and pushes that omit the space id. */
+    MSY_FEATURE_SHORT = 8192, /* A shorter handshake payload, and pushed changes that omit the space
+                                 id. */
     MSY_FEATURE_SPACE_V2 = 16384, /* Spaces of version 2. */
-    MSY_FEATURE_TOTALS = 65536,   /* Spaces whose digests use counter totals. */
+    MSY_FEATURE_TOTALS = 65536,   /* Spaces whose state digest hashes the total of each counter. */
     MSY_FEATURE_NAMES = 131072,   /* NAMES, ROLL and LIVING, for compacted changes. */
     MSY_FEATURE_TRIMMED = 262144, /* Changes with dropped or redacted ops. */
-    MSY_FEATURE_REASONS = 4194304 /* OPEN carries an up-to-date reason for a refusal. */
+    MSY_FEATURE_REASONS = 4194304 /* An OPEN message that refuses a space carries the current
+                                     reason. */
 };
 
-/* The reply that an ASK requests: a full VECTOR or a SINCE. */
+/* The reply that an ASK message requests: a full version vector (VECTOR) or a delta (SINCE). */
 enum msy_ask_level { MSY_ASK_LEVEL_VECTOR = 0, MSY_ASK_LEVEL_SINCE = 1 };
 
-/* A receiver skips unknown message types from this number up. Unknown lower types are an error. */
+/* A receiver skips an unknown message type if it is at least this number. An unknown type below
+ * this number is an error. */
 enum { MSY_MESSAGE_TYPE_OPTIONAL = 128 };
 
 enum {
     MSY_MESSAGE_HEAD_BYTES = 5, /* u8 type, be32 content length. */
-    MSY_BLIND_BYTES = 16,       /* A space id, hashed so that only members recognize it. */
+    MSY_BLIND_BYTES = 16,       /* Length of a blinded space id: a hash of the id that only members
+                                   can recognize. */
     MSY_TIP_PREFIX_BYTES = 8,   /* Length of a change hash prefix in messages. */
     MSY_CLOCK_BYTES = 16,       /* Length of a version vector digest. */
     MSY_DEVICE_BYTES = 32,
     MSY_INSTANCE_BYTES = 16,
-    MSY_INSTANCE_SHORT_BYTES = 8,  /* Instance id in a short greeting; the rest is zero. */
+    MSY_INSTANCE_SHORT_BYTES = 8,  /* Bytes of the instance id that the short handshake payload
+                                      carries; the rest is zero. */
     MSY_CHANGES_HEAD_BYTES = 5,    /* u8 flags, be32 channel. */
-    MSY_MESSAGE_TIPS_MAX = 8192,   /* Maximum number of tips per message. */
+    MSY_MESSAGE_TIPS_MAX = 8192,   /* Maximum number of (actor, seq, hash) entries per message. */
     MSY_MESSAGE_ENTRIES_MAX = 256, /* Maximum number of entries per ADDRESSES message. */
     MSY_MESSAGE_TEXT_MAX = 128     /* Maximum length of the text in a BYE, in bytes. */
 };
 
 enum msy_changes_flag {
-    MSY_CHANGES_STREAM = 1,       /* The message answers a WANT and uses up flow-control credit. */
+    MSY_CHANGES_STREAM = 1,       /* The message is a reply to a WANT message and uses up
+                                     flow-control credit. */
     MSY_CHANGES_DURABLE = 2,      /* The changes are durable at the sender. */
-    MSY_CHANGES_INTRODUCTION = 4, /* The message holds only the change that records the sender's
-                                     joining. */
-    MSY_CHANGES_SHORT = 8,   /* Each change omits its first MSY_CHANGE_PREFIX_BYTES. The receiver
-                                derives them from the channel's space. */
+    MSY_CHANGES_INTRODUCTION = 4, /* The message holds only the change by which the sender joined
+                                     the space. */
+    /* Each change omits its first MSY_CHANGE_PREFIX_BYTES bytes. The receiver reconstructs these
+     * bytes from the id of the channel's space. */
+    MSY_CHANGES_SHORT = 8,
     MSY_CHANGES_TRIMMED = 16 /* The changes may have dropped or redacted ops. Requires
                                 MSY_CHANGES_STREAM. */
 };
@@ -108,19 +117,23 @@ struct msy_greeting {
     uint64_t version_min;
     uint64_t version_max;
     uint64_t features;
-    uint8_t device[MSY_DEVICE_BYTES];     /* A short greeting carries only the sign bit. */
-    uint8_t instance[MSY_INSTANCE_BYTES]; /* Random per run, to detect clones. */
-    bool brief; /* Short greeting: the device key is derived from the Noise static key. */
+    uint8_t device[MSY_DEVICE_BYTES];     /* The short form of this payload carries only the key's
+                                             sign bit. */
+    uint8_t instance[MSY_INSTANCE_BYTES]; /* Chosen at random at each start, to detect clones. */
+    bool brief; /* True for the short form, in which the device key is derived from the Noise static
+                   key. */
 };
 
 struct msy_open {
     uint64_t channel;
-    bool grant;            /* The sender accepts the receiver as a member. */
-    bool disputes;         /* Only if `grant` is set: the sender disputes its own revocation. */
-    uint8_t reason;        /* Only if `grant` is false: enum meshsync_refusal_reason, or 0. */
+    bool grant;            /* True if the sender accepts the receiver as a member. */
+    bool disputes;         /* True if the sender disputes its own revocation. Valid only if `grant`
+                              is true. */
+    uint8_t reason;        /* An enum meshsync_refusal_reason, or 0. Valid only if `grant` is
+                              false. */
     const uint8_t *id;     /* MSY_BLIND_BYTES */
     const uint8_t *invite; /* Public invite key (32 bytes), or NULL. */
-    const uint8_t *proof;  /* Join proof (64 bytes); set if invite is. */
+    const uint8_t *proof;  /* Join proof (64 bytes). Present if `invite` is not NULL. */
 };
 
 /*
@@ -163,14 +176,16 @@ void msy_message_head(const uint8_t *head, uint8_t *type, uint32_t *len);
 /* Each encoder appends one complete message. On failure, out is unchanged. */
 meshsync_status msy_message_put_numbers(struct msy_buf *out, enum msy_message_type type,
                                         const uint64_t *numbers, uint32_t count);
-/* ids holds count blinded ids of MSY_BLIND_BYTES each, in strictly ascending order. */
+/* Encodes a SPACES message. `ids` holds `count` hashed space ids of MSY_BLIND_BYTES each, in
+ * strictly ascending order. */
 meshsync_status msy_message_put_spaces(struct msy_buf *out, const uint8_t *ids, uint32_t count);
 meshsync_status msy_message_put_open(struct msy_buf *out, const struct msy_open *open);
-/* Encodes at most MSY_MESSAGE_TIPS_MAX tips, which must ascend by actor. */
+/* Encodes a list of at most MSY_MESSAGE_TIPS_MAX (actor, seq, hash) entries, which must be sorted
+ * by actor. */
 meshsync_status msy_message_put_tips(struct msy_buf *out, enum msy_message_type type,
                                      uint64_t channel, uint64_t number, const struct msy_tip *tips,
                                      uint32_t count);
-/* Encodes PRUNE or DIGEST: a channel followed by count values of 32 bytes. */
+/* Encodes a PRUNE or DIGEST message: a channel number followed by `count` values of 32 bytes. */
 meshsync_status msy_message_put_hashes(struct msy_buf *out, enum msy_message_type type,
                                        uint64_t channel, const uint8_t (*hashes)[32],
                                        uint32_t count);
@@ -181,14 +196,15 @@ meshsync_status msy_message_put_clock(struct msy_buf *out, uint64_t channel,
  * the message, or removes it if an append failed. */
 size_t msy_message_begin(struct msy_buf *out, enum msy_message_type type, uint32_t parts);
 meshsync_status msy_message_finish(struct msy_buf *out, size_t start);
-/* Begins an ADDRESSES message of count entries at the end of out. Then msy_message_put_address adds
- * each entry, and msy_message_end completes the message. */
+/* Begins an ADDRESSES message with `count` entries at the end of `out`. The caller adds each entry
+ * with msy_message_put_address(), and then calls msy_message_end(). */
 meshsync_status msy_message_begin_addresses(struct msy_buf *out, uint32_t count);
 meshsync_status msy_message_put_address(struct msy_buf *out, const uint8_t device[MSY_DEVICE_BYTES],
                                         const char *text);
 /* Like msy_message_begin_addresses(), for a NEAR message with near->addresses.count entries. */
 meshsync_status msy_message_begin_near(struct msy_buf *out, const struct msy_near_message *near);
-/* Sets the length of the message that begins at start and ends at the end of out. */
+/* Fills in the length field of the last message in `out`. `start` is the offset at which that
+ * message begins. */
 void msy_message_end(struct msy_buf *out, size_t start);
 meshsync_status msy_message_put_bye(struct msy_buf *out, meshsync_status reason, const char *text);
 /* Begins a PACKED message. An empty PACKED message ends the compressed stream. */
@@ -199,17 +215,18 @@ meshsync_status msy_message_begin_changes(struct msy_buf *out, uint32_t channel,
 /* Begins a MENDED message, to which msy_message_put_change() may add one change. */
 meshsync_status msy_message_begin_mended(struct msy_buf *out, uint32_t channel);
 meshsync_status msy_message_put_change(struct msy_buf *out, size_t start, meshsync_bytes change);
-/* Appends a greeting without a message head, as the payload of a handshake message. */
+/* Appends the payload of a handshake message. The payload has no type and length prefix. */
 meshsync_status msy_greeting_put(struct msy_buf *out, const struct msy_greeting *greeting);
 
 /* Each decoder reads the content of one message, and returns false if it is malformed. */
 bool msy_message_get_numbers(meshsync_bytes content, uint64_t *numbers, uint32_t count);
-/* Sets *ids to *count blinded ids of MSY_BLIND_BYTES each, in strictly ascending order. */
+/* Decodes a SPACES message. *ids receives the hashed space ids, and *count their number. The ids
+ * have MSY_BLIND_BYTES each and are in strictly ascending order. */
 bool msy_message_get_spaces(meshsync_bytes content, const uint8_t **ids, uint32_t *count);
 bool msy_message_get_open(meshsync_bytes content, struct msy_open *open);
 bool msy_message_get_tips(meshsync_bytes content, struct msy_tips *tips);
-/* Reads the next tip, or returns false at the end. Only a prefix of the hash is sent, and the rest
- * is zeroed. */
+/* Reads the next (actor, seq, hash) entry, or returns false at the end. Messages carry only a
+ * prefix of the hash, so the remaining bytes are set to zero. */
 bool msy_tips_next(struct msy_tips *tips, struct msy_tip *tip);
 bool msy_message_get_hashes(meshsync_bytes content, uint64_t *channel, uint8_t (*hashes)[32],
                             uint32_t count);
@@ -220,8 +237,8 @@ bool msy_addresses_next(struct msy_addresses *addresses, const uint8_t **device,
                         meshsync_bytes *text);
 bool msy_message_get_near(meshsync_bytes content, struct msy_near_message *near);
 bool msy_message_get_bye(meshsync_bytes content, meshsync_status *reason, meshsync_bytes *text);
-/* Sets *list to the changes, each preceded by its be32 length. On success there is at least one
- * change, and all are framed correctly. */
+/* Decodes a CHANGES message. Sets *list to the changes, each preceded by its be32 length. On
+ * success there is at least one change, and all changes are framed correctly. */
 bool msy_message_get_changes(meshsync_bytes content, uint32_t *channel, uint32_t *flags,
                              meshsync_bytes *list);
 /* Decodes MENDED. *change is empty if the sender does not have the requested change. */

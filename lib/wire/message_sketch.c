@@ -155,8 +155,8 @@ meshsync_status msy_message_put_since(struct msy_buf *out, const struct msy_sinc
 
 /* --- decoding -------------------------------------------------------------------------------- */
 
-/* Reads the array header of the content. *more is the number of unknown trailing elements to
- * skip. */
+/* Reads the header of the array that holds the message's fields. Sets *more to the number of
+ * unknown trailing elements to skip. */
 static bool sketch_open(struct msy_cursor *cursor, meshsync_bytes content, uint32_t parts,
                         uint32_t *more)
 {
@@ -262,8 +262,9 @@ bool msy_message_get_swap(meshsync_bytes content, struct msy_swap *swap)
            !(swap->reply && swap->asks_count > 0);
 }
 
-/* Splits since->all into its parts. The changed entries run to the end or to a zero byte. A zero
- * byte must be followed by at least one new entry, in ascending order of actor. */
+/* Splits since->all into the base vector's id, the changed entries and the new entries. The changed
+ * entries end at a zero byte or at the end of the input. A zero byte must be followed by at least
+ * one new entry. New entries are sorted by actor. */
 static bool since_split(struct msy_since *since)
 {
     struct msy_cursor at;

@@ -6,7 +6,8 @@
 
 #include "wire/msgpack_check.h"
 
-/* In a membership update, the byte after the device key holds the accuser count and the state. */
+/* In a membership update, the byte after the device key holds the device's state and the number of
+ * nodes that suspect the device. */
 enum { UPDATE_ACCUSERS_SHIFT = 4, UPDATE_STATE_MASK = 15, UPDATE_BYTES_MAX = 80 };
 
 /* --- encoding -------------------------------------------------------------------------------- */
@@ -61,8 +62,8 @@ meshsync_status msy_message_put_tally(struct msy_buf *out, const struct msy_tall
 
 /* --- decoding -------------------------------------------------------------------------------- */
 
-/* Reads the array header of the content. *more is the number of unknown trailing elements to
- * skip. */
+/* Reads the header of the array that holds the message's fields. Sets *more to the number of
+ * unknown trailing elements to skip. */
 static bool member_open(struct msy_cursor *cursor, meshsync_bytes content, uint32_t parts,
                         uint32_t *more)
 {

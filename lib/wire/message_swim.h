@@ -38,14 +38,15 @@ struct msy_swim_update {
 };
 
 struct msy_swim_updates {
-    uint32_t grace_s; /* Extra silence that peers should tolerate from the sender, in seconds. */
+    uint32_t grace_s; /* Extra seconds that peers should wait before they suspect the sender. */
     uint32_t count;
     struct msy_cursor at; /* The updates, already validated. */
 };
 
 enum msy_sight_kind {
-    MSY_SIGHT_ASK = 0,  /* Request: the sender has not heard from the device for `ms`. */
-    MSY_SIGHT_HEARD = 1 /* Reply: the sender heard from the device `ms` ago. */
+    MSY_SIGHT_ASK = 0,  /* Request: the sender has not heard from the device for `ms`
+                           milliseconds. */
+    MSY_SIGHT_HEARD = 1 /* Reply: the sender heard from the device `ms` milliseconds ago. */
 };
 
 struct msy_sight {

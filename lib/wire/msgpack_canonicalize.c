@@ -11,7 +11,7 @@
 
 /* An entry of a map that is still being read. */
 struct pack_entry {
-    meshsync_bytes key; /* Set for sorting. */
+    meshsync_bytes key; /* The key's text; set only when the map is sorted. */
     size_t key_at;      /* Offset of the key's text in the output. */
     size_t key_len;
     size_t start; /* Offset of the whole entry in the output. */
@@ -126,7 +126,7 @@ static bool pack_read(struct msy_cursor *in, struct msy_msgpack_head *head)
         return head->number <= msy_cursor_left(in) &&
                (head->number == 0 || msy_cursor_bytes(in, (size_t)head->number, &head->data));
     }
-    /* Each element takes at least one byte, so a larger count is refused immediately. */
+    /* Each element takes at least one byte, so refuse a count that exceeds the remaining input. */
     return (head->type != MSY_MP_ARRAY && head->type != MSY_MP_MAP) ||
            head->number <= msy_cursor_left(in);
 }

@@ -6,9 +6,9 @@
 
 #include "wire/msgpack_check.h"
 
-/* Appends the canonical form of the single value in bytes, with map keys sorted. The output is at
- * most twice as long as the input. Fails with E_INVALID if the input has no canonical form, or with
- * E_NO_MEMORY, and sets the error message. */
+/* Converts the single msgpack value in `bytes` to canonical form, with map keys sorted, and appends
+ * it to `out`. The output is at most twice as long as the input. Fails with E_INVALID if the input
+ * has no canonical form, or with E_NO_MEMORY, and sets the error message. */
 meshsync_status msy_msgpack_pack(meshsync_bytes bytes, struct msy_buf *out, meshsync_error *error);
 
 #endif

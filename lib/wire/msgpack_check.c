@@ -122,7 +122,7 @@ static bool mp_counted(struct msy_cursor *cursor, struct msy_msgpack_head *head,
                        enum msy_msgpack_type type)
 {
     head->type = type;
-    /* Each element takes at least one byte, so a larger count is refused immediately. */
+    /* Each element takes at least one byte, so refuse a count that exceeds the remaining input. */
     uint64_t least = type == MSY_MP_MAP ? head->number * 2 : head->number;
     return least <= msy_cursor_left(cursor) ? true : mp_fail(cursor);
 }

@@ -6,7 +6,7 @@
 
 #include "base/buf.h"
 
-/* Returns the length of the canonical value at the start of bytes, or 0 if there is none. */
+/* Returns the length of the canonical value at the start of `bytes`, or 0 if there is none. */
 size_t msy_msgpack_check(meshsync_bytes bytes);
 
 /* A strict reader that is safe for untrusted input. It allocates nothing and never reads past the
@@ -34,11 +34,12 @@ struct msy_msgpack_head {
 bool msy_mp_read(struct msy_cursor *cursor, struct msy_msgpack_head *head);
 bool msy_mp_uint(struct msy_cursor *cursor, uint64_t *out);
 bool msy_mp_array(struct msy_cursor *cursor, uint32_t *count);
-bool msy_mp_nil(struct msy_cursor *cursor); /* Consumes a nil, if present. Never fails the
-                                               cursor. */
+bool msy_mp_nil(struct msy_cursor *cursor); /* Consumes a nil, if present. Never marks the cursor as
+                                               failed. */
 bool msy_mp_str(struct msy_cursor *cursor, meshsync_bytes *out);
 bool msy_mp_bin(struct msy_cursor *cursor, meshsync_bytes *out);
-/* True if bytes is exactly one bin 8 value. This is the most frequent case, so it is inline. */
+/* True if `bytes` holds exactly one value in msgpack's "bin 8" format. The test is inline because
+ * most values have this format. */
 static inline bool msy_mp_short_bin(meshsync_bytes bytes, meshsync_bytes *out)
 {
     if (bytes.len < 2 || bytes.data[0] != 0xc4 || bytes.data[1] != bytes.len - 2) {
@@ -64,8 +65,8 @@ meshsync_status msy_mp_put_float(struct msy_buf *buf, double value);
 meshsync_status msy_mp_put_str(struct msy_buf *buf, meshsync_bytes value);
 meshsync_status msy_mp_put_bin(struct msy_buf *buf, meshsync_bytes value);
 meshsync_status msy_mp_put_ext(struct msy_buf *buf, int8_t type, meshsync_bytes value);
-/* Writes only the header of an ext value with len bytes of data, for callers that already have the
- * data in place. Returns the header length, at most 6. */
+/* Writes only the header of an ext value, for callers that already have the data in place. `len` is
+ * the length of the data. Returns the header length, at most 6. */
 size_t msy_mp_ext_head(uint8_t *head, int8_t type, size_t len);
 meshsync_status msy_mp_put_array(struct msy_buf *buf, uint32_t count);
 meshsync_status msy_mp_put_map(struct msy_buf *buf, uint32_t count);

@@ -5,8 +5,8 @@
 
 #include <msgpack.h>
 
-/* Keeps the status of a failed write, because msgpack-c's callback can only report that it
- * failed. */
+/* Keeps the status of a failed write, because msgpack-c's write callback cannot return a status
+ * code. */
 struct put_target {
     struct msy_buf *buf;
     meshsync_status status;

@@ -131,7 +131,8 @@ void msy_value_decode(meshsync_bytes payload, meshsync_value *value)
         break;
     case MSY_MP_UINT:
         if (head.number > INT64_MAX) {
-            return; /* A later format version defines this type, so the value stays OPAQUE. */
+            return; /* Integers above INT64_MAX are left to a later format version, so the value
+                       stays OPAQUE. */
         }
         value->type = MESHSYNC_VALUE_INT;
         value->integer = (int64_t)head.number;
@@ -162,7 +163,8 @@ void msy_value_decode(meshsync_bytes payload, meshsync_value *value)
 uint64_t msy_value_decode_timed(meshsync_bytes payload, meshsync_value *value)
 {
     memset(value, 0, sizeof *value);
-    if (msy_mp_short_bin(payload, &value->bytes)) { /* Most values have this form. */
+    if (msy_mp_short_bin(payload, &value->bytes)) { /* Fast path: most values are short byte
+                                                       strings. */
         value->type = MESHSYNC_VALUE_BYTES;
         return 0;
     }

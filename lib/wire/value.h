@@ -10,14 +10,15 @@
  * or JSON that is not UTF-8, or a malformed MSGPACK, ARRAY or ROW. */
 meshsync_status msy_value_encode(const meshsync_value *value, struct msy_buf *out,
                                  meshsync_error *error);
-/* Decodes a payload. Never fails on canonical bytes. *value points into payload. */
+/* Decodes an op's payload. Never fails on canonical msgpack. *value points into `payload`. */
 void msy_value_decode(meshsync_bytes payload, meshsync_value *value);
 /* Like msy_value_decode(), for the payload of a data op, which may include an expiry time. Returns
  * the expiry time in Unix ms, or 0 if the value never expires. */
 uint64_t msy_value_decode_timed(meshsync_bytes payload, meshsync_value *value);
 
-/* msy_value_front() gets the stored form of an ARRAY, ROW or OPAQUE value in two parts. It writes
- * the first bytes to `front`, returns their count, and sets *rest to the remainder. */
+/* msy_value_front() gets the stored encoding of an ARRAY, ROW or OPAQUE value in two parts. The
+ * function writes the first bytes to `front` and returns their count. *rest points to the remaining
+ * bytes. */
 enum { MSY_VALUE_FRONT_BYTES = 6 };
 size_t msy_value_front(const meshsync_value *value, uint8_t front[MSY_VALUE_FRONT_BYTES],
                        meshsync_bytes *rest);

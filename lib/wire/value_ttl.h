@@ -14,16 +14,16 @@ enum { MSY_TIMED_BYTES = 14 };
 /* The slow path of msy_timed_open(). */
 uint64_t msy_timed_read(meshsync_bytes *payload);
 
-/* If *payload is a timed value, replaces it with the inner value and returns the expiry time in
- * Unix ms. Otherwise returns 0 and leaves *payload unchanged. Every read calls this, so an inline
- * test of the first byte handles ordinary values. */
+/* Unwraps a value that has an expiry time. Sets *payload to the inner value and returns the expiry
+ * time in Unix ms. If the value has no expiry time, returns 0 and leaves *payload unchanged. Every
+ * read calls this function, so the test of the first byte is inline. */
 static inline uint64_t msy_timed_open(meshsync_bytes *payload)
 {
     const uint8_t first = payload->len > 0 ? payload->data[0] : 0;
     return (first >= 0xc7 && first <= 0xc9) || first == 0xd8 ? msy_timed_read(payload) : 0;
 }
 
-/* Converts the single value in a buffer to a timed value, in place. */
+/* Adds an expiry time to the single msgpack value in `value`, in place. */
 meshsync_status msy_timed_wrap(struct msy_buf *value, uint64_t expiry_ms);
 
 #endif
