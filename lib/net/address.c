@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses, formats and resolves socket addresses, and expands wildcard addresses to those of the
- * interfaces. */
+/* Parses, formats and resolves socket addresses. Also expands a wildcard address into the addresses
+ * of the network interfaces. */
 #include "net/address.h"
 
 #include <arpa/inet.h>
@@ -55,8 +55,8 @@ static bool address_port(const char *text, uint16_t *port)
 }
 
 /* Returns the index of the interface named after the % in a link-local address. The interface may
- * be given by name or by number. Returns 0 if it does not exist now, in which case dialling fails
- * and is retried later. */
+ * be given by name or by number. Returns 0 if the interface does not exist at present; dialling
+ * then fails and is retried later. */
 static uint32_t address_zone(const char *zone)
 {
     unsigned long number = 0;
@@ -173,7 +173,7 @@ static void address_format_v4(const struct in_addr *host, uint16_t port, char *t
     (void)snprintf(text, MESHSYNC_ADDRESS_BYTES_MAX, "%s:%u", host_text, (unsigned)ntohs(port));
 }
 
-/* Formats the "%interface" suffix, without which a link-local address cannot be used. */
+/* Formats the "%interface" suffix that a link-local address needs. */
 static void address_format_zone(const struct sockaddr_in6 *v6, char zone[IF_NAMESIZE + 1])
 {
     char name[IF_NAMESIZE] = "";

@@ -12,8 +12,8 @@
 
 struct msy_address {
     bool is_unix;
-    bool numeric;                          /* The host needs no DNS lookup, so sockaddr is already
-                                              set. */
+    bool numeric;                          /* True if the host needs no DNS lookup, in which case
+                                              `sockaddr` is already set. */
     uint16_t port;                         /* Unused for Unix sockets. */
     char host[MESHSYNC_ADDRESS_BYTES_MAX]; /* Host, or path of a Unix socket. */
     struct sockaddr_storage sockaddr;
@@ -26,8 +26,8 @@ meshsync_status msy_address_parse(const char *text, struct msy_address *address,
 /* Resolves the host name and uses the first result. Blocks unless the address is numeric or a Unix
  * socket. Returns E_UNREACHABLE on failure. */
 meshsync_status msy_address_resolve(struct msy_address *address, meshsync_error *error);
-/* Formats a socket address into text, which must hold MESHSYNC_ADDRESS_BYTES_MAX bytes. IPv4-mapped
- * IPv6 addresses are written as IPv4. */
+/* Formats a socket address into `text`, which must hold MESHSYNC_ADDRESS_BYTES_MAX bytes.
+ * IPv4-mapped IPv6 addresses are written as IPv4. */
 void msy_address_format(const struct sockaddr *sockaddr, socklen_t len, char *text);
 /* Sets the port of a resolved address, which must not be a Unix socket. */
 void msy_address_set_port(struct msy_address *address, uint16_t port);
@@ -36,9 +36,9 @@ bool msy_address_is_any(const struct sockaddr *sockaddr);
 /* Checks whether a socket bound to `listener` accepts connections to the local address `host`.
  * Returns the socket's port if it does, and 0 otherwise. */
 uint16_t msy_address_port_for(const struct sockaddr_storage *listener, const struct sockaddr *host);
-/* Lists the addresses at which peers can reach a socket bound to sockaddr, and returns their
- * number. A wildcard expands to the address of each interface. Loopback addresses are listed only
- * if there are no others. */
+/* Lists the addresses at which peers can reach a socket bound to `sockaddr`. Returns the number of
+ * addresses. A wildcard expands to the address of each interface. Loopback addresses are listed
+ * only if there are no others. */
 uint32_t msy_address_expand(const struct sockaddr *sockaddr, socklen_t len,
                             char (*texts)[MESHSYNC_ADDRESS_BYTES_MAX], uint32_t texts_max);
 

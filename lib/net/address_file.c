@@ -67,8 +67,8 @@ static void advertised_remove(struct msy_addrfile *saved, uint32_t at)
     }
 }
 
-/* Parses the rest of a "told" line: a device key in 43 base64url characters, a space, and an
- * address. */
+/* Parses a line with an advertised address, after its keyword "told". The format is a device key in
+ * 43 base64url characters, a space, and an address. */
 static void file_parse_advertised(struct msy_addrfile *saved, const char *line)
 {
     struct msy_advertised_address *entry = &saved->advertised[saved->advertised_count];
@@ -163,8 +163,8 @@ struct msy_addrfile *msy_addrfile_new(struct msy_alloc *alloc, const char *folde
     _Static_assert(sizeof saved->folder >= PATH_MAX, "realpath needs PATH_MAX bytes");
     saved->log = log;
     if (realpath(folder, saved->folder) == NULL) {
-        saved->folder[0] = '\0'; /* The empty path cannot be opened, so the error is reported
-                                    then. */
+        saved->folder[0] = '\0'; /* Opening the empty path will fail later, which reports the
+                                    error. */
     }
     file_read(saved);
     for (uint32_t i = 0; i < saved->listens_count; i++) {
@@ -187,7 +187,7 @@ void msy_addrfile_free(struct msy_addrfile *saved, struct msy_alloc *alloc)
     }
 }
 
-/* The destination of lines: memory if text is not NULL, otherwise the file fd. */
+/* The destination for output lines: the buffer `text`, or the file `fd` if `text` is NULL. */
 struct file_sink {
     int fd;
     char *text;
@@ -249,7 +249,7 @@ static int file_write(struct msy_addrfile *saved, int folder)
     msy_owner_match_folder(folder, TEMP_NAME);
     (void)pthread_mutex_lock(&saved->lock);
     bool good = file_write_all(&(struct file_sink){.fd = fd}, saved);
-    saved->changed = false; /* Later changes are saved the next time. */
+    saved->changed = false; /* Any later modification sets this flag again. */
     (void)pthread_mutex_unlock(&saved->lock);
     good = good && fsync(fd) == 0;
     int failure = good ? 0 : errno;
@@ -258,7 +258,7 @@ static int file_write(struct msy_addrfile *saved, int folder)
         failure = errno;
     }
     if (failure != 0) {
-        (void)unlinkat(folder, TEMP_NAME, 0); /* The old file stays. */
+        (void)unlinkat(folder, TEMP_NAME, 0); /* The old address file remains in place. */
         return failure;
     }
     return fsync(folder) == 0 || errno == EINVAL ? 0 : errno;
@@ -330,8 +330,8 @@ meshsync_status msy_addrfile_import(struct msy_alloc *alloc, const char *folder,
         saved->changed = true;
     }
     meshsync_status status = msy_addrfile_save(saved, error);
-    saved->changed = false; /* Keep msy_addrfile_free() from retrying a failed save. The caller
-                               removes the folder's files. */
+    saved->changed = false; /* Stop msy_addrfile_free() from retrying a failed save. After a
+                               failure, the caller removes the folder's files. */
     msy_addrfile_free(saved, alloc);
     return status;
 }

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The address file, DIR/addresses.txt, which saves addresses for the node's next run. It has three
- * lists: addresses of peers that the node reached or found in a ticket, addresses that other
- * devices advertised, and the node's own listening addresses. The first two lists are ordered
- * newest first.
+ * The address file, DIR/addresses.txt, which preserves addresses across restarts of the node. It
+ * has three lists. The first holds peer addresses that the node reached or found in a ticket. The
+ * second holds addresses that other devices advertised. The third holds the node's own listening
+ * addresses. The first two lists are ordered newest first.
  *
- * A node that has just joined would find no peer without this file, so the file is on disk before a
- * join is acknowledged. Threads that must not block on the disk only update the lists, and the
- * writer thread saves them within a second.
+ * The file is written to disk before a join is acknowledged, because a new member could not find
+ * any peer without it. Threads that must not block on the disk only update the lists in memory. The
+ * writer thread saves the lists within a second.
  */
 #ifndef MSY_NET_ADDRESS_FILE_H
 #define MSY_NET_ADDRESS_FILE_H
@@ -42,33 +42,35 @@ struct msy_addrfile {
                                   directory. */
     int unreadable;            /* The errno value if the file could not be read, or 0. An unreadable
                                   file is never overwritten. */
-    pthread_mutex_t file_lock; /* Guards the file and `failed`. Always taken before lock. */
-    bool failed;               /* The last save failed; only the first failure in a row is
-                                  logged. */
+    pthread_mutex_t file_lock; /* Guards the file and `failed`. Must be acquired before `lock`. */
+    bool failed;               /* True if the last save failed. Only the first of consecutive
+                                  failures is logged. */
     pthread_mutex_t lock;      /* Guards the members below. */
-    bool changed;              /* Data changed after the last save. */
+    bool changed;              /* True if the lists have changed since the last save. */
     bool no_peers;
     uint32_t peers_count;
     uint32_t listens_count;
     uint32_t advertised_count;
     uint32_t ports_count;
-    uint16_t ports[MSY_ADDRFILE_LISTENS_MAX]; /* Ports on which the last run listened. */
+    uint16_t ports[MSY_ADDRFILE_LISTENS_MAX]; /* Ports on which the node listened before it
+                                                 restarted. */
     struct msy_advertised_address advertised[MSY_ADDRFILE_ADVERTISED_MAX];
     char peers[MSY_ADDRFILE_PEERS_MAX][MESHSYNC_ADDRESS_BYTES_MAX];
     char listens[MSY_ADDRFILE_LISTENS_MAX][MESHSYNC_ADDRESS_BYTES_MAX];
 };
 
-/* Loads the file, skipping malformed lines. An unreadable file is reported to log. Returns NULL if
- * out of memory. */
+/* Loads the address file, skipping malformed lines. If the file is unreadable, logs a warning.
+ * Returns NULL if out of memory. */
 struct msy_addrfile *msy_addrfile_new(struct msy_alloc *alloc, const char *folder,
                                       const struct msy_log *log);
-/* Saves pending changes durably, blocking on the disk. Logs only the first of consecutive failures.
- * The next call retries. */
+/* Writes the address file durably if the lists have changed. Blocks on disk I/O. After a failure,
+ * the next call retries. Only the first of consecutive failures is logged. */
 meshsync_status msy_addrfile_save(struct msy_addrfile *remember, meshsync_error *error);
-/* Writes as many lines of the file as fit into `text`, a zeroed buffer of `size` bytes. Listeners
- * come first, then peers from newest to oldest. */
+/* Exports the lines of the address file to `text`, a zeroed buffer of `size` bytes. Lines that do
+ * not fit are omitted. Listening addresses come first, then peers from newest to oldest. */
 void msy_addrfile_export(struct msy_addrfile *remember, char *text, size_t size);
-/* Saves lines from msy_addrfile_export() in a folder's address file. Modifies `text`. */
+/* Adds the lines that msy_addrfile_export() produced to the address file in `folder`. Modifies
+ * `text`. */
 meshsync_status msy_addrfile_import(struct msy_alloc *alloc, const char *folder, char *text,
                                     meshsync_error *error);
 /* Counts the addresses of other nodes in a folder's address file. */
@@ -77,11 +79,12 @@ meshsync_status msy_addrfile_count(const char *folder, uint32_t *count, meshsync
 void msy_addrfile_no_peers(struct msy_addrfile *remember);
 /* Saves pending changes, then frees the object. */
 void msy_addrfile_free(struct msy_addrfile *remember, struct msy_alloc *alloc);
-/* Adds a peer or moves it to the front. A mere change of order does not cause the file to be
- * rewritten. */
+/* Adds a peer address, or moves a known address to the front of the list. Moving an address does
+ * not cause the file to be rewritten. */
 void msy_addrfile_add_peer(struct msy_addrfile *remember, const char *text);
 void msy_addrfile_remove_peer(struct msy_addrfile *remember, const char *text);
-/* Adds a listening address of this node. If `first` is set, it replaces all earlier ones. */
+/* Adds a listening address of this node. If `first` is true, the earlier listening addresses are
+ * discarded. */
 void msy_addrfile_add_listen(struct msy_addrfile *remember, const char *text, bool first);
 /* Replaces all addresses of this node's listeners. */
 void msy_addrfile_set_listens(struct msy_addrfile *remember,
@@ -90,14 +93,14 @@ void msy_addrfile_set_listens(struct msy_addrfile *remember,
 void msy_addrfile_add_advertised(struct msy_addrfile *remember, const uint8_t device[32],
                                  const char *text);
 void msy_addrfile_remove_advertised(struct msy_addrfile *remember, const char *text);
-/* Gets the advertised address at index. Returns false after the last. */
+/* Gets the advertised address at `index`. Returns false if `index` is past the end. */
 bool msy_addrfile_advertised_at(struct msy_addrfile *remember, uint32_t index,
                                 struct msy_advertised_address *told);
-/* Iterates by index over the ports on which the node listened in its last run. Returns 0 after the
- * last port. */
+/* Returns the port at `index` among those on which the node listened before it restarted. Returns 0
+ * if `index` is past the last port. */
 uint16_t msy_addrfile_port_at(const struct msy_addrfile *remember, uint32_t index);
-/* These functions get the peer or listening address at index, and return false after the last. text
- * must hold MESHSYNC_ADDRESS_BYTES_MAX bytes. */
+/* These functions copy the peer address or listening address at `index` to `text`. They return
+ * false if `index` is past the end. `text` must hold MESHSYNC_ADDRESS_BYTES_MAX bytes. */
 bool msy_addrfile_peer_at(struct msy_addrfile *remember, uint32_t index, char *text);
 bool msy_addrfile_listen_at(struct msy_addrfile *remember, uint32_t index, char *text);
 

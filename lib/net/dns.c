@@ -15,7 +15,8 @@
 struct msy_lookup {
     struct msy_alloc alloc;  /* Uses malloc, because the thread may outlive the node. */
     struct msy_lookup *next; /* Only the loop thread uses `next` and `reports_all`. */
-    bool reports_all;        /* Report every address to the mesh state machine. */
+    bool reports_all;        /* True if every resolved address is reported to the mesh state
+                                machine. */
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
     struct msy_address address;
     pthread_mutex_t lock;    /* Guards the members below. */
@@ -67,8 +68,8 @@ static struct msy_lookup *dns_find(const struct msy_network *net, const char *te
     return lookup;
 }
 
-/* Finds the running lookup for a name, or starts one. Returns NULL if too many are running or
- * resources are exhausted. */
+/* Returns the running lookup for a host name, starting one if necessary. Returns NULL if too many
+ * lookups are running or resources are exhausted. */
 static struct msy_lookup *dns_begin(struct msy_network *net, const char *text,
                                     const struct msy_address *address)
 {
@@ -105,8 +106,8 @@ bool msy_dns_start(struct msy_network *net, const char *text, const struct msy_a
     return dns_begin(net, text, address) != NULL;
 }
 
-/* Reports all addresses of a name to the mesh state machine. A name with a single address is not
- * reported, because it is dialled by name. */
+/* Reports all addresses of a host name to the mesh state machine. If there is only one address,
+ * nothing is reported, because that peer is dialled by its host name. */
 static void dns_report(struct msy_network *net, const struct addrinfo *found)
 {
     uint32_t count = 0;
@@ -157,7 +158,8 @@ void msy_dns_abandon(struct msy_network *net)
         bool done = lookup->done;
         lookup->net = NULL;
         if (!done) {
-            /* The thread will return into this library's code, so prevent unloading. */
+            /* The lookup thread will still run meshsync code, so prevent the library from being
+             * unloaded. */
             msy_gateway_pin_library();
         }
         (void)pthread_mutex_unlock(&lookup->lock);

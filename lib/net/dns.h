@@ -45,8 +45,8 @@ bool msy_dns_take(struct msy_network *net, struct msy_dns_result *answer);
 void msy_dns_abandon(struct msy_network *net);
 /* Starts the periodic lookups, and sets net->dns_at_ms to the time of the next call. */
 void msy_dns_due(struct msy_network *net);
-/* Schedules the next lookups early, because a peer was lost and its name may now point to a new
- * node. */
+/* Schedules the next DNS lookups early. Called when a peer is lost, because its host name may now
+ * point to a new node. */
 void msy_dns_soon(struct msy_network *net);
 
 #endif

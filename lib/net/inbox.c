@@ -3,7 +3,7 @@
  * is called a post. */
 #include "net/network.h"
 
-/* ---- Posts ---- */
+/* ---- Inbox entries ---- */
 
 struct msy_post *msy_post_new(struct msy_network *net, const struct msy_mesh_event *event)
 {
@@ -26,7 +26,7 @@ struct msy_post *msy_post_new(struct msy_network *net, const struct msy_mesh_eve
     return post;
 }
 
-/* The caller must hold net->lock. */
+/* Wakes the event loop. The caller must hold net->lock. */
 static void inbox_wake(struct msy_network *net)
 {
     if (net->awake) {
@@ -45,8 +45,8 @@ void msy_post_append(struct msy_network *net, struct msy_post *post)
     inbox_wake(net);
 }
 
-/* Merges a commit event into the last post if their LSN ranges are adjacent. Returns true if it
- * did. The caller must hold net->lock. */
+/* Merges a commit event into the last inbox entry if their LSN ranges are adjacent. Returns true if
+ * the event was merged. The caller must hold net->lock. */
 static bool inbox_coalesce(struct msy_network *net, const struct msy_mesh_event *event)
 {
     if (event->type != MSY_MESH_COMMITTED || net->posts_first == NULL) {

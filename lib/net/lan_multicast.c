@@ -15,7 +15,7 @@ enum { LAN_DATAGRAM_BYTES = 2048, LAN_READS_MAX = 16 };
 
 /* ---- Setup ---- */
 
-/* True if address is a multicast group with a port. An IPv6 group must be link-local. */
+/* True if `address` is a multicast group with a port. An IPv6 group must be link-local. */
 static bool lan_is_group(const struct msy_address *address, union msy_lan_name *group)
 {
     group->storage = address->sockaddr;
@@ -45,7 +45,8 @@ static meshsync_status lan_parse_only(struct msy_lan *lan, const char *interface
     return MESHSYNC_OK;
 }
 
-/* Binds a socket. Several nodes on one machine share the port, and each gets every datagram. */
+/* Binds a multicast socket. Several nodes on one machine may share the port, and each node receives
+ * every datagram. */
 static bool lan_bind_socket(struct msy_lan_socket *at)
 {
     const int one = 1;
@@ -172,9 +173,9 @@ static bool lan_same(const union msy_lan_name *a, const union msy_lan_name *b)
                : memcmp(&a->v6.sin6_addr, &b->v6.sin6_addr, sizeof a->v6.sin6_addr) == 0;
 }
 
-/* Returns true if the address `at` belongs to an interface that is selected for LAN discovery. If
- * the caller selected the interface by an IPv4 address, only that address is used for IPv4. Any of
- * the interface's addresses may be used for IPv6. */
+/* True if the address `at` belongs to an interface that is selected for LAN discovery. If the
+ * interface was selected by an IPv4 address, IPv4 beacons use only that address. IPv6 beacons may
+ * use any address of the interface. */
 static bool lan_is_wanted(const struct msy_lan *lan, const struct ifaddrs *all,
                           const struct ifaddrs *at)
 {
@@ -197,8 +198,9 @@ static bool lan_is_wanted(const struct msy_lan *lan, const struct ifaddrs *all,
     return false;
 }
 
-/* Returns true if the socket can send beacons from the address `at`. For IPv6, only link-local
- * addresses qualify. Every interface has one, and the kernel would choose it too. */
+/* True if the socket can send beacons from the address `at`. For IPv6, only link-local addresses
+ * qualify. Every interface has a link-local address, and the kernel would also choose it as the
+ * source. */
 static bool lan_is_host(const struct msy_lan_socket *socket, const struct ifaddrs *at,
                         struct msy_lan_host *host)
 {
@@ -243,7 +245,7 @@ static void lan_refresh(struct msy_lan_socket *socket)
     struct msy_lan_host hosts[MSY_LAN_HOSTS_MAX];
     uint32_t count = 0;
     if (socket->fd < 0 || getifaddrs(&interfaces) != 0) {
-        return; /* Keep the interfaces of the last round. */
+        return; /* Keep the previous list of interfaces. */
     }
     for (const struct ifaddrs *at = interfaces; at != NULL && count < MSY_LAN_HOSTS_MAX;
          at = at->ifa_next) {
@@ -311,8 +313,8 @@ bool msy_lan_ask(struct msy_network *net, uint32_t index)
     return true;
 }
 
-/* Sends an IPv6 beacon. The source address is set explicitly, because the tags in the beacon are
- * computed from that address. */
+/* Sends an IPv6 beacon. The source address is set explicitly, because the keyed hashes in the
+ * beacon cover that address. */
 static void lan_send_v6(const struct msy_lan *lan, meshsync_bytes bytes)
 {
     union {
@@ -355,7 +357,7 @@ static void lan_polled(uv_poll_t *poll, int status, int events)
     const struct msy_lan_socket *socket = (const struct msy_lan_socket *)poll->data;
     struct msy_network *net = socket->lan->net;
     uint8_t bytes[LAN_DATAGRAM_BYTES];
-    (void)status; /* Reading also clears an error of the socket. */
+    (void)status; /* Ignore the status, because reading clears any socket error. */
     (void)events;
     for (int i = 0; i < LAN_READS_MAX; i++) {
         union msy_lan_name from = {.storage = {0}};

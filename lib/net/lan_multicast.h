@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The multicast sockets for LAN discovery (presence/lan_beacon.c), one for IPv4 and one for IPv6.
- * Each joins its group on all selected interfaces. The interfaces are enumerated again before each
- * round of beacons. */
+ * Each socket joins its multicast group on all selected interfaces. The interfaces are enumerated
+ * again before each round of beacons. */
 #ifndef MSY_NET_LAN_MULTICAST_H
 #define MSY_NET_LAN_MULTICAST_H
 
@@ -42,28 +42,29 @@ struct msy_lan_socket {
 enum { MSY_LAN_SOCKETS = 2 };
 
 struct msy_lan {
-    struct msy_network *net; /* NULL until the loop thread takes over. */
+    struct msy_network *net; /* NULL until the sockets are handed to the event loop thread. */
     struct msy_lan_socket sockets[MSY_LAN_SOCKETS];
     uint32_t polls_count;           /* Number of open libuv handles. */
     char only_name[IF_NAMESIZE];    /* Name of the only interface to use, or "". */
     union msy_lan_name only;        /* Address of the only interface to use, or family 0. */
     struct msy_lan_socket *sending; /* The socket whose beacon is being built. */
     const struct msy_lan_host *from;
-    bool due; /* The mesh state machine has requested a round of beacons. */
+    bool due; /* True if the mesh state machine has requested that beacons be sent. */
 };
 
-/* Opens the sockets and binds them to the port of their group. See meshsync_node_lan() for `group`.
- * Fails with E_INVALID, E_RESOURCE or E_NO_MEMORY. */
+/* Opens the sockets and binds each to the port of its multicast group. See meshsync_node_lan() for
+ * `group`. Fails with E_INVALID, E_RESOURCE or E_NO_MEMORY. */
 meshsync_status msy_lan_bind(struct msy_alloc *alloc, const char *group, const char *interface,
                              struct msy_lan **lan, meshsync_error *error);
-/* Closes and frees sockets that were never passed successfully to msy_lan_open(). */
+/* Closes the sockets and frees `lan`. Use this only if msy_lan_open() was not called or has
+ * failed. */
 void msy_lan_drop(struct msy_alloc *alloc, struct msy_lan *lan);
 /* Call the remaining functions on the loop thread only. */
 bool msy_lan_open(struct msy_network *net, struct msy_lan *lan);
 /* Refreshes the list of local addresses for a round of beacons. */
 void msy_lan_refresh(struct msy_lan *lan);
-/* Asks the mesh state machine for the beacon to send from the local address at `index`. The beacon
- * must be sent with msy_lan_send() before the next request. Returns false after the last
+/* Asks the mesh state machine to build a beacon for the local address at `index`. The beacon must
+ * be sent with msy_lan_send() before the next call. Returns false if `index` is past the last
  * address. */
 bool msy_lan_ask(struct msy_network *net, uint32_t index);
 void msy_lan_send(const struct msy_lan *lan, meshsync_bytes bytes);

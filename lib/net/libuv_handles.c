@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Helpers for libuv callbacks, which use them to flag pending work and to count closed handles. */
+/* Helper functions with which libuv callbacks flag pending work and count closed handles. */
 #include "net/network.h"
 
 void msy_network_due(struct msy_network *net)
@@ -15,6 +15,6 @@ void msy_network_handle_gone(struct msy_network *net)
     }
     net->phase = MSY_NET_ENDED;
     if (net->mode == MSY_NET_LOOP) {
-        net->port.ended(net->port.node); /* The loop has no handles of this network any more. */
+        net->port.ended(net->port.node); /* All libuv handles of this network are now closed. */
     }
 }

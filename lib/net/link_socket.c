@@ -118,7 +118,7 @@ static void link_drop_socket(struct msy_link *link)
         uv_close((uv_handle_t *)&link->poll, link_poll_closed);
     }
     if (link->fd >= 0) {
-        msy_inherit_close(link->fd); /* Unsent bytes are lost with the link. */
+        msy_inherit_close(link->fd); /* Any unsent bytes are discarded. */
         link->fd = -1;
     }
     link->events = 0;
@@ -203,8 +203,8 @@ static void link_no_delay(int fd, int family)
     }
 }
 
-/* Starts connecting to one of the link's target addresses. Returns false and sets *errno_value if
- * that fails immediately. */
+/* Starts connecting to one of the peer's resolved addresses. If the attempt fails immediately, sets
+ * *errno_value and returns false. */
 static bool link_try(struct msy_link *link, uint32_t target, int *errno_value)
 {
     const struct sockaddr *to = (const struct sockaddr *)&link->targets[target];
@@ -227,7 +227,7 @@ static bool link_try(struct msy_link *link, uint32_t target, int *errno_value)
     return false;
 }
 
-/* Tries the remaining targets until one begins to connect. */
+/* Tries the peer's remaining addresses in turn, until a connection attempt starts. */
 static void link_connect(struct msy_link *link)
 {
     int errno_value = EADDRNOTAVAIL;
@@ -250,7 +250,7 @@ static void link_connect_failed(struct msy_link *link, int errno_value)
     if (link->target_next >= link->targets_count) {
         link_fail_errno(link, "connect", errno_value);
     } else {
-        link->retry = true; /* Try the next target once libuv has released this handle. */
+        link->retry = true; /* Try the next address after libuv has released the poll handle. */
     }
 }
 
@@ -479,7 +479,7 @@ static void link_advance(struct msy_link *link)
 
 void msy_link_settle(struct msy_link *link)
 {
-    link->is_dirty = false; /* A later msy_link_mark() queues the link for the next round. */
+    link->is_dirty = false; /* A later msy_link_mark() queues the link for processing again. */
     link->refs += 1;        /* Keep the link allocated until this function returns. */
     if (!link->destroyed) {
         link_advance(link);
@@ -537,7 +537,8 @@ void msy_link_accept(struct msy_network *net, int fd, const struct sockaddr_stor
     struct msy_link *link =
         net->links_count < MSY_LINKS_MAX ? link_new(net, net->link_next, text) : NULL;
     if (link == NULL) {
-        msy_inherit_close(fd); /* The dialling node sees a closed link and tries again later. */
+        msy_inherit_close(fd); /* The dialling node sees the connection close and tries again
+                                  later. */
         return;
     }
     net->link_next += 2;
@@ -546,7 +547,8 @@ void msy_link_accept(struct msy_network *net, int fd, const struct sockaddr_stor
     link->state = MSY_LINK_UP;
     link_no_delay(fd, from->ss_family);
     if (!link_open_poll(link)) {
-        link->closing = true; /* The state machine never learned of this link. */
+        link->closing = true; /* The mesh state machine was never told about this link, so do not
+                                 report its end. */
     }
     msy_link_mark(link);
 }

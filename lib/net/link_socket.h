@@ -20,8 +20,8 @@
 /* Maximum number of open links, dialled and accepted together. Further incoming connections are
  * closed immediately. */
 #define MSY_LINKS_MAX (2 * MSY_SESSIONS_MAX)
-/* Maximum number of unsent bytes on a link. A link that exceeds this limit is closed, but the mesh
- * state machine normally stops sending much earlier. */
+/* Maximum number of unsent bytes on a link. A link that exceeds this limit is closed. Normally the
+ * mesh state machine stops sending long before the limit is reached. */
 #define MSY_LINK_OUT_BYTES_MAX (256u << 20)
 /* Maximum size of one read from a socket, in bytes. */
 #define MSY_LINK_READ_BYTES (64u << 10)
@@ -53,21 +53,24 @@ struct msy_link {
     enum msy_link_state state;
     bool is_dirty;
     bool accepted;
-    bool reported_up; /* LINK_UP was reported to the state machine. */
-    bool closing;     /* Closed by the state machine: flush the output, then end. */
-    bool failed;      /* The link must be destroyed; `status` says why. */
-    bool destroyed;   /* Only the libuv handle remains. */
+    bool reported_up; /* True if LINK_UP was reported to the mesh state machine. */
+    bool closing;     /* True if the mesh state machine closed the link. Pending output is still
+                         sent. */
+    bool failed;      /* True if the link has failed and must be destroyed; `status` holds the
+                         reason. */
+    bool destroyed;   /* True if the link is destroyed and only its libuv handle remains. */
     meshsync_status status;
     int fd;     /* -1 if there is no socket. */
     int events; /* The events that libuv polls for. */
     bool poll_open;
-    bool resolving; /* The host name is being looked up. */
-    bool retry;     /* Try the next target once libuv has released the poll handle. */
+    bool resolving; /* True while the host name is being looked up. */
+    bool retry;     /* True if the next address must be tried after libuv releases the poll
+                       handle. */
     uint32_t reads; /* Reads left for this link in the current loop iteration. */
     uv_poll_t poll;
     uint32_t refs; /* References from the libuv handle and from running functions. */
     struct msy_buf out;
-    size_t out_sent;      /* Bytes at the front of out that were sent. */
+    size_t out_sent;      /* Number of leading bytes of `out` that have been sent. */
     uint64_t sent_since;  /* Bytes sent since the last LINK_DRAINED event. */
     uint64_t deadline_ms; /* 0 if there is no deadline. */
     struct sockaddr_storage targets[MSY_LINK_TARGETS_MAX]; /* Addresses to try. */

@@ -14,17 +14,19 @@
 
 /* ---- Listening ---- */
 
-/* Passes a socket to the loop, and its reachable addresses to the mesh state machine. */
+/* Hands a listening socket to the event loop. Also reports the addresses at which the socket can be
+ * reached to the mesh state machine. */
 static meshsync_status listen_post(struct msy_network *net, int fd,
                                    const struct sockaddr_storage *name,
                                    char (*texts)[MESHSYNC_ADDRESS_BYTES_MAX], uint32_t count)
 {
     struct msy_mesh_event nothing;
     meshsync_status status = MESHSYNC_OK;
-    memset(&nothing, 0, sizeof nothing); /* An empty event: this post carries only the socket. */
+    memset(&nothing, 0, sizeof nothing); /* The event is empty, because this inbox entry carries
+                                            only the socket. */
     (void)pthread_mutex_lock(&net->lock);
     struct msy_post *post = net->open ? msy_post_new(net, &nothing) : NULL;
-    /* The first listener of this run replaces the addresses of the last run. */
+    /* The first listener since the node started replaces the saved listening addresses. */
     bool first = !net->listened;
     if (!net->open) {
         status = MESHSYNC_E_STATE;
@@ -52,8 +54,8 @@ static meshsync_status listen_post(struct msy_network *net, int fd,
     return status;
 }
 
-/* Binds a socket. If any port will do (port 0), first tries the ports of the last run, because
- * peers will look for the node there. */
+/* Binds a listening socket. If the requested port is 0, first tries the ports used before the last
+ * restart. Peers will look for the node on those ports. */
 static meshsync_status listen_bind(struct msy_network *net, struct msy_address *address, int *fd,
                                    meshsync_error *error)
 {
@@ -187,7 +189,7 @@ static uint32_t dials_find(const struct msy_network *net, const char *text)
     return at;
 }
 
-/* The caller must hold net->lock. */
+/* Appends an address to net->dials. The caller must hold net->lock. */
 static meshsync_status dials_add(struct msy_network *net, const char *text)
 {
     if (net->dials_count >= MSY_ADDRESSES_MAX) {
@@ -222,8 +224,8 @@ meshsync_status msy_network_dial(struct msy_network *net, const char *text, mesh
         return msy_fail(error, status, "cannot dial %.120s: %s", text, meshsync_strerror(status));
     }
     if (!known) {
-        /* If the network is not started yet, this event is dropped, and msy_network_feed() passes
-         * the address on later. */
+        /* If the network is not started yet, this event is dropped. msy_network_feed() then reports
+         * the address at startup. */
         msy_network_post(net, &event);
     }
     return MESHSYNC_OK;
@@ -266,7 +268,8 @@ meshsync_status msy_network_undial(struct msy_network *net, const char *text, me
 void msy_network_meter(struct msy_network *net, meshsync_metered metered)
 {
     const struct msy_mesh_event event = {.type = MSY_MESH_METER, .id = (uint64_t)metered};
-    atomic_store(&net->metered, (uint64_t)metered); /* Survives restarts of the state machine. */
+    atomic_store(&net->metered, (uint64_t)metered); /* This copy survives restarts of the mesh state
+                                                       machine. */
     msy_network_post(net, &event);
 }
 

@@ -14,7 +14,7 @@
 #include "net/local_addresses.h"
 #include "system/clock.h"
 
-/* Removes the file of a Unix socket on which no process listens any more. */
+/* Removes a stale Unix socket file, that is, one on which no process is listening. */
 static void listener_clear_path(const struct msy_address *address)
 {
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -40,8 +40,8 @@ meshsync_status msy_listener_bind(struct msy_address *address, int *fd, meshsync
     if (*fd < 0) {
         return msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "listen: socket");
     }
-    msy_inherit_register(*fd); /* Register the socket now, because the process may fork at any
-                                  time. */
+    msy_inherit_register(*fd); /* Register the socket for closing in child processes now, because a
+                                  fork may happen at any time. */
     /* Errors in the next two calls do not matter. Without SO_REUSEADDR, a restarted node merely has
      * to wait for its port. IPV6_V6ONLY is off by default. */
     (void)setsockopt(*fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
@@ -119,7 +119,8 @@ bool msy_listener_open(struct msy_network *net, int fd)
     net->local_at_ms = msy_clock_mono_ms() + MSY_LOCAL_ADDRESSES_MS;
     net->handles += 1;
     net->armed = true;
-    (void)uv_poll_start(&listener->poll, UV_READABLE, listener_polled); /* Only bad flags fail. */
+    (void)uv_poll_start(&listener->poll, UV_READABLE, listener_polled); /* This call fails only for
+                                                                           invalid flags. */
     return true;
 }
 

@@ -28,8 +28,8 @@ static bool local_was_known(struct msy_addrfile *file, const char *text)
     return had;
 }
 
-/* Lists all addresses at which the listeners can be reached. Sets *any if a listener is bound to a
- * wildcard address. */
+/* Lists all addresses at which the listeners can be reached. Sets *any to true if a listener is
+ * bound to a wildcard address. */
 static uint32_t local_list(struct msy_network *net, local_text *texts, bool *any)
 {
     struct sockaddr_storage name;

@@ -15,7 +15,8 @@
 /* Reports addresses that were added or removed, and sets net->local_at_ms to the time of the next
  * check. */
 void msy_local_addresses_check(struct msy_network *net);
-/* Checks again soon, because the addresses have probably changed. */
+/* Schedules an early check of the local addresses. Called when the addresses have probably
+ * changed. */
 void msy_local_addresses_soon(struct msy_network *net);
 
 #endif

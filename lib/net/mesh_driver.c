@@ -6,8 +6,8 @@
 
 /* ---- On the loop thread ---- */
 
-/* Copies the estimate of the peers' wall-clock time to net->peer_time. The writer thread reads the
- * estimate before each batch, and the copy saves it from waiting for mesh_lock. */
+/* Copies the estimate of the peers' wall-clock time to net->peer_time. The writer thread needs the
+ * estimate before each batch, and can read this copy without waiting for mesh_lock. */
 static void machine_publish_time(struct msy_network *net)
 {
     struct msy_peer_time peer_time = {0};

@@ -6,16 +6,19 @@
 #include "net/port_mapping.h"
 #include "system/clock.h"
 
-/* Initial backoff delay, in ms. After each restart the node redials all peers, and they resend
- * their data, so restarts must not follow each other rapidly. If the state machine fails
+/*
+ * Initial backoff delay for restarts of the mesh state machine, in ms. Restarts are expensive,
+ * because the node redials all peers and the peers resend their data. If the state machine fails
  * repeatedly, the restart itself is delayed. If the store is full, the restart is immediate, and
- * only the receiving of changes is delayed. */
+ * only the receiving of changes is delayed.
+ */
 #define MSY_RESTART_MS_MIN 200u
-/* Maximum backoff delay, in ms. The delay doubles whenever the problem recurs within this time. */
+/* Maximum backoff delay, in ms. The delay doubles whenever a failure or a full store recurs within
+ * this time. */
 #define MSY_RESTART_MS_MAX 30000u
 
 /* Destroys all links and closes the mesh state machine. Resets the backoff if the state machine
- * made progress. */
+ * sent or stored any changes. */
 static void restart_end(struct msy_network *net)
 {
     msy_link_destroy_all(net);
@@ -30,14 +33,14 @@ static uint64_t restart_backoff(uint64_t last_ms, uint64_t ms_max)
     return msy_min_u64(last_ms == 0 ? MSY_RESTART_MS_MIN : last_ms * 2, ms_max);
 }
 
-/* Delays the restart if the previous failure was recent, because a new instance would dial all
- * peers and probably fail again. */
+/* Delays the restart of the mesh state machine if its previous failure was recent. An immediate
+ * restart would dial all peers and probably fail again. */
 static void restart_pause(struct msy_network *net)
 {
     const uint64_t now_ms = msy_clock_mono_ms();
     const bool soon = net->failed_at_ms != 0 && now_ms - net->failed_at_ms < MSY_RESTART_MS_MAX;
-    /* Limit the delay to retry_ms_max. The node dials no peers during the delay, and nothing tells
-     * it when the cause, such as a lack of memory, has gone away. */
+    /* Limit the delay to retry_ms_max, because the node dials no peers during the delay. The node
+     * is not notified when the cause of the failure, such as a lack of memory, goes away. */
     const uint64_t ms_max = msy_min_u64(net->port.options->retry_ms_max, MSY_RESTART_MS_MAX);
     net->failed_at_ms = now_ms;
     net->restart_wait_ms = soon ? restart_backoff(net->restart_wait_ms, ms_max) : 0;
@@ -49,14 +52,15 @@ static void restart_pause(struct msy_network *net)
     }
 }
 
-/* Makes the next mesh state machine refuse incoming changes for a while. It still sends changes to
- * peers. Compaction could free space, but must wait until peers have this node's changes. */
+/* Handles a full store: after the restart, the mesh state machine refuses incoming changes for a
+ * while. Sending continues, because compaction can free space only after peers have this node's
+ * changes. */
 static void restart_full(struct msy_network *net)
 {
     const uint64_t now_ms = msy_clock_mono_ms();
     if (now_ms < net->full_until_ms) {
-        return; /* Receiving is already paused. This report is about changes that arrived before the
-                   pause. */
+        return; /* Receiving is already paused. The store was filled by changes that arrived before
+                   the pause. */
     }
     const bool soon = now_ms - net->full_until_ms < MSY_RESTART_MS_MAX;
     net->full_wait_ms = restart_backoff(soon ? net->full_wait_ms : 0, MSY_RESTART_MS_MAX);
@@ -108,7 +112,7 @@ void msy_network_replace_mesh(struct msy_network *net, bool full)
         restart_pause(net);
     }
     if (msy_clock_mono_ms() < net->restart_at_ms) {
-        /* The loop calls this function again at that time. */
+        /* The event loop calls this function again at restart_at_ms. */
         net->mesh_timer_ms = net->restart_at_ms;
         return;
     }

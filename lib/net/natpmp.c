@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Port mapping by NAT-PMP (RFC 6886), using libnatpmp. The library sends and receives, but this
- * file does the waiting so that it can be interrupted. Each request has its own socket, because the
- * library would mistake a late reply to the previous request for the current reply. */
+/*
+ * Port mapping by NAT-PMP (RFC 6886), using libnatpmp. libnatpmp sends requests and reads replies.
+ * This file waits for the replies itself, so that the wait can be interrupted. Each request has its
+ * own socket, because libnatpmp would mistake a late reply to the previous request for the current
+ * reply.
+ */
 #include "net/port_mapping_protocols.h"
 
 #ifdef MSY_NATPMP_SONAME
@@ -67,7 +70,7 @@ static meshsync_status natpmp_begin(const struct natpmp_state *state,
     natpmp->s = -1;
     if (state->init(natpmp, gateway->at != NULL ? 1 : 0, at.s_addr) != 0) {
         if (natpmp->s >= 0) {
-            /* The library does not close this socket when it cannot connect. */
+            /* libnatpmp leaves its socket open when connecting fails. */
             (void)close(natpmp->s);
         }
         return MESHSYNC_E_UNREACHABLE;
@@ -75,7 +78,7 @@ static meshsync_status natpmp_begin(const struct natpmp_state *state,
     return MESHSYNC_OK;
 }
 
-/* Waits for the router's reply while the library retransmits the request. */
+/* Waits for the router's reply. libnatpmp retransmits the request in the meantime. */
 static meshsync_status natpmp_answer(const struct natpmp_state *state,
                                      const struct msy_gateway *gateway, natpmp_t *natpmp,
                                      natpmpresp_t *answer)
@@ -181,8 +184,8 @@ static void natpmp_unmap(void *user, const struct msy_gateway *gateway,
                          const struct msy_mapping *mapping)
 {
     struct msy_mapping gone = *mapping;
-    (void)natpmp_ask((const struct natpmp_state *)user, gateway, &gone, 0); /* On failure the lease
-                                                                               expires. */
+    /* If the deletion fails, the mapping ends when its lease expires. */
+    (void)natpmp_ask((const struct natpmp_state *)user, gateway, &gone, 0);
 }
 
 const struct msy_gateway_kind msy_gateway_natpmp = {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The module header of the network layer. A libuv event loop runs the links (connections), the
- * listeners and the mesh state machine. There are three ways to run the loop: on the node's own
- * thread, as part of the caller's libuv loop, or by repeated calls from the caller.
+ * The interface of the network layer. A libuv event loop runs the links (connections), the
+ * listeners and the mesh state machine. The loop can run on the node's own thread, or be the
+ * caller's libuv loop. Alternatively, the caller can run the node's loop step by step.
  *
- * Any thread may call these functions. The network reaches its node only through struct
+ * Any thread may call these functions. The network layer accesses its node only through struct
  * msy_net_port.
  */
 #ifndef MSY_NET_NET_H
@@ -42,19 +42,19 @@ struct msy_net_port {
     /* Passes an effect to the replica state machine (couple/couple.h). An error means that the
      * effect was not queued. */
     meshsync_status (*submit)(void *node, const struct msy_mesh_effect *effect);
-    /* Returns true while the writer's inbox is so full that links must not be read (backpressure).
-     * The node calls msy_network_wake() when reading may resume. */
+    /* Returns true if reading from sockets must pause because the writer thread's queue is too full
+     * (backpressure). The node calls msy_network_wake() when reading may resume. */
     bool (*busy)(void *node);
     /* Called when there is new information about which changes a peer has. */
     void (*held)(void *node);
-    /* Lets the node run its waits and watches. `committed` is set if there was a commit since the
-     * last call. Returns the monotonic time of the next call in ms, or 0 to be called again as soon
-     * as possible. */
+    /* Lets the node process the application's pending waits and watches. `committed` is true if
+     * there was a commit since the last call. Returns the monotonic time in ms at which to call
+     * again, or 0 for as soon as possible. */
     uint64_t (*turn)(void *node, bool committed);
-    /* Asks the node to stop the replica state machine, because the sessions have ended. */
+    /* Asks the node to stop the replica state machine. Called after the sessions have ended. */
     void (*stop)(void *node);
-    /* True once the replica state machine has stopped. The node calls msy_network_wake() when that
-     * happens. */
+    /* Returns true if the replica state machine has stopped. The node calls msy_network_wake() when
+     * the state machine stops. */
     bool (*stopped)(void *node);
     /* Cancels all work that is still waiting for peers. */
     void (*end)(void *node);
@@ -68,8 +68,8 @@ struct msy_network; /* Opaque. */
 /* Creates a network that is not started yet. Fails with E_NO_MEMORY or E_RESOURCE. */
 meshsync_status msy_network_new(const struct msy_net_port *port, struct msy_network **net);
 void msy_network_free(struct msy_network *net);
-/* Attaches a mesh state machine that the simulator runs, so that its peers and statistics can be
- * queried. NULL detaches it. */
+/* Attaches the simulator's mesh state machine to this network, so that peers and statistics can be
+ * queried. Passing NULL detaches the state machine. */
 void msy_network_attach_mesh(struct msy_network *net, struct msy_mesh *mesh);
 meshsync_status msy_network_start(struct msy_network *net, enum msy_net_mode mode,
                                   struct uv_loop_s *loop, meshsync_error *error);
@@ -82,16 +82,16 @@ void msy_network_close(struct msy_network *net);
 /* Starts closing a started network. The `ended` callback signals completion. */
 void msy_network_close_async(struct msy_network *net);
 
-/* Posts an event to the mesh state machine. The event is dropped if the network is not started. If
- * memory runs out, the node closes its sessions instead. No data is lost, because new sessions
- * catch up. */
+/* Queues an event for the mesh state machine. The event is dropped if the network is not started.
+ * If there is no memory for the event, the node closes its sessions. No data is lost, because the
+ * next sessions catch up. */
 void msy_network_post(struct msy_network *net, const struct msy_mesh_event *event);
 void msy_network_committed(struct msy_network *net);
-/* Wakes the loop, which runs the node's callback and resumes pending work. */
+/* Wakes the event loop, which then resumes pending work and calls the node's `turn` callback. */
 void msy_network_wake(struct msy_network *net);
 void msy_network_restart(struct msy_network *net);
-/* Restarts the mesh state machine because the store is full. The new instance accepts no changes
- * for a while. */
+/* Restarts the mesh state machine because the store is full. After the restart, incoming changes
+ * are refused for a while. */
 void msy_network_restart_full(struct msy_network *net);
 
 meshsync_status msy_network_listen(struct msy_network *net, const char *text, char *bound,

@@ -32,7 +32,8 @@
 static void net_submit(struct msy_network *net, const struct msy_mesh_effect *effect)
 {
     if (net->port.submit(net->port.node, effect) != MESHSYNC_OK) {
-        msy_network_restart(net); /* The sender begins a new session and sends the data again. */
+        msy_network_restart(net); /* After the restart, the peer opens a new session and sends the
+                                     data again. */
     } else if (!net->paused && net->port.busy(net->port.node)) {
         msy_link_pause(net, true);
     }
@@ -46,7 +47,8 @@ static void net_peer(struct msy_network *net, const struct msy_mesh_effect *effe
     }
     if (effect->status != MESHSYNC_OK) {
         msy_dns_soon(net);
-        msy_local_addresses_soon(net); /* Perhaps this machine has a new address. */
+        msy_local_addresses_soon(net); /* A lost peer may mean that this machine has a new
+                                          address. */
     }
 }
 
@@ -116,7 +118,7 @@ static void net_perform(struct msy_network *net)
 
 /* ---- Events ---- */
 
-/* Processes the posts from other threads. */
+/* Processes the inbox entries that other threads have queued. */
 static void net_take_posts(struct msy_network *net)
 {
     struct msy_post *post = msy_posts_take(net);
@@ -144,7 +146,7 @@ static void net_take_posts(struct msy_network *net)
     }
 }
 
-/* Passes the addresses of host names to the links that wait for them. */
+/* Passes the results of finished DNS lookups to the links that are waiting for them. */
 static void net_take_lookups(struct msy_network *net)
 {
     struct msy_dns_result answer;
@@ -211,7 +213,7 @@ static void net_arm_timer(struct msy_network *net)
         next_ms = net->close_at_ms;
     }
     if (net->dirty != NULL) {
-        next_ms = now_ms; /* A deadline has just passed. */
+        next_ms = now_ms; /* A link's deadline has just passed, so run again at once. */
     }
     if (next_ms == UINT64_MAX) {
         (void)uv_timer_stop(&net->timer);
@@ -280,8 +282,8 @@ static void closing_begin(struct msy_network *net)
     for (struct msy_link *link = net->links; link != NULL; link = link->next) {
         msy_link_close(link); /* Close any links that the state machine left open. */
     }
-    net->port.stop(net->port.node); /* The mesh state machine has submitted the final state of its
-                                       sessions, so the writer can stop. */
+    net->port.stop(net->port.node); /* The writer thread can stop now, because the mesh state
+                                       machine has submitted the final state of its sessions. */
 }
 
 static void closing_handle_closed(uv_handle_t *handle)
@@ -300,7 +302,8 @@ static void closing_release_mapper(struct msy_network *net)
     msy_port_mapper_release(ports);
 }
 
-/* Closes the inbox, processes the last posts and releases all resources of the loop. */
+/* Closes the inbox, processes its remaining entries and releases all resources of the event
+ * loop. */
 static void closing_end(struct msy_network *net)
 {
     net_take_posts(net);
@@ -338,7 +341,8 @@ static void net_closing(struct msy_network *net)
 
 /* ---- Loop iteration ---- */
 
-/* Lets the node do its own work on this thread. True when more work is left. */
+/* Calls the node's `turn` callback on the event loop thread. Returns true if the node has more work
+ * to do. */
 static bool net_run_node(struct msy_network *net)
 {
     bool committed = net->turn_committed;
@@ -356,7 +360,7 @@ void msy_network_settle(struct msy_network *net)
     }
     net->settling = true;
     net->due = false;
-    net_perform(net); /* Effects that were queued during libuv callbacks. */
+    net_perform(net); /* Perform the effects that were queued during libuv callbacks. */
     for (int round = 0; round < MSY_SETTLE_ROUNDS_MAX && more; round++) {
         more = net_round(net);
     }

@@ -47,7 +47,7 @@ static void ports_lose(struct msy_port_mapper *ports, struct msy_port *port)
     (void)pthread_mutex_unlock(&ports->lock);
 }
 
-/* Logs a failure, but only once until mapping succeeds again. */
+/* Logs a warning. Further warnings are suppressed until a port mapping succeeds. */
 static void ports_warn_once(struct msy_port_mapper *ports, const char *message)
 {
     (void)pthread_mutex_lock(&ports->lock);
@@ -125,8 +125,8 @@ static meshsync_status ports_map(struct msy_port_mapper *ports, struct msy_port 
     return MESHSYNC_OK;
 }
 
-/* Uses one protocol to create or renew mappings. Skips the ports that another protocol has already
- * mapped in this round. */
+/* Creates or renews the mappings with one protocol (NAT-PMP or UPnP). Skips the ports that the
+ * other protocol has just mapped. */
 static meshsync_status ports_try(struct msy_port_mapper *ports, uint32_t kind, bool *mapped)
 {
     meshsync_status status = ports->kinds[kind]->find(ports->states[kind], &ports->gateway);
@@ -143,9 +143,9 @@ static meshsync_status ports_try(struct msy_port_mapper *ports, uint32_t kind, b
     return status;
 }
 
-/* Maps and renews all ports. Returns the time until the next round, in ms. The protocol that worked
- * last is tried first. A router that refuses a request in one protocol may accept it in the
- * other. */
+/* Creates or renews the mappings of all ports. Returns the delay until the next attempt, in ms. The
+ * protocol that last succeeded is tried first. A router that refuses a request in one protocol may
+ * accept it in the other. */
 static uint64_t ports_round(struct msy_port_mapper *ports)
 {
     uint64_t wait_ms = MSY_PORTS_RENEW_MS;
@@ -179,8 +179,8 @@ static uint64_t ports_round(struct msy_port_mapper *ports)
     return wait_ms;
 }
 
-/* Drops mappings whose lease has expired. Returns the time until the next expiry, at most
- * wait_ms. */
+/* Drops mappings whose lease has expired. Returns the time until the next lease expires, or
+ * `wait_ms` if that is shorter. */
 static uint64_t ports_expire(struct msy_port_mapper *ports, uint64_t wait_ms)
 {
     uint64_t now_ms = msy_clock_mono_ms();
@@ -204,7 +204,7 @@ static void ports_sleep(const struct msy_port_mapper *ports, uint64_t wait_ms)
     uint64_t taken = 0;
     (void)poll(&polled, 1, (int)wait_ms); /* Waking up too early does no harm. */
     ssize_t got = read(ports->wake_fd, &taken, sizeof taken);
-    (void)got; /* Fails if there was no wake-up signal. */
+    (void)got; /* The read fails harmlessly if there was no wake-up signal. */
 }
 
 static void ports_free(struct msy_port_mapper *ports)
@@ -363,8 +363,8 @@ void msy_port_mapper_release(struct msy_port_mapper *ports)
     pthread_t thread = ports->thread;
     ports->net = NULL;
     if (!done) {
-        msy_gateway_pin_library(); /* The thread still runs this library's code, so prevent
-                                      unloading. */
+        msy_gateway_pin_library(); /* The thread still runs meshsync code, so prevent the library
+                                      from being unloaded. */
         ports->detached = true;
         (void)pthread_detach(thread);
     }

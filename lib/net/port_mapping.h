@@ -23,8 +23,8 @@ enum { MSY_PORTS_TEXT_BYTES = 32, MSY_PORTS_AT_BYTES = 256 };
 struct msy_port {
     struct msy_mapping mapping;
     uint64_t until_ms;               /* When the lease ends. */
-    bool held;                       /* The router may have this mapping, so it must be deleted at
-                                        shutdown. */
+    bool held;                       /* True if the router may have this mapping, which must then be
+                                        deleted at shutdown. */
     uint32_t kind;                   /* Index of the protocol that requested the mapping. */
     char text[MSY_PORTS_TEXT_BYTES]; /* The advertised external "host:port", or "". */
 };
@@ -34,23 +34,24 @@ struct msy_port_mapper {
     pthread_t thread;
     int wake_fd; /* An eventfd that signals a new listener or shutdown. */
 
-    /* Only the thread uses the members from here to lock. */
+    /* Only the mapper's thread uses the members from here to `lock`. */
     const struct msy_gateway_kind *kinds[MSY_GATEWAY_KINDS];
     void *states[MSY_GATEWAY_KINDS];
     uint32_t kinds_count;
-    uint32_t kind; /* The protocol that worked last. */
+    uint32_t kind; /* Index of the protocol that last succeeded. */
     struct msy_gateway gateway;
     char at[MSY_PORTS_AT_BYTES];
     uint64_t retry_ms; /* Delay after the next failure. */
     bool warned;
 
-    pthread_mutex_t lock;    /* Guards the members below, and keeps net alive while the thread uses
-                                it. */
+    pthread_mutex_t lock;    /* Guards the members below, and prevents `net` from being freed while
+                                the thread uses it. */
     struct msy_network *net; /* NULL once the node is closing or freed. */
     bool stopping;
-    bool done;                                /* The thread has finished and can be joined. */
-    bool detached;                            /* The thread is detached and frees this struct
-                                                 itself. */
+    bool done;                                /* True if the thread has finished and can be
+                                                 joined. */
+    bool detached;                            /* True if the thread is detached and must free this
+                                                 struct itself. */
     struct msy_port ports[MSY_LISTENERS_MAX]; /* Written only by the mapper's thread. */
     uint32_t ports_count;
 };
@@ -65,11 +66,11 @@ void msy_port_mapper_wake(struct msy_port_mapper *ports);
 void msy_port_mapper_stop(struct msy_port_mapper *ports);
 /* True once the thread has finished, or if ports is NULL. */
 bool msy_port_mapper_done(struct msy_port_mapper *ports);
-/* Frees the mapper after msy_port_mapper_stop(). If the thread is still running, it frees the
- * mapper when it ends. Does not block. */
+/* Frees the mapper; call msy_port_mapper_stop() first. If the mapper's thread is still running,
+ * that thread frees the mapper on exit. Does not block. */
 void msy_port_mapper_release(struct msy_port_mapper *ports);
-/* Gets the external address at index. text must hold MSY_PORTS_TEXT_BYTES bytes. Returns false
- * after the last. */
+/* Copies the external address at `index` to `text`, which must hold MSY_PORTS_TEXT_BYTES bytes.
+ * Returns false if `index` is past the end. */
 bool msy_port_mapper_at(struct msy_port_mapper *ports, uint32_t index, char *text);
 
 #endif

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A common interface to NAT-PMP (libnatpmp) and UPnP (miniupnpc) for asking a router to forward
- * ports. Only their headers are needed at build time. The libraries are loaded when a node first
- * maps ports, so programs that never do this run without them.
+ * ports. Only the headers of these libraries are needed at build time. The libraries are loaded
+ * when a node first maps ports, so a program that never maps ports does not need them.
  *
  * The protocol functions block, so only the thread of net/port_mapping.c calls them.
  */
@@ -48,11 +48,13 @@ struct msy_mapping {
 /* The operations of one protocol. `state` is the result of open(). */
 struct msy_gateway_kind {
     const char *name;
-    /* Loads the library. Returns NULL if it is not installed or memory runs out. */
+    /* Loads the protocol's library. Returns NULL if the library is not installed or memory runs
+     * out. */
     void *(*open)(struct msy_alloc *alloc);
     void (*close)(void *state, struct msy_alloc *alloc);
-    /* Finds a router, or checks that it still answers. Returns E_UNREACHABLE if none does,
-     * E_CANCELLED if wake_fd became readable, or E_INVALID if this protocol cannot use `at`. */
+    /* Finds a router, or checks that the known router still answers. Returns E_UNREACHABLE if no
+     * router answers, and E_CANCELLED if wake_fd became readable. Returns E_INVALID if gateway->at
+     * is not valid for this protocol. */
     meshsync_status (*find)(void *state, struct msy_gateway *gateway);
     /* Creates or renews a mapping. Fails with E_UNREACHABLE or E_CANCELLED. */
     meshsync_status (*map)(void *state, const struct msy_gateway *gateway,
@@ -78,12 +80,12 @@ void *msy_gateway_load(const char *soname, const struct msy_gateway_call *calls,
 void msy_gateway_unload(void *library);
 /* Prevents the meshsync library from being unloaded before the process ends. */
 void msy_gateway_pin_library(void);
-/* True if an external address is plausible, that is, not in 0.0.0.0/8, multicast or reserved.
- * Private addresses are accepted. */
+/* True if a router's external address is plausible. Multicast addresses, reserved addresses and
+ * 0.0.0.0/8 are rejected. Private addresses are accepted. */
 bool msy_gateway_address_valid(struct in_addr outside);
 
 /* Turns a library's file name into a string literal. The build defines the names without quotes,
- * which would be hard to pass through make and a shell. */
+ * because quotes are hard to pass through make and a shell. */
 #define MSY_GATEWAY_TEXT(name) MSY_GATEWAY_TEXT_OF(name)
 #define MSY_GATEWAY_TEXT_OF(name) #name
 

@@ -84,17 +84,19 @@ static void net_stop_loop(struct msy_network *net)
     net->handles = 0;
 }
 
-/* Dials the peer addresses that the last run saved, so that a restarted node finds its mesh. */
+/* Dials the saved peer addresses, so that a restarted node finds its mesh. */
 static void net_dial_saved(struct msy_network *net)
 {
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
     for (uint32_t i = 0; msy_addrfile_peer_at(net->port.addrfile, i, text); i++) {
         meshsync_error error;
-        (void)msy_network_dial(net, text, &error); /* Other addresses may work. */
+        (void)msy_network_dial(net, text, &error); /* Ignore errors, because other addresses may
+                                                      work. */
     }
 }
 
-/* Starts the loop and, if required, its thread. Releases both on failure. */
+/* Starts the event loop, and in mode MSY_NET_THREAD also its thread. On failure, releases the loop
+ * and the thread. */
 static meshsync_status net_start_running(struct msy_network *net, enum msy_net_mode mode,
                                          struct uv_loop_s *loop, meshsync_error *error)
 {
@@ -141,7 +143,7 @@ meshsync_status msy_network_start(struct msy_network *net, enum msy_net_mode mod
     }
     net->verified = msy_sig_cache_new(net->port.alloc, MSY_SIG_CACHE_SLOTS);
     msy_perms_cache_init(&net->perms_cache, net->port.alloc, net->verified);
-    /* The inbox accepts commit events from here on, so that the state machine misses none. */
+    /* Open the inbox before creating the mesh state machine, so that no commit event is missed. */
     msy_network_set_open(net, true, false);
     meshsync_status status = msy_network_open_mesh(net, error);
     if (status == MESHSYNC_OK) {
@@ -161,7 +163,8 @@ meshsync_status msy_network_start(struct msy_network *net, enum msy_net_mode mod
     atomic_store(&net->started, true);
     msy_network_wake(net);
     if (mode == MSY_NET_EXTERNAL) {
-        msy_network_process(net); /* libuv sees new handles only when the loop runs. */
+        msy_network_process(net); /* Run the loop once, because libuv polls new handles only after
+                                     it has run. */
     }
     return MESHSYNC_OK;
 }

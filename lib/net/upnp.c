@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Port mapping by UPnP IGD, using miniupnpc. Its calls cannot be interrupted, and block for seconds
- * if a router does not answer. net/port_mapping.c therefore detaches its thread at shutdown if
- * necessary. */
+/* Port mapping by UPnP IGD, using miniupnpc. Calls to miniupnpc cannot be interrupted, and block
+ * for seconds if a router does not answer. net/port_mapping.c therefore detaches its thread at
+ * shutdown if necessary. */
 #include "net/port_mapping_protocols.h"
 
 #ifdef MSY_UPNP_SONAME
@@ -34,7 +34,7 @@ struct upnp_state {
     __typeof__(UPNP_GetExternalIPAddress) *address;
     __typeof__(UPNP_AddPortMapping) *add;
     __typeof__(UPNP_DeletePortMapping) *remove;
-    bool found; /* urls, data and inside are valid. */
+    bool found; /* True if `urls`, `data` and `inside` are valid. */
     struct UPNPUrls urls;
     struct IGDdatas data;
     char inside[64];
@@ -77,7 +77,8 @@ static void upnp_close(void *user, struct msy_alloc *alloc)
     msy_free(alloc, state, sizeof *state);
 }
 
-/* Searches the network for routers, and takes the first one that is connected. */
+/* Searches the network for routers, and selects the first one that reports an upstream
+ * connection. */
 static void upnp_discover(struct upnp_state *state)
 {
     int error = 0;
@@ -162,8 +163,8 @@ static meshsync_status upnp_map(void *user, const struct msy_gateway *gateway,
     uint32_t other = mapping->inside + (ntohl(gateway->inside.s_addr) & 0xff) * 64;
     int result = UPNP_TAKEN;
     for (uint32_t i = 0; i < UPNP_TRIES_MAX && result == UPNP_TAKEN; i++) {
-        if (i > 0) { /* The port is taken, so try another. The choice depends on this node's IP
-                        address, so that nodes behind one router try different ports. */
+        if (i > 0) { /* If the previous port was taken, try another. The choice depends on this
+                        node's IP address, so that nodes behind one router try different ports. */
             mapping->outside = (uint16_t)(UPNP_PORT_FIRST + (other + i) % UPNP_PORTS_COUNT);
         }
         result = upnp_add(state, mapping, lease_s);
@@ -184,7 +185,7 @@ static void upnp_unmap(void *user, const struct msy_gateway *gateway,
     char outside[16];
     (void)gateway;
     (void)snprintf(outside, sizeof outside, "%u", (unsigned)mapping->outside);
-    if (state->found) { /* Without a router, the mapping ends with its lease. */
+    if (state->found) { /* If no router is known, the mapping ends when its lease expires. */
         (void)state->remove(state->urls.controlURL, state->data.first.servicetype, outside, "TCP",
                             NULL);
     }
