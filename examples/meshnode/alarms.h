@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Prints the alarms (events that need the user's attention) that occur during a command. If no node
- * is running, there is no log to record them. */
+/* Prints the alarms (events that need the user's attention) that occur during a command. Without a
+ * running node, they would not be logged anywhere. */
 #ifndef MESHNODE_ALARMS_H
 #define MESHNODE_ALARMS_H
 

@@ -135,8 +135,8 @@ enum cli_flag {
     CLI_FILE_0 = 64,        /* The first argument is a file name. */
     CLI_FILE_1 = 128,       /* The second argument is a file name. */
     CLI_LONG_RUNNING = 256, /* May run indefinitely. */
-    CLI_PRINTS = 512        /* The command exists only to print a result, so it fails if the output
-                               is lost. */
+    CLI_PRINTS = 512        /* The command's only purpose is to print a result, so it fails if its
+                               output cannot be written. */
 };
 
 struct cli_context;
@@ -159,8 +159,7 @@ enum { CLI_GIVEN_MAX = 64 };
 struct cli_use {
     enum cli_option option;
     const char *text;  /* The option's last argument, or NULL; points into cli_args.words. */
-    const char *other; /* An earlier argument of the same option that conflicts with `text`, or
-                          NULL. */
+    const char *other; /* An earlier, conflicting argument of the same option, or NULL. */
 };
 
 /* A parsed command line. */
@@ -183,9 +182,10 @@ struct cli_context {
     const char *dir;       /* Data directory. */
     char *warnings;        /* JSON warnings deferred until cli_warn_end(), or NULL. */
     uint64_t started_ms;   /* Monotonic start time of the running node, or 0 if none is running. */
-    uint32_t absent;       /* Mask of the files that did not exist before creation_open(). */
-    bool running;          /* The node is running, that is, connected to the network. */
-    bool created;          /* The node did not exist before this command. */
+    uint32_t absent;       /* Bit mask of the node's files that did not exist before creation_open()
+                              was called. */
+    bool running;          /* True if the node is running, that is, connected to the network. */
+    bool created;          /* True if the node did not exist before this command. */
     bool json;
 };
 
@@ -204,7 +204,7 @@ const struct cli_command *cli_command_at(size_t index); /* Returns NULL past the
 void cli_subcommands(const char *word, char text[CLI_MESSAGE_BYTES_MAX]);
 /* Returns true if the command prints a secret that cannot be shown again. */
 bool cli_prints_secret(const struct cli_context *ctx);
-/* Returns true if the command is useless when its output is lost. */
+/* Returns true if the command must fail when its output cannot be written. */
 bool cli_prints_result(const struct cli_context *ctx);
 
 /* ---- Option parsing and help ---- */
@@ -249,8 +249,8 @@ int cli_error(struct cli_context *ctx, meshsync_status status, const meshsync_er
 /* Like cli_error(), for a failure to open the node. Adds a remedy if creating the node was
  * refused. */
 int cli_error_open(struct cli_context *ctx, meshsync_status status, const meshsync_error *error);
-/* Like cli_fail(), but the JSON error also includes `token`, the version of a write that was
- * committed despite the error. token may be NULL. */
+/* Like cli_fail(), for a write that was committed despite the error. The JSON error also includes
+ * the write's version token, unless `token` is NULL. */
 int cli_error_token(struct cli_context *ctx, meshsync_status status, const char *message,
                     const meshsync_token *token);
 int cli_usage(struct cli_context *ctx, const char *format, ...)
@@ -284,8 +284,8 @@ const char *show_bytes(uint64_t bytes, char out[32]);
 
 /* Runs the command in this process, once ctx->node has been set up. Returns the exit code. */
 int cli_run(struct cli_context *ctx);
-/* Runs the parsed command and returns the exit code. Depending on the command, it runs without a
- * node, in the running node, or directly on the store. */
+/* Runs the parsed command and returns the exit code. A command either needs no node, is sent to the
+ * running node, or opens the store directly. */
 int cli_dispatch(struct cli_context *ctx);
 
 #endif

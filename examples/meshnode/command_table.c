@@ -408,7 +408,8 @@ bool cli_prints_secret(const struct cli_context *ctx)
 {
     const struct cli_args *args = &ctx->args;
     const char *version = cli_text(args, CLI_OPT_SPACE_VERSION);
-    if (ctx->command->handler == cmd_space_create) { /* Version 1 has no recovery key. */
+    if (ctx->command->handler == cmd_space_create) { /* A space of format version 1 has no recovery
+                                                        key to print. */
         return version == NULL || !cli_same_value(CLI_OPT_SPACE_VERSION, version, "1");
     }
     return ctx->command->handler == cmd_space_invite && !cli_given(args, CLI_OPT_INVITES) &&

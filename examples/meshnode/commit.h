@@ -6,7 +6,7 @@
 
 #include "cli.h"
 
-/* Maximum duration of one waiting library call. It is short so that a shutdown or a disconnected
+/* Maximum time to block in one library call. It is short so that a shutdown or a disconnected
  * client is noticed quickly. */
 enum { WAIT_SLICE_MS = 200 };
 

@@ -96,9 +96,9 @@ static int dispatch_open_failed(struct cli_context *ctx, meshsync_status status,
     return cli_error_open(ctx, status, error);
 }
 
-/* Sends the command to the running node or, if there is none, opens the store. If another process
- * holds the writer lock, it may be a node that is still starting, so both the socket and the store
- * are tried again. */
+/* Sends the command to the running node, or opens the store directly if no node is running. If
+ * another process holds the writer lock, retries both, because that process may be a node that is
+ * still starting. */
 static int dispatch_to_node(struct cli_context *ctx, int in_fd)
 {
     const uint64_t begin_ms = monotonic_ms();
@@ -109,8 +109,8 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
             (void)close(fd);
             return code;
         }
-        /* The socket belongs to another user and may be stale. The writer lock will show whether
-         * that node is still running. */
+        /* A permission error means that the socket belongs to another user. The socket may be
+         * stale; the writer lock will show whether that user's node is still running. */
         bool foreign = errno == EACCES || errno == EPERM;
         if (foreign && (ctx->command->flags & CLI_RUNNING) != 0) {
             return cli_fail(ctx, MESHSYNC_E_PERMISSION,

@@ -81,7 +81,7 @@ int cli_error_token(struct cli_context *ctx, meshsync_status status, const char 
                     const meshsync_token *token)
 {
     if (ctx->json) {
-        io_discard(&ctx->io); /* Standard output stays empty. */
+        io_discard(&ctx->io); /* A failed command prints nothing on standard output. */
         report_json(ctx, status, message, token);
         return cli_exit_code(status);
     }

@@ -22,8 +22,8 @@ static size_t escape_decode(const uint8_t *at, size_t len, uint32_t *code)
     return step;
 }
 
-/* Matches the Unicode categories Cc, Zl and Zp and the property Bidi_Control, as the library
- * does. */
+/* Returns true if the code point is in Unicode category Cc, Zl or Zp, or has the property
+ * Bidi_Control. The library uses the same rule. */
 static bool escape_needed(uint32_t code)
 {
     return code < 0x20 || (code >= 0x7f && code <= 0x9f) || code == 0x61c || code == 0x200e ||

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Makes text safe for a terminal. C0 and C1 controls, DEL, bidirectional formatting characters and
- * the line and paragraph separators become JSON escapes (\n, \u001B), so escaping does not change
- * the meaning of JSON text. A byte that is not valid UTF-8 is written in the form \x9B. Backslashes
- * are not escaped, so escaping twice is harmless.
+ * Makes text safe for a terminal. These characters become JSON escapes (\n, \u001B): C0 and C1
+ * controls, DEL, bidirectional formatting characters, and line and paragraph separators. Escaping
+ * therefore does not change the meaning of JSON text. A byte that is not valid UTF-8 is written in
+ * the form \x9B. Backslashes are not escaped, so escaping twice is harmless.
  */
 #ifndef MESHNODE_ESCAPE_H
 #define MESHNODE_ESCAPE_H

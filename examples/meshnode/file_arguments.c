@@ -56,8 +56,9 @@ int files_output_failed(struct cli_context *ctx, int errno_value)
                     "the output is incomplete and must be discarded: %s", strerror(errno_value));
 }
 
-/* Fails if a standard stream was closed at startup. main() replaced it with /dev/null, which would
- * look like empty input or swallow the output. */
+/* Reports an error if the descriptor is a standard stream that was closed at startup. main()
+ * replaced such a stream with /dev/null, which would look like empty input or discard the
+ * output. */
 static int files_refuse_closed(struct cli_context *ctx, int descriptor)
 {
     static const char *const names[] = {"input", "output", "error"};
@@ -112,7 +113,8 @@ static int files_open_input(struct cli_context *ctx, const char *name)
     if (process->in_fd < 0 || fstat(process->in_fd, &about) != 0) {
         return files_fail(ctx, name, errno);
     }
-    /* If the file is a directory, each command exits with the same code as in release 0.1. */
+    /* If the file is a directory, the exit code depends on the command, for compatibility with
+     * release 0.1. */
     const meshsync_status status =
         ctx->command->handler == cmd_import || ctx->command->handler == cmd_txn ? MESHSYNC_E_INVALID
                                                                                 : MESHSYNC_E_IO;
@@ -164,8 +166,8 @@ static const char *files_text_input(const struct cli_context *ctx)
 
 /* ---- Output ---- */
 
-/* Accepts only a FIFO or character device owned by this user or root. Another user could plant a
- * FIFO at the path to read the secret key. */
+/* Returns true if the file is a FIFO or character device owned by this user or root. Other owners
+ * are refused, because another user could create a FIFO at the path to read the secret key. */
 static bool files_may_stream(const struct stat *about)
 {
     return (S_ISFIFO(about->st_mode) || S_ISCHR(about->st_mode)) &&
@@ -193,8 +195,8 @@ static int files_open_output(struct cli_context *ctx, const char *name, int desc
     int code = files_refuse_terminal(ctx, name, process->data_fd);
     (void)signal(SIGPIPE, SIG_IGN); /* Report a closed pipe as an error. */
     if (code == CLI_EXIT_DONE && files_same(STDOUT_FILENO, &about)) {
-        /* The data uses standard output, so send the report to standard error. Discard the report
-         * if both streams are the same (2>&1). */
+        /* The backup or bundle goes to standard output, so print the command's summary on standard
+         * error. Discard the summary if both streams are the same (2>&1). */
         const bool mixed = files_same(STDERR_FILENO, &about);
         const int fd = mixed ? open("/dev/null", O_WRONLY | O_CLOEXEC) : dup(STDERR_FILENO);
         code = fd >= 0 && dup2(fd, STDOUT_FILENO) >= 0 ? code : files_fail(ctx, name, errno);
@@ -250,16 +252,16 @@ int files_open(struct cli_context *ctx, struct files *files)
     *files = (struct files){.names_count = 0};
     process->data_fd = -1;
     if (cli_prints_secret(ctx)) {
-        (void)signal(SIGPIPE, SIG_IGN); /* A closed pipe must not kill the process, which has to
-                                           roll back if the secret cannot be printed. */
+        (void)signal(SIGPIPE, SIG_IGN); /* Survive a closed pipe, so that the command can roll back
+                                           if its secret cannot be printed. */
     }
     int code = cli_prints_result(ctx) ? files_refuse_closed(ctx, STDOUT_FILENO) : CLI_EXIT_DONE;
     if (code == CLI_EXIT_DONE && text != NULL) {
         code = files_open_input(ctx, text);
     }
     if (ctx->command->handler == cmd_import && files_descriptor(text, -1) == STDIN_FILENO) {
-        memcpy(ctx->args.argv[2], "-", sizeof "-"); /* Treat the stream as "-", so that it gets the
-                                                       same default format. */
+        memcpy(ctx->args.argv[2], "-", sizeof "-"); /* Rename the stream to "-", so that it gets the
+                                                       same default format as standard input. */
     }
     for (int i = ctx->args.given_count; code == CLI_EXIT_DONE && i-- > 0;) {
         if (ctx->args.given[i].option == CLI_OPT_SINCE) {

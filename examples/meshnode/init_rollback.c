@@ -38,8 +38,8 @@ static uint32_t creation_absent(const char *dir)
 meshsync_status creation_open(struct cli_context *ctx, const meshsync_options *options,
                               meshsync_error *error)
 {
-    /* Try without waiting first. If another process holds the lock, that process is creating the
-     * node, and this command must not remove it. */
+    /* First try to open the node without waiting for the writer lock. If another process holds the
+     * lock, that process is creating the node, so this command must never remove the node. */
     meshsync_options at_once = *options;
     at_once.busy_wait_ms = 0;
     ctx->absent = creation_absent(ctx->dir);

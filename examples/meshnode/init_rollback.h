@@ -5,13 +5,13 @@
 
 #include "cli.h"
 
-/* Opens ctx->node with options that allow creating it, and records which files are new. */
+/* Opens ctx->node, creating the node if necessary, and records which of its files are new. */
 meshsync_status creation_open(struct cli_context *ctx, const meshsync_options *options,
                               meshsync_error *error);
 /* Returns true if creation_open() found an existing identity.key, as it does after 'repair'. */
 bool creation_kept_key(const struct cli_context *ctx);
-/* Removes the files that creation_open() created, unless the node has a space by now. Call this
- * after closing ctx->node. */
+/* Removes the files that creation_open() created, unless a space has since been added to the node.
+ * Call this after closing ctx->node. */
 void creation_undo(const struct cli_context *ctx);
 
 #endif

@@ -71,8 +71,9 @@ static bool io_is_layout(const char *text, size_t len, size_t at)
 
 /*
  * Appends text with control characters escaped. Tabs and line endings are escaped only if they came
- * from an untrusted argument. `foreign` identifies these: it is a copy of text in which the trusted
- * tabs and line endings are replaced by spaces. If `foreign` is NULL, all of them are trusted.
+ * from an untrusted argument. The `foreign` parameter is a copy of the text in which only the
+ * untrusted tabs and line endings remain; the others are spaces. If `foreign` is NULL, all tabs and
+ * line endings are trusted.
  */
 static void io_escaped(struct io *io, const char *text, size_t len, const char *foreign)
 {
@@ -112,8 +113,9 @@ void io_out(struct io *io, const void *data, size_t len)
     }
 }
 
-/* Formats a string after replacing the tabs and newlines of the format by spaces. Any tab or
- * newline in the result therefore came from an argument. Returns NULL if out of memory. */
+/* Formats like vasprintf(), but first replaces each tab and newline in the format string with a
+ * space. Any tab or newline in the result therefore came from an argument. Returns NULL if out of
+ * memory. */
 __attribute__((format(printf, 1, 0))) static char *io_format_flat(const char *format, va_list list)
 {
     char *flat = strdup(format);
@@ -221,7 +223,8 @@ static ssize_t process_read(void *self, void *data, size_t len)
 
 static bool process_alive(void *self)
 {
-    (void)self; /* A signal terminates this process, so there is no shutdown to detect. */
+    (void)self; /* Always true, because a signal terminates this process directly instead of
+                   requesting a shutdown. */
     return true;
 }
 

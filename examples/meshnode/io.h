@@ -32,11 +32,12 @@ struct io {
     void *self;   /* Argument for the callbacks; borrowed. */
     char *buffer; /* Buffered standard output; owned. */
     size_t buffer_len;
-    bool flushed;    /* Some output has already been written. */
-    bool broken;     /* A write failed, so further output is discarded. */
-    bool err_is_tty; /* The user's standard error is a terminal. */
+    bool flushed;    /* True if some output has already been written. */
+    bool broken;     /* True if a write failed, so further output is discarded. */
+    bool err_is_tty; /* True if the user's standard error is a terminal. */
     bool out_is_tty;
-    bool confirms; /* The client ends its input to confirm that it has written the output. */
+    bool confirms; /* True if the client confirms that it has written the output, which it does by
+                      ending its input stream. */
 };
 
 /* Returns false if out of memory. */

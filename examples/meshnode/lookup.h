@@ -7,19 +7,20 @@
 #include "cli.h"
 
 int read_node_id(struct cli_context *ctx, uint8_t id[MESHSYNC_NODE_ID_BYTES]);
-/* Also stores the space in ctx->space. */
+/* Looks up a space by name, and stores it in both *space and ctx->space. */
 int find_space(struct cli_context *ctx, const char *name, meshsync_space **space);
-/* A missing collection is reported as an error. */
+/* Looks up a collection by name, and reports an error if it does not exist. */
 int find_collection(struct cli_context *ctx, meshsync_space *space, const char *name,
                     meshsync_collection_info *info);
 
-/* Describes conflicting declarations of the collection in text, and returns text. The description
- * is empty if there is no conflict. */
+/* If the collection has conflicting declarations, writes a description of them to `text`; otherwise
+ * writes an empty string. Returns `text`. */
 const char *collection_clash(const meshsync_collection_info *info, char *text, size_t size);
 const char *collection_type_name(int32_t type);
 const char *collection_view_name(int32_t view);
 const char *priority_name(uint64_t priority);
-/* These two functions return 0 if the name is unknown. */
+/* Converts a collection type or view name to its enum value. Both functions return 0 if the name is
+ * unknown. */
 int32_t collection_type_by_name(const char *name);
 int32_t collection_view_by_name(const char *name);
 /* Returns -1 if the name is unknown. */

@@ -166,8 +166,9 @@ static int main_start(struct cli_context *ctx, int argc, char **argv)
     return code;
 }
 
-/* Opens /dev/null in place of closed standard streams. Some daemon wrappers close them, and the
- * next file or socket to be opened would then receive the program's output. */
+/* Opens /dev/null in place of each closed standard stream. Some daemon wrappers close these
+ * streams. The next file or socket opened would then reuse the descriptor and receive the program's
+ * output. */
 static void main_hold_descriptors(struct io_process *process)
 {
     int fd = open("/dev/null", O_RDWR);
@@ -184,7 +185,8 @@ int main(int argc, char **argv)
 {
     struct io_process process = {.in_fd = -1};
     main_hold_descriptors(&process);
-    (void)signal(SIGXFSZ, SIG_IGN); /* Report a file size limit like a full disk. */
+    (void)signal(SIGXFSZ, SIG_IGN); /* Treat an exceeded file size limit as a write error, like a
+                                       full disk. */
     struct cli_context ctx = {.command = NULL};
     if (!io_init(&ctx.io, &io_process_ops, &process)) {
         (void)fputs("meshnode: out of memory\n", stderr);
@@ -195,7 +197,8 @@ int main(int argc, char **argv)
     int code = main_start(&ctx, argc - 1, argv + 1);
     io_flush(&ctx.io);
     if (ctx.io.broken && code == CLI_EXIT_DONE) {
-        code = CLI_EXIT_STORE; /* Output was lost, for example to a full disk. */
+        code = CLI_EXIT_STORE; /* The output could not be written, for example because the disk is
+                                  full. */
         if (ctx.command != NULL && !cli_given(&ctx.args, CLI_OPT_HELP) &&
             !cli_prints_result(&ctx)) {
             io_err(&ctx.io, "meshnode: the command itself succeeded, and any changes are kept; "

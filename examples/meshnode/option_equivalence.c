@@ -125,8 +125,8 @@ static struct decoded decode_pair(iconv_t converter, uint32_t pair)
     return result;
 }
 
-/* iconv does not expose its aliases (such as latin1 for ISO-8859-1), so compare how the two
- * encodings decode every pair of bytes. */
+/* Returns true if both encodings decode every pair of bytes identically. Comparing names is not
+ * enough, because iconv does not expose its aliases (such as latin1 for ISO-8859-1). */
 static bool same_encoding(const char *a, const char *b)
 {
     if (strcasecmp(a, b) == 0) {

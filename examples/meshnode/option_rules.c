@@ -13,12 +13,13 @@
 
 enum rule_verdict { RULE_REFUSE, RULE_WARN, RULE_QUIET /* Ignored without a warning. */ };
 
-/* A rule is violated if one of its `options` is given and all of its other conditions hold. */
+/* A rule that describes an invalid use of options. It is violated if an option in the `options`
+ * mask is given and the conditions in the other fields hold. */
 struct rule {
     enum rule_verdict verdict;
     cli_options options;
-    cli_options with;    /* The rule applies only if one of these options is given, unless this is
-                            0. */
+    cli_options with;    /* If nonzero, the rule applies only when one of the options in this mask
+                            is also given. */
     cli_options without; /* The rule applies only if none of these options is given. */
     bool (*when)(const struct cli_context *ctx, const char *text); /* Optional condition. */
     const char *message; /* Printed after the option's name. */
@@ -43,7 +44,8 @@ static bool rule_zero(const struct cli_context *ctx, const char *text)
     return parse_bytes(text, &bytes) && bytes == 0;
 }
 
-/* Only a client of the control socket can send -d to a running node. */
+/* Detects a -d option that names another node. A running node receives -d only from programs that
+ * use the control socket directly. */
 static bool rule_other_node(const struct cli_context *ctx, const char *text)
 {
     return ctx->running && !cli_same_file(text, ctx->dir);
@@ -161,8 +163,8 @@ static int rules_apply(struct cli_context *ctx, enum rule_verdict verdict)
     return CLI_EXIT_DONE;
 }
 
-/* Returns true if an option was given two different values but ignores both, so that the conflict
- * is harmless. */
+/* Returns true if an option was given two different values, but the command ignores the option in
+ * both cases. Such a conflict is harmless. */
 static bool rules_both_ignored(const struct cli_context *ctx, const struct cli_use *use)
 {
     for (size_t r = 0; use->option != CLI_OPT_DIR && r < sizeof rules / sizeof rules[0]; r++) {
@@ -217,8 +219,8 @@ int cli_execute(struct cli_context *ctx)
     }
     (void)rules_apply(ctx, RULE_WARN); /* Warnings never fail. */
     code = ctx->command->handler(ctx, ctx->args.argc, ctx->args.argv);
-    /* 'erase' exits with CLI_EXIT_NEGATIVE while it awaits an administrator's confirmation,
-     * although its write was committed. */
+    /* 'erase' commits its write but exits with CLI_EXIT_NEGATIVE if an administrator has yet to
+     * confirm the erasure. Treat that case as a successful write. */
     if (code == CLI_EXIT_DONE || (code == CLI_EXIT_NEGATIVE && ctx->io.buffer_len > 0)) {
         warn_if_write_stays_local(ctx);
     }

@@ -364,7 +364,8 @@ static bool parse_words(const struct cli_command *command, struct cli_args *args
     optind = 0;
     opterr = 0;
     int code = 0;
-    int words = 0; /* Positional arguments overwrite the entries that getopt has already passed. */
+    int words = 0; /* Number of positional arguments. They are stored at the front of argv, in
+                      entries that getopt has already processed. */
     while ((code = getopt_long(args->argc, args->argv, letters, longs, NULL)) != -1) {
         char *word = args->argv[optind > 1 ? optind - 1 : 1];
         if (code == PARSE_CODE_ARGUMENT) {
@@ -477,7 +478,8 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
         if (args->given[i].option == CLI_OPT_DIR) {
             continue;
         }
-        /* Forward a repeated option twice, so that the node warns about it. */
+        /* If the user repeated an option, send it twice, so that the running node warns about the
+         * repetition. */
         const int uses = (args->repeated & CLI_BIT(args->given[i].option)) != 0 ? 2 : 1;
         for (int k = 0; k < uses; k++) {
             (void)fprintf(out, "--%s", option->name);

@@ -33,7 +33,8 @@ void print_value(struct cli_context *ctx, const meshsync_value *value)
     json = json != NULL ? json : json_of_value(value, &type);
     char *text = NULL;
     if (json_is_text(json)) {
-        /* The JSON form is a string: a number beyond 2^53, nan, or MessagePack text. */
+        /* These values are strings in JSON: numbers beyond 2^53, nan and MessagePack text. Print
+         * the contents of the string. */
         print_bytes(ctx, (meshsync_bytes){(const uint8_t *)json_string_value(json),
                                           json_string_length(json)});
     } else {

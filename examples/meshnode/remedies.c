@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of meshnode's remedies for library errors. The library serves several interfaces, so
- * its messages cannot name meshnode's commands and flags. */
+/* Adds advice on meshnode's commands and flags to library error messages. The library cannot name
+ * them itself, because other interfaces use the same messages. */
 #include "remedies.h"
 
 #include <stdio.h>
@@ -37,7 +37,8 @@ static const struct {
 
 bool is_key_file_error(const struct cli_context *ctx, const meshsync_error *error)
 {
-    /* These messages start with the file's path, so a long directory name cuts off the rest. */
+    /* Messages about the key file start with its path. If the directory name is long, the rest of
+     * the message is truncated. */
     const bool cut_off = ctx->dir != NULL && strlen(ctx->dir) >= REMEDY_PATH_BYTES &&
                          strncmp(error->message, ctx->dir, REMEDY_PATH_BYTES) == 0;
     return error->status == MESHSYNC_E_STORE_CORRUPT &&
@@ -50,7 +51,8 @@ static const char *remedy_for_damage(const struct cli_context *ctx, const meshsy
         return "; 'meshnode repair' cannot replace the key: without a copy of that file, run "
                "'meshnode restore' or 'meshnode space join' in a new directory";
     }
-    /* 'restore' and 'bundle apply' report a damaged input file with the same status. */
+    /* Check that the message is about the store, because 'restore' and 'bundle apply' use the same
+     * status for a damaged input file. */
     return error->status == MESHSYNC_E_STORE_CORRUPT && strncmp(error->message, "store ", 6) == 0
                ? "; run 'meshnode repair' to rebuild the store from peers, or 'meshnode restore' a "
                  "backup into a new directory"

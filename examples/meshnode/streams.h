@@ -12,8 +12,9 @@
 
 #include "cli.h"
 
-/* Prefix that marks a name as a stream for the handler. No file can have such a name, so a node of
- * release 0.2 or earlier rejects it instead of writing a file called "-". */
+/* Prefix that tells the command handler that a file name refers to a stream. No real file can have
+ * this prefix. A node of release 0.2 or earlier therefore rejects the name instead of writing a
+ * file called "-". */
 #define STREAMS_MARK "/dev/null/"
 
 /* ---- Called in the process that the user started ---- */
@@ -21,12 +22,14 @@
 enum { FILES_NAMES_MAX = 2 };
 
 struct files {
-    char *names[FILES_NAMES_MAX]; /* Rewritten file names to which the arguments point; owned. */
+    char *names[FILES_NAMES_MAX]; /* Rewritten file names; owned. The command's arguments point to
+                                     these strings. */
     int names_count;
 };
 
-/* Opens the command's streams as the input and IO_DATA of ctx->io, and rewrites the names of
- * backups and bundles. Returns an exit code. Call files_close() even after a failure. */
+/* Opens the streams named on the command line and attaches them to ctx->io, as its input and its
+ * IO_DATA output. Also rewrites the file names of backups and bundles. Returns an exit code. Call
+ * files_close() even after a failure. */
 int files_open(struct cli_context *ctx, struct files *files);
 void files_close(struct cli_context *ctx, struct files *files);
 /* Reports that IO_DATA could not be written. Returns the exit code. */

@@ -48,8 +48,8 @@ void cli_warn(struct cli_context *ctx, const char *format, ...)
 
 void cli_warn_end(struct cli_context *ctx, int code)
 {
-    /* Exit code 1 can be a negative result, such as a difference, or an error. Only a negative
-     * result comes with output. */
+    /* Exit code 1 means either an error or a negative result, such as "the data differs". If the
+     * command produced output, it was a negative result. */
     const bool answered = code == CLI_EXIT_DONE || ctx->io.flushed || ctx->io.buffer_len > 0;
     if (ctx->warnings != NULL && answered) {
         io_raw(&ctx->io, IO_ERR, ctx->warnings); /* Already escaped. */

@@ -5,8 +5,8 @@
 
 #include <string.h>
 
-/* The lists that can be iterated. For each list, the library has a function that takes an item and
- * returns the next one. */
+/* The access control lists that can be iterated. For each list, a library function takes one item
+ * and returns the next. */
 enum access_what { ACCESS_DEVICES, ACCESS_INVITED, ACCESS_DECISIONS, ACCESS_INVITES };
 
 struct access_iterator {
@@ -235,8 +235,8 @@ static PyObject *access_create(PyObject *module, PyObject *args)
     return text;
 }
 
-/* access_upgrade(space, anyway): with `anyway`, upgrades even if a connected member does not
- * support space version 2. */
+/* access_upgrade(space, anyway): upgrades the space to version 2. If `anyway` is true, upgrades
+ * even if a connected member does not support that version. */
 static PyObject *access_upgrade(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -291,8 +291,8 @@ static PyObject *access_grant(PyObject *module, PyObject *args)
     return access_done(status, &error);
 }
 
-/* access_revoke(space, device, invited): with `invited`, also revokes the members that the device
- * invited or admitted. */
+/* access_revoke(space, device, invited): revokes a device. If `invited` is true, also revokes the
+ * members that the device invited or admitted. */
 static PyObject *access_revoke(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;

@@ -46,7 +46,7 @@ enum { ARROW_NULLABLE = 2 };
 
 struct arrow_stream {
     struct core_frame *frame;
-    bool taken; /* The stream's only batch has been returned. */
+    bool taken; /* True if the stream's only batch has been returned. */
 };
 
 static const char *const arrow_formats[CORE_KINDS] = {
@@ -98,7 +98,8 @@ static int stream_schema(struct ArrowArrayStream *stream, struct ArrowSchema *ou
 struct arrow_column {
     struct core_frame *frame;
     const void *buffers[3];
-    uint8_t *bits; /* A BOOL column as a bitmap. Arrow uses a bit per row, and the frame a byte. */
+    uint8_t *bits; /* A BOOL column converted to a bitmap. Arrow uses one bit per row, whereas
+                      struct core_frame uses one byte. */
 };
 
 static void array_release(struct ArrowArray *array)

@@ -51,7 +51,8 @@ int core_fields_make(struct core_table *table)
     return 0;
 }
 
-/* A row being assembled: the packed cells, and the position of each column's cell among them. */
+/* A row being assembled from map fields. It holds the msgpack-encoded cells and the position of
+ * each column's cell. */
 struct fields_row {
     struct core_buf cells;
     struct fields_cell {
@@ -161,7 +162,7 @@ meshsync_status core_fields_read(const struct core_table *table, meshsync_snapsh
     return status;
 }
 
-/* Passes the assembled row to `put`, and resets `row` for the next one. */
+/* Passes the assembled row to the `put` callback, then resets `row` for the next key. */
 static meshsync_status each_put(const struct core_table *table, struct fields_row *row,
                                 struct core_buf *packed, const struct core_buf *key,
                                 core_fields_fn put, void *user, meshsync_error *error)
@@ -232,8 +233,8 @@ PyObject *core_fields_get(struct core_table *table, struct core_snapshot *snapsh
     return found;
 }
 
-/* Returns the encoded bytes of the next cell of a packed row. Past the end of the row, returns an
- * empty slice and sets `head` to NIL. */
+/* Returns the encoded bytes of the next cell of a msgpack-encoded row. Past the end of the row,
+ * returns an empty slice and sets `head` to NIL. */
 static meshsync_bytes cell_next(meshsync_bytes *left, struct core_head *head)
 {
     const meshsync_bytes before = *left;
@@ -261,8 +262,8 @@ static meshsync_value cell_value(const struct core_head *head)
     return (meshsync_value){.type = MESHSYNC_VALUE_BYTES, .bytes = head->data};
 }
 
-/* Writes the columns of `wanted` that differ from `stored`. With `all`, also rewrites unchanged
- * non-null columns. `stored` is empty if the row does not exist. */
+/* Writes the columns in which the new row (`wanted`) differs from the old row (`stored`). If `all`
+ * is true, also rewrites unchanged non-null columns. The old row is empty if it does not exist. */
 static int fields_write_changed(const struct core_table *table, struct core_txn *txn,
                                 meshsync_bytes key, meshsync_bytes stored, meshsync_bytes wanted,
                                 bool all)
@@ -275,7 +276,8 @@ static int fields_write_changed(const struct core_table *table, struct core_txn 
     (void)core_mp_read(&stored, &old);
     (void)core_mp_read(&wanted, &head);
     for (Py_ssize_t i = 0; failed == 0 && i < table->columns_count; i++) {
-        PyObject *kept = NULL; /* Stays NULL: core_fields_make() checked the names. */
+        PyObject *kept = NULL; /* Stays NULL, because core_fields_make() verified that the column
+                                  names need no copying. */
         const meshsync_bytes before = cell_next(&stored, &old), now = cell_next(&wanted, &head);
         const bool none = head.type == CORE_MP_NIL;
         empty = empty && none;
@@ -292,12 +294,14 @@ static int fields_write_changed(const struct core_table *table, struct core_txn 
         failed = core_bytes_from(PyTuple_GetItem(table->columns, i), &parts[1], &kept);
         failed = failed != 0 ? failed : core_write_in_txn(txn, &write);
     }
-    if (failed == 0 && empty && !same) { /* A row without fields needs a TOUCH to exist. */
+    if (failed == 0 && empty && !same) { /* If all columns are null, create an empty map with
+                                            CORE_TOUCH so that the row exists. */
         const struct core_write write = {
             .kind = CORE_TOUCH, .collection = table->name, .path = &row};
         failed = core_write_in_txn(txn, &write);
     }
-    return failed == 0 ? 0 : -1; /* Never return 1 ("retry"): the row may be partly written. */
+    return failed == 0 ? 0 : -1; /* Never return 1, which asks the caller to retry in a new
+                                    transaction, because the row may be partly written. */
 }
 
 /* Reserves capacity for all columns of a row, because a row must not be split across transactions.
@@ -318,8 +322,8 @@ static bool fields_fit(const struct core_table *table, struct core_txn *txn, mes
     return true;
 }
 
-/* Sets `timed` if a stored column of the row has a TTL, or if new writes get a TTL. The caller then
- * writes all columns, so that the row expires as a whole. */
+/* Sets *timed to true if a stored column of the row has a TTL, or if new writes get a TTL. The
+ * caller then writes all columns, so that the whole row expires at once. */
 static meshsync_status fields_have_ttl(const struct core_table *table, const struct core_txn *txn,
                                        meshsync_snapshot *snapshot, const meshsync_path *row,
                                        bool *timed, meshsync_error *error)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads a table, a key range or a list of keys into a frame, and exposes the frame to Python as the
- * Columns type. Scans run without the GIL. */
+/* Reads a table, a key range or a list of keys into a frame (a column-major copy of the rows).
+ * Python sees the frame as the Columns type. Scans run without the GIL. */
 #include "core.h"
 
 enum {
@@ -17,7 +17,8 @@ struct core_memory {
     struct core_buf *buf;
 };
 
-/* Appends a row of a by-column table. If the row does not exist, all its cells are missing. */
+/* Appends one row of a table that stores each column as a map field. If the row does not exist, all
+ * its cells are marked as missing. */
 static meshsync_status frame_put_fields(struct core_frame *frame, const struct core_table *table,
                                         const struct core_snapshot *source, meshsync_bytes key,
                                         meshsync_error *error)
@@ -96,7 +97,8 @@ static meshsync_status frame_scan_each(struct core_frame *frame, struct core_sca
     return status;
 }
 
-/* Callback state for reading a by-column table in a single deep scan. */
+/* Callback state for reading all rows in one scan, from a table that stores each column as a map
+ * field. */
 struct frame_fields {
     struct core_frame *frame;
     PyThreadState **state;

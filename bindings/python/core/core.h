@@ -35,8 +35,8 @@ struct core_lock {
 
 struct core_node {
     PyObject_HEAD meshsync_node *handle;
-    uint64_t forks; /* The value of core.forks when the node was opened. It differs in a forked
-                       child. */
+    uint64_t forks; /* The process's fork count (core.forks) when the node was opened. A mismatch
+                       means that this process is a forked child. */
     int active;     /* Number of calls in progress. close() waits for them. */
     int views;      /* Number of zero-copy views in use. */
     bool closed;
@@ -59,10 +59,10 @@ struct core_txn {
     uint64_t writes;
     uint64_t ttl_ms;     /* The last value passed to meshsync_txn_set_ttl(). */
     uint64_t pairs;      /* Number of key-value pairs written by table._fill(). */
-    size_t fields_bytes; /* Upper bound on the transaction bytes that rows of by-column tables have
-                            used. */
-    bool has_read;       /* The transaction has read data, so it cannot see tables created since
-                            then. */
+    size_t fields_bytes; /* Upper bound on the bytes written in this transaction to tables that
+                            store each column as a map field. */
+    bool has_read;       /* True if the transaction has read data. It cannot see tables created
+                            after its first read. */
 };
 
 struct core_snapshot {
@@ -80,13 +80,14 @@ struct core_scan {
     meshsync_scan *handle;
     uint32_t below; /* Number of leading path parts that all entries share. */
     int what;       /* enum core_what. */
-    /* Entries read ahead for next(). They are converted immediately, because borrowed values become
-     * invalid when the snapshot expires. */
+    /* Entries read ahead for next(). They are converted to Python objects immediately, because
+     * their memory becomes invalid when the snapshot expires. */
     PyObject *ready[CORE_READY_MAX];
     uint32_t ready_at, ready_count;
     uint32_t failed; /* Bit i is set if ready[i] is an exception to raise. */
     uint32_t wanted; /* Size of the next batch. 0 disables reading ahead. */
-    bool deep;       /* A deep scan returns each field of each row, with the path (row, column). */
+    bool deep;       /* True if the scan returns each map field separately, with the path (row key,
+                        column name). */
 };
 
 /* Column types of a table with a schema. */
@@ -113,7 +114,8 @@ struct core_table {
     PyObject *merge;                /* Python merge function, or NULL if the library merges. */
     PyObject *columns;              /* Tuple of column names, or NULL without a schema. */
     uint8_t *kinds;                 /* enum core_kind of each column. */
-    struct core_field *fields;      /* Columns sorted by name. NULL unless stored by column. */
+    struct core_field *fields;      /* Columns sorted by name, or NULL if the table does not store
+                                       each column as a map field. */
     Py_ssize_t columns_count;
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
@@ -188,7 +190,8 @@ int core_check(const struct core_node *node);
 /* Takes an object's lock, waiting for other threads. Fails if this thread already holds it. */
 int core_lock_object(struct core_node *node, struct core_lock *lock);
 void core_unlock_object(struct core_node *node, struct core_lock *lock);
-/* Release and reacquire the GIL around a library call. Closing the node waits for the call. */
+/* These two functions release and reacquire the GIL around a library call. Closing the node blocks
+ * until the call has finished. */
 PyThreadState *core_release_gil(struct core_node *node);
 void core_acquire_gil(struct core_node *node, PyThreadState *state);
 /* Returns whether this thread holds any object lock. */
@@ -256,8 +259,9 @@ struct core_write {
 /* Writes in the current transaction and returns None. Without a current transaction, commits the
  * write durably and returns its version as a str. */
 PyObject *core_write(struct core_space *space, const struct core_write *write);
-/* Writes in `txn` and returns 0. On failure, sets an exception and returns -1. Returns 1 instead of
- * -1 if earlier writes have filled the transaction, so that the caller can retry in a new one. */
+/* Performs the write in `txn` and returns 0 on success. On failure, sets an exception and returns
+ * -1, or 1 if earlier writes have filled the transaction. After a result of 1, the caller can retry
+ * in a new transaction. */
 int core_write_in_txn(struct core_txn *txn, const struct core_write *write);
 /* Returns a new reference to the current transaction of this thread or task. Returns NULL if there
  * is none or on error: use PyErr_Occurred() to distinguish the two. */
@@ -276,7 +280,7 @@ int core_snapshot_lock(struct core_snapshot *snapshot);
 void core_snapshot_unlock(struct core_snapshot *snapshot);
 /* Returns the siblings of the entry read last, as a list of (value, device, hlc). */
 PyObject *core_siblings(struct core_snapshot *snapshot, uint32_t count);
-/* Completes a deferred close if no zero-copy view uses the snapshot any more. */
+/* Closes a snapshot whose close was deferred, if no zero-copy view still uses it. */
 void core_snapshot_close_deferred(struct core_snapshot *snapshot);
 
 /* ---- by_column.c ---- */
@@ -285,8 +289,8 @@ int core_fields_make(struct core_table *table);
 /* Appends a row to `out` in packed form, or returns MESHSYNC_E_NOT_FOUND. Needs no GIL. */
 meshsync_status core_fields_read(const struct core_table *table, meshsync_snapshot *snapshot,
                                  meshsync_bytes key, struct core_buf *out, meshsync_error *error);
-/* core_fields_each() reads all rows of a deep scan, and calls `put` with the key and the packed
- * form of each row. It needs no GIL. */
+/* Callback for core_fields_each(), which assembles rows from a scan of map fields. The callback
+ * receives the key and the msgpack encoding of each row. core_fields_each() needs no GIL. */
 typedef meshsync_status (*core_fields_fn)(void *user, meshsync_bytes key, meshsync_bytes row,
                                           meshsync_error *error);
 meshsync_status core_fields_each(const struct core_table *table, meshsync_scan *scan,
@@ -301,8 +305,8 @@ int core_fields_put(const struct core_table *table, struct core_txn *txn, const 
 
 /* ---- read.c ---- */
 
-/* Returns a new reference to the snapshot that a read should use. That is the table's own snapshot
- * if it has one, or else the snapshot of the current transaction, or else a snapshot of the latest
+/* Returns a new reference to the snapshot that a read should use. In order of preference, this is
+ * the table's own snapshot, the current transaction's snapshot, or a snapshot of the latest
  * state. */
 struct core_snapshot *core_table_source(struct core_table *self);
 /* Returns the Python value of the entry that was just read from the snapshot, after applying the
@@ -321,7 +325,8 @@ PyObject *core_scan_new(struct core_table *table, struct core_snapshot *snapshot
 
 struct core_column {
     uint8_t kind;            /* enum core_kind. */
-    uint64_t missing;        /* Number of missing cells. They hold 0, NaN or "". */
+    uint64_t missing;        /* Number of missing cells. A missing cell is stored as 0, NaN or
+                                "". */
     struct core_buf data;    /* Numbers, one byte per BOOL, or concatenated strings. */
     struct core_buf offsets; /* int64_t start offset of each string, then the end offset. */
     struct core_buf present; /* Validity bitmap, least significant bit first. */
@@ -335,8 +340,8 @@ struct core_frame {
 };
 /* Creates an empty frame with the table's columns, or returns NULL on failure. Needs the GIL. */
 struct core_frame *core_frame_new(const struct core_table *table);
-/* Appends a packed row. If the value is not a msgpack array, it was written without the schema, and
- * all cells of the appended row are marked as missing. */
+/* Appends a msgpack-encoded row to the frame. A value that is not a msgpack array was written
+ * without the schema; its cells are all marked as missing. */
 meshsync_status core_frame_put(struct core_frame *frame, meshsync_bytes key,
                                const meshsync_value *value, meshsync_error *error);
 void core_frame_retain(struct core_frame *frame);

@@ -74,7 +74,8 @@ static bool column_put_number(struct core_column *column, const struct core_head
     if (column->kind == CORE_F8) {
         return core_mp_put(&column->data, &real, sizeof real);
     }
-    /* Assumes a little-endian machine. The files of frozen tables are little-endian too. */
+    /* This assumes a little-endian machine. The files to which Python freezes tables are also
+     * little-endian. */
     return core_mp_put(&column->data, &head->number, widths[column->kind]);
 }
 
@@ -90,7 +91,7 @@ static bool column_fits(const struct core_column *column, const struct core_head
     }
 }
 
-/* Appends one cell. A head of type NIL stands for a missing value. */
+/* Appends one cell to the column. If head->type is NIL, the cell is marked as missing. */
 static meshsync_status column_put(struct core_column *column, int64_t row, struct core_head *head)
 {
     const bool present = head->type != CORE_MP_NIL;

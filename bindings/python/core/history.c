@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Attaches lineage (why, job, run, inputs and notes) to a transaction, and iterates over the
- * history of a key. */
+/* Attaches commit metadata (why, job, run, inputs and notes) to a transaction, and iterates over
+ * the history of a key. */
 #include "core.h"
 
 #define HISTORY_NAME "meshsync.history"
 
-/* ---- Lineage ---- */
+/* ---- Commit metadata ---- */
 
 /* Returns an array of the C strings in a tuple of str. The strings are borrowed from the tuple, and
  * the caller frees the array. */
@@ -30,7 +30,8 @@ static PyObject *explain_with(struct core_txn *txn, meshsync_lineage *lineage, P
                               PyObject *notes)
 {
     Py_ssize_t inputs_count = 0;
-    Py_ssize_t notes_count = 0; /* Names and texts alternate, matching meshsync_note. */
+    Py_ssize_t notes_count = 0; /* In the array of notes, names alternate with texts, which matches
+                                   the layout of meshsync_note. */
     meshsync_error error = {.status = 0};
     meshsync_status status = MESHSYNC_OK;
     const char **input_texts = texts_of(inputs, &inputs_count);
@@ -52,7 +53,8 @@ static PyObject *explain_with(struct core_txn *txn, meshsync_lineage *lineage, P
     return status != MESHSYNC_OK ? core_raise(status, &error) : Py_BuildValue("");
 }
 
-/* explain(txn, why, job, run, inputs, notes): the last two are tuples of str. */
+/* explain(txn, why, job, run, inputs, notes): sets the commit's metadata. `inputs` and `notes` are
+ * tuples of str. */
 static PyObject *history_explain(PyObject *module, PyObject *args)
 {
     struct core_txn *txn = NULL;

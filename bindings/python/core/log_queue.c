@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Queues the log messages of all nodes in a ring buffer until a Python thread fetches them. The
- * library's threads cannot call Python's logger themselves: they would wait for the GIL, and the
- * thread that holds the GIL may be waiting for them. */
+/* Queues the log messages of all nodes in a ring buffer until a Python thread fetches them. Calling
+ * Python's logger from a library thread could deadlock, because the thread that holds the GIL may
+ * be waiting for that library thread. */
 #include "core.h"
 
 #include <pthread.h>

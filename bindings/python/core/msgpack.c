@@ -68,7 +68,8 @@ bool core_mp_put_float(struct core_buf *out, double real)
     return mp_put_number(out, 0xcb, bits, 8);
 }
 
-/* Appends a length. `tags` holds the tags for 1, 2 and 4 length bytes, or 0 for an absent form. */
+/* Appends a type tag and a length. `tags` lists the tags for lengths of 1, 2 and 4 bytes; 0 means
+ * that the type has no such form. */
 static bool mp_put_len(struct core_buf *out, const int tags[3], size_t len)
 {
     const size_t log2 = tags[0] != 0 && len < 256 ? 0 : len < 65536 ? 1 : 2;

@@ -26,7 +26,8 @@ static int node_options(PyObject *given, meshsync_options *options)
     return 0;
 }
 
-/* options({name: text}): validates options. Equivalent settings return equal bytes. */
+/* options({name: text}): validates the options and returns them as bytes. Equivalent settings give
+ * identical bytes. */
 static PyObject *node_check_options(PyObject *module, PyObject *args)
 {
     PyObject *given = NULL;
@@ -96,10 +97,9 @@ static PyObject *node_close(struct core_node *self, PyObject *args)
                                                     "function while the same thread is using it");
     }
     if (self->views > 0) {
-        PyErr_Format(
-            PyExc_BufferError,
-            "%d view%s in use: call release() on each view before closing the node",
-            self->views, self->views == 1 ? " of a value is" : "s of values are");
+        PyErr_Format(PyExc_BufferError,
+                     "%d view%s in use: call release() on each view before closing the node",
+                     self->views, self->views == 1 ? " of a value is" : "s of values are");
         return NULL;
     }
     node_end(self);

@@ -134,8 +134,8 @@ static int row_put(const struct core_table *table, Py_ssize_t column, PyObject *
         if (real == -1.0 && PyErr_Occurred()) {
             return row_wrong(table, column, value);
         }
-        /* Round an f4 value to float now, so that row reads and column reads return the same
-         * value. */
+        /* Round an f4 value to 32 bits before storing it, so that reading by row and reading by
+         * column give the same value. */
         return core_mp_put_float(out, kind == CORE_F4 ? (double)(float)real : real) ? 0 : -1;
     }
     if (kind == CORE_STR || kind == CORE_BYTES) {

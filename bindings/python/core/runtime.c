@@ -9,7 +9,8 @@
 
 struct core_module core;
 
-/* Number of object locks that this thread holds. A finalizer may run while it holds one. */
+/* Number of object locks that this thread holds. A Python finalizer may run on this thread while a
+ * lock is held. */
 static _Thread_local int locks_held;
 
 PyObject *core_raise_message(meshsync_status status, const char *message)

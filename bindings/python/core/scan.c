@@ -57,15 +57,16 @@ PyObject *core_scan_new(struct core_table *table, struct core_snapshot *snapshot
     self->snapshot = snapshot;
     self->table = table;
     self->what = what;
-    /* Reading ahead is disabled in two cases. A scan in a transaction must see writes that are made
-     * during the scan. A merge function needs the siblings, which the library provides for the most
-     * recent entry only. */
+    /* Do not read ahead in a transaction, because the scan must see writes made while it runs. Also
+     * do not read ahead if siblings are needed, because the library provides them only for the most
+     * recent entry. */
     const bool one_by_one = what == CORE_CONFLICTS || snapshot->txn != NULL || table->merge != NULL;
     self->wanted = one_by_one ? 0 : 1;
     if (scan_range(range, &below, &options, &kept) != 0 || core_snapshot_lock(snapshot) != 0) {
         Py_CLEAR(self);
     } else {
-        /* In a deep scan, the library would apply the limit to fields instead of rows. */
+        /* Scan individual map fields only if there is no limit, because the library would count
+         * fields instead of rows. */
         self->deep = what == CORE_FIELDS && options.limit == 0;
         options.deep = self->deep ? 1 : 0;
         const meshsync_status status =
@@ -167,7 +168,8 @@ static meshsync_status scan_fill(struct core_scan *self, meshsync_error *error)
     self->wanted = bytes > SCAN_READY_BYTES            ? 1
                    : self->wanted < CORE_READY_MAX / 2 ? 2 * self->wanted
                                                        : CORE_READY_MAX;
-    return count > 0 ? MESHSYNC_OK : status; /* The next call reports any error again. */
+    return count > 0 ? MESHSYNC_OK : status; /* If some entries were read, return them now. The next
+                                                call reports any error again. */
 }
 
 static PyObject *scan_ready(struct core_scan *self)

@@ -22,7 +22,8 @@ int core_snapshot_lock(struct core_snapshot *self)
     if (core_lock_object(self->space->node, snapshot_lock_of(self)) != 0) {
         return -1;
     }
-    if (core_snapshot_check(self) != 0) { /* It may have been closed while this thread waited. */
+    if (core_snapshot_check(self) != 0) { /* The snapshot may have been closed while this thread
+                                             waited for the lock. */
         core_snapshot_unlock(self);
         return -1;
     }
@@ -270,7 +271,8 @@ static PyObject *snapshot_info(struct core_snapshot *self, PyObject *args)
     return Py_BuildValue("sN", version, core_hex(info.digest, sizeof info.digest));
 }
 
-/* _cursor(): returns the cursor from which a watch reports the changes after the snapshot. */
+/* _cursor(): returns the snapshot's position in the change feed. A watch that starts there reports
+ * all later changes. */
 static PyObject *snapshot_cursor(struct core_snapshot *self, PyObject *args)
 {
     char text[2 * MESHSYNC_CURSOR_BYTES_MAX];

@@ -62,8 +62,8 @@ static void table_dealloc(PyObject *object)
     core_free(object);
 }
 
-/* Returns the value at a key, or True unless `value_wanted`. Returns NULL without an exception if
- * the key is absent. */
+/* Looks up a key. Returns its value if `value_wanted` is true, and Python's True otherwise. Returns
+ * NULL without an exception if the key is absent. */
 static PyObject *table_find(struct core_table *self, PyObject *key, bool value_wanted)
 {
     struct core_path path;
@@ -159,7 +159,8 @@ static int table_pack(const struct core_table *self, PyObject *key, PyObject *gi
     return failed;
 }
 
-/* Writes a row of a by-column table. The caller must have begun a transaction. */
+/* Writes a row to a table that stores each column as a map field. The caller must have begun a
+ * transaction. */
 static PyObject *table_put_fields(const struct core_table *self, const meshsync_path *path,
                                   const struct core_value *row)
 {

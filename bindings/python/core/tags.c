@@ -4,7 +4,8 @@
 
 enum tag_write { TAG_CREATE, TAG_ALIAS, TAG_DELETE };
 
-/* tag(space, what, name, of, note) -> version. `of` is a version, or the target of an alias. */
+/* tag(space, what, name, of, note) -> version. The `of` argument is the version to tag, or the tag
+ * that an alias points to. */
 static PyObject *tags_write(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;

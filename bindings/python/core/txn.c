@@ -24,7 +24,8 @@ static int txn_lock(struct core_txn *txn)
     if (core_lock_object(txn->space->node, &txn->lock) != 0) {
         return -1;
     }
-    if (txn->handle == NULL) { /* It may have ended while this thread waited. */
+    if (txn->handle == NULL) { /* The transaction may have ended while this thread waited for the
+                                  lock. */
         core_unlock_object(txn->space->node, &txn->lock);
         (void)core_raise_message(MESHSYNC_E_STATE,
                                  "the transaction has ended: start a new one with space.txn()");

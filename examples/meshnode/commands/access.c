@@ -53,7 +53,8 @@ static bool access_is_self(const struct cli_context *ctx, const meshsync_access 
            memcmp(id, access->device, sizeof id) == 0;
 }
 
-/* `allowed` points to the result of 'access explain', or is NULL for a list entry. */
+/* Converts a device's access record to JSON. `allowed` points to the result of 'access explain', or
+ * is NULL when listing devices. */
 static json_t *access_json(const struct cli_context *ctx, const meshsync_access *access,
                            const bool *allowed)
 {
@@ -92,7 +93,8 @@ static void access_print_rights(struct cli_context *ctx, const meshsync_access *
                        : access->rights == MESHSYNC_ROLE_MEMBER ? "everything"
                                                                 : role_name(access->rights);
     io_printf(&ctx->io, "  %-10s  %s", role, access_reason_name(access->reason));
-    /* The founder has level 1 in every space, but version 1 has no administrators. */
+    /* The founder always has level 1, but omit the level in a version 1 space, which has no
+     * administrators. */
     meshsync_space_info info = {.size = sizeof info};
     if (access->level > 0 && meshsync_space_get_info(ctx->space, &info, NULL) == MESHSYNC_OK &&
         info.space_version > 1) {

@@ -5,8 +5,8 @@
 
 #include "values/values.h"
 
-/* Resolves who, which is a full device ID or a unique ID prefix of a device in the space. Returns
- * an exit code. */
+/* Finds the device that the `who` argument identifies: either a full device ID, or an ID prefix
+ * that is unique in the space. Returns an exit code. */
 int access_find_device(struct cli_context *ctx, meshsync_space *space, const char *who,
                        uint8_t device[MESHSYNC_NODE_ID_BYTES]);
 /* Prints the device's abbreviated ID, and its name if it has one. */
@@ -16,7 +16,8 @@ json_t *json_of_rights(uint64_t rights);
 
 /* Returns the permissions of "reader", "writer" or "member", or 0 for any other name. */
 uint64_t role_by_name(const char *name);
-/* Returns "some rights" if the bit mask does not match a role. */
+/* Returns the name of the role with exactly these permissions, or "some rights" if there is no such
+ * role. */
 const char *role_name(uint64_t rights);
 
 #endif

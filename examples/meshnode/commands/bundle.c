@@ -119,13 +119,13 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
     io_printf(&ctx->io, "%" PRIu64 " change%s: %" PRIu64 " new, %" PRIu64 " already present",
               info.changes, plural_s(info.changes), info.accepted, info.duplicate);
     if (info.pending > 0) {
-        /* Pending changes are kept only in memory, so they are lost on exit unless a node is
-         * running. */
+        /* Changes whose dependencies are missing are kept only in memory. Unless a node is running,
+         * they are lost when this command exits. */
         io_printf(&ctx->io,
                   ctx->running ? "; %" PRIu64 " pending until earlier changes arrive; pending "
-                                              "changes are dropped when the node stops"
+                                 "changes are dropped when the node stops"
                                : "; %" PRIu64 " not applied because earlier changes are missing: "
-                                              "apply the earlier bundles, then this one again",
+                                 "apply the earlier bundles, then this one again",
                   info.pending);
     }
     io_text(&ctx->io, "\n");

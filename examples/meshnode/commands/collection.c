@@ -105,7 +105,8 @@ static int collection_read_schema(struct cli_context *ctx, meshsync_space *space
         return cli_usage(ctx, "--type is required: register, counter, set or map");
     }
     if (type == 0 && !plan->exists) {
-        return find_collection(ctx, space, plan->name, &plan->info); /* Reports the error. */
+        /* This lookup fails and reports the missing collection. */
+        return find_collection(ctx, space, plan->name, &plan->info);
     }
     if (!plan->exists && status != MESHSYNC_E_NOT_FOUND) {
         return cli_error(ctx, status, &error);
@@ -135,7 +136,8 @@ static int collection_read_schema(struct cli_context *ctx, meshsync_space *space
     return CLI_EXIT_DONE;
 }
 
-/* `percent` is the argument after the collection name, or NULL. */
+/* Parses the requested settings into `plan`. `percent` is the argument after the collection name,
+ * or NULL. */
 static int collection_read(struct cli_context *ctx, meshsync_space *space, const char *percent,
                            struct collection_plan *plan)
 {
@@ -166,8 +168,8 @@ static int collection_read(struct cli_context *ctx, meshsync_space *space, const
     return code == CLI_EXIT_DONE ? collection_read_schema(ctx, space, plan) : code;
 }
 
-/* Applies the policy if the collection exists. For a new collection, the same call only checks that
- * the policy is valid, because the library validates a policy before it looks up the collection. */
+/* Sets the policy of an existing collection, or only validates the policy if the collection is new.
+ * One library call does both, because it validates the policy before it looks up the collection. */
 static int collection_policy_first(struct cli_context *ctx, meshsync_space *space,
                                    const struct collection_plan *plan)
 {
@@ -193,7 +195,8 @@ static int collection_policy_first(struct cli_context *ctx, meshsync_space *spac
                                  : cli_error(ctx, status, &error);
 }
 
-/* Each setting is a separate commit, so all checks that can fail come before the first commit. */
+/* Applies the requested settings, each in a separate commit. All checks that can fail run before
+ * the first commit. */
 static int collection_apply(struct cli_context *ctx, meshsync_space *space,
                             const struct collection_plan *plan)
 {

@@ -13,7 +13,8 @@ static const char *diff_type_name(int32_t type)
     return names[type];
 }
 
-/* Builds "before" or "after": a row in the format of 'export', without its key and field. */
+/* Builds the "before" or "after" member of a difference. It has the format of an 'export' row,
+ * without the key and field. */
 static json_t *diff_side(const meshsync_difference *difference, const meshsync_value *value,
                          int32_t kind)
 {
@@ -90,8 +91,8 @@ static bool diff_print(struct cli_context *ctx, const meshsync_difference *diffe
     return true;
 }
 
-/* Replaces exit code 1 of an error with another code, because 1 must always mean that the versions
- * differ. */
+/* Returns the exit code for an error. Code 1 is changed to another code, because for 'diff' it must
+ * mean that the versions differ. */
 static int diff_failed(int code)
 {
     return code == CLI_EXIT_NEGATIVE ? CLI_EXIT_USAGE : code;

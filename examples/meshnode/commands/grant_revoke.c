@@ -162,8 +162,8 @@ static int grant_collect_revoked(struct cli_context *ctx, meshsync_space *space,
     return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-/* Checks that this device may make the revocation, so that a dry run does not announce one that
- * would be refused. */
+/* Checks that this device is allowed to revoke the given devices. A dry run must not announce a
+ * revocation that would be refused. */
 static int grant_check_dry(struct cli_context *ctx, meshsync_space *space, const char *name,
                            const struct removed_devices *removed)
 {
@@ -270,7 +270,7 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
 
 /* ---- access replace, access recover ---- */
 
-/* `old` is the replaced device, or NULL. */
+/* Prints the result of replacing a device. `old` is the replaced device, or NULL. */
 static int grant_print_replacement(struct cli_context *ctx, const char *space,
                                    const uint8_t *device, const uint8_t *old)
 {
@@ -295,7 +295,8 @@ static int grant_print_replacement(struct cli_context *ctx, const char *space,
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* Reports a replacement and the tickets that remain open. `old` is the replaced device, or NULL. */
+/* Reports a device replacement and warns about tickets that are still valid. `old` is the replaced
+ * device, or NULL. */
 static int grant_report_replacement(struct cli_context *ctx, meshsync_space *space,
                                     const char *name, const uint8_t *device, const uint8_t *old)
 {

@@ -140,7 +140,7 @@ static bool history_print(const struct history_run *run, const meshsync_history_
     return good;
 }
 
-/* `field` is NULL to show the history of the whole key. */
+/* Prints the history of a map field, or of the whole key if `field` is NULL. */
 static int history_all(const struct history_run *run, const char *collection, const char *key,
                        const char *field)
 {

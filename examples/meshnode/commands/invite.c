@@ -72,15 +72,16 @@ static void invite_mix_ids(struct cli_context *ctx, meshsync_space *space, uint8
     }
 }
 
-/* Creates an invitation and determines its ID, which the library does not return. The IDs of all
- * invitations are XORed together before and after the call, so only the new ID remains. If the
- * invitations cannot be listed, the result matches no invitation. */
+/* Creates an invitation and determines its ID, which the library does not return. All invitation
+ * IDs are XORed together, once before and once after the creation, so the old IDs cancel out. If
+ * the invitations cannot be listed, the resulting ID matches no invitation. */
 static meshsync_status invite_create(struct cli_context *ctx, meshsync_space *space,
                                      const meshsync_invite *request, char *text, uint8_t *id,
                                      meshsync_error *error)
 {
-    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* Keeps other clients from creating an
-                                                                invitation in between. */
+    /* Prevents other clients from creating an invitation between the two calls to
+     * invite_mix_ids(). */
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     (void)pthread_mutex_lock(&lock);
     invite_mix_ids(ctx, space, id);
     const meshsync_status status = meshsync_invite_create(space, request, text, error);

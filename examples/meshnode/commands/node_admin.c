@@ -11,7 +11,8 @@
 #include "print.h"
 #include "values/values.h"
 
-/* Prints {"id","path"} with one additional member. Takes the reference to `more`. */
+/* Prints the JSON object {"id","path"} with one additional member, whose value is `more`. Takes
+ * ownership of `more`. */
 static int node_print_json(struct cli_context *ctx, const uint8_t *id, const char *name,
                            json_t *more)
 {

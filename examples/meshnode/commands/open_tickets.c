@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Warns about the tickets that remain open after a revocation. There is no record of who has seen a
- * ticket's secret, so every open ticket is reported. The warnings go to standard error, because
+/* Warns about tickets that are still valid after a revocation. There is no record of who has seen a
+ * ticket's secret, so every valid ticket is reported. The warnings go to standard error, because
  * scripts parse the list of revoked devices on standard output. */
 #include "commands/open_tickets.h"
 
@@ -54,7 +54,8 @@ static int tickets_warn_json(struct cli_context *ctx, const char *message,
     return made ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* `own` is true if this device issued the ticket. `user` is the result of tickets_user(). */
+/* Warns about one valid ticket. `own` is true if this device issued the ticket. `user` is a revoked
+ * device that joined with the ticket, or NULL. */
 static int tickets_warn(struct cli_context *ctx, const char *space, const meshsync_invite *invite,
                         bool own, const uint8_t *user)
 {
@@ -120,7 +121,7 @@ int open_tickets_report(struct cli_context *ctx, meshsync_space *space, const ch
            (status = meshsync_invite_next(space, &invite, &error)) == MESHSYNC_OK) {
         const bool own = memcmp(invite.inviter, self, sizeof self) == 0;
         if (invite.open == 0 || removed_has(removed, invite.inviter)) {
-            continue; /* Revoking a device closes the tickets that it issued. */
+            continue; /* Revoking a device already invalidates the tickets that it issued. */
         }
         code = own && cli_given(&ctx->args, CLI_OPT_WITHDRAW_TICKETS)
                    ? tickets_withdraw(ctx, space, &invite)

@@ -11,8 +11,8 @@
 #include "print.h"
 #include "values/values.h"
 
-/* Prints an entry as JSON, or only its value if --json was not given. `line` already holds the key
- * and fields. This function releases the reference to `line`. */
+/* Prints an entry as JSON, or only its value if --json was not given. The JSON object `line`
+ * already holds the entry's key and field path, and is released by this function. */
 static int read_show(struct reading *reading, json_t *line, const meshsync_entry *entry)
 {
     struct cli_context *ctx = reading->ctx;
@@ -25,7 +25,7 @@ static int read_show(struct reading *reading, json_t *line, const meshsync_entry
         return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
     }
     json_decref(line);
-    /* A pipe or file receives MessagePack values as stored. */
+    /* If the output is a pipe or file, write MessagePack values as raw bytes. */
     const bool packed = entry->value.type == MESHSYNC_VALUE_MSGPACK && !ctx->io.out_is_tty;
     if (packed || entry->value.type == MESHSYNC_VALUE_BYTES ||
         entry->value.type == MESHSYNC_VALUE_OPAQUE) {

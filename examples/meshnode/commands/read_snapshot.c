@@ -126,7 +126,8 @@ meshsync_status reading_print_siblings(struct reading *reading, uint32_t count)
     return MESHSYNC_OK;
 }
 
-/* Stack of the JSON objects on the path from the root to the current leaf. */
+/* Stack of nested JSON objects, from the outermost object down to the parent of the map field being
+ * added. */
 struct nest {
     json_t *objects[MESHSYNC_PATH_PARTS_MAX]; /* Borrowed from their parents; [0] is the root. */
     char *names[MESHSYNC_PATH_PARTS_MAX];     /* Each object's name in its parent; owned. */
@@ -182,8 +183,8 @@ static bool nest_open(struct nest *nest, char *name)
     return true;
 }
 
-/* Adjusts the stack so that its top is the leaf's parent, creating missing objects. The caller
- * frees *leaf_name. */
+/* Pops and pushes objects until the top of the stack is the parent of the field at path `key`.
+ * Missing objects are created. The caller frees *leaf_name. */
 static bool nest_walk(struct nest *nest, meshsync_bytes key, uint32_t base, uint32_t parts,
                       char **leaf_name)
 {

@@ -37,9 +37,12 @@ bool reading_set_entry(struct reading *reading, json_t *line, const meshsync_ent
 /* Prints the siblings as text, one per line. */
 meshsync_status reading_print_siblings(struct reading *reading, uint32_t count);
 
-/* Returns all fields under a path as nested objects. If a field has both a value and nested fields
- * because of concurrent writes, the value appears under the empty name. Sets *conflicts to the
- * number of leaves with several values. On failure, returns NULL and sets *status. */
+/*
+ * Returns all map fields under a path as nested JSON objects. After concurrent writes, a field can
+ * have both a value and nested fields; the value then appears under the member name "". Sets
+ * *conflicts to the number of fields with several values. On failure, returns NULL and sets
+ * *status.
+ */
 json_t *reading_nested(struct reading *reading, const char *collection, const meshsync_path *path,
                        uint64_t *conflicts, meshsync_status *status);
 

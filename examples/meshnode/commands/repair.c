@@ -38,8 +38,8 @@ int cmd_repair(struct cli_context *ctx, int argc, char **argv)
     if (sound) {
         return print_result(ctx, "sound", ctx->dir, "nothing to repair in");
     }
-    /* A damaged or missing key file has the same status as a damaged store, but moving the store
-     * aside would not fix it. */
+    /* Do not repair if the key file is damaged or missing. That error has the same status as a
+     * damaged store, but moving the store aside would not fix it. */
     if (status != MESHSYNC_OK &&
         (status != MESHSYNC_E_STORE_CORRUPT || is_key_file_error(ctx, &error))) {
         return cli_error(ctx, status, &error);

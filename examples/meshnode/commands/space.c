@@ -11,7 +11,8 @@
 #include "print.h"
 #include "values/values.h"
 
-/* Size limit of a ticket on standard input. It allows for wide encodings and surrounding text. */
+/* Maximum size of the standard input that contains a ticket. The limit leaves room for multi-byte
+ * encodings and surrounding text. */
 enum { SPACE_TICKET_FILE_BYTES_MAX = 4 * MESHSYNC_TICKET_TEXT_BYTES_MAX };
 
 static json_t *space_json(const meshsync_space_info *info)
@@ -43,9 +44,9 @@ static int space_get_info(struct cli_context *ctx, meshsync_space *space, meshsy
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-/* Prints the result of 'space create' or 'space join'. Also reports if a new node was created,
- * because the user may have expected an existing node on a disk that is not mounted. `key` is the
- * recovery key, or "" if there is none. */
+/* Prints the result of 'space create' or 'space join', including whether a new node was created. A
+ * new node may be a surprise, for example if the disk with the existing node is not mounted. `key`
+ * is the recovery key, or "" if there is none. */
 static int space_print_result(struct cli_context *ctx, meshsync_space *space, const char *verb,
                               const char *key)
 {
@@ -220,9 +221,9 @@ int cmd_space_info(struct cli_context *ctx, int argc, char **argv)
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* Extracts a ticket from pasted text. If the index is 0, the ticket is the first word, without any
- * quotes. If it is 1, all words are joined, because a mail program may have wrapped the ticket.
- * Returns a string that the caller frees, or NULL if out of memory. */
+/* Extracts a ticket from pasted text in one of two ways. If `index` is 0, takes the first word,
+ * without any quotes. If `index` is 1, joins all words, because a mail program may have wrapped the
+ * ticket. Returns a string that the caller frees, or NULL if out of memory. */
 static char *space_ticket_form(const char *text, int index)
 {
     static const char around[] = " \t\r\n\"'<>";
@@ -256,7 +257,8 @@ static int space_join_text(struct cli_context *ctx, const char *text)
         status = meshsync_space_join(ctx->node, ticket, as, &space, &later);
         free(ticket);
         if (i == 0 || (status != MESHSYNC_E_INVALID && status != MESHSYNC_E_UNSUPPORTED)) {
-            error = later; /* If both forms are malformed, the first error is more useful. */
+            error = later; /* If both ways of extracting the ticket give a malformed ticket, keep
+                              the first error, which is more useful. */
         }
     }
     return status == MESHSYNC_OK ? space_print_result(ctx, space, "joined", "")
@@ -275,8 +277,8 @@ int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
     }
     if (code == CLI_EXIT_DONE) {
         const char *given = text != NULL ? text : argv[0];
-        json_t *json = json_read(given, strlen(given), &problem); /* Output of 'space invite
-                                                                     --json'. */
+        json_t *json = json_read(given, strlen(given), &problem); /* The input may be the output of
+                                                                     'space invite --json'. */
         const char *ticket = json_string_value(json_object_get(json, "ticket"));
         code = space_join_text(ctx, ticket != NULL ? ticket : given);
         json_decref(json);

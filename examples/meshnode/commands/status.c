@@ -82,8 +82,8 @@ static json_t *refusal_json(const meshsync_refusal *refusal)
     return object;
 }
 
-/* Gets the index-th reason why a space is not synced with the peer. Returns false if there are no
- * more reasons. */
+/* Gets entry number `index` from the list of reasons why spaces are not synced with the peer.
+ * Returns false past the end of the list. */
 static bool peer_refusal(struct cli_context *ctx, const meshsync_peer_info *info, uint32_t index,
                          meshsync_refusal *refusal)
 {

@@ -16,8 +16,8 @@
 /* State for validating the lines of a transaction and printing each warning only once. */
 struct txn_tally {
     meshsync_space *space;
-    bool expires;   /* Some line wrote a value that can expire. */
-    bool permanent; /* Some line wrote to a counter or set, which cannot expire. */
+    bool expires;   /* True if any line wrote a value that can expire. */
+    bool permanent; /* True if any line wrote to a counter or set, which cannot expire. */
     bool warned;
     bool warned_of_unknown;
 };
@@ -36,7 +36,7 @@ static bool txn_is_set(meshsync_space *space, const json_t *line)
            info.type == MESHSYNC_SET;
 }
 
-/* Checks a line for JSON members that 'txn' knows but that do not apply to the line's operation. */
+/* Checks whether a line has valid JSON members that do not apply to its operation. */
 static int txn_check_line(struct cli_context *ctx, const json_t *line, uint64_t number,
                           struct txn_tally *tally)
 {
@@ -76,8 +76,8 @@ static int txn_check_line(struct cli_context *ctx, const json_t *line, uint64_t 
     return CLI_EXIT_DONE;
 }
 
-/* Checks a line for unknown JSON members. A member that looks like a misspelled instruction is an
- * error. Any other unknown member causes one warning. */
+/* Checks a line for unknown JSON members. A member that looks like a misspelling of a supported
+ * member is an error. Any other unknown member causes one warning. */
 static int txn_check_members(struct cli_context *ctx, json_t *line, uint64_t number,
                              struct txn_tally *tally)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Recognizes unknown members of a 'txn' line that are probably misspelled instructions, and
+/* Recognizes unknown JSON members of a 'txn' line that were probably meant to affect the write, and
  * suggests a correction. */
 #include "commands/txn_members.h"
 
@@ -8,8 +8,8 @@
 
 enum { MEMBER_BYTES_MAX = 32 };
 
-/* Member names that look like instructions. Each list is space-separated, in lower case and without
- * punctuation. */
+/* Unknown member names that were probably meant to affect the write. Each list is space-separated,
+ * in lower case and without punctuation. */
 static const struct {
     const char *op;    /* The operation to which the entry applies, or NULL for all. */
     const char *typos; /* Names that match within an edit distance of one. */
@@ -70,8 +70,8 @@ static bool listed(const char *list, const char *name, bool typos)
 bool txn_member_is_known(const json_t *line, const char *op, const char *name)
 {
     if (strcmp(name, "context") ==
-        0) { /* The user probably meant "context" as a condition, unless the line was copied from
-                the output of a read. */
+        0) { /* Accept "context" only if the line was copied from the output of a read. Otherwise
+                the user probably meant it as a write condition. */
         return json_object_get(line, "hlc") != NULL || json_object_get(line, "siblings") != NULL;
     }
     if (strcmp(name, "element") == 0 || strcmp(name, "member") == 0) {

@@ -9,8 +9,8 @@
 /* Returns true if 'txn' uses this JSON member, or if the member occurs in meshnode output that may
  * be piped to 'txn'. */
 bool txn_member_is_known(const json_t *line, const char *op, const char *name);
-/* Returns the suggested correction if an unknown member looks like an instruction, or NULL
- * otherwise. */
+/* Returns a suggested correction if the unknown member was probably meant to affect the write, or
+ * NULL otherwise. */
 const char *txn_member_remedy(const char *op, const char *name);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The 'space upgrade' command, which lists the members that may be too old and then upgrades the
- * space to version 2. */
+/* The 'space upgrade' command, which upgrades a space to version 2. It first lists the members
+ * whose software may be too old. */
 #include <string.h>
 
 #include "commands.h"
@@ -21,8 +21,8 @@ static uint64_t upgrade_peer_version(meshsync_node *node, const uint8_t *device)
     return 0;
 }
 
-/* Prints the other members that are too old or not connected, and adds their IDs to `old` or
- * `away`. */
+/* Prints the members whose software is too old, and adds their IDs to the `old` array. Does the
+ * same for disconnected members, using the `away` array. */
 static int upgrade_members(struct cli_context *ctx, meshsync_space *space, bool upgraded,
                            json_t *old, json_t *away)
 {

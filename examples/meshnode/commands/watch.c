@@ -65,9 +65,9 @@ static json_t *watch_json(struct watch_run *run, const meshsync_event *event)
     return line;
 }
 
-/* Builds the "reread" line, which tells the consumer to read the data again. It is printed if
- * operations were missed, or if an access decision has invalidated or reinstated earlier
- * operations. */
+/* Builds the "reread" line, which tells the consumer to read the data again. The line is printed if
+ * operations were missed. It is also printed if an access change has invalidated or reinstated
+ * earlier operations. */
 static json_t *watch_json_reread(const struct watch_run *run, const meshsync_event *event)
 {
     json_t *line = json_object();

@@ -20,7 +20,7 @@ struct write_run {
     struct write_ack ack;
     struct field_path path;
     meshsync_condition condition;
-    uint8_t *context; /* Storage for the condition's context; owned. */
+    uint8_t *context; /* Buffer for the causal context of the write's condition; owned. */
     meshsync_error error;
 };
 

@@ -28,8 +28,8 @@ uint32_t control_head_len(const uint8_t head[CONTROL_HEAD_BYTES])
            (uint32_t)head[4] << 24;
 }
 
-/* Binds or connects through the directory's file descriptor. A socket address holds only 107 bytes,
- * and chdir() would affect every thread. */
+/* Binds or connects the socket, using a short path through the directory's file descriptor. The
+ * full path may exceed the 107 bytes of a socket address, and chdir() would affect every thread. */
 static bool control_attach(int fd, int dir_fd, bool listening)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};

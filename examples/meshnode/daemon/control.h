@@ -43,8 +43,8 @@ enum {
     CONTROL_VERSION = 1,
     CONTROL_HEAD_BYTES = 5,
     CONTROL_PART_BYTES_MAX = 64 * 1024,       /* Payload limit of an input or output frame. */
-    CONTROL_ARGS_BYTES_MAX = 4 * 1024 * 1024, /* Maximum size of a request, which exceeds that of
-                                                 any command line. */
+    CONTROL_ARGS_BYTES_MAX = 4 * 1024 * 1024, /* Maximum size of a request. It is larger than any
+                                                 possible command line. */
     CONTROL_WORDS_MAX = 65536,
     CONTROL_CLIENTS_MAX = 256,
     CONTROL_LONG_RUNNING_MAX =
@@ -77,7 +77,7 @@ struct control_server {
     int wake[2]; /* Pipe that wakes the accepting thread at shutdown. */
     pthread_t thread;
     atomic_bool stop;
-    pthread_mutex_t lock; /* Protects the two counts. */
+    pthread_mutex_t lock; /* Protects clients_count and long_running_count. */
     pthread_cond_t client_ended;
     uint32_t clients_count;
     uint32_t long_running_count; /* Number of clients that run a CLI_LONG_RUNNING command. */
@@ -88,7 +88,7 @@ bool control_server_start(struct control_server *server, meshsync_node *node, co
  * socket. */
 void control_server_stop(struct control_server *server);
 
-/* A decoded 'A' frame. */
+/* A decoded request frame (type 'A'), which holds a command line. */
 struct control_request {
     char **words; /* The array is owned; the strings point into the frame. */
     int words_count;

@@ -23,7 +23,8 @@ struct control_client {
     char *part; /* Input buffer of CONTROL_PART_BYTES_MAX bytes; owned. */
     int code;   /* Exit code; valid once `done` is set. */
     bool done;
-    bool confirms; /* The node awaits confirmation that its output was written. */
+    bool confirms; /* True if the node expects this client to confirm that it has written the
+                      output. */
 };
 
 enum { CLIENT_IN_BYTES = CONTROL_HEAD_BYTES + CONTROL_PART_BYTES_MAX };
@@ -74,8 +75,8 @@ static bool client_send(struct control_client *client)
     ssize_t n = send(client->fd, client->out + client->out_at, client->out_len - client->out_at,
                      MSG_NOSIGNAL | MSG_DONTWAIT);
     if (n < 0) {
-        /* The node may have replied and closed without reading all input, so drop the queue and
-         * keep reading. */
+        /* After a send error, discard the unsent bytes but keep reading. The node may have replied
+         * and closed the socket without reading all input. */
         client->out_at = errno == EAGAIN || errno == EINTR ? client->out_at : client->out_len;
     } else {
         client->out_at += (size_t)n;
@@ -96,8 +97,8 @@ static bool client_output(struct control_client *client, const uint8_t *data, si
         return io->broken ? shutdown(client->fd, SHUT_WR) == 0
                           : client_push(client, CONTROL_INPUT_END, NULL, 0);
     }
-    /* If the output cannot be written, stop a command that only prints. A command that writes data
-     * continues, so that its exit code is known. */
+    /* If the output cannot be written, stop a command whose only purpose is to print. A command
+     * that changes data continues, so that its exit code is known. */
     if (io->broken && cli_prints_result(client->ctx)) {
         client->done = true;
         client->code = CLI_EXIT_STORE;

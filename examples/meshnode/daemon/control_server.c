@@ -16,7 +16,7 @@
 struct control_session {
     struct control_server *server;
     int fd;
-    size_t input_left; /* Unread bytes of the current 'I' frame. */
+    size_t input_left; /* Unread bytes of the current input frame (type 'I'). */
     bool input_ended;
     uint64_t stop_seen_ms; /* When a blocked send first noticed the shutdown, or 0. */
 };

@@ -124,7 +124,8 @@ static int run_rates(struct cli_context *ctx, meshsync_options *options)
         (void)snprintf(number, sizeof number, "%llu", (unsigned long long)bytes);
         meshsync_status status = meshsync_options_set(options, rates[i].name, number, &error);
         if (status != MESHSYNC_OK) {
-            /* Report the flag in place of the library's prefix "option NAME: ". */
+            /* In the error message, replace the library's prefix "option NAME: " with the
+             * command-line flag. */
             const char *reason = strstr(error.message, ": ");
             return cli_fail(ctx, status, "--%s, in bytes: %s", rates[i].word,
                             reason != NULL ? reason + 2 : error.message);
@@ -196,8 +197,8 @@ static int run_discovery(struct cli_context *ctx, meshsync_options *options)
     return CLI_EXIT_DONE;
 }
 
-/* Always log the creation of a node, because the user may have expected an existing node on a disk
- * that is not mounted. */
+/* Logs that a new node was created, regardless of the log level. The user may have expected an
+ * existing node, on a disk that is not mounted. */
 static void run_log_new_node(const struct cli_context *ctx, const struct run_log *log)
 {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
@@ -346,8 +347,8 @@ static int run_connect(struct cli_context *ctx, struct run_log *log)
 
 static void run_warn_history(struct cli_context *ctx)
 {
-    /* Use a dry run to test whether each space allows compaction. The dry run keeps a century of
-     * history, so it has no changes to read. */
+    /* Use a dry run to test whether each space allows compaction. The dry run is cheap: with a
+     * retention of 100 years, no change is old enough to be examined. */
     const meshsync_compact_options probe = {
         .size = sizeof probe, .keep_ms = RUN_CENTURY_MS, .dry_run = 1};
     meshsync_space *space = NULL;
@@ -546,8 +547,8 @@ static int run_serve(struct cli_context *ctx, struct run_log *log, const sigset_
 }
 
 /* A saved copy of addresses.txt, which the library updates as listeners and peers are added. If the
- * node fails to start, the copy is restored. Otherwise later tickets would contain an address on
- * which nothing listens. */
+ * node fails to start, the copy is restored. Without the restore, later tickets would contain an
+ * address on which nothing listens. */
 struct run_addresses {
     char *path; /* Owned; NULL if the file could not be read. */
     char *text; /* Owned; NULL if the file did not exist. */

@@ -13,8 +13,8 @@
 #include "daemon/systemd_notify.h"
 
 enum { OPENING_INTERVAL_MS = 2000 };
-/* CPU time, in microseconds, above which an interval counts as progress. Reading from disk also
- * counts as progress, but waiting for another writer does not. */
+/* Startup is making progress if it uses more than this much CPU time, in microseconds, per
+ * interval. Reading from disk also counts as progress, but waiting for another writer does not. */
 enum { OPENING_WORK_US = 200000 };
 
 struct opening_work {

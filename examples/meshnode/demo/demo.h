@@ -29,7 +29,7 @@ struct demo {
     char folder[DEMO_PATH_BYTES]; /* Temporary directory, or "" before it is created. */
     struct demo_node nodes[DEMO_NODES];
     bool colour;
-    bool failed;     /* A step failed, and the failure was reported. */
+    bool failed;     /* True if a step failed. The failure has already been reported. */
     uint32_t checks; /* Number of checks passed. */
     uint64_t begin_ms;
     uint64_t entries; /* Number of entries at the last digest. */

@@ -327,7 +327,7 @@ static bool demo_put_and_kill(struct demo *demo, struct demo_node *node, int *ac
             return false;
         }
         if (i + 1 == DEMO_KILLED_PUTS) {
-            (void)usleep(2000); /* Aim for the middle of the last put. */
+            (void)usleep(2000); /* Try to kill the node while the last put is in progress. */
             demo_node_kill(node);
         }
         json_decref(demo_collect(demo, &child, &code));

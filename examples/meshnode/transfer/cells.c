@@ -29,8 +29,8 @@ static const struct {
     {"\u2009", ' '}, {"\u2212", '-'}, {"\u2019", '\''},
 };
 
-/* Sets *plain to the ASCII equivalent of the first character and returns the character's length, or
- * returns 0 if it has no equivalent. */
+/* Sets *plain to the ASCII equivalent of the first character of `text`. Returns that character's
+ * length in bytes, or 0 if it has no equivalent. */
 static size_t cell_to_ascii(const char *text, size_t len, char *plain)
 {
     if (len > 0 && (uint8_t)text[0] < 0x80) {
@@ -143,8 +143,8 @@ bool cell_bool(const char *text, size_t len, bool *value, char message[CELL_MESS
 
 enum number_form { NUMBER_GOOD, NUMBER_NONE, NUMBER_AMBIGUOUS };
 
-/* Converts a number to ASCII. Returns false if it is empty, too long or contains a character that
- * no number has. */
+/* Copies the text of a number to `plain` as ASCII. Returns false if the text is empty, is too long
+ * or contains a character that cannot occur in a number. */
 static bool number_plain(const char *text, size_t len, char plain[CELL_NUMBER_BYTES_MAX])
 {
     size_t count = 0;
@@ -196,8 +196,8 @@ static bool number_ungroup(char *digits, size_t *len)
     return mark == '\0' || group == 3;
 }
 
-/* Determines the decimal separator of the digits before any exponent. Sets *decimal to 0 if there
- * is none. */
+/* Finds the decimal separator of a number, ignoring any exponent. Sets *decimal to the separator,
+ * or to 0 if there is none. */
 static enum number_form number_decimal(const char *digits, size_t len,
                                        const struct cell_style *style, char *decimal)
 {
@@ -220,8 +220,8 @@ static enum number_form number_decimal(const char *digits, size_t len,
                                separator. */
     }
     *decimal = mark;
-    /* A number such as 1.234 is ambiguous, because the '.' could separate thousands. It is accepted
-     * as a decimal only in a comma-separated file, which is how 'export' writes it. */
+    /* A number such as 1.234 is ambiguous, because the '.' could separate thousands. The '.' is
+     * read as a decimal point only in a comma-separated file, the format that 'export' writes. */
     size_t before = (size_t)((const char *)memchr(digits, mark, len) - digits);
     bool thousands = before >= 1 && before <= 3 && digits[0] != '0' && len - before == 4 &&
                      digits[len] == '\0'; /* No exponent. */

@@ -6,9 +6,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Number format of a table. */
+/* How numbers are written in a CSV file. */
 struct cell_style {
-    char decimal;   /* '.' or ',' from --decimal, or 0 to detect it per number. */
+    char decimal;   /* Decimal separator from --decimal ('.' or ','), or 0 to detect it for each
+                       number. */
     char separator; /* Field separator. */
 };
 
@@ -29,7 +30,8 @@ void cell_list(char *list, size_t list_size, const char *text, size_t len);
 /* Returns true if the text is a typical label of a totals row, such as "Total". */
 bool cell_is_sum(const char *text, size_t len);
 
-/* The three parsers return false and write an error message if the cell is invalid. */
+/* Parses a boolean cell. Like the two number parsers below, it returns false and sets `message` if
+ * the cell is invalid. */
 bool cell_bool(const char *text, size_t len, bool *value, char message[CELL_MESSAGE_BYTES]);
 /* Normalizes a number to C syntax, or to nan, inf or -inf. */
 bool cell_float(const char *text, size_t len, const struct cell_style *style,

@@ -50,7 +50,7 @@ static bool csv_at_end(const struct csv_reader *reader, int byte)
     return byte == (uint8_t)reader->separator || byte == '\n' || byte == '\r' || byte == BYTES_END;
 }
 
-/* Appends the input up to the end of the field, quotes included. */
+/* Appends the rest of the current field to `field`, treating quotes as ordinary characters. */
 static const char *csv_rest(struct csv_reader *reader, struct text *field)
 {
     while (!csv_at_end(reader, byte_peek(reader->in))) {
@@ -61,8 +61,8 @@ static const char *csv_rest(struct csv_reader *reader, struct text *field)
     return NULL;
 }
 
-/* Appends a quoted text verbatim, including its opening and closing quotes. Clears *plain if the
- * text contains a separator or line break. */
+/* Appends quoted text to `field` verbatim, including both quotes. Sets *plain to false if the text
+ * contains a separator or line break. */
 static const char *csv_quoted(struct csv_reader *reader, struct text *field, bool *plain)
 {
     bool open = false;
@@ -82,8 +82,8 @@ static const char *csv_quoted(struct csv_reader *reader, struct text *field, boo
     return NULL;
 }
 
-/* Reduces the field to the text between the quotes at these offsets, and collapses doubled
- * quotes. */
+/* Keeps only the text between the quotes at offsets `opening` and `closing`, and replaces each
+ * doubled quote with a single one. */
 static void csv_unquote(struct text *field, size_t opening, size_t closing)
 {
     field->len = 0;
@@ -116,9 +116,9 @@ static const char *csv_read_field(struct csv_reader *reader, struct text *field)
         csv_unquote(field, opening, end - 1);
         return NULL;
     }
-    /* An unquoted field may start with a quotation, as in: "Big" screen. If the field also ends
-     * with a quote, it may be a badly quoted field instead and is rejected. Tab-separated files are
-     * exempt, because they are rarely quoted. */
+    /* Accept an unquoted field that starts with a quoted word, as in: "Big" screen. Reject the
+     * field if it also ends with a quote, because its quoting may be broken. Tab-separated files
+     * are exempt from this check, because they rarely use quoting. */
     return plain && (reader->separator == '\t' || field->data[field->len - 1] != '"')
                ? NULL
                : "text follows a closing quote; write a quote inside a quoted field as \"\", or "

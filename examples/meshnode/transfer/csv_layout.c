@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Detects the header and the separator of a CSV file. The header is a record that names the
- * required columns and whose width matches the record below it. The records above the header are
- * called titles and are skipped. The user must choose the header if the titles could be a table
- * themselves, or if a later line could also be the header.
+ * Detects the header and the separator of a CSV file. The header must contain the required column
+ * names, and its number of fields must match the next record. Records above the header are called
+ * titles and are skipped. The user must choose the header if the titles could form a table, or if a
+ * later line could also be the header.
  */
 #include <ctype.h>
 #include <stdio.h>
@@ -12,14 +12,15 @@
 #include "transfer/readers.h"
 
 enum {
-    LAYOUT_NEAR_ROWS = 8,    /* Number of records after the header within which weak evidence of a
-                                second header counts. */
+    LAYOUT_NEAR_ROWS = 8,    /* Within this many records after the header, even weak signs of a
+                                second header are taken into account. */
     LAYOUT_SURE_ROWS = 40,   /* Number of records after which the search for a better header
                                 stops. */
-    LAYOUT_TABLE_ROWS = 1000 /* A run of this many records of equal width is taken to be a table. */
+    LAYOUT_TABLE_ROWS = 1000 /* This many consecutive records with the same number of fields are
+                                assumed to be a table. */
 };
 
-/* The shape of one record. */
+/* Properties of one CSV record that are used to detect the header. */
 struct layout_record {
     const uint8_t *text; /* Raw text without the line ending; points into the buffer. */
     size_t len;
@@ -29,47 +30,50 @@ struct layout_record {
     size_t filled;    /* Number of non-blank fields. */
     size_t used;      /* Number of fields up to the last non-blank one. */
     uint64_t numbers; /* Bit i % 64 is set if field i is a number, date or time. */
-    uint64_t hash;    /* Case-insensitive hash of the non-blank fields; valid only if `names` is
-                         true. */
+    uint64_t hash;    /* Case-insensitive hash of the non-blank fields. Valid only if the `names`
+                         flag is true. */
     int key;          /* Position of the first required column. */
-    bool names;       /* The record names all required columns. */
-    bool exact;       /* The record spells the first required column name with the same letter
-                         case. */
-    bool too_wide;    /* The record has more than CSV_FIELDS_MAX fields. */
-    bool spaced;      /* A space follows every separator, as in prose. */
-    bool comment;     /* The record looks like a comment. */
-    bool excluded;    /* The record matches --comment. */
-    bool gap;         /* A blank line directly precedes the record. */
+    bool names;       /* True if the record contains all required column names. */
+    bool exact;       /* True if the first required column name appears with exactly the requested
+                         letter case. */
+    bool too_wide;    /* True if the record has more than CSV_FIELDS_MAX fields. */
+    bool spaced;      /* True if a space follows every separator, as in prose. */
+    bool comment;     /* True if the record looks like a comment. */
+    bool excluded;    /* True if the record starts with a --comment prefix. */
+    bool gap;         /* True if a blank line directly precedes the record. */
 };
 
-/* A pass over the buffered input with one separator. */
+/* State of one scan of the buffered input, which tries one candidate separator. */
 struct layout_scan {
     const struct csv_wanted *wanted;
     struct byte_reader in;
     struct csv_reader csv;
-    bool whole;          /* The buffer reaches the end of the input. */
-    size_t single_until; /* Before this offset, a record may not span lines. This keeps the time of
-                            a pass linear. */
+    bool whole;          /* True if the buffer holds all of the remaining input. */
+    size_t single_until; /* Before this offset, each line is parsed as a separate record. This keeps
+                            the scan's running time linear. */
     uint64_t records;
 };
 
 /* How well a candidate header matches the record below it. */
 enum layout_rank { RANK_NONE, RANK_MISFIT, RANK_POSSIBLE, RANK_FITS };
 
-/* The result of a pass. */
+/* The result of scanning the input with one candidate separator. */
 struct layout_trial {
     char separator;
     struct layout_record header;
     enum layout_rank rank;
     uint64_t below;             /* Number of non-comment records seen below the header. */
-    bool settled;               /* More input would not change the header. */
-    bool pinned;                /* The user chose the header. */
-    bool commented;             /* A line above the header looks like a comment. */
-    uint64_t excluded_line;     /* Line of a record that names the required columns but is skipped
-                                   by --comment, or 0. */
-    struct layout_record table; /* First record of the largest run of equal-width records. */
+    bool settled;               /* True if reading more input would not change the choice of
+                                   header. */
+    bool pinned;                /* True if the user chose the header. */
+    bool commented;             /* True if a line above the header looks like a comment. */
+    uint64_t excluded_line;     /* Line number of a record that --comment skips although it contains
+                                   the required column names, or 0. */
+    struct layout_record table; /* First record of the largest group of consecutive records with
+                                   equal field counts. */
     uint64_t table_rows, table_end_line;
-    uint64_t table_size; /* Number of separators in the run that starts at `table`. */
+    uint64_t table_size; /* Total number of separators in the group of records that begins with the
+                            `table` record. */
 };
 
 int csv_column(const struct text *names, size_t count, const char *name)
@@ -122,7 +126,8 @@ static bool layout_is_number(const struct text *field)
     return digit;
 }
 
-/* Returns an FNV-1a hash that ignores case and quoting, to recognize a repeated header. */
+/* Returns an FNV-1a hash of the record, ignoring case and quoting. The hash is used to recognize a
+ * repeated header. */
 static uint64_t layout_hash(const struct csv_reader *csv)
 {
     uint64_t hash = UINT64_C(0xcbf29ce484222325);
@@ -218,15 +223,16 @@ static bool layout_next(struct layout_scan *scan, struct layout_record *record)
     return false;
 }
 
-/* Returns true if the record could be a row under this header. One column may be unnamed. */
+/* Returns true if `row` could be a data row under `header`. The row may have one column that the
+ * header does not name. */
 static bool layout_fits(const struct layout_record *header, const struct layout_record *row)
 {
     return row->count >= header->count && row->used <= header->count &&
            row->filled <= header->filled + 1;
 }
 
-/* If `first` ends with `next`, ignoring spaces, returns the length of the text before it. Otherwise
- * returns -1. */
+/* If the text of record `first` ends with the text of record `next`, ignoring spaces, returns the
+ * length of the extra prefix. Otherwise returns -1. */
 static ptrdiff_t layout_prefix(const struct layout_record *first, const struct layout_record *next)
 {
     size_t at = first->len;
@@ -241,16 +247,16 @@ static ptrdiff_t layout_prefix(const struct layout_record *first, const struct l
     return (ptrdiff_t)at;
 }
 
-/* Returns true if the record has a space after every separator, as a sentence does, and `other`
- * does not. */
+/* Returns true if `record` looks like a sentence: it has a space after every separator, while the
+ * `other` record does not. */
 static bool layout_is_prose(const struct layout_record *record, const struct layout_record *other)
 {
     return (record->comment && record->len > 1 && record->text[1] == ' ') ||
            (record->spaced && !other->spaced);
 }
 
-/* Given two records that name the required columns, returns true if `first` is certainly a title
- * that only mentions them. */
+/* Both records contain the required column names. Returns true if the record `first` is certainly a
+ * title line rather than the header. */
 static bool layout_supersedes(const struct layout_record *first, const struct layout_record *next)
 {
     const ptrdiff_t prefix = layout_prefix(first, next);
@@ -289,8 +295,8 @@ static void layout_consider(struct layout_trial *trial, const struct layout_reco
     if (trial->below++ == 0) {
         trial->rank = !fits ? RANK_MISFIT : header->filled > 1 ? RANK_FITS : RANK_POSSIBLE;
     }
-    /* A matching row is weak evidence if the header has only one column or the row looks like
-     * prose. In those cases, wait for more rows. */
+    /* One matching row does not confirm the header if the header has only one column or the row
+     * looks like prose. In those cases, read more rows before deciding. */
     trial->settled =
         fits && ((header->filled > 1 && !record->spaced) || trial->below >= LAYOUT_SURE_ROWS);
 }
@@ -302,7 +308,8 @@ static struct layout_trial layout_try(const struct byte_reader *in, const struct
     struct layout_record record;
     struct layout_record run = {.count = 0};
     struct layout_scan scan;
-    uint64_t rows = 0; /* Non-comment records in the current run. */
+    uint64_t rows = 0; /* Number of non-comment records in the current group of records with equal
+                          field counts. */
     layout_scan_init(&scan, in, wanted, separator);
     while (!trial.settled && layout_next(&scan, &record)) {
         if (record.excluded) {
@@ -331,9 +338,9 @@ static struct layout_trial layout_try(const struct byte_reader *in, const struct
     return trial;
 }
 
-/* Looks above the detected header for a record that could be the real header, which would make the
- * detected header a data row. Returns the first such record, or a record whose line is 0 if there
- * is none. Lines that are set apart by a blank line count as titles. */
+/* Checks whether the detected header could be a data row under an earlier header. Returns the first
+ * record that could be this earlier header. If there is none, the result's `line` field is 0. Lines
+ * set apart by a blank line count as titles, not headers. */
 static struct layout_record layout_earlier_header(const struct byte_reader *in,
                                                   const struct csv_wanted *wanted,
                                                   const struct layout_trial *trial)
@@ -357,8 +364,8 @@ static struct layout_record layout_earlier_header(const struct byte_reader *in,
     return rival;
 }
 
-/* Returns true if the record looks like a header: it is text above numeric columns, or a blank line
- * precedes it. */
+/* Returns true if the record looks like a header. A header has text where the following rows have
+ * numbers, or comes after a blank line. */
 static bool layout_heads_rows(const struct layout_scan *at, const struct layout_record *record,
                               bool first)
 {
@@ -370,7 +377,8 @@ static bool layout_heads_rows(const struct layout_scan *at, const struct layout_
     layout_scan_init(&scan, &at->in, at->wanted, at->csv.separator);
     scan.whole = at->whole;
     while (rows < LAYOUT_NEAR_ROWS && layout_next(&scan, &row)) {
-        apart = apart && (rows > 0 || !row.gap); /* Ignore the gap if the table is double-spaced. */
+        apart = apart && (rows > 0 || !row.gap); /* A blank line before the record means nothing if
+                                                    blank lines also separate the rows. */
         numbers &= row.numbers;
         rows++;
     }
@@ -378,8 +386,8 @@ static bool layout_heads_rows(const struct layout_scan *at, const struct layout_
     return apart || (rows > 1 && numbers != 0);
 }
 
-/* Given two records that name the required columns, returns true if `first` looks more like a title
- * than `next`. */
+/* Both records contain the required column names. Returns true if the record `first` is more likely
+ * than the record `next` to be a title line. */
 static bool layout_is_title(const struct layout_record *first, const struct layout_record *next)
 {
     const bool label = first->filled == 2 && first->key > 0 && next->key != first->key;
@@ -387,16 +395,17 @@ static bool layout_is_title(const struct layout_record *first, const struct layo
            next->count < first->count || layout_is_prose(first, next);
 }
 
-/* Searches below the header for another record that names the required columns. Most such records
- * are rows that happen to contain a column name. Returns true if *other may be the real header.
- * Otherwise *other is a row that resembles a header, or its line is 0. */
+/* Searches below the detected header for another record that contains the required column names.
+ * Usually such a record is just a data row. Returns true if the record stored in *other may be the
+ * real header. Otherwise *other is a data row that resembles a header, or other->line is 0. */
 static bool layout_contested(const struct byte_reader *in, const struct csv_wanted *wanted,
                              const struct layout_trial *trial, struct layout_record *other)
 {
     const struct layout_record *header = &trial->header;
     struct layout_record record;
     struct layout_scan scan;
-    size_t used = header->used; /* Highest value of `used` among the records so far. */
+    size_t used = header->used; /* Largest number of fields in any record so far, not counting
+                                   trailing blank fields. */
     bool contested = false;
     *other = (struct layout_record){.line = 0};
     layout_scan_init(&scan, in, wanted, trial->separator);
@@ -458,8 +467,8 @@ static char layout_declared_separator(const struct byte_reader *ahead)
     return after == '\n' || after == '\r' || (quoted && after == '"') ? text[at + 4] : '\0';
 }
 
-/* Tries each separator. Sets *best to the trial with the best header, and *widest to the trial with
- * the largest table. */
+/* Scans the input once with each candidate separator. Sets *best to the result with the best
+ * header, and *widest to the result with the largest table. */
 static void layout_try_all(const struct byte_reader *in, const struct csv_wanted *wanted,
                            struct layout_trial *best, struct layout_trial *widest)
 {
@@ -469,16 +478,16 @@ static void layout_try_all(const struct byte_reader *in, const struct csv_wanted
     const char *separators = one[0] != '\0' ? one : wanted->tabs ? "\t,;|" : ",;\t|";
     *best = layout_try(in, wanted, separators[0]);
     *widest = *best;
-    struct layout_trial excluded = *best; /* A trial in which only a comment names the columns, if
-                                             any. */
+    struct layout_trial excluded = *best; /* The scan result, if any, in which the column names
+                                             appear only in a --comment line. */
     for (size_t i = 1; separators[i] != '\0'; i++) {
         if (memchr(ahead.chunk, separators[i], ahead.len) == NULL) {
             continue;
         }
         const struct layout_trial trial = layout_try(in, wanted, separators[i]);
         const bool earlier = trial.header.line < best->header.line;
-        /* Once a header with several columns is settled, a later row that resembles a header does
-         * not replace it. */
+        /* If a header with several columns is already confirmed, keep it even if a later row
+         * resembles a header. */
         const bool stands =
             best->settled && best->header.filled > 1 && trial.header.line > best->header.line;
         /* A header with one column contains no separator, so it does not rule out the default
@@ -495,8 +504,8 @@ static void layout_try_all(const struct byte_reader *in, const struct csv_wanted
             *widest = trial;
         }
     }
-    /* If a line skipped by --comment names the columns, it is probably the header. Prefer it to a
-     * row that names them only when split at another separator. */
+    /* If a line skipped by --comment contains the column names, that line is probably the header.
+     * Prefer it to a row in which the names appear only with a different separator. */
     if (best->rank == RANK_MISFIT && !best->pinned && excluded.rank == RANK_NONE &&
         excluded.excluded_line != 0) {
         *best = excluded;
@@ -527,7 +536,8 @@ static struct csv_layout layout_decide(const struct byte_reader *in,
     struct layout_record rival = layout_earlier_header(in, wanted, best);
     if (best->rank < RANK_FITS && widest->separator != best->separator &&
         widest->table.line < layout.line && layout.line <= widest->table_end_line) {
-        other = widest; /* With another separator, the line is a row of a table. */
+        other = widest; /* When split at a different separator, the supposed header is a data
+                           row. */
         rival = widest->table;
     }
     if (rival.line != 0) {

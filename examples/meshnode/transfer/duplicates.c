@@ -37,7 +37,7 @@ static size_t duplicates_encode_path(const meshsync_path *path,
     for (size_t i = 0; i < path->parts_count; i++) {
         const meshsync_bytes part = path->parts[i];
         if (len + 2 + part.len > DUPLICATES_PATH_BYTES_MAX) {
-            break; /* The put would have rejected a path this long. */
+            break; /* Cannot happen: the write would already have rejected a path this long. */
         }
         encoded[len++] = (uint8_t)(part.len >> 8);
         encoded[len++] = (uint8_t)part.len;
@@ -88,7 +88,8 @@ static bool duplicates_grow(struct duplicates *seen)
     return true;
 }
 
-/* Returns the filter word that holds the hash's index-th bit, and sets *bit to the bit's mask. */
+/* Locates the Bloom filter bit for probe number `index` of the hash. Returns the word that contains
+ * the bit, and sets *bit to its mask. */
 static uint64_t *duplicates_bit(const struct duplicates *seen, uint64_t hash, int index,
                                 uint64_t *bit)
 {
@@ -97,7 +98,8 @@ static uint64_t *duplicates_bit(const struct duplicates *seen, uint64_t hash, in
     return &seen->filter[at / 64];
 }
 
-/* Returns false if this import has certainly not committed the path. */
+/* Tests a path's hash against the Bloom filter. A false result means that this import has certainly
+ * not committed the path. */
 static bool duplicates_in_filter(const struct duplicates *seen, uint64_t hash)
 {
     bool maybe = seen->lsns_count > 0;
@@ -140,8 +142,8 @@ static meshsync_status duplicates_in_store(const struct duplicates *seen, const 
     return nothing ? MESHSYNC_OK : status;
 }
 
-/* Sets *before to true if this import wrote a value at an ancestor of the path. The new put would
- * replace that value. */
+/* Sets *before to true if this import wrote a value at an ancestor of the path. Writing the path
+ * would replace the ancestor's value. */
 static meshsync_status duplicates_ancestor(struct duplicates *seen, const meshsync_path *path,
                                            bool *before, meshsync_error *error)
 {
@@ -193,9 +195,9 @@ meshsync_status duplicates_add(struct duplicates *seen, const meshsync_path *pat
     return status;
 }
 
-/* Finds the LSN of the transaction just committed, by reading the last path that the transaction
- * wrote. The write replaced all earlier values at that path, so the value found there has the
- * wanted LSN. */
+/* Finds the LSN of the transaction that was just committed. It reads the last path that the
+ * transaction wrote. That write replaced all earlier values, so the remaining value carries the
+ * transaction's LSN. */
 static meshsync_status duplicates_last_lsn(const struct duplicates *seen, uint64_t *lsn,
                                            meshsync_error *error)
 {

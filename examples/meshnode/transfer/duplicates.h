@@ -23,21 +23,22 @@ struct duplicates {
                          and 0 marks an empty slot. */
     size_t count, cap;
     uint64_t *filter;   /* Bloom filter of the committed paths; owned; NULL if not allocated. */
-    size_t highest_len; /* Length of the path that sorts last so far. A path that sorts after it is
-                           new. */
+    size_t highest_len; /* Length of `highest`, the greatest path written so far in sort order. Any
+                           greater path cannot be a duplicate. */
     uint8_t highest[DUPLICATES_PATH_BYTES_MAX];
-    size_t last_len; /* Length of the most recent path, which is used to find the LSN of a
-                        commit. */
+    size_t last_len; /* Length of `last`, the most recently written path. Reading this path after a
+                        commit gives the commit's LSN. */
     uint8_t last[DUPLICATES_PATH_BYTES_MAX];
 };
 
 void duplicates_init(struct duplicates *seen, meshsync_space *space, const char *collection);
 void duplicates_fini(struct duplicates *seen);
-/* Records a path that was just written in the open transaction. Sets *before if the import had
- * already written it. */
+/* Records a path that was just written in the open transaction. Sets *before to true if an earlier
+ * row of the import wrote the same path. */
 meshsync_status duplicates_add(struct duplicates *seen, const meshsync_path *path, bool *before,
                                meshsync_error *error);
-/* Call this after each commit, except that it is not needed after the last one. */
+/* Records that the open transaction was committed. Call this after every commit; it is optional
+ * after the final commit. */
 meshsync_status duplicates_commit(struct duplicates *seen, meshsync_error *error);
 
 #endif

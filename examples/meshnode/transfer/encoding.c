@@ -53,8 +53,8 @@ void source_fini(struct source *source)
     source->raw = NULL;
 }
 
-/* Rejects names with a slash, because a suffix such as "//IGNORE" would change how iconv
- * converts. */
+/* Opens an iconv converter. Encoding names with a slash are rejected, because a suffix such as
+ * "//IGNORE" would change the conversion. */
 static bool source_open(const char *encoding, iconv_t *converter)
 {
     if (encoding[0] == '\0' || strchr(encoding, '/') != NULL) {
@@ -173,7 +173,8 @@ static ssize_t source_convert(struct source *source, void *data, size_t len)
     size_t from_left = source->raw_len - source->raw_at;
     char *to = data;
     size_t to_left = len;
-    /* The caller infers why iconv stopped from the input that remains. */
+    /* The result is ignored, because the caller can tell from the remaining input why iconv
+     * stopped. */
     (void)iconv(source->converter, &from, &from_left, &to, &to_left);
     source->raw_at = source->raw_len - from_left;
     return (ssize_t)(len - to_left);

@@ -13,11 +13,11 @@ enum { SOURCE_RAW_BYTES = 16 * 1024, SOURCE_MESSAGE_BYTES = 192 };
 struct source {
     struct io *io;
     const char *encoding; /* Input encoding, or NULL for UTF-8; borrowed. */
-    iconv_t converter;    /* Valid only if `converts` is set. */
+    iconv_t converter;    /* Valid only if the `converts` flag is true. */
     uint8_t *raw;         /* Undecoded input; owned. */
     size_t raw_len, raw_at;
     bool begun, ended, converts;
-    bool marked;                        /* The encoding was detected from the input. */
+    bool marked;                        /* True if the encoding was detected from the input. */
     char problem[SOURCE_MESSAGE_BYTES]; /* Error message, or "" if no error has occurred. */
 };
 

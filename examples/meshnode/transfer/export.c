@@ -19,14 +19,15 @@ struct export_run {
     int32_t type; /* enum meshsync_collection_type. */
     struct cell_style style;
     size_t fields; /* Number of fields written in the current row. */
-    bool sheet;    /* --spreadsheet was given. */
+    bool sheet;    /* True if --spreadsheet was given. */
     struct sheet_row row;
-    uint64_t encoded; /* Number of texts written as base64url because they do not fit in a
-                         formula. */
-    bool long_text;   /* A text that looks like a formula was too long to be escaped for a
+    uint64_t encoded; /* Number of text cells written as base64url, because they were too long for a
+                         spreadsheet formula. */
+    bool long_text;   /* True if a formula-like text cell was too long to be escaped for a
                          spreadsheet. */
-    uint64_t runs;    /* Number of texts that a spreadsheet would run as formulas. */
-    uint64_t timed;   /* Number of values whose expiry time CSV cannot represent. */
+    uint64_t runs;    /* Number of text cells that a spreadsheet would evaluate as formulas. */
+    uint64_t timed;   /* Number of exported values that have an expiry time, which CSV cannot
+                         represent. */
 };
 
 static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
@@ -104,8 +105,8 @@ static bool export_text(struct export_run *run, const char *text, size_t len)
            export_write_base64(run, (meshsync_bytes){(const uint8_t *)text, len});
 }
 
-/* Writes text unchanged. Binary data, and text that starts with "b64:", are written as "b64:"
- * followed by base64url. */
+/* Writes one cell. Ordinary text is written unchanged. Binary data, or text that starts with
+ * "b64:", is written as "b64:" followed by base64url. */
 static bool export_cell(struct export_run *run, meshsync_bytes bytes)
 {
     bool marked = bytes.len >= 4 && memcmp(bytes.data, "b64:", 4) == 0;
@@ -136,8 +137,8 @@ static bool export_cell_value(struct export_run *run, const meshsync_value *valu
     if (point != NULL && run->style.decimal != '\0') {
         *point = run->style.decimal;
     }
-    /* Write these values as text. A spreadsheet would round a long integer, evaluate -inf as a
-     * formula, and might split an array or row at its commas. */
+    /* Write long integers, -inf, arrays and rows as text. Otherwise a spreadsheet would round the
+     * integer, evaluate -inf as a formula, or split the array or row at its commas. */
     const bool as_text = (value->type == MESHSYNC_VALUE_INT && strlen(text) > EXPORT_DIGITS_MAX) ||
                          strcmp(text, "-inf") == 0 || text[0] == '{';
     if (run->sheet && as_text) {

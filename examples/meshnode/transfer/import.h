@@ -24,22 +24,27 @@ struct import {
     uint64_t line;             /* Line of the current row. */
     uint64_t rows, txns, bytes;
     uint64_t replaced;              /* Number of rows that replaced earlier ones under --replace. */
-    uint64_t titles;                /* Number of title lines and repeated headers skipped. */
+    uint64_t titles;                /* Number of skipped lines that were titles above the header or
+                                       repeats of the header. */
     uint64_t commented_rows;        /* Number of imported rows that look like comments. */
     uint64_t header_like_line;      /* Line of a row that resembles a header, or 0. */
-    uint64_t merged_line;           /* Line of the first quoted field whose lines look like rows, or
-                                       0. */
-    bool list_unused;               /* The JSON is a top-level array, so --list had no effect. */
-    bool marked;                    /* The encoding was detected from the input. */
-    bool untyped;                   /* The table has no type column, so every field is text. */
-    bool progress_open;             /* The terminal shows an unterminated progress line. */
-    bool sums;                      /* The last row looks like a totals row. */
+    uint64_t merged_line;           /* Line number of the first multi-line quoted field that seems
+                                       to contain whole rows, or 0. */
+    bool list_unused;               /* True if --list had no effect, because the JSON input is a
+                                       top-level array. */
+    bool marked;                    /* True if the encoding was detected from the input. */
+    bool untyped;                   /* True if the CSV file has no type column, so every field is
+                                       text. */
+    bool progress_open;             /* True if the terminal shows a progress line that still needs a
+                                       newline. */
+    bool sums;                      /* True if the last row looks like a spreadsheet's "Total"
+                                       row. */
     char unread[CSV_COLUMNS_BYTES]; /* Names of the ignored columns, for a message. */
     uint64_t begin_ms, shown_ms;
 };
 
-/* Aborts the open transaction, and reports an error at import->line with the number of rows already
- * committed. */
+/* Aborts the open transaction and reports an error. The message includes import->line and the
+ * number of rows already committed. */
 int import_fail(struct import *import, meshsync_status status, const char *message);
 /* Writes one row, and commits if the batch is full. input_bytes is the amount of input read so
  * far. */

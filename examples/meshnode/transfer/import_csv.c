@@ -26,16 +26,17 @@ struct table {
     struct cell_style style;
     char **names; /* Trimmed column names; the array and the strings are owned. */
     size_t count;
-    int roles[TABLE_ROLES];                  /* Index of the column for each enum table_role, or -1
-                                                if absent. All are -1 with --key. */
+    /* Column index for each enum table_role, or -1 if the column is absent. If --key was given, all
+     * entries are -1. */
+    int roles[TABLE_ROLES];
     int key;                                 /* Index of the key column. */
     const char *comments[CLI_GIVEN_MAX + 1]; /* Values of --comment, NULL-terminated. */
     uint64_t skip_lines;
     uint64_t header_line;
-    bool short_rows;  /* Rows may omit their last fields. */
-    bool quote_given; /* --quote was given. */
-    bool literal;     /* Quotes are ordinary characters. */
-    bool commented;   /* There are comments above the header. */
+    bool short_rows;  /* True if rows may omit their last fields. */
+    bool quote_given; /* True if --quote was given. */
+    bool literal;     /* True if quotes are ordinary characters. */
+    bool commented;   /* True if there are comments above the header. */
     char message[2 * CELL_MESSAGE_BYTES + CSV_COLUMNS_BYTES]; /* Buffer for error messages. */
 };
 
@@ -82,15 +83,16 @@ static const char *table_names(struct table *table)
 }
 
 /*
- * Detects a stray opening quote, which merges all rows up to the next quote into one field. In a
- * tab-separated file, such a record is rejected unless 'export' wrote the file, because these files
- * often do not use quoting. With other separators, the record is valid under RFC 4180 and only
- * causes a warning. Returns an error message, or NULL if the record is accepted.
+ * Detects a stray opening quote, which merges all rows up to the next quote into one field.
+ * Tab-separated files often do not use quoting, so there the record is rejected, unless 'export'
+ * wrote the file. With other separators, the record is valid under RFC 4180 and only causes a
+ * warning. Returns an error message, or NULL if the record is accepted.
  */
 static const char *table_check_quotes(struct table *table)
 {
     const struct csv_reader *csv = &table->csv;
-    size_t fields = 0; /* Number of fields on the current line if quotes were ordinary text. */
+    size_t fields = 0; /* Number of fields that the current line would have if quotes were ordinary
+                          characters. */
     size_t lines = 0;
     size_t full = 0;
     size_t exact = 0;
@@ -125,7 +127,7 @@ static const char *table_check_quotes(struct table *table)
     return NULL;
 }
 
-/* Records the columns that an import without --key ignores. */
+/* Saves the names of the columns that are ignored when --key is not given. */
 static void table_unread(struct table *table)
 {
     for (size_t i = 0; i < table->count; i++) {
@@ -140,7 +142,7 @@ static void table_unread(struct table *table)
     }
 }
 
-/* Finds the key column and the other roles in the current record. Returns false if a required
+/* Finds the key, value, type and field columns in the current record. Returns false if a required
  * column is missing. */
 static bool table_find(struct table *table)
 {
@@ -218,14 +220,16 @@ static const char *table_header(struct table *table, struct byte_reader *bytes,
     }
     *layout = csv_layout_find(bytes, &wanted);
     if (layout->header == CSV_HEADER_COMMENTED && wanted.pinned && layout->line == bytes->line) {
-        wanted.comments = NULL; /* The chosen header itself matches --comment. */
+        wanted.comments = NULL; /* Stop skipping comments, because the chosen header itself starts
+                                   with a --comment prefix. */
         *layout = csv_layout_find(bytes, &wanted);
     }
     import->line = bytes->line;
     if (layout->header == CSV_HEADER_NO_MEMORY) {
         return BUDGET_MESSAGE;
     }
-    /* The header may come after a byte that cannot be decoded. */
+    /* If decoding failed, the header may only seem to be missing, because it comes after the
+     * invalid byte. */
     const bool undecoded = layout->header == CSV_HEADER_MISSING && bytes->source.problem[0] != '\0';
     if (layout->header != CSV_HEADER_FOUND && layout->line != 0 && !undecoded) {
         return table_no_header(table, layout);
@@ -297,7 +301,7 @@ static json_t *table_cell(const struct text *field)
     return object;
 }
 
-/* Converts the dotted path in the field column to an array of parts. */
+/* Converts a dotted map field path, from the column named "field", to a JSON array of its parts. */
 static json_t *table_field(const struct text *field)
 {
     json_t *cell = table_cell(field);
@@ -410,8 +414,8 @@ static bool table_value(struct table *table, json_t *row)
            json_put(row, "type", json_string(value_type_name(type)));
 }
 
-/* Builds a row from a record with the columns of 'export'. Without a type column, every field is
- * text. */
+/* Builds a JSON row from a CSV record in the format that 'export' writes. If there is no type
+ * column, every field is text. */
 static bool table_exported(struct table *table, json_t *row)
 {
     const struct text *cells = table->csv.fields;

@@ -5,10 +5,10 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-/* Total size of the counted buffers in this process. */
+/* Total size of this process's buffers that count against the memory limit. */
 static _Atomic size_t budget_used;
 
-/* Returns the number of bytes that a buffer of this capacity counts against the limit. */
+/* Returns how many bytes of the memory budget a buffer of capacity `cap` uses. */
 static size_t budget_cost(size_t cap)
 {
     return cap > BUDGET_EXEMPT_BYTES ? cap : 0;

@@ -8,9 +8,11 @@
 #include <stddef.h>
 
 enum {
-    BUDGET_EXEMPT_BYTES = 128 * 1024,   /* Buffers up to this size are not counted. */
-    BUDGET_BYTES_MAX = 64 * 1024 * 1024 /* Maximum total size of the counted buffers. It is larger
-                                           than the longest valid line. */
+    BUDGET_EXEMPT_BYTES = 128 * 1024,   /* Buffers up to this size do not count against the memory
+                                           budget. */
+    BUDGET_BYTES_MAX = 64 * 1024 * 1024 /* Maximum total size of all buffers larger than
+                                           BUDGET_EXEMPT_BYTES. The longest valid line fits within
+                                           this limit. */
 };
 #define BUDGET_MESSAGE                                                                             \
     "not enough memory for this line while other commands read long lines; try again later"

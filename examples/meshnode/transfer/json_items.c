@@ -103,8 +103,8 @@ static const char *items_begin(struct item_reader *reader)
     return NULL;
 }
 
-/* Advances to the next item of the container that ends with `closing`. Returns 1 at an item, 0 at
- * the container's end, or -1 on error. */
+/* Advances to the next item of a JSON array or object, whose closing bracket is `closing`. Returns
+ * 1 at an item, 0 at the closing bracket, or -1 on error. */
 static int items_step(struct item_reader *reader, int closing, const char **problem)
 {
     int byte = items_skip(reader);
@@ -125,9 +125,12 @@ static int items_step(struct item_reader *reader, int closing, const char **prob
     return 1;
 }
 
-/* Handles an array that is a member of the top-level object, after its opening bracket. Enters the
- * array if it holds the rows, and skips it otherwise. Without --list, only an array of objects can
- * hold the rows. Returns 2 to continue, or -1 on error. */
+/*
+ * Handles an array inside the top-level object, just after the array's opening bracket. If the
+ * array holds the rows to import, starts reading them; otherwise skips the array. Without --list,
+ * only an array of objects can hold the rows. Returns 2 if the caller should continue reading, or
+ * -1 on error.
+ */
 static int items_list(struct item_reader *reader, const char *name, const char **problem)
 {
     bool wanted = reader->list == NULL || strcmp(reader->list, name) == 0;
@@ -150,9 +153,9 @@ static int items_list(struct item_reader *reader, const char *name, const char *
     return 2;
 }
 
-/* Handles a member of the top-level object. Normally the member is an item, and the result is 1. If
- * reader->inner is set, the member is entered or skipped instead, and the result is 2 (continue).
- * Returns -1 on error. */
+/* Handles a member of the top-level object. Normally stores the member in *item and returns 1. If
+ * reader->inner is set, only looks for the array of rows and returns 2, which tells the caller to
+ * continue reading. Returns -1 on error. */
 static int items_member(struct item_reader *reader, json_t **item, const char **problem)
 {
     json_t *name = NULL;
@@ -202,8 +205,8 @@ static const char *items_missed(struct item_reader *reader)
     return reader->message;
 }
 
-/* Handles the end of a container. Returns 0 for the outermost one, 2 to continue, or -1 on
- * error. */
+/* Handles the end of a JSON array or object. Returns 0 at the end of the top-level value, 2 if the
+ * caller should continue reading, or -1 on error. */
 static int items_close(struct item_reader *reader, const char **problem)
 {
     if (reader->place == ITEMS_INNER_ARRAY || reader->place == ITEMS_SKIPPED) {

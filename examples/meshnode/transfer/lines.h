@@ -12,8 +12,8 @@ struct line_reader {
     size_t at;       /* Offset of the first byte not yet returned. */
     uint64_t number; /* Number of the last line returned, starting at 1. */
     uint64_t bytes;  /* Bytes read so far. */
-    bool ended;      /* The end of the input was reached. */
-    bool after_cr;   /* The last line ended in CR, so a following LF must be skipped. */
+    bool ended;      /* True if the end of the input was reached. */
+    bool after_cr;   /* True if the last line ended in CR, so a following LF must be skipped. */
 };
 enum { LINE_BYTES_MAX = 32 << 20 };
 

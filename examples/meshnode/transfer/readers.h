@@ -25,8 +25,8 @@ void byte_reader_fini(struct byte_reader *reader);
 /* Returns the next byte without consuming it, or BYTES_END. */
 int byte_peek(struct byte_reader *reader);
 int byte_take(struct byte_reader *reader);
-/* Returns the error that ended the input early, once all bytes before it are consumed. Otherwise
- * returns NULL. */
+/* Returns the error that ended the input early. Returns NULL if there was no error, or if bytes
+ * before the error remain unread. */
 const char *byte_error(const struct byte_reader *reader);
 /* Reads ahead until about `want` bytes are buffered or the input ends, without consuming any.
  * Returns false if out of memory. */
@@ -54,13 +54,14 @@ void text_fini(struct text *text);
 struct csv_reader {
     struct byte_reader *in;
     char separator;
-    bool spaced;                 /* A space that follows a separator is skipped. */
-    bool literal;                /* Quotes are ordinary characters. */
-    const char *const *comments; /* NULL-terminated prefixes of lines to skip, or NULL. */
+    bool spaced;                 /* True if a space that follows a separator is skipped. */
+    bool literal;                /* True if quotes are ordinary characters. */
+    const char *const *comments; /* Lines that start with one of these prefixes are skipped. The
+                                    array is NULL-terminated, and may itself be NULL. */
     struct text *fields;         /* Owned. The first fields_count entries are the current record. */
     size_t fields_count, fields_cap;
     uint64_t line;  /* First line of the current record. */
-    bool multiline; /* A quoted field of the record contains a line break. */
+    bool multiline; /* True if a quoted field of the current record contains a line break. */
 };
 /* Maximum number of fields in a record. More would not fit in a value of MESHSYNC_VALUE_BYTES_MAX
  * bytes. */
@@ -89,14 +90,15 @@ bool sheet_runs(const char *text, size_t len);
 /* State of the row being written. */
 struct sheet_row {
     char separator;
-    bool first;   /* The next field is the first of its line. */
-    bool formula; /* The first field was written as a formula. */
+    bool first;   /* True if the next field is the first of its line. */
+    bool formula; /* True if the first field was written as a formula. */
 };
-/* Writes valid UTF-8 so that a spreadsheet displays exactly this text. No part of it runs as a
- * formula, even if the spreadsheet splits on the wrong separator. Returns false, without writing,
- * if the text is too long to protect. */
+/* Writes a UTF-8 field, escaped so that a spreadsheet displays exactly this text. No part of the
+ * text is evaluated as a formula, even if the spreadsheet uses the wrong separator. Returns false,
+ * without writing, if the text is too long to escape. */
 bool sheet_write_field(struct io *io, struct sheet_row *row, const char *text, size_t len);
-/* Decodes a formula written by sheet_write_field() in place. Other fields are not changed. */
+/* Reverses the escaping of sheet_write_field() in place. A field that was not escaped as a formula
+ * is left unchanged. */
 void sheet_read_field(struct text *field);
 
 /* Input for the detection of the header and separator (csv_layout.c). */
@@ -104,31 +106,34 @@ struct csv_wanted {
     const char *names[2];        /* Required column names; the second may be NULL. */
     const char *const *comments; /* See struct csv_reader. */
     char separator;              /* The separator to use, or 0 to detect it. */
-    bool tabs;                   /* The file name suggests tabs rather than commas. */
+    bool tabs;                   /* True if the file name suggests tabs rather than commas. */
     bool literal;                /* See struct csv_reader. */
-    bool pinned;                 /* The first record is the header if it names the required
-                                    columns. */
+    bool pinned;                 /* If true, the first record is taken as the header, provided that
+                                    it contains the required column names. */
 };
 enum csv_header {
     CSV_HEADER_FOUND,     /* The header was found. If other_line is not 0, the row on that line also
                              resembles a header. */
-    CSV_HEADER_MISSING,   /* `line` and `columns` describe the most likely header. */
-    CSV_HEADER_AMBIGUOUS, /* `line` names the columns, but it could be a data row under a header at
-                             other_line. */
-    CSV_HEADER_CONTESTED, /* `line` names the columns, but it could be a title above a header at
-                             other_line. */
+    CSV_HEADER_MISSING,   /* No header was found. The `line` and `columns` fields describe the most
+                             likely candidate. */
+    CSV_HEADER_AMBIGUOUS, /* The record at `line` has the required column names, but could be a data
+                             row under a header at `other_line`. */
+    CSV_HEADER_CONTESTED, /* The record at `line` has the required column names, but could be a
+                             title above a header at `other_line`. */
     CSV_HEADER_TOO_WIDE,  /* The most likely header, at `line`, exceeds CSV_FIELDS_MAX. */
     CSV_HEADER_TOO_FAR,   /* No header was found within CSV_TITLES_BYTES_MAX. */
-    CSV_HEADER_COMMENTED, /* Only `line` names the columns, and it matches --comment. */
+    CSV_HEADER_COMMENTED, /* Only the record at `line` has the required column names, and --comment
+                             skips it. */
     CSV_HEADER_NO_MEMORY
 };
 struct csv_layout {
     enum csv_header header;
     char separator;
     bool spaced;                     /* See struct csv_reader. */
-    bool commented;                  /* A line above the header looks like a comment. */
-    uint64_t line, other_line;       /* First lines of the records; see enum csv_header. */
-    uint64_t above;                  /* Number of titles above the header, excluding empty lines and
+    bool commented;                  /* True if a line above the header looks like a comment. */
+    uint64_t line, other_line;       /* Line numbers of the header and of a competing candidate; see
+                                        enum csv_header. */
+    uint64_t above;                  /* Number of lines above the header, excluding empty lines and
                                         --comment lines. */
     char columns[CSV_COLUMNS_BYTES]; /* Column names for an error message. */
 };
@@ -137,8 +142,7 @@ struct csv_layout {
 enum { CSV_TITLES_BYTES_MAX = 16 << 20 };
 /* Detects the header and separator by looking ahead, without consuming input. */
 struct csv_layout csv_layout_find(struct byte_reader *in, const struct csv_wanted *wanted);
-/* Returns the prefix, such as "#", that makes a text look like a comment, or NULL if there is
- * none. */
+/* Returns the comment marker, such as "#", at the start of the text, or NULL if there is none. */
 const char *csv_comment_mark(const char *text, size_t len);
 /* Parses --separator and --decimal. Returns an exit code. */
 int csv_style_read(struct cli_context *ctx, struct cell_style *style);
@@ -153,25 +157,25 @@ enum item_place {
     ITEMS_ARRAY,
     ITEMS_OBJECT,
     ITEMS_INNER_ARRAY,
-    ITEMS_SKIPPED, /* In a member array that is being skipped. */
+    ITEMS_SKIPPED, /* Inside a nested array that is being skipped. */
     ITEMS_DONE
 };
 struct item_reader {
     struct byte_reader *in;
     struct text text; /* Text of the current item. */
-    const char *list; /* Name of the member array that holds the items, or NULL to use the object's
-                         only such array. */
-    bool inner;       /* The items are in an array within the top-level object. */
-    bool first;       /* No item of the current array or object has been read yet. */
-    bool list_found;  /* The array with the items was found. */
+    const char *list; /* Name of the object member whose array holds the items. If NULL, the only
+                         array of objects is used. */
+    bool inner;       /* True if the items are in an array within the top-level object. */
+    bool first;       /* True if no item of the current array or object has been read yet. */
+    bool list_found;  /* True if the array that holds the items was found. */
     size_t lists_count;
     char lists[CSV_COLUMNS_BYTES]; /* Names of the arrays of objects, for an error message. */
     enum item_place place;
     uint64_t line;                         /* First line of the current item. */
     char message[CSV_COLUMNS_BYTES + 128]; /* Buffer for error messages. */
 };
-/* If `inner` is true, a top-level object is searched for an array of rows. `list` names that array
- * and implies `inner`; it may be NULL. */
+/* If `inner` is true, the reader looks inside a top-level object for an array of rows. `list` is
+ * the name of that array, or NULL. Passing a name has the effect of setting `inner` to true. */
 void item_reader_init(struct item_reader *reader, struct byte_reader *in, bool inner,
                       const char *list);
 void item_reader_fini(struct item_reader *reader);

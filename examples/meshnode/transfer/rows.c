@@ -77,8 +77,8 @@ static bool row_set_expiry(const struct row_target *target, const json_t *due,
         return row_check(error, meshsync_txn_set_ttl(target->txn, target->ttl_ms, &failure),
                          &failure);
     }
-    /* Reject Unix seconds. Read as milliseconds, they fall in 1970, and the row would expire
-     * immediately. */
+    /* Reject a time given in Unix seconds. Read as milliseconds, it would fall in 1970, and the row
+     * would expire immediately. */
     if (json_integer_value(due) < ROW_DUE_MS_MIN) {
         return row_fail(error, "due_ms", "must be a whole number of milliseconds since 1970");
     }

@@ -20,7 +20,7 @@ struct row_target {
     uint64_t ttl_ms;         /* Value of --ttl, for rows without an expiry time. */
     uint64_t ops_count;      /* Incremented for every write. */
     struct duplicates *seen; /* Paths written so far, or NULL to skip the duplicate check. */
-    bool repeated;           /* Set when a put overwrites an earlier put. */
+    bool repeated;           /* True if a put has overwritten an earlier put to the same path. */
 };
 
 /* Sets *error to a message that starts with the member's name, and returns false. */
@@ -31,8 +31,8 @@ bool row_check(struct row_error *error, meshsync_status status, const meshsync_e
 bool row_apply_op(meshsync_txn *txn, uint64_t ttl_ms, const json_t *line, struct row_error *error);
 /* Applies a row in the format of 'export': {"key","value","type","field","due_ms"}. */
 bool row_apply_exported(struct row_target *target, const json_t *row, struct row_error *error);
-/* Applies an arbitrary object. Its member `key_member` is the key, and the whole object is the
- * value. */
+/* Writes an arbitrary JSON object as one row. The member named by `key_member` supplies the key,
+ * and the whole object is the value. */
 bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_member,
                      struct row_error *error);
 

@@ -16,8 +16,8 @@
 enum {
     SHEET_PIECE_MAX = 255,    /* Excel's limit on the characters of a string in a formula. */
     SHEET_FORMULA_MAX = 8192, /* Excel's limit on the characters of a formula. */
-    SHEET_LETTERS_MAX = 64    /* Maximum number of bytes of letters in a text that could be a date
-                                 or number. */
+    SHEET_LETTERS_MAX = 64    /* Text with more than this many bytes of letters cannot be a date or
+                                 number. */
 };
 
 static bool sheet_sign(const char *text, size_t len)
@@ -65,8 +65,9 @@ bool sheet_runs(const char *text, size_t len)
     return sheet_sign(text + at, len - at);
 }
 
-/* Returns true if a spreadsheet that splits on the wrong separator could start a cell at the second
- * character of text. `before` is the same result for the first character. */
+/* Returns true if a spreadsheet that uses the wrong separator could start a new cell at the second
+ * character of `text`. The `before` parameter is true if a cell could start at the first
+ * character. */
 static bool sheet_cell_starts(bool before, const char *text, size_t len)
 {
     const char c = text[0];
@@ -90,8 +91,8 @@ static bool sheet_digit(const char *text, size_t len)
 }
 
 /* Returns true if a spreadsheet might convert the text to another type. Date formats depend on the
- * locale, so every short text with a digit counts, as does a text with a # such as #N/A. Multi-line
- * text and JSON objects are never converted. */
+ * locale, so any short text with a digit is assumed to be at risk. So is text with a #, such as
+ * #N/A. Multi-line text and JSON objects are never converted. */
 static bool sheet_changes(const char *text, size_t len)
 {
     char message[CELL_MESSAGE_BYTES];
@@ -133,8 +134,8 @@ static size_t sheet_formula(const char *text, size_t len, char formula[3 * SHEET
     size_t at = sheet_signs(formula, 0, "=\"");
     size_t count = 2;    /* Length of the formula in UTF-16 code units. */
     size_t piece = 0;    /* Length of the current string in UTF-16 code units. */
-    bool starts = false; /* A spreadsheet that splits on the wrong separator could start a cell
-                            here. */
+    bool starts = false; /* True if a spreadsheet that uses the wrong separator could start a new
+                            cell here. */
     for (size_t i = 0; i < len;) {
         size_t step = sheet_step(text[i]);
         size_t wide = text[i] == '"' || step == 4 ? 2 : 1;
@@ -146,8 +147,8 @@ static size_t sheet_formula(const char *text, size_t len, char formula[3 * SHEET
         starts = sheet_cell_starts(starts, text + i, len - i);
         piece += wide;
         count += wide;
-        if (count + 4 > SHEET_FORMULA_MAX || step > len - i) { /* Reserve space for "&" and the
-                                                                  end. */
+        if (count + 4 > SHEET_FORMULA_MAX || step > len - i) { /* Reserve space for a "&" separator
+                                                                  and for the end of the formula. */
             return 0;
         }
         if (text[i] == '"') {
@@ -172,14 +173,14 @@ static bool sheet_splits(const struct sheet_row *row, const char *text, size_t l
         }
         starts = sheet_cell_starts(starts, text + i, len - i);
     }
-    /* A cell that starts at the end of the text would continue with the separator and the next
-     * field. */
+    /* If a new cell could start right after the text, that cell would consist of the separator and
+     * the next field. */
     return starts && (sheet_blank(&row->separator, 1) > 0 || sheet_sign(&row->separator, 1));
 }
 
-/* Returns true if this text could continue a formula in the first field of its line. If a
- * spreadsheet splits on the wrong separator, that formula extends over the rest of the line. A text
- * that cannot continue the formula is harmless, because it causes a syntax error. */
+/* Returns true if this text could become part of a formula that begins in the line's first field.
+ * That happens if a spreadsheet uses the wrong separator and reads the whole line as one formula.
+ * Any other text is harmless, because it makes the formula a syntax error. */
 static bool sheet_continues(const struct sheet_row *row, const char *text, size_t len)
 {
     const size_t at = sheet_start(text, len);

@@ -8,7 +8,8 @@
 #include "cli.h"
 #include "values/json_text.h"
 
-/* First byte of a string that holds the text of a number. This byte never occurs in UTF-8. */
+/* Marker byte at the start of a jansson string that stores a number as text. This byte never occurs
+ * in UTF-8. */
 #define JSON_NUMBER_MARK '\xff'
 
 struct json_in {

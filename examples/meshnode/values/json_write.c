@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A JSON serializer that writes preserved number texts unchanged, and floats in their shortest
- * form. See json_text.h. */
+/* A JSON serializer. Numbers that the parser kept as text are written unchanged, and floats are
+ * written in their shortest form. See json_text.h. */
 #include <float.h>
 #include <inttypes.h>
 #include <math.h>
@@ -23,8 +23,9 @@ enum { REAL_PLAIN_MIN = -4, REAL_PLAIN_MAX = 16 };
 const char *real_text(double real, char text[REAL_TEXT_BYTES])
 {
     char digits[REAL_TEXT_BYTES];
-    /* Start with 15 digits, which a double always preserves; 17 digits are always enough to
-     * identify it. A subnormal number may need fewer than 15, so it starts with 1. */
+    /* Find the fewest digits that identify the double; 17 are always enough. The search starts at
+     * 15 digits, which a normal double always preserves. For a subnormal number, which has less
+     * precision, it starts at 1. */
     int precision = fabs(real) < DBL_MIN ? 1 : DBL_DIG;
     do {
         (void)snprintf(digits, sizeof digits, "%.*e", precision - 1, real);

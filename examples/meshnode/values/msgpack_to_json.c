@@ -51,8 +51,8 @@ static json_t *unpack_data(meshsync_bytes *left, uint64_t len, bool text)
     return data == NULL ? NULL : text ? json_of_bytes(bytes) : json_b64_object(bytes);
 }
 
-/* Converts an extension. A numeric array gets its usual JSON form. Any other type, such as a
- * timestamp, becomes {"ext":type,"b64":data}. */
+/* Converts a MessagePack extension value to JSON. A numeric array gets its usual JSON form. Any
+ * other type, such as a timestamp, becomes {"ext":type,"b64":data}. */
 static json_t *unpack_ext(meshsync_bytes *left, uint64_t len)
 {
     const uint8_t *type = unpack_take(left, 1);
@@ -127,7 +127,7 @@ static struct unpack_item unpack_item(meshsync_bytes *left)
     return item;
 }
 
-/* Adds json to the container. Takes the reference, even on failure. */
+/* Adds `json` to the array or object being built. Takes ownership of `json`, even on failure. */
 static bool unpack_into(struct unpack_level *level, const json_t *name, json_t *json)
 {
     level->left -= 1;

@@ -93,8 +93,8 @@ static bool json_is_plain(const json_t *json)
     return (json_is_array(json) || json_is_object(json)) && !b64;
 }
 
-/* Embeds a stored JSON value directly if that reproduces its exact text. Otherwise, for example if
- * it has spaces between members, returns the text as a string. */
+/* Returns a stored JSON value as a JSON tree, if printing the tree reproduces the stored text
+ * exactly. Otherwise returns the text as a string, for example if it has spaces between members. */
 static json_t *json_of_json(meshsync_bytes bytes, const char **type)
 {
     struct json_syntax_error problem;

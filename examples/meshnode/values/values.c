@@ -213,8 +213,8 @@ static const char *value_implied(const json_t *json, struct owned_value *out)
     return "is not valid JSON";
 }
 
-/* Parses an integer. A zero fraction is allowed, because programs that have only floats write
- * 12.0. */
+/* Parses an integer. A form such as 12.0 is accepted, because some programs write all numbers as
+ * floats. */
 static bool value_whole(const char *text, int64_t *integer)
 {
     char digits[24];
@@ -235,7 +235,8 @@ static const char *value_of_number(const json_t *json, int32_t type, struct owne
     out->value.type = type;
     if (type == MESHSYNC_VALUE_INT) {
         out->value.integer = json_integer_value(json);
-        /* A string must not have a zero fraction, because "1.000" could mean one thousand. */
+        /* If the integer is given as a string, reject a fractional part, because "1.000" could mean
+         * one thousand. */
         bool good = json_is_integer(json) ||
                     (text != NULL &&
                      (json_is_text(json) ? parse_i64 : value_whole)(text, &out->value.integer));

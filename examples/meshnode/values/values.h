@@ -35,7 +35,8 @@ json_t *json_of_hlc(uint64_t hlc); /* Always a string. */
 json_t *json_of_token(const meshsync_token *token);
 /* Sets *type to the name of the value's type, or to NULL if the JSON implies the type. */
 json_t *json_of_value(const meshsync_value *value, const char **type);
-/* These produce {"array","dtype","shape"} and {"row","version"}, respectively. */
+/* json_of_array() returns an object {"array","dtype","shape"}, and json_of_row() returns
+ * {"row","version"}. */
 json_t *json_of_array(const meshsync_value *value);
 json_t *json_of_row(const meshsync_value *value);
 /* Adds "value" to object, and "type" if needed. Returns false if out of memory. */
@@ -91,7 +92,8 @@ struct field_path {
 };
 void field_path_init(struct field_path *path, meshsync_bytes key);
 void field_path_fini(struct field_path *path);
-/* Appends the fields of a dotted text. Returns an error message, or NULL on success. */
+/* Appends the field names in a dotted text, such as "a.b", to the path. Returns an error message,
+ * or NULL on success. */
 const char *field_path_add_dotted(struct field_path *path, const char *text, size_t len);
 /* Appends the fields in a JSON array, or a single field. Returns an error message, or NULL on
  * success. */
