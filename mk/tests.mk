@@ -177,7 +177,7 @@ TESTS := \
     tests/unit/sync/test_compact_random.c \
     tests/unit/sync/test_compare_since.c \
     tests/unit/sync/test_compare_sketch.c \
-    tests/unit/sync/test_compare_states.c \
+    tests/unit/sync/test_compare_transitions.c \
     tests/unit/sync/test_compare_vector_digest.c \
     tests/unit/sync/test_digest_mismatch.c \
     tests/unit/sync/test_fetch_parallel.c \

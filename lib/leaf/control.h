@@ -5,7 +5,7 @@
 #define MSY_LEAF_CONTROL_H
 
 #include "leaf/leaf.h"
-#include "leaf/order.h"
+#include "leaf/lww_order.h"
 #include "log/log.h"
 #include "wire/change.h"
 

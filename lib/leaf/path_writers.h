@@ -4,7 +4,7 @@
  *
  * The log normally links each op to the previous write to its path. Compaction breaks these links
  * in two ways. First, it replaces changes with stubs, which have no links
- * (log/compact_watermark.h). Second, it deletes empty leaves, so the next write to the same path
+ * (log/compact_progress.h). Second, it deletes empty leaves, so the next write to the same path
  * finds no predecessor. The changes before a broken link can still matter. They can hold a
  * concurrent value, or a CLEAR op for a whole set or map.
  *

@@ -5,12 +5,12 @@
  * all other collections share one.
  *
  * An op supersedes only ops in its own collection, so the watermarks can advance independently. The
- * watermark of the space (log/compact_watermark.h) is the highest of them.
+ * watermark of the space (log/compact_progress.h) is the highest of them.
  */
 #ifndef MSY_LOG_COMPACT_COLLECTIONS_H
 #define MSY_LOG_COMPACT_COLLECTIONS_H
 
-#include "log/compact_watermark.h"
+#include "log/compact_progress.h"
 
 /* Special values that can be passed instead of a local collection number. */
 #define MSY_WATERMARKS_SHARED                                                                      \

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "log/compact_pending.h"
 
-#include "log/compact_watermark.h"
+#include "log/compact_progress.h"
 #include "log/history.h"
 
 static struct msy_actor owing_whole(void)

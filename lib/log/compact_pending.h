@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a node lacks that took names of forgotten changes (log/compact_watermark.h). A value that
+ * What a node lacks that took names of forgotten changes (log/compact_progress.h). A value that
  * one of these had written is dead, but what had killed it may still be on its way. So the node
  * owes an answer for the ground of the names, too. While one of these is not here the node is
  * incomplete: it may lack values that live.

@@ -5,8 +5,8 @@
 
 #include "log/compact_collections.h"
 #include "log/compact_pending.h"
+#include "log/compact_progress.h"
 #include "log/compact_stubs.h"
-#include "log/compact_watermark.h"
 #include "log/excluded.h"
 #include "log/history.h"
 #include "log/schema.h"

@@ -47,7 +47,7 @@ enum msy_space_row {
     MSY_SPACE_ROW_OWN = 1,     /* Last change of this device: struct msy_own_row. */
     MSY_SPACE_ROW_CHANGES = 2, /* be64: number of the space's changes in the log. */
     MSY_SPACE_ROW_WATERMARK =
-        3, /* struct msy_watermark (log/compact_watermark.h); absent until the first compaction. */
+        3, /* struct msy_watermark (log/compact_progress.h); absent until the first compaction. */
     MSY_SPACE_ROW_DEAD = 4,   /* be64: number of ops that compaction marked as superseded. */
     MSY_SPACE_ROW_ACCESS = 6, /* be64: the log's last LSN at the latest access update. Version 2
                                  spaces only. */
@@ -61,18 +61,18 @@ enum msy_name_row {
     MSY_NAME_ROW_NUMBER = 1,       /* be32 number -> name */
     MSY_NAME_ROW_FORK_LINE = 2,    /* id of a fork's branch -> struct msy_fork_line */
     MSY_NAME_ROW_POINT = 3,        /* local index id, be64 seq -> id of the branch that starts
-                                    there */
+                                      there */
     MSY_NAME_ROW_STRAY = 4,        /* actor, be64 seq, hash prefix -> local index id
-                                  (log/lookup_forks.c) */
+                                      (log/lookup_forks.c) */
     MSY_NAME_ROW_EXCLUDED = 5,     /* be64 LSN of an excluded change -> u8 1 */
     MSY_NAME_ROW_INVALIDATION = 6, /* -> struct msy_invalidation */
     MSY_NAME_ROW_DEAD = 7,         /* be64 LSN, be32 part -> bitmap of superseded ops
-                                      (log/compact_watermark.h) */
-    MSY_NAME_ROW_PENDING = 8,      /* actor -> be64 seq (log/compact_watermark.h) */
+                                      (log/compact_progress.h) */
+    MSY_NAME_ROW_PENDING = 8,      /* actor -> be64 seq (log/compact_progress.h) */
     MSY_NAME_ROW_SPARED = 9,       /* actor -> be64 LSN of its last change, if compaction skipped
                                       it */
     MSY_NAME_ROW_STUBS = 10,       /* be64 LSN / 32 -> stubs (log/compact_stubs.h) */
-    MSY_NAME_ROW_STUB_DEP = 11,    /* actor -> be64 seq (log/compact_watermark.h) */
+    MSY_NAME_ROW_STUB_DEP = 11,    /* actor -> be64 seq (log/compact_progress.h) */
     MSY_NAME_ROW_TTL = 12,         /* be64 Unix ms, be64 LSN -> u8 1 (log/ttl_queue.h) */
     MSY_NAME_ROW_TRIM = 13,        /* be64 LSN of a change queued for trimming -> u8 1 */
     MSY_NAME_ROW_WATERMARK = 14,   /* be32 collection -> watermark (log/compact_collections.h) */

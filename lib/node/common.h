@@ -22,7 +22,7 @@
 #include "node/space_table.h"
 #include "node/wait_replication.h"
 #include "node/watch.h"
-#include "node/writer_thread.h"
+#include "node/writer_group_commit.h"
 #include "state/state.h"
 #include "system/thread.h"
 

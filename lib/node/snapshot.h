@@ -32,8 +32,8 @@ struct meshsync_snapshot {
     /* An existing snapshot whose state the new snapshot will show, or NULL for the current state.
      * Used only during creation. */
     const meshsync_snapshot *shares;
-    _Atomic uint32_t holds; /* Number of meshsync_snapshot_hold() calls in effect. While it
-                                        is above 0, the snapshot does not expire. */
+    _Atomic uint32_t holds; /* Number of meshsync_snapshot_hold() calls in effect. While it is above
+                               0, the snapshot does not expire. */
     struct msy_store_txn *txn;
     struct msy_view view;
     bool past;                   /* True if the snapshot shows an earlier version. */

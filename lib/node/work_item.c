@@ -6,7 +6,7 @@
 
 #include "base/callback_wrappers.h"
 #include "node/common.h"
-#include "node/writer_thread.h"
+#include "node/writer_group_commit.h"
 
 void msy_work_init(struct msy_work *work, meshsync_node *node,
                    void (*release)(struct msy_work *work))

@@ -51,11 +51,11 @@ struct msy_channel {
     bool grants;        /* True if the peer's last OPEN granted us access. */
     bool has_invite;    /* True if the peer is joining and has presented an invitation. */
     bool ignored;       /* True if we accept no data because the peer is revoked or its ticket is
-                         invalid. */
+                           invalid. */
     bool disputes;      /* True if the peer disputes our refusal because it has records that we
-                         lack. */
+                           lack. */
     bool rejoined;      /* True if we rejoined with a new ticket and the peer awaits our new member
-                         record. */
+                           record. */
     uint8_t refuses;    /* Why we refuse the peer (enum meshsync_refusal_reason), or 0. */
     uint8_t refused;    /* Why the peer refuses us according to its last OPEN, or 0. */
     uint32_t ticket;    /* The space's `ticket` counter when we sent our last OPEN. */

@@ -4,10 +4,10 @@
 #include "replica/access_check.h"
 
 #include "base/error.h"
+#include "replica/access_required_rights.h"
 #include "replica/access_track.h"
 #include "replica/access_update.h"
 #include "replica/refusal_note.h"
-#include "replica/required_rights.h"
 #include "state/state.h"
 
 /* Checks whether a peer has reported that this device is refused (access/refusal_reasons.h). If the

@@ -7,10 +7,10 @@
 
 #include "base/dynamic_array.h"
 #include "base/error.h"
+#include "replica/access_required_rights.h"
 #include "replica/access_track.h"
 #include "replica/common.h"
 #include "replica/rebuild_leaves.h"
-#include "replica/required_rights.h"
 
 enum { UPDATE_EDITS = MSY_ACTION_WRITE | MSY_ACTION_DELETE };
 

@@ -11,7 +11,7 @@
 #include "replica/forks_detect.h"
 #include "replica/leaf_range.h"
 #include "replica/schema_conflict.h"
-#include "replica/ttl_queue.h"
+#include "replica/ttl_schedule.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 

@@ -516,7 +516,7 @@ static uint64_t compact_ops_max(const struct compact_step *at)
     return fit < COMPACT_OPS_MAX ? fit : COMPACT_OPS_MAX;
 }
 
-/* Records the newest erasure as a dependency of this node's stubs (log/compact_watermark.h). Any
+/* Records the newest erasure as a dependency of this node's stubs (log/compact_progress.h). Any
  * node that receives the stubs also needs the erasure. Call before compacting or trimming any
  * change. */
 static meshsync_status compact_note_erasure(const struct compact_step *at)

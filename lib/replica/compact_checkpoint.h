@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes the checkpoint records of a version 2 space (state/compact_checkpoint.h). A node that
+ * Writes the checkpoint records of a version 2 space (state/compact_stability.h). A node that
  * wants to compact requests a checkpoint, and the administrators' nodes acknowledge it
  * automatically. A change that all administrators have acknowledged is stable, and may be
  * compacted.

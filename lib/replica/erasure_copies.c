@@ -3,13 +3,13 @@
  * arises when one node restores a value with an undo while another node erases the value. */
 #include "replica/erasure_copies.h"
 
+#include "replica/access_required_rights.h"
 #include "replica/access_track.h"
 #include "replica/access_update.h"
 #include "replica/commit.h"
 #include "replica/common.h"
 #include "replica/compact_checkpoint.h"
 #include "replica/intent.h"
-#include "replica/required_rights.h"
 
 enum {
     COPIES_ERASED = 1, /* The op restores an erased value. */
@@ -19,7 +19,7 @@ enum {
 struct copies {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    uint32_t powers;                 /* Rights of this device (replica/required_rights.h). */
+    uint32_t powers;                 /* Rights of this device (replica/access_required_rights.h). */
     struct msy_pathlog own, chain;   /* Log readers for the current undo and for earlier undos. */
     struct msy_pathlog_change *undo; /* The current undo; owned by `own`. */
     uint8_t *marks;                  /* COPIES_* flags for each op of the undo. */

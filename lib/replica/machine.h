@@ -265,7 +265,7 @@ struct msy_replica {
     struct msy_suspect suspect;
     bool peers_agree;                /* True if the peers' clocks agree with the local clock. */
     bool recovers_clock;             /* True if the next tick must recover from a clock jump
-                             (replica/clock_recover.h). */
+                                        (replica/clock_recover.h). */
     uint64_t ahead_at_ms;            /* Earliest time for the next clock recovery attempt. */
     struct msy_clock_trust *ticking; /* Comes from the options, or points to own_ticking. */
     struct msy_clock_trust own_ticking;

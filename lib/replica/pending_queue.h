@@ -45,8 +45,8 @@ struct msy_pending {
     struct msy_alloc *alloc;
     /* Items that await a dependency or a valid signature, hashed by the awaited change. */
     struct msy_pending_item *buckets[MSY_PENDING_BUCKETS];
-    struct msy_pending_item *waiting; /* Items that await their author's
-                                                              admission, or are future-dated. */
+    struct msy_pending_item *waiting; /* Items that await their author's admission, or are
+                                         future-dated. */
     struct msy_pending_item *ready;   /* Items to retry, oldest first. */
     struct msy_pending_item **ready_end;
     uint64_t bytes;

@@ -12,7 +12,7 @@
 #include "replica/arena.h"
 #include "replica/common.h"
 #include "replica/repair_state.h"
-#include "replica/ttl_queue.h"
+#include "replica/ttl_schedule.h"
 #include "state/state.h"
 
 enum {

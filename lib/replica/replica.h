@@ -23,7 +23,8 @@
 
 struct msy_replica; /* Opaque. */
 
-/* Tracks whether the clock can be trusted for TTL expiry (replica/ttl.c). Initialize with zeros. */
+/* Tracks whether the clock can be trusted for TTL expiry (replica/ttl_delete_expired.c). Initialize
+ * with zeros. */
 struct msy_clock_trust {
     uint64_t last_ms;         /* Time of the last TICK. */
     uint32_t untrusted_ticks; /* Number of further ticks during which the clock is not trusted. */
@@ -66,12 +67,12 @@ enum msy_replica_event_type {
         11, /* Remove the values in `bytes`, which a peer reported as superseded. Answered by
                RECEIVED. */
     MSY_REPLICA_RECONCILED = 12, /* Record that the values have been reconciled for the stubs in
-                                 `bytes`. Answered by RECEIVED. */
+                                    `bytes`. Answered by RECEIVED. */
     MSY_REPLICA_ERASURE = 13,    /* Continue the erasures of `space`, as TICK also does. Answered by
-                                 DONE. */
+                                    DONE. */
     MSY_REPLICA_REFUSAL = 14 /* A peer refuses this device in `space`. `bytes` is a u8 reason and
-                                 the peer's key. Reason 0 means that the peer admits this device.
-                                 Not answered. */
+                                the peer's key. Reason 0 means that the peer admits this device. Not
+                                answered. */
 };
 
 /* A work limiter: `enough` returns true when a step should end. */

@@ -8,6 +8,7 @@
 #include "replica/access_update.h"
 #include "replica/clock_held.h"
 #include "replica/clock_recover.h"
+#include "replica/combine_commits.h"
 #include "replica/commit.h"
 #include "replica/common.h"
 #include "replica/compact.h"
@@ -18,13 +19,12 @@
 #include "replica/drop_space.h"
 #include "replica/erasure.h"
 #include "replica/forks_rebuild.h"
-#include "replica/group_commit.h"
 #include "replica/receive.h"
 #include "replica/refusal_note.h"
 #include "replica/repair_state.h"
 #include "replica/save_peer_state.h"
 #include "replica/space_create_join_leave.h"
-#include "replica/ttl.h"
+#include "replica/ttl_delete_expired.h"
 #include "wire/message.h"
 
 /* ---- Flushing ---- */

@@ -4,7 +4,7 @@
 
 #include "base/path_encoding.h"
 #include "leaf/control.h"
-#include "leaf/order.h"
+#include "leaf/lww_order.h"
 #include "log/log.h"
 #include "state/rewind.h"
 #include "wire/change.h"

@@ -18,7 +18,7 @@
 /* Longest question: place of a path, with the length of its collection's name. */
 enum { MSY_LIVING_ASK_BYTES_MAX = 1 + MESHSYNC_NAME_BYTES_MAX + MESHSYNC_PATH_BYTES_MAX };
 
-/* Appends what is owed for names in the space (log/compact_watermark.h), in the form of
+/* Appends what is owed for names in the space (log/compact_progress.h), in the form of
  * MSY_REPLICA_RECONCILED. A pass begins with this, and with an empty question. */
 meshsync_status msy_living_owed(struct msy_store_txn *txn, uint32_t space, struct msy_buf *owed);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks whether the history that a read or an undo needs is still available. The horizon is the
- * oldest point that this node can still read after compaction (log/compact_watermark.h). */
+ * oldest point that this node can still read after compaction (log/compact_progress.h). */
 #ifndef MSY_STATE_HISTORY_AVAILABLE_H
 #define MSY_STATE_HISTORY_AVAILABLE_H
 

@@ -7,8 +7,8 @@
 #include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "log/log.h"
-#include "state/conflict_resolution.h"
 #include "state/history_available.h"
+#include "state/merge_rules.h"
 #include "state/rewind.h"
 #include "wire/value.h"
 

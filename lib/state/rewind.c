@@ -723,10 +723,8 @@ meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct
     meshsync_status status = msy_rewind_enter(rewind, key);
     rewind->newest = 0;
     if (status == MESHSYNC_OK && lsn == 0 && rewind->from < rewind->watermark) {
-        status = rewind_cross_break(rewind, rewind->path, rewind->watermark, &lsn); /* The leaf is
-                                                                                  missing, possibly
-                                                                                  because compaction
-                                                                                  deleted it. */
+        /* The leaf is missing, possibly because compaction deleted it. */
+        status = rewind_cross_break(rewind, rewind->path, rewind->watermark, &lsn);
     }
     if (status == MESHSYNC_OK) {
         status = rewind_load_ancestors(rewind, key, rewind->from);

@@ -21,7 +21,7 @@
  * superseded it.
  *
  * After compaction, a rewind is valid only for states at or after the compaction watermark
- * (log/compact_watermark.h). The rewind never restores a dot that was superseded by a compacted
+ * (log/compact_progress.h). The rewind never restores a dot that was superseded by a compacted
  * change. If a stub breaks the history of a path, the rewind uses leaf/path_writers.h to find the
  * previous write.
  */
@@ -97,7 +97,7 @@ struct msy_rewind {
                          cover their increments. */
     uint64_t horizon; /* Changes before this LSN may be stubs; 0 if none are. */
     uint64_t watermark; /* Compaction may have removed changes before this LSN and deleted empty
-                      leaves. */
+                           leaves. */
     struct msy_writers writers; /* Index of the writes that precede the LSN in the `horizon`
                                    field. */
 

@@ -28,8 +28,7 @@ enum {
 #define MSY_META_NEEDS "needs"   /* be32: enum msy_need, in log/excluded.h. */
 #define MSY_META_FORKS "forks"   /* be64: number of forks found; see log/lookup_forks.c. */
 #define MSY_META_TIMED                                                                             \
-    "timed" /* u8, set to 1 if any value has an expiry time; see
-                                    log/ttl_queue.h. */
+    "timed" /* u8, set to 1 if any value has an expiry time; see log/ttl_queue.h. */
 enum { MSY_META_NEEDS_COMPACTED = 1, MSY_META_NEEDS_EXCLUDED = 2 };
 
 /* The table numbers are part of the disk format, so add new tables only at the end. META, SPACES,
@@ -280,7 +279,7 @@ void msy_store_set_timed(struct msy_store_txn *txn);
 /* Returns the writing process's cached msy_store_timed() flag, without a transaction. */
 bool msy_store_known_timed(struct msy_store *store);
 
-/* Get and set the flag "the store has compacted changes" (log/compact_watermark.h). */
+/* Get and set the flag "the store has compacted changes" (log/compact_progress.h). */
 bool msy_store_has_compacted(struct msy_store_txn *txn);
 void msy_store_set_compacted(struct msy_store_txn *txn);
 

@@ -5,7 +5,7 @@
 #define MSY_SYNC_COMPARE_H
 
 #include "peer/peer.h"
-#include "sync/compare_states.h"
+#include "sync/compare_transitions.h"
 
 /* Maximum number of tips in a peer's version vector for one space. */
 #define MSY_PEER_TIPS_MAX 65536u

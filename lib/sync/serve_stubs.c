@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Names in a stream, and answers to roll calls (docs/internals/protocol.md, section 18). A node
- * forgets changes of which nothing lives (log/compact_watermark.h). A peer that lacks them gets
+ * forgets changes of which nothing lives (log/compact_progress.h). A peer that lacks them gets
  * their names in their place, in the order of the stream: names that follow each other share a
  * message, by actor.
  *

@@ -19,7 +19,7 @@
  * adds a compensating increment instead. Two concurrent undos each add this increment. The next
  * undo sees that both increments reference the same reset, and cancels the duplicate.
  */
-#include "undo/path.h"
+#include "undo/helpers.h"
 
 #include <stdlib.h>
 

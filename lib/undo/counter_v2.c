@@ -9,7 +9,7 @@
  */
 #include "base/dynamic_array.h"
 #include "state/rewind_counter.h"
-#include "undo/path.h"
+#include "undo/helpers.h"
 
 /* A sequence of consecutive ops by one actor at the current path. All of these ops are being
  * undone. */

@@ -8,7 +8,7 @@
  * lowered to include every change that a later undo reverts. If the changes that an undo reverted
  * are unknown or compacted, that undo is treated as an ordinary write.
  */
-#include "undo/path.h"
+#include "undo/helpers.h"
 
 #include "base/dynamic_array.h"
 #include "base/path_encoding.h"

@@ -8,7 +8,7 @@
 #include "leaf/control.h"
 #include "log/log.h"
 #include "state/history_available.h"
-#include "undo/path.h"
+#include "undo/helpers.h"
 
 /* Maximum number of paths that an undo lists individually. If more paths are affected, the undo
  * scans whole collections. */

@@ -5,7 +5,7 @@
 
 #include "base/path_encoding.h"
 #include "leaf/control.h"
-#include "undo/path.h"
+#include "undo/helpers.h"
 
 static bool undo_includes(const void *user, uint64_t lsn, bool holds)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Defines how a compacted store may differ from a replay of its log (log/compact_watermark.h). Live
+ * Defines how a compacted store may differ from a replay of its log (log/compact_progress.h). Live
  * values and counter sums must match. Two differences are allowed. The stored state of a path (its
  * leaf) may name a compacted change as the last write. A path without live data may have no leaf at
  * all.

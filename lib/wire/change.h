@@ -57,7 +57,7 @@ enum msy_op_form {
     MSY_OP_INTACT = 0,
     MSY_OP_REDACTED = 1, /* The value was erased. The path and the list of superseded ops remain. */
     MSY_OP_DROPPED = 2   /* Compaction removed the op. Only its collection is known, and its path is
-                          empty. */
+                            empty. */
 };
 
 /* How much of a change remains after compaction or erasure. The header and the Merkle root are the

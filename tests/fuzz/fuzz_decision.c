@@ -12,7 +12,7 @@
 #include "access/membership.h"
 #include "access/record_encoding.h"
 #include "fuzz/kit.h"
-#include "state/compact_checkpoint.h"
+#include "state/compact_stability.h"
 #include "wire/msgpack_check.h"
 
 static void parts(struct msy_decision_list list)

@@ -420,7 +420,7 @@ bool world_complete(const struct world *world, uint32_t node)
 }
 
 /* The first change in a node's log that another one lacks. The product forgets nothing from there
- * on while it has met that node in the last days (state/compact_retention.h), as all here have. */
+ * on while it has met that node in the last days (state/compact_safe_limit.h), as all here have. */
 static uint64_t world_held(const struct world *world, uint32_t node)
 {
     struct msy_store_txn *txn = NULL;

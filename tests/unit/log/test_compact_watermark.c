@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "log/compact_watermark.h"
+#include "log/compact_progress.h"
 #include "log/excluded.h"
 #include "log/log.h"
 

@@ -16,7 +16,7 @@
 
 #include "net/network.h"
 #include "node/node.h"
-#include "node/writer_thread.h"
+#include "node/writer_group_commit.h"
 #include "system/clock.h"
 
 enum {

@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "base/path_encoding.h"
-#include "log/compact_watermark.h"
+#include "log/compact_progress.h"
 #include "log/log.h"
 #include "secure/crypto.h"
 #include "unit/replica/replica_kit.h"

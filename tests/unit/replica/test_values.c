@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-#include "leaf/order.h"
+#include "leaf/lww_order.h"
 #include "log/schema.h"
 #include "wire/value.h"
 #include "wire/value_array.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The right that a device needs for each kind of write, such as a put, a delete or a tag. */
-#ifndef MSY_REPLICA_REQUIRED_RIGHTS_H
-#define MSY_REPLICA_REQUIRED_RIGHTS_H
+#ifndef MSY_REPLICA_ACCESS_REQUIRED_RIGHTS_H
+#define MSY_REPLICA_ACCESS_REQUIRED_RIGHTS_H
 
 #include "replica/machine.h"
 

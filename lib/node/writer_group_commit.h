@@ -12,8 +12,8 @@
  * Only one thread at a time runs the state machine. That is either the writer thread, or a caller
  * that runs its own commit while the writer thread is idle. Such a caller is said to "lead".
  */
-#ifndef MSY_NODE_WRITER_THREAD_H
-#define MSY_NODE_WRITER_THREAD_H
+#ifndef MSY_NODE_WRITER_GROUP_COMMIT_H
+#define MSY_NODE_WRITER_GROUP_COMMIT_H
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* State and helpers that are internal to lib/undo. An undo runs in steps, with one transaction
  * each. struct msy_undo_path holds the state of the current step and of the current path. */
-#ifndef MSY_UNDO_PATH_H
-#define MSY_UNDO_PATH_H
+#ifndef MSY_UNDO_HELPERS_H
+#define MSY_UNDO_HELPERS_H
 
 #include "state/collection_schema.h"
 #include "state/rewind.h"
@@ -110,7 +110,8 @@ meshsync_status msy_undo_ops_at(struct msy_undo_path *at, meshsync_bytes key, ms
 /* Calls msy_undo_ops_at() for each ancestor of the current path. */
 meshsync_status msy_undo_ops_above(struct msy_undo_path *at, msy_undo_visit visit, void *user);
 
-/* Writes the ops that undo values, set elements and markers at the current path (values.c). */
+/* Writes the ops that undo values, set elements and markers at the current path
+ * (restore_values.c). */
 meshsync_status msy_undo_values(struct msy_undo_path *at);
 /* Returns true if the leaf has a counter that is visible to reads. */
 bool msy_undo_has_counter(const struct msy_leaf *leaf);

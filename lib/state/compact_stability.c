@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads and writes checkpoint records, which determine the stable changes. A change is stable if no
  * grant or revocation can exclude it any more. */
-#include "state/compact_checkpoint.h"
+#include "state/compact_stability.h"
 
 #include "access/record_history.h"
 #include "base/path_encoding.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tags, which are named data versions of a space, and their aliases. Both are stored as control
  * records (docs/internals/format.md, section 7). These functions only read a store transaction. */
-#ifndef MSY_STATE_TAG_H
-#define MSY_STATE_TAG_H
+#ifndef MSY_STATE_TAG_LOOKUP_H
+#define MSY_STATE_TAG_LOOKUP_H
 
 #include "base/buf.h"
 #include "state/cut.h"

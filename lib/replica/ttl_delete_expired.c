@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Processes the expiry queue on each tick, and commits deletes for the values that have expired. */
-#include "replica/ttl.h"
+#include "replica/ttl_delete_expired.h"
 
 #include "replica/access_update.h"
 #include "replica/commit.h"
 #include "replica/common.h"
 #include "replica/intent.h"
-#include "replica/ttl_queue.h"
+#include "replica/ttl_schedule.h"
 
 enum {
     TTL_TICK_OPS = 16384,    /* A tick stops taking entries from the queue after examining this many

@@ -10,7 +10,7 @@
  * is sorted by the timestamp of its original. If more siblings arrive later, repeating the undo
  * puts them in the right order too.
  */
-#include "undo/path.h"
+#include "undo/helpers.h"
 
 #include <stdlib.h>
 
@@ -18,7 +18,7 @@
 #include "clock/hlc.h"
 #include "leaf/clear.h"
 #include "leaf/control.h"
-#include "leaf/order.h"
+#include "leaf/lww_order.h"
 #include "wire/value_ttl.h"
 
 enum {

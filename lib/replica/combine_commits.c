@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides how many queued commits are combined into one change. */
-#include "replica/group_commit.h"
+#include "replica/combine_commits.h"
 
 /* Maximum number of ops in a change that combines several commits. */
 #define MSY_GROUP_OPS_MAX 4096

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Filters expired values out of leaves when they are read. */
-#include "state/ttl.h"
+#include "state/ttl_read_filter.h"
 
 #include "leaf/control.h"
 #include "state/state.h"

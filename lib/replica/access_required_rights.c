@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Defines which right each kind of write requires, and which rights a device has. */
-#include "replica/required_rights.h"
+#include "replica/access_required_rights.h"
 
 uint32_t msy_powers_granted(const struct msy_perms *perms, struct msy_rules_answer answer)
 {

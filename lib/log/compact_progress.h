@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Stores the progress of compaction in a space. The rules for how far compaction may advance are in
- * state/compact_retention.h.
+ * state/compact_safe_limit.h.
  *
  * Compaction replaces a change that has no live values with a stub. A stub holds only the change's
  * actor, sequence number and hash (log/compact_stubs.h). With the stub, the node can still
@@ -20,8 +20,8 @@
  *
  * In a store that was never compacted, each lookup here costs one comparison.
  */
-#ifndef MSY_LOG_COMPACT_WATERMARK_H
-#define MSY_LOG_COMPACT_WATERMARK_H
+#ifndef MSY_LOG_COMPACT_PROGRESS_H
+#define MSY_LOG_COMPACT_PROGRESS_H
 
 #include "clock/dot.h"
 #include "store/store.h"

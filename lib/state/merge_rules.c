@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Resolves concurrent siblings to the single value that a read returns. */
-#include "state/conflict_resolution.h"
+#include "state/merge_rules.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements the writer thread: its inbox, group commit, the effects of the replica state machine,
- * and recovery from a failed batch. writer_thread.h has an overview. */
-#include "node/writer_thread.h"
+ * and recovery from a failed batch. writer_group_commit.h has an overview. */
+#include "node/writer_group_commit.h"
 
 #include <errno.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Helpers shared by the undo code: per-change flags, writing ops within the limits of a change, and
  * walking the history of a path. */
-#include "undo/path.h"
+#include "undo/helpers.h"
 
 #include "base/dynamic_array.h"
 #include "base/path_encoding.h"

@@ -2,8 +2,8 @@
 /* Conflict resolution for a path with several concurrent values (siblings). The collection's `view`
  * setting selects the result of a read: the last writer's value, the maximum, the minimum, or the
  * result of the application's merge function. */
-#ifndef MSY_STATE_CONFLICT_RESOLUTION_H
-#define MSY_STATE_CONFLICT_RESOLUTION_H
+#ifndef MSY_STATE_MERGE_RULES_H
+#define MSY_STATE_MERGE_RULES_H
 
 #include "state/state.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* States of the version vector exchange with a peer. compare_states.c has the diagrams. */
-#ifndef MSY_SYNC_COMPARE_STATES_H
-#define MSY_SYNC_COMPARE_STATES_H
+/* States of the version vector exchange with a peer. compare_transitions.c has the diagrams. */
+#ifndef MSY_SYNC_COMPARE_TRANSITIONS_H
+#define MSY_SYNC_COMPARE_TRANSITIONS_H
 
 #include "peer/peer.h"
 

@@ -2,8 +2,8 @@
 /* Deletes values whose time to live (TTL) has elapsed. This device commits an ordinary change that
  * deletes each expired value by explicit reference. Nodes therefore converge regardless of their
  * clocks, and a newer value at the same key survives. */
-#ifndef MSY_REPLICA_TTL_H
-#define MSY_REPLICA_TTL_H
+#ifndef MSY_REPLICA_TTL_DELETE_EXPIRED_H
+#define MSY_REPLICA_TTL_DELETE_EXPIRED_H
 
 #include "replica/machine.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Adds changes that contain values with a TTL to the expiry queue, with a different delay on each
  * node. */
-#include "replica/ttl_queue.h"
+#include "replica/ttl_schedule.h"
 
 enum {
     TTL_HEAD_START_MS = 10000, /* Time after expiry during which only the node that wrote the value

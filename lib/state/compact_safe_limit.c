@@ -2,7 +2,7 @@
 /* Decides how much history compaction may discard. A change is kept if a tag or a lagging peer
  * needs it, or if it is within the retention period. It is also kept until all administrators have
  * acknowledged it. */
-#include "state/compact_retention.h"
+#include "state/compact_safe_limit.h"
 
 #include <string.h>
 
@@ -11,7 +11,7 @@
 #include "base/error.h"
 #include "leaf/control.h"
 #include "log/log.h"
-#include "state/tag.h"
+#include "state/tag_lookup.h"
 
 enum { LIMIT_HLC_COUNTER_BITS = 16 };
 

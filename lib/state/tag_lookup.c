@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads tag records, follows aliases, and resolves a tag to a cut of this node's log. */
-#include "state/tag.h"
+#include "state/tag_lookup.h"
 
 #include "base/error.h"
 #include "base/limits.h"
 #include "base/path_encoding.h"
 #include "leaf/commit_request.h"
 #include "leaf/control.h"
-#include "leaf/order.h"
+#include "leaf/lww_order.h"
 #include "wire/msgpack_check.h"
 
 size_t msy_tag_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Schedules when this node checks a change for expired values (replica/ttl.h). */
-#ifndef MSY_REPLICA_TTL_QUEUE_H
-#define MSY_REPLICA_TTL_QUEUE_H
+/* Schedules when this node checks a change for expired values (replica/ttl_delete_expired.h). */
+#ifndef MSY_REPLICA_TTL_SCHEDULE_H
+#define MSY_REPLICA_TTL_SCHEDULE_H
 
 #include "replica/machine.h"
 

@@ -21,7 +21,7 @@
  *      +--------------------------+  +------ new digest sent ------+  |
  *      +-------------------------- full vector sent ------------------+
  */
-#include "sync/compare_states.h"
+#include "sync/compare_transitions.h"
 
 #include "base/error.h"
 #include "sync/compare.h"

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Hides values whose time to live (TTL) has expired. An expired value stays in the state until a
- * change deletes it (replica/ttl.h), so that digests never depend on a clock. Until then, reads and
- * write conditions ignore the value. */
-#ifndef MSY_STATE_TTL_H
-#define MSY_STATE_TTL_H
+ * change deletes it (replica/ttl_delete_expired.h), so that digests never depend on a clock. Until
+ * then, reads and write conditions ignore the value. */
+#ifndef MSY_STATE_TTL_READ_FILTER_H
+#define MSY_STATE_TTL_READ_FILTER_H
 
 #include "leaf/leaf.h"
 #include "store/store.h"

@@ -10,8 +10,8 @@
  * record, and administrators reply with a "seen" record. Each record acknowledges all changes that
  * its author has received. These functions only read a store transaction.
  */
-#ifndef MSY_STATE_COMPACT_CHECKPOINT_H
-#define MSY_STATE_COMPACT_CHECKPOINT_H
+#ifndef MSY_STATE_COMPACT_STABILITY_H
+#define MSY_STATE_COMPACT_STABILITY_H
 
 #include "access/permissions_snapshot.h"
 #include "access/record_encoding.h"

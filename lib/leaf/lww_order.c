@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Deterministic comparison of concurrent siblings and of values. */
-#include "leaf/order.h"
+#include "leaf/lww_order.h"
 
 #include "base/buf.h"
 #include "wire/value.h"

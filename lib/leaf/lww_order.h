@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Defines two total orders: one for siblings (concurrent values of a path), and one for values by
  * content. Every replica uses the same orders (docs/internals/format.md, section 6). */
-#ifndef MSY_LEAF_ORDER_H
-#define MSY_LEAF_ORDER_H
+#ifndef MSY_LEAF_LWW_ORDER_H
+#define MSY_LEAF_LWW_ORDER_H
 
 #include "clock/dot.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Group commit: combines queued commits into one change, so that they share one signature. */
-#ifndef MSY_REPLICA_GROUP_COMMIT_H
-#define MSY_REPLICA_GROUP_COMMIT_H
+/* Combines queued commits into one change, so that they share one signature. */
+#ifndef MSY_REPLICA_COMBINE_COMMITS_H
+#define MSY_REPLICA_COMBINE_COMMITS_H
 
 #include "replica/machine.h"
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Determines how much of a space's log this node may compact (log/compact_watermark.h), and what
+/* Determines how much of a space's log this node may compact (log/compact_progress.h), and what
  * blocks further compaction. These functions only read a store transaction. */
-#ifndef MSY_STATE_COMPACT_RETENTION_H
-#define MSY_STATE_COMPACT_RETENTION_H
+#ifndef MSY_STATE_COMPACT_SAFE_LIMIT_H
+#define MSY_STATE_COMPACT_SAFE_LIMIT_H
 
 #include <meshsync/compact.h>
 
-#include "state/compact_checkpoint.h"
+#include "state/compact_stability.h"
 
 /* A peer that has been offline this long no longer blocks compaction. On reconnecting, such a peer
  * receives stubs in place of the compacted changes. It must then ask another node which values are

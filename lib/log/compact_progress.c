@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stores the progress of compaction in a space. This covers the watermark, the flags on superseded
  * ops, the queue of changes to trim, and several per-actor counters. */
-#include "log/compact_watermark.h"
+#include "log/compact_progress.h"
 
 #include "log/compact_stubs.h"
 #include "log/schema.h"
