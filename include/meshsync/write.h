@@ -188,8 +188,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_touch(meshsync_txn 
  * longer return it on any node, and a running node deletes it for all replicas. See
  * docs/guides/ttl.md.
  *
- * Counters and set elements cannot expire. If a TTL is set for such a write and the transaction
- * puts no value with a TTL, the commit fails with MESHSYNC_E_TYPE.
+ * Counters and set elements cannot expire. If the TTL would apply only to counters or set elements,
+ * and to no value, the commit fails with MESHSYNC_E_TYPE.
  *
  * @param[in] ttl_ms  The TTL in milliseconds, or MESHSYNC_TTL_NONE. The initial setting, 0, uses
  *     the policy of each collection.

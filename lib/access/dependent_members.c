@@ -229,8 +229,8 @@ static meshsync_status guests_find_late(struct guests *at, bool own)
         status = record->compared ? MESHSYNC_OK : guests_compare(at, key);
         at->ignored[i] = record->late;
         any = any || record->late;
-        /* If the device joined late and was revoked on arrival, add it to the set anyway. Other
-         * members may have admitted devices that it invited, and those devices must be found. */
+        /* If the device joined late and was revoked on arrival, add it to the set anyway. The
+         * devices that it invited must be found, even if another member admitted them. */
         if (record->late && !perms->answers[device].now.member && perms->answers[device].steady) {
             perms->answers[device].sets |= at->bit;
         }

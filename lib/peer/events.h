@@ -185,7 +185,7 @@ enum msy_mesh_effect_type {
                             able to return. */
     MSY_MESH_BEACON_DUE = 9, /* After this step, deliver BEACON_FROM for each local IP address. */
     MSY_MESH_BEACON = 10,    /* Send `bytes` as one datagram to the local network. */
-    MSY_MESH_REMEMBER = 11,  /* Pass `bytes` of `space` to the replica, to be stored. */
+    MSY_MESH_REMEMBER = 11,  /* Have the replica store the peer state in `bytes`. */
     MSY_MESH_SAVE_ADDRESS =
         12,              /* Save the address `text` of `device` for the next run. If `status` is not
                             OK, delete the saved address instead. */

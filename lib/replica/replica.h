@@ -143,8 +143,8 @@ struct msy_replica_effect {
      * In a DONE effect, the meaning depends on the event:
      * - CREATE, JOIN: the number of the new space.
      * - SWEEP, or LEAVE with `erase`: an erased space that still has rows, or 0 if there is none.
-     * - COMPACT: the space, or 0 once all changes before the event's LSN are processed.
-     * - ERASURE: the space, or 0 if no more work can be done now.
+     * - COMPACT: the space while changes before the event's LSN remain to be processed, then 0.
+     * - ERASURE: the space while more work can be done now, otherwise 0.
      */
     uint32_t space;
     struct msy_tip tip; /* DONE, QUEUED: the new change; seq is 0 if nothing was written. For other

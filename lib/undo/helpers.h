@@ -51,8 +51,8 @@ struct msy_undo_path {
                                                        last one written. */
     struct msy_change_header *header;               /* Owned; too large for a stack frame. */
     uint64_t header_lsn;                            /* LSN of the change in `header`, or 0. */
-    uint64_t header_hash;                           /* First hash bytes of the change in
-                                                       `header`. */
+    uint64_t header_hash;                           /* Hash prefix of the change whose header is
+                                                       cached. */
 };
 
 /* Returns the flags (enum msy_undo_flag) of the change at an LSN. */
