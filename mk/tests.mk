@@ -178,7 +178,7 @@ TESTS := \
     tests/unit/sync/test_compare_since.c \
     tests/unit/sync/test_compare_sketch.c \
     tests/unit/sync/test_compare_transitions.c \
-    tests/unit/sync/test_compare_vector_digest.c \
+    tests/unit/sync/test_compare_start.c \
     tests/unit/sync/test_digest_mismatch.c \
     tests/unit/sync/test_fetch_parallel.c \
     tests/unit/sync/test_fetch_repair.c \

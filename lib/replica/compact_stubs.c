@@ -5,7 +5,7 @@
 #include "replica/apply.h"
 #include "replica/common.h"
 #include "replica/compact_trim.h"
-#include "replica/receive.h"
+#include "replica/receive_authenticate.h"
 #include "state/state.h"
 
 enum { NAMES_HASH_BYTES = MSY_CHANGE_HASH_BYTES, NAMES_SETTLED_BYTES = 24 };

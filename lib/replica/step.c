@@ -19,7 +19,7 @@
 #include "replica/drop_space.h"
 #include "replica/erasure.h"
 #include "replica/forks_rebuild.h"
-#include "replica/receive.h"
+#include "replica/receive_authenticate.h"
 #include "replica/refusal_note.h"
 #include "replica/repair_state.h"
 #include "replica/save_peer_state.h"

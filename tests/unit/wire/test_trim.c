@@ -17,7 +17,7 @@
 #include <meshsync/meshsync.h>
 
 #include "base/entropy.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "log/schema.h"
 #include "secure/crypto.h"
 #include "wire/change_trim.h"

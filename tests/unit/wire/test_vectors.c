@@ -15,7 +15,7 @@
 #include <jansson.h>
 
 #include "base/buf.h"
-#include "base/path.h"
+#include "base/path_encoding.h"
 #include "log/schema.h"
 #include "secure/crypto.h"
 #include "wire/change.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Validates and applies changes received from peers. */
-#ifndef MSY_REPLICA_RECEIVE_H
-#define MSY_REPLICA_RECEIVE_H
+#ifndef MSY_REPLICA_RECEIVE_AUTHENTICATE_H
+#define MSY_REPLICA_RECEIVE_AUTHENTICATE_H
 
 #include "replica/machine.h"
 

@@ -5,7 +5,7 @@
  * equal vector computes the same digest and needs nothing more. Any other peer requests a delta, a
  * sketch or the full vector.
  */
-#include "sync/compare_vector_digest.h"
+#include "sync/compare_start.h"
 
 #include <string.h>
 

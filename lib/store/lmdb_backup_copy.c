@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Makes a compact copy of a store while it is in use. LMDB's own copy function would kill the
+/* Copies a store compactly, for backups and shrinking. LMDB's own copy function would kill the
  * process on a corrupt page, so this code checks each page first. Unused space in a page may still
  * hold erased values, and is zeroed in the copy. */
 #include <errno.h>

@@ -4,7 +4,7 @@
  * its signature, its author's membership and its timestamp. A change that cannot be applied yet
  * waits in the pending queue (replica/pending_queue.h). A malformed or forged change is rejected.
  */
-#include "replica/receive.h"
+#include "replica/receive_authenticate.h"
 
 #include "base/error.h"
 #include "base/path_encoding.h"

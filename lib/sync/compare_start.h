@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Starts catch-up by exchanging digests of version vectors (docs/internals/protocol.md, section
  * 6). */
-#ifndef MSY_SYNC_COMPARE_VECTOR_DIGEST_H
-#define MSY_SYNC_COMPARE_VECTOR_DIGEST_H
+#ifndef MSY_SYNC_COMPARE_START_H
+#define MSY_SYNC_COMPARE_START_H
 
 #include "peer/peer.h"
 
