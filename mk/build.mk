@@ -27,8 +27,8 @@ FAST_SOURCES := $(wildcard lib/clock/*.c) \
     $(addprefix lib/replica/,apply.c common.c intent.c step.c supersede.c writeset.c) \
     $(addprefix lib/secure/,blake2b_avx2.c crypto.c lthash.c) \
     $(addprefix lib/state/,merge_rules.c point_read.c scan.c ttl_read_filter.c) \
-    $(addprefix lib/store/,lmdb_assert_recovery.c lmdb_checked_btree.c lmdb_page.c lmdb_scan.c \
-        lmdb_small_tables.c memtable.c store.c store_lmdb.c store_memory.c treap.c) \
+    $(addprefix lib/store/,lmdb_assert_recovery.c lmdb_checked_btree.c lmdb_page_check.c \
+        lmdb_scan.c lmdb_small_tables.c memtable.c store.c store_lmdb.c store_memory.c treap.c) \
     $(addprefix lib/wire/,change_hash.c change_parse.c msgpack_check.c msgpack_put.c value.c \
         value_ttl.c)
 ifneq ($(filter-out $(LIB_SOURCES),$(FAST_SOURCES)),)

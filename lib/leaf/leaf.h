@@ -23,7 +23,7 @@ struct msy_leaf_entry {
     meshsync_bytes payload; /* Borrowed raw msgpack. data is NULL if the payload is only in the
                                log. */
     uint32_t payload_len;
-    uint32_t payload_at;  /* Offset in the change of a payload that is not inline. */
+    uint32_t payload_at;  /* If the payload is not inline, its offset in the change. */
     uint32_t payload_crc; /* CRC32C of a payload that is not inline. */
 };
 

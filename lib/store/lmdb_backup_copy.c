@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "store/lmdb_check.h"
+#include "store/lmdb_check_file.h"
 #include "store/lmdb_store.h"
 
 enum { COPY_BUFFER_BYTES = 1 << 20, COPY_ROOT_TRIES = 64 };

@@ -16,7 +16,7 @@
 #include "base/file_owner.h"
 #include "store/file_preallocation.h"
 #include "store/journaled.h"
-#include "store/lmdb_check.h"
+#include "store/lmdb_check_file.h"
 
 #define OPEN_LOCK_NAME "writer.lock"
 /* A file with at most this many pages is fully checked whenever it is opened. The check takes a few

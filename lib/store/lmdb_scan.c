@@ -3,7 +3,7 @@
  * the next entry and page. */
 #include <string.h>
 
-#include "store/lmdb_page.h"
+#include "store/lmdb_page_check.h"
 #include "store/lmdb_store.h"
 
 /* Size of a cache line, and the number of bytes of the next entry to prefetch. */

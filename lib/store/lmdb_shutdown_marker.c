@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The clean-shutdown marker, which is stored in the writer's lock file. Declared in
- * store/lmdb_check.h. */
+ * store/lmdb_check_file.h. */
 #include <string.h>
 #include <unistd.h>
 
 #include "base/buf.h"
-#include "store/lmdb_check.h"
+#include "store/lmdb_check_file.h"
 
 /* Layout: "mclean" and a be16 version; the data file's inode, size, modification time (seconds and
  * nanoseconds) and last commit number, each as be64; a be32 CRC32C. */

@@ -8,7 +8,7 @@
 
 #include <lmdb.h>
 
-#include "store/lmdb_page.h"
+#include "store/lmdb_page_check.h"
 #include "store/store_ops.h"
 
 #define MSY_LMDB_DATA_NAME "data.mdb"

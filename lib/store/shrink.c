@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "store/file_preallocation.h"
 #include "store/journaled.h"
-#include "store/lmdb_check.h"
+#include "store/lmdb_check_file.h"
 #include "store/lmdb_store.h"
 
 /* Extra size of the memory map, needed to replay commits that are still in the journal. */

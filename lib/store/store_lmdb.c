@@ -11,8 +11,8 @@
 #include "base/buf.h"
 #include "base/close_on_fork.h"
 #include "base/error.h"
-#include "store/lmdb_check.h"
-#include "store/lmdb_page.h"
+#include "store/lmdb_check_file.h"
+#include "store/lmdb_page_check.h"
 #include "store/lmdb_size_limit.h"
 #include "store/lmdb_small_tables.h"
 

@@ -160,9 +160,9 @@ static bool push_is_small(struct msy_store_txn *txn, const struct msy_mesh_space
 /*
  * Pushes the changes that a reconnecting peer lacks, which saves a request and a round trip. Does
  * nothing in these cases:
- * - The peer has other sessions, because it would get the same changes from each session.
- * - Priorities differ or the link is metered, because the peer must then request the changes.
- * - We dialled the link, because the peer has then already sent its request.
+ * - The peer has other sessions. It would get the same changes from each session.
+ * - Priorities differ or the link is metered. The peer must then request the changes.
+ * - We dialled the link. The peer has then already sent its request.
  */
 void msy_push_missing(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
                       struct msy_channel *channel, struct msy_mesh_space *space, uint64_t lsn)

@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "base/entropy.h"
-#include "store/lmdb_page.h"
+#include "store/lmdb_page_check.h"
 
 enum { PAGE_BYTES = 4096, NODE_HEAD_BYTES = 8, ENTRIES = 40, ENTRY_BYTES = 64, ROUNDS = 2000 };
 enum { KEY_BYTES = 20, VALUE_BYTES = 30 };

@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #include "fault/damage.h"
-#include "store/lmdb_check.h"
+#include "store/lmdb_check_file.h"
 
 enum {
     DAMAGES_DEFAULT = 100,

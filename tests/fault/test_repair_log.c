@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "fault/damage.h"
-#include "store/lmdb_check.h"
+#include "store/lmdb_check_file.h"
 
 /* Values this long are not kept in leaves: only the log has them. */
 enum { VALUES = 24, VALUE_BYTES = 700, DAMAGED = 5, TURN_MS = 20 };

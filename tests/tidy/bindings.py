@@ -31,11 +31,12 @@ PACKAGE_LAYERS = (
     ("_history", "_txn"),
     ("_schema", "_watch"),
     ("_columns", "_load"),
-    ("_table_base",),
+    ("_table",),
     ("_access", "_conflicts", "_counters_sets_maps", "_frozen"),
     ("_compaction", "_diff", "_erasure", "_tags", "_undo"),
     ("_node",),
-    ("__init__", "_mlflow", "_table", "_versions", "feast", "fs", "openlineage", "torch"),
+    ("_old_pickles",),
+    ("__init__", "_mlflow", "feast", "fs", "openlineage", "torch"),
     ("__main__",),
 )
 

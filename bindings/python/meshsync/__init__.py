@@ -12,7 +12,7 @@ Each node reads and writes its own copy of the data, and the copies converge wit
 import logging
 import os
 
-from . import _core, _errors, _node, _values
+from . import _core, _errors, _node, _old_pickles, _values  # noqa: F401
 from ._access import Access, Decision, Invitation, RecoveryKey, Revoked
 from ._arguments import ArgumentWarning
 from ._columns import Columns
@@ -28,7 +28,7 @@ from ._frozen import Frozen, clean
 from ._history import Change, Op
 from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket, open
 from ._policy import Policy
-from ._table_base import Entry
+from ._table import Entry
 from ._tags import Tag
 from ._txn import Txn
 from ._undo import Undone

@@ -13,7 +13,7 @@ from ._arguments import flag
 from ._errors import Invalid, NotFound, Refused
 from ._log import logger
 from ._space_base import SpaceBase
-from ._table_base import Key
+from ._table import Key
 from ._values import from_us
 
 _ACTIONS = {"read": 1, "write": 2, "delete": 4, "tag": 8, "invite": 16}

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from . import _core, _schema
 from ._escape import escaped
 from ._space_base import SpaceBase
-from ._table_base import _REGISTER, _REPLACING_SEEN, Key
+from ._table import _REGISTER, _REPLACING_SEEN, Key
 from ._values import to_us
 
 

@@ -10,7 +10,7 @@ from typing import Any, SupportsIndex, cast
 
 from . import _arguments
 from ._history import HistoryMixin
-from ._table_base import _ADD, _DELETE, _KEYS, _SET_ADD, _SET_REMOVE, _TOUCH, Key, _due
+from ._table import _ADD, _DELETE, _KEYS, _SET_ADD, _SET_REMOVE, _TOUCH, Key, _due
 from ._txn import TxnMixin
 
 

@@ -22,7 +22,7 @@ from ._columns import DTYPES, Columns
 from ._errors import Invalid, NotFound
 from ._messages import counted
 from ._space_base import SnapshotBase
-from ._table_base import TableBase
+from ._table import TableBase
 
 if TYPE_CHECKING:
     import numpy as np

@@ -34,7 +34,7 @@ from ._messages import counted
 from ._node_base import VIEWS, Merge, NodeBase
 from ._policy import PolicyMixin
 from ._space_base import SnapshotBase
-from ._table_base import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase, TableBase
+from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase, TableBase
 from ._txn import TxnMixin
 from ._undo import UndoMixin
 from ._values import from_us

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses, validates and patches the pages of an LMDB data file. */
-#include "store/lmdb_page.h"
+#include "store/lmdb_page_check.h"
 
 #include <string.h>
 

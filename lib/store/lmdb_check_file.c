@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Validates every B-tree in the data file, reading pages with pread(). Optionally passes the
  * validated pages to callbacks that copy them. */
-#include "store/lmdb_check.h"
+#include "store/lmdb_check_file.h"
 
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/error.h"
-#include "store/lmdb_page.h"
+#include "store/lmdb_page_check.h"
 #include "store/lmdb_small_tables.h"
 
 enum { CHECK_TABLES_MAX = 64, CHECK_CHUNK_WORDS = 128, CHECK_NAME_SHOWN = 16 };

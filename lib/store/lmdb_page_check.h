@@ -6,8 +6,8 @@
  * The functions operate only on the bytes passed to them. Most require a page that has passed
  * msy_page_check(). The exceptions are msy_page_root_read() and the group at the end of this file.
  */
-#ifndef MSY_STORE_LMDB_PAGE_H
-#define MSY_STORE_LMDB_PAGE_H
+#ifndef MSY_STORE_LMDB_PAGE_CHECK_H
+#define MSY_STORE_LMDB_PAGE_CHECK_H
 
 #include <stdbool.h>
 

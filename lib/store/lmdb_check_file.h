@@ -2,8 +2,8 @@
 /* Validates the data file without using LMDB. LMDB trusts its pages, so a bad page number or offset
  * makes it abort or read outside its memory map. Either kills the process. Pages that may be
  * corrupt are therefore read with pread() and checked before LMDB maps them. */
-#ifndef MSY_STORE_LMDB_CHECK_H
-#define MSY_STORE_LMDB_CHECK_H
+#ifndef MSY_STORE_LMDB_CHECK_FILE_H
+#define MSY_STORE_LMDB_CHECK_FILE_H
 
 #include <stdbool.h>
 #include <sys/stat.h>
@@ -11,7 +11,7 @@
 #include <meshsync/types.h>
 
 #include "base/alloc.h"
-#include "store/lmdb_page.h"
+#include "store/lmdb_page_check.h"
 
 /* Properties of the data file, taken from fstat() and from LMDB's two meta pages. */
 struct msy_lmdb_file {
