@@ -167,7 +167,7 @@ def undoing(case, space):
     case.checks.equal((line["why"], line["notes"]["undo"]), ("a slip", f"commit {wrong}"), "why")
     own = case.one("id", "id")["id"]
     words = case.node.run("undo", space, "--to", first, "--prefix", "undo/", "--by", own[:12])
-    case.checks.that(words.code == 0 and "changed paths:     2, " in words.out, "in words", words)
+    case.checks.that(words.code == 0 and "changed places:    2, " in words.out, "in words", words)
     case.checks.equal(case.one("get", "get", space, "registers", "undo/a")["value"], "1", "back")
     case.checks.equal(case.one("get", "get", space, "counters", "undo/n")["value"], 5, "back")
     case.fails(2, "MESHSYNC_E_INVALID", "undo", space, says="nothing is selected")

@@ -95,9 +95,7 @@ static void access_print_rights(struct cli_context *ctx, const meshsync_access *
     io_printf(&ctx->io, "  %-10s  %s", role, access_reason_name(access->reason));
     /* The founder always has level 1, but omit the level in a version 1 space, which has no
      * administrators. */
-    meshsync_space_info info = {.size = sizeof info};
-    if (access->level > 0 && meshsync_space_get_info(ctx->space, &info, NULL) == MESHSYNC_OK &&
-        info.space_version > 1) {
+    if (access->level > 1) {
         io_printf(&ctx->io, ", administrator of level %u,", (unsigned)access->level);
     }
 }

@@ -40,12 +40,12 @@ static void undo_print(struct cli_context *ctx, const meshsync_undo_report *repo
     }
     io_printf(&ctx->io, "selected commits:  %" PRIu64 "\n", report->changes);
     io_printf(&ctx->io, "%s %" PRIu64 ", %" PRIu64 " of them restored to an earlier value\n",
-              dry ? "paths to change:  " : "changed paths:    ", report->changed, report->restored);
+              dry ? "places to change: " : "changed places:   ", report->changed, report->restored);
     if (report->left > 0) {
-        io_printf(&ctx->io, "skipped paths:     %" PRIu64 " (overwritten since)\n", report->left);
+        io_printf(&ctx->io, "left places:       %" PRIu64 " (overwritten since)\n", report->left);
     }
     if (report->lost > 0) {
-        io_printf(&ctx->io, "lost paths:        %" PRIu64 " (the old value cannot be restored)\n",
+        io_printf(&ctx->io, "lost places:       %" PRIu64 " (the old value cannot be restored)\n",
                   report->lost);
     }
     if (report->added > 0) {
