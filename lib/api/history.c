@@ -25,20 +25,30 @@ static meshsync_status version_find(meshsync_space *space, const char *version, 
 static meshsync_status version_open(meshsync_space *space, const char *version, struct msy_cut *cut,
                                     meshsync_snapshot **made, meshsync_error *error)
 {
-    meshsync_status status = version_find(space, version, cut, error);
-    if (status == MESHSYNC_OK) {
-        /* Open the snapshot after resolving the version, so that the snapshot contains all of the
-         * version's changes. */
-        status = msy_snapshot_new(space, NULL, made, error);
-    }
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_snapshot_rewind(*made, cut, error);
-    if (status != MESHSYNC_OK) {
+    enum { ATTEMPTS_MAX = 4 };
+    for (int attempt = 1;; attempt++) {
+        meshsync_error rewind_error = {.status = MESHSYNC_OK};
+        meshsync_status status = version_find(space, version, cut, error);
+        if (status == MESHSYNC_OK) {
+            /* Open the snapshot after resolving the version, so that the snapshot contains all of
+             * the version's changes. */
+            status = msy_snapshot_new(space, NULL, made, error);
+        }
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        status = msy_snapshot_rewind(*made, cut, &rewind_error);
+        if (status == MESHSYNC_OK) {
+            return status;
+        }
         msy_snapshot_free(*made);
+        if (status != MESHSYNC_E_FORGOTTEN || attempt == ATTEMPTS_MAX) {
+            return msy_fail(error, status, "%s", rewind_error.message);
+        }
+        /* Reconciliation ran between the two steps. The version may still be readable. */
+        msy_cut_fini(cut);
+        msy_cut_init(cut, &space->node->alloc);
     }
-    return status;
 }
 
 meshsync_status meshsync_snapshot_open_at(meshsync_space *space, const char *version,
