@@ -505,9 +505,9 @@ static meshsync_status exclude_needed(const struct msy_replica *replica,
 }
 
 static meshsync_status exclude_run(struct msy_replica *replica, struct msy_space_state *space,
-                                   const struct msy_exclusion *marks, uint32_t count, bool anew)
+                                   const struct msy_exclusion *marks, uint32_t count, bool rebuild)
 {
-    struct exclude at = {.replica = replica, .space = space, .rebuild_only = anew};
+    struct exclude at = {.replica = replica, .space = space, .rebuild_only = rebuild};
     msy_arena_init(&at.arena, replica->alloc);
     msy_buf_init(&at.due, replica->alloc, MSY_CHANGE_BYTES_MAX);
     msy_buf_init(&at.hashes, replica->alloc, MSY_CHANGE_HASH_BYTES);

@@ -446,11 +446,11 @@ meshsync_status msy_repair_tick(struct msy_replica *replica)
     if (repair == NULL) {
         return MESHSYNC_OK; /* Out of memory; retry on a later tick. */
     }
-    uint64_t mended = repair->repaired;
+    uint64_t before = repair->repaired;
     if (status == MESHSYNC_OK) {
         status = repair_slice(replica, repair);
     }
-    if (repair->repaired != mended) {
+    if (repair->repaired != before) {
         replica->repaired = true;
         repair_invalidate(replica, space);
     }

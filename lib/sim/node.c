@@ -393,11 +393,11 @@ void msy_sim_node_mesh(struct msy_sim_node *node, struct msy_mesh_event *event)
         msy_sim_fail(node->sim, status, "the mesh state machine failed");
     }
     if (status == MESHSYNC_E_NO_MEMORY && !node->oom_pending) {
-        struct msy_sim_event anew = {
+        struct msy_sim_event stop = {
             .type = MSY_SIM_OOM_STOP, .node = node->index, .incarnation = node->incarnation};
         node->oom_pending = true;
         node->sim->stats.memory_out += 1;
-        msy_sim_schedule(node->sim, &anew, 1);
+        msy_sim_schedule(node->sim, &stop, 1);
     }
     for (uint32_t i = 0; i < node->mesh_effects.count; i++) {
         node_perform(node, &node->mesh_effects.items[i]);
