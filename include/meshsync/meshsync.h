@@ -32,7 +32,9 @@
 
 #include <meshsync/access.h>
 #include <meshsync/array.h>
+#include <meshsync/arrow.h>
 #include <meshsync/bundle.h>
+#include <meshsync/cell.h>
 #include <meshsync/compact.h>
 #include <meshsync/diff.h>
 #include <meshsync/erase.h>
@@ -47,6 +49,7 @@
 #include <meshsync/stats.h>
 #include <meshsync/status.h>
 #include <meshsync/sync.h>
+#include <meshsync/table.h>
 #include <meshsync/types.h>
 #include <meshsync/undo.h>
 #include <meshsync/version.h>

@@ -34,6 +34,8 @@ MAY_INCLUDE = {
     "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h"),
     "api": ("base", "system", "state/state.h", "undo/undo.h", "replica/replica.h", "mesh/mesh.h",
             "net/net.h", "node/node.h"),
+    # Tables are built on the public API. Only their catalog reads the state directly.
+    "table": (*STATE, "leaf", "state", "system", "node", "api"),
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h"),
 }
 

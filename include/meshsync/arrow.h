@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/**
+ * @file arrow.h
+ * @brief Reading and loading tables in columnar form, through the Arrow C data interface.
+ *
+ * The three Arrow structs have the layout and the include guards that the Apache Arrow
+ * specification prescribes, so this header can be used together with any Arrow library.
+ *
+ * Threads: see table.h. The data that a read returns belongs to the caller. It can be used and
+ * released on any thread, even after the node is closed.
+ */
+#ifndef MESHSYNC_ARROW_H
+#define MESHSYNC_ARROW_H
+
+#include <meshsync/table.h>
+
+MESHSYNC_BEGIN_DECLS
+
+#ifndef ARROW_C_DATA_INTERFACE
+#define ARROW_C_DATA_INTERFACE
+
+#define ARROW_FLAG_DICTIONARY_ORDERED 1
+#define ARROW_FLAG_NULLABLE 2
+#define ARROW_FLAG_MAP_KEYS_SORTED 4
+
+struct ArrowSchema {
+    const char *format;
+    const char *name;
+    const char *metadata;
+    int64_t flags;
+    int64_t n_children;
+    struct ArrowSchema **children;
+    struct ArrowSchema *dictionary;
+    void (*release)(struct ArrowSchema *);
+    void *private_data;
+};
+
+struct ArrowArray {
+    int64_t length;
+    int64_t null_count;
+    int64_t offset;
+    int64_t n_buffers;
+    int64_t n_children;
+    const void **buffers;
+    struct ArrowArray **children;
+    struct ArrowArray *dictionary;
+    void (*release)(struct ArrowArray *);
+    void *private_data;
+};
+
+#endif
+
+#ifndef ARROW_C_STREAM_INTERFACE
+#define ARROW_C_STREAM_INTERFACE
+
+struct ArrowArrayStream {
+    int (*get_schema)(struct ArrowArrayStream *, struct ArrowSchema *out);
+    int (*get_next)(struct ArrowArrayStream *, struct ArrowArray *out);
+    const char *(*get_last_error)(struct ArrowArrayStream *);
+    void (*release)(struct ArrowArrayStream *);
+    void *private_data;
+};
+
+#endif
+
+/** Size of a buffer for the id of a load, including the terminating zero. */
+#define MESHSYNC_LOAD_ID_BYTES 33
+
+/**
+ * Receives the number of rows that a long call has processed. The function runs on the calling
+ * thread. It returns 0 to continue, or any other value to cancel the call.
+ */
+typedef int32_t (*meshsync_rows_fn)(void *user, uint64_t rows);
+
+/** Selects the rows and columns that meshsync_table_to_arrow() reads. */
+typedef struct meshsync_arrow_options {
+    size_t size;                        /**< Set this to the sizeof of the struct. */
+    const meshsync_scan_options *range; /**< The range of keys, or NULL for all. */
+    const meshsync_bytes *keys;         /**< If not NULL, read these keys in this order instead. An
+                                             absent key gives a row of missing values. */
+    size_t keys_count;                  /**< Number of keys. */
+    const char *const *columns;         /**< The names of the columns to read, or NULL for all. */
+    size_t columns_count;               /**< Number of names. */
+    meshsync_rows_fn progress;          /**< Called every few thousand rows, or NULL. */
+    void *user;                         /**< Passed to `progress`. */
+} meshsync_arrow_options;
+
+/**
+ * Copy rows to an Arrow struct array. Its first child is the key, named "key", or the columns of a
+ * typed key come first. Each child's metadata has its type under the name "meshsync.type". All
+ * buffers are aligned, and all offsets have 64 bits. A missing float is stored as NaN and any other
+ * missing number as 0, with its validity bit cleared.
+ *
+ * @param[in]  options  The options, or NULL for the whole table.
+ * @param[out] schema   Receives the schema. Call its release callback.
+ * @param[out] array    Receives the rows. Call its release callback.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_TYPE       A value is not a row or does not fit its column. @p error names the
+ *     key and the column. If a name has several types, open the table with the one to read it as.
+ * @retval MESHSYNC_E_CANCELLED  The progress callback cancelled the call.
+ * @threads One at a time per table and snapshot. Reads the store.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_to_arrow(
+    meshsync_table *table, meshsync_snapshot *snapshot, const meshsync_arrow_options *options,
+    struct ArrowSchema *schema, struct ArrowArray *array, meshsync_error *error);
+
+/** What a load does if several input rows have the same key. */
+typedef enum meshsync_duplicates {
+    MESHSYNC_DUPLICATES_REFUSE = 0, /**< Fail. */
+    MESHSYNC_DUPLICATES_FIRST = 1,  /**< Keep the first row. */
+    MESHSYNC_DUPLICATES_LAST = 2    /**< Keep the last row. */
+} meshsync_duplicates;
+
+/** Options for meshsync_table_load(). */
+typedef struct meshsync_load_options {
+    size_t size;                     /**< Set this to the sizeof of the struct. */
+    const char *const *key;          /**< The input columns that form the key. Without a typed key,
+                                          their texts are joined with "/". NULL selects the columns
+                                          of the typed key. */
+    size_t key_count;                /**< Number of key columns. */
+    const char *line_column;         /**< An int64 input column that holds each row's line in a
+                                          file, or NULL. It is used in errors and is not stored. */
+    meshsync_txn *txn;               /**< The transaction to write in, or NULL to commit as many
+                                          transactions as the rows need. */
+    const meshsync_lineage *lineage; /**< The lineage of each commit, or NULL. */
+    meshsync_rows_fn progress;       /**< Called after each commit and between batches, or NULL. */
+    void *user;                      /**< Passed to `progress`. */
+    uint64_t ttl_ms;                 /**< As for meshsync_txn_set_ttl(). */
+    int32_t mode;                    /**< enum meshsync_row_mode. */
+    int32_t duplicates;              /**< enum meshsync_duplicates. */
+    int32_t skip_missing_keys;       /**< 1 to skip the rows that have no key instead of failing. */
+    int32_t add_columns;             /**< 1 to add the input's new columns to a table that already
+                                          has columns instead of failing. */
+} meshsync_load_options;
+
+/** The result of a load. It is also set if the load fails. */
+typedef struct meshsync_load_report {
+    size_t size;                     /**< Set this to the sizeof of the struct. */
+    uint64_t rows;                   /**< Number of rows written. */
+    uint64_t skipped;                /**< Number of rows skipped for a missing or repeated key. */
+    uint64_t commits;                /**< Number of transactions committed. */
+    meshsync_token version;          /**< The version after the last commit. */
+    char id[MESHSYNC_LOAD_ID_BYTES]; /**< Identifies all commits of the load to meshsync_undo(). */
+    uint8_t reserved[7];             /**< Always 0. */
+} meshsync_load_report;
+
+/**
+ * Write the rows of an Arrow stream to a table. A table without columns takes those of the input.
+ * New columns are recorded together with the first rows, so a load that writes no row records none.
+ *
+ * @param[in] stream  The input. The call consumes it but does not release it.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID    A key is missing or repeated, a column is unknown, or the stream
+ *                               failed. @p error says where, and how many rows were written.
+ * @retval MESHSYNC_E_TYPE       A value does not fit its column. @p error says the same.
+ * @retval MESHSYNC_E_CANCELLED  The progress callback cancelled the call.
+ * @threads One at a time per table. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_load(
+    meshsync_table *table, struct ArrowArrayStream *stream, const meshsync_load_options *options,
+    meshsync_load_report *report, meshsync_error *error);
+
+MESHSYNC_END_DECLS
+
+#endif

@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/**
+ * @file cell.h
+ * @brief The column types of tables, and cells, which are the typed values of a row.
+ *
+ * Threads: the functions in this header may be called from any thread, and never block.
+ */
+#ifndef MESHSYNC_CELL_H
+#define MESHSYNC_CELL_H
+
+#include <meshsync/array.h>
+
+MESHSYNC_BEGIN_DECLS
+
+/** Maximum number of dimensions of a vector. */
+#define MESHSYNC_VECTOR_DIMS_MAX 4
+/** Maximum nesting depth of lists. */
+#define MESHSYNC_LISTS_MAX 3
+/** Size of a buffer for the name of a type, including the terminating zero. */
+#define MESHSYNC_TYPE_TEXT_BYTES_MAX 80
+/** Maximum length of a table column's name, in bytes of UTF-8. */
+#define MESHSYNC_COLUMN_NAME_BYTES_MAX 4096
+
+/**
+ * A scalar type. Each comment gives the type's name and the member of meshsync_cell that holds a
+ * value. The numeric kinds have the same numbers as in meshsync_dtype.
+ */
+typedef enum meshsync_kind {
+    MESHSYNC_KIND_NULL = 0,         /**< The type of a missing value. No column has this type. */
+    MESHSYNC_KIND_BOOL = 1,         /**< "bool": `integer`, 0 or 1. */
+    MESHSYNC_KIND_I1 = 2,           /**< "i1": `integer`. */
+    MESHSYNC_KIND_I2 = 3,           /**< "i2": `integer`. */
+    MESHSYNC_KIND_I4 = 4,           /**< "i4": `integer`. */
+    MESHSYNC_KIND_I8 = 5,           /**< "i8": `integer`. */
+    MESHSYNC_KIND_U1 = 6,           /**< "u1": `integer`. */
+    MESHSYNC_KIND_U2 = 7,           /**< "u2": `integer`. */
+    MESHSYNC_KIND_U4 = 8,           /**< "u4": `integer`. */
+    MESHSYNC_KIND_U8 = 9,           /**< "u8": `integer`, cast to uint64_t. */
+    MESHSYNC_KIND_F2 = 10,          /**< "f2": `real`. */
+    MESHSYNC_KIND_F4 = 11,          /**< "f4": `real`. */
+    MESHSYNC_KIND_F8 = 12,          /**< "f8": `real`. */
+    MESHSYNC_KIND_STR = 16,         /**< "str": `bytes`, in UTF-8. */
+    MESHSYNC_KIND_BYTES = 17,       /**< "bytes": `bytes`. */
+    MESHSYNC_KIND_JSON = 18,        /**< "json": `bytes`, the text of any JSON value. */
+    MESHSYNC_KIND_TIME = 19,        /**< "time": `integer`, microseconds since 1970 in UTC. */
+    MESHSYNC_KIND_TIME_NS = 20,     /**< "time_ns": `integer`, nanoseconds since 1970 in UTC. */
+    MESHSYNC_KIND_DATE = 21,        /**< "date": `integer`, days since 1970-01-01. */
+    MESHSYNC_KIND_TIME_OF_DAY = 22, /**< "time_of_day": `integer`, microseconds since midnight. */
+    MESHSYNC_KIND_DURATION = 23,    /**< "duration": `integer`, microseconds. */
+    MESHSYNC_KIND_DURATION_NS = 24, /**< "duration_ns": `integer`, nanoseconds. */
+    MESHSYNC_KIND_DECIMAL = 25      /**< "decimal(P,S)": `bytes`, the value times 10^S as a
+                                         little-endian two's complement integer of 16 bytes. */
+} meshsync_kind;
+
+/**
+ * The type of a column or a cell: a scalar such as "f4", a fixed-size vector of numbers or booleans
+ * such as "f4[384]" or "u1[28,28]", or a list of either, such as "list[str]" or "list[f4[4]]".
+ * Members that do not apply are 0. This struct will never get more members.
+ */
+typedef struct meshsync_type {
+    uint32_t shape[MESHSYNC_VECTOR_DIMS_MAX]; /**< A vector's length along each dimension. */
+    int32_t kind;                             /**< enum meshsync_kind, of the innermost scalars. */
+    uint8_t dims_count;                       /**< Number of dimensions of a vector. */
+    uint8_t lists;                            /**< Number of lists around the scalar or vector. */
+    uint8_t precision;                        /**< A decimal's number of digits, 1 to 38. */
+    uint8_t scale;                            /**< A decimal's number of fractional digits. */
+} meshsync_type;
+
+/**
+ * One value of a row. A cell whose type is all zeros is a missing value. All pointers are borrowed.
+ * This struct will never get more members.
+ */
+typedef struct meshsync_cell {
+    const char *name;                  /**< The column's name. It is ignored in a list's items. */
+    meshsync_type type;                /**< Selects the member that holds the value. */
+    int64_t integer;                   /**< See enum meshsync_kind. */
+    double real;                       /**< See enum meshsync_kind. */
+    meshsync_bytes bytes;              /**< See enum meshsync_kind. For a vector, the elements,
+                                            little-endian and in row-major order. They need not be
+                                            aligned. */
+    const struct meshsync_cell *items; /**< The items of a list, which may be missing values. */
+    size_t items_count;                /**< Number of items of a list. */
+} meshsync_cell;
+
+/**
+ * Parse the name of a type, such as "f4[384]".
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The text is not a type. @p error lists the types.
+ * @threads Any. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_type_parse(const char *text,
+                                                                    meshsync_type *type,
+                                                                    meshsync_error *error);
+
+/**
+ * Write the name of a type to a buffer of MESHSYNC_TYPE_TEXT_BYTES_MAX bytes, and return @p out.
+ *
+ * @threads Any. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API const char *meshsync_type_format(const meshsync_type *type, char *out);
+
+/** Make a missing value. @threads Any. @since 0.3 */
+MESHSYNC_API meshsync_cell meshsync_cell_null(const char *name);
+/** Make a "bool" cell. @threads Any. @since 0.3 */
+MESHSYNC_API meshsync_cell meshsync_cell_bool(const char *name, int32_t truth);
+/** Make an "i8" cell. @threads Any. @since 0.3 */
+MESHSYNC_API meshsync_cell meshsync_cell_int(const char *name, int64_t number);
+/** Make an "f8" cell. @threads Any. @since 0.3 */
+MESHSYNC_API meshsync_cell meshsync_cell_float(const char *name, double number);
+/** Make a "str" cell from zero-terminated UTF-8. @threads Any. @since 0.3 */
+MESHSYNC_API meshsync_cell meshsync_cell_string(const char *name, const char *text);
+/** Make a vector of @p length elements of a numeric @p kind. @threads Any. @since 0.3 */
+MESHSYNC_API meshsync_cell meshsync_cell_vector(const char *name, meshsync_kind kind,
+                                                const void *elements, uint32_t length);
+
+/**
+ * Write a cell as JSON. Times, dates and durations become ISO 8601 strings, decimals and non-finite
+ * floats become strings, bytes become base64url, and vectors and lists become arrays. A "json" cell
+ * with this text converts back to the same value when it is written to a column of the cell's type.
+ *
+ * @param[out]    out  A buffer for the text, which is not zero-terminated. May be NULL if *len is 0.
+ * @param[in,out] len  On input the size of @p out, and on output the length of the text, in bytes.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_LIMIT    The text does not fit. *len is the required size.
+ * @retval MESHSYNC_E_INVALID  The cell is malformed.
+ * @threads Any. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cell_json(const meshsync_cell *cell,
+                                                                   char *out, size_t *len,
+                                                                   meshsync_error *error);
+
+MESHSYNC_END_DECLS
+
+#endif
