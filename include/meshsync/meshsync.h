@@ -32,7 +32,6 @@
 
 #include <meshsync/access.h>
 #include <meshsync/array.h>
-#include <meshsync/arrow.h>
 #include <meshsync/bundle.h>
 #include <meshsync/cell.h>
 #include <meshsync/compact.h>
