@@ -9,9 +9,6 @@ Each node reads and writes its own copy of the data, and the copies converge wit
     notes["a"] = {"any": ["value"]}
 """
 
-import logging
-import os
-
 from . import _core, _errors, _node, _old_pickles, _values  # noqa: F401
 from ._access import Access, Decision, Invitation, RecoveryKey, Revoked
 from ._arguments import ArgumentWarning
@@ -26,7 +23,8 @@ from ._errors import (Busy, ClockWrong, Closed, Conflict, Corrupt, DiskFull, Err
                       NotFound, ReadOnly, Refused, Timeout, Unsupported, WrongState, WrongType)
 from ._frozen import Frozen, clean
 from ._history import Change, Op
-from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket, open
+from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket
+from ._open import open, restore, shrink
 from ._policy import Policy
 from ._table import Entry
 from ._tags import Tag
@@ -49,34 +47,3 @@ __all__ = [
     "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean", "open", "restore",
     "shrink",
 ]
-
-
-def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str]) -> None:
-    """Restore a node from a backup file into an empty or missing folder.
-
-    Logs a warning if the restored node knows no peer. Backups made by releases 0.1 and 0.2 never
-    contain peer addresses.
-    """
-    _core.restore(os.fspath(file), os.path.expanduser(folder))
-    if _core.known_peers(os.path.expanduser(folder)) == 0:
-        logging.getLogger("meshsync").warning(
-            "the restored node knows no peer; unless peers dial it, open it with peers= or "
-            "lan=True")
-
-
-def shrink(folder: str | os.PathLike[str]) -> int:
-    """Return the free space in a node's store file to the file system.
-
-    Returns:
-        The number of bytes freed.
-
-    Raises:
-        Locked: The node is open in this or another process.
-    """
-    path = os.path.expanduser(folder)
-    try:
-        return _core.shrink(path)
-    except Locked as error:  # The usual remedy for this error, read_only=True, does not apply.
-        remedy = "call node.close()" if _node.is_open(path) else "close it in the other process"
-        error.args = (f"cannot shrink {path} while its node is open: {remedy} first",)
-        raise

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""open() and the public classes Node, Space, Snapshot and Table.
+"""The public classes Node, Space, Snapshot and Table.
 
 These classes create and refer to one another, so they share a module. Their other methods come from
 base classes and mixins in lower layers, one module per subject.
@@ -7,11 +7,9 @@ base classes and mixins in lower layers, one module per subject.
 
 from __future__ import annotations
 
-import atexit
 import base64
 import contextlib
 import os
-import threading
 import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
@@ -19,14 +17,14 @@ from datetime import datetime, timedelta
 from html import escape
 from typing import Any, TypeVar
 
-from . import _access, _arguments, _core, _diff, _log, _options, _schema, _tags
+from . import _access, _arguments, _core, _diff, _schema, _tags
 from ._arguments import DEFAULT, flag, integer, warn
 from ._compaction import CompactionMixin
 from ._conflicts import Contested, Written
 from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
 from ._erasure import ErasureMixin
 from ._errors import (Exists, Invalid, MergeMissing, NotFound, ReadOnly, Refused, WrongState,
-                      WrongType, mark_exiting)
+                      WrongType)
 from ._escape import escaped
 from ._frozen import Frozen, freeze
 from ._history import version_of
@@ -44,8 +42,6 @@ _TYPES = {_REGISTER: "table", _COUNTER: "counters", _SET: "sets", _MAP: "maps"}
 _CONTENTS = {_REGISTER: "a table of values", _COUNTER: "a table of counters",
              _SET: "a table of sets", _MAP: "a table of maps"}
 _CUSTOM = 5  # MESHSYNC_VIEW_CUSTOM
-_open_lock = threading.Lock()
-_open_nodes: weakref.WeakValueDictionary[tuple[str, bool], Node] = weakref.WeakValueDictionary()
 
 
 class Ticket(str):
@@ -67,78 +63,14 @@ def _is_ticket_for(ticket: str, space_id: str) -> bool:
         return False
 
 
-def is_open(path: str) -> bool:
-    """Return whether this process has the node in a folder open."""
-    nodes = (_open_nodes.get((os.path.realpath(path), read_only)) for read_only in (False, True))
-    return any(node is not None and not node.closed for node in nodes)
-
-
-def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
-         peers: str | Sequence[str] = (), lan: bool = DEFAULT, read_only: bool = False,
-         network: bool = DEFAULT, **options: object) -> Node:
-    """Open the node in a folder, creating it if necessary.
-
-    If this process already has the folder open, the same Node is returned, with `listen`, `peers`
-    and `lan=True` applied to it.
-
-    Args:
-        path: The node's folder.
-        listen: One or more "host:port" addresses to listen on.
-        peers: One or more "host:port" addresses to connect to.
-        lan: Discover peers on the local network. Off by default.
-        read_only: Open for reading only, which works while another process writes.
-        network: Pass False to stay offline.
-        **options: Node options by name, such as store_bytes_max="10GiB", exchange="none" or
-            history_ms=timedelta(days=30).
-
-    Raises:
-        Locked: Another process has the folder open for writing.
-        WrongState: A setting conflicts with the node that this process already has open.
-    """
-    folder = os.path.realpath(os.path.expanduser(os.fspath(path)))
-    if not os.fspath(path):
-        warn('path="" is treated as the working directory: pass "." for that')
-    listen, peers = _arguments.texts("listen", listen), _arguments.texts("peers", peers)
-    discovers = None if lan is DEFAULT else flag("lan", lan)
-    online = None if network is DEFAULT else flag("network", network)
-    texts = _options.checked(options)
-    read_only = flag("read_only", read_only)
-    if "mode" in texts and read_only and not int(texts["mode"]):
-        warn("mode=0 has no effect with read_only=True: remove it")
-    read_only = read_only or bool(int(texts.get("mode", 0)))
-    if read_only or online is False:
-        _options.check_offline(read_only, listen, peers, discovers, online)
-    with _open_lock:
-        node = _open_nodes.get((folder, read_only))
-        if node is not None and not node.closed:
-            node._check_reopening(texts, discovers, online, bool(listen or peers or discovers))
-            node._connect(listen, peers, discovers)
-            return node
-        texts = _options.for_new_node(texts, read_only, online is not False)
-        new = [] if read_only else _options.files_to_create(folder)
-        _log.start()
-        node = Node(folder, texts)
-        node.path, node.read_only = folder, read_only
-        try:
-            if online is not False and not read_only:
-                node.start()
-            node._connect(listen, peers, discovers)
-        except BaseException:
-            unused = not node.spaces()  # Another process may have created the node meanwhile.
-            node.close()
-            for made in new if unused else ():
-                with contextlib.suppress(OSError):
-                    (os.rmdir if made == folder else os.remove)(made)
-            raise
-        _open_nodes[folder, read_only] = node
-    return node
-
-
 class Node(NodeBase):
     """One replica, with its own identity, store and network connections.
 
     Create it with meshsync.open(). Call close() when done, or use it as a context manager.
     """
+
+    _reopen_table: Callable[..., Table]
+    """Unpickles a table. open() sets it, because this module cannot import open()."""
 
     def __init__(self, path: str, options: dict[str, str]) -> None:
         super().__init__(path, options)
@@ -530,12 +462,8 @@ class Table(TableBase):
     def __reduce__(self) -> tuple[Callable[..., Any], tuple[str, str, str]]:
         if self._snapshot is not None:
             raise TypeError("cannot pickle a table of a snapshot: use snapshot.freeze()")
-        return _reopen_table, (self.space.node.path, self.space.name, self.name)
-
-
-def _reopen_table(path: str, space: str, name: str) -> Table:
-    """Unpickle a table. The node is opened read-only, because another process may be writing."""
-    return open(path, read_only=True).space(space).table(name)
+        node = self.space.node
+        return node._reopen_table, (node.path, self.space.name, self.name)
 
 
 class ByColumn(ByColumnBase, Table):
@@ -617,24 +545,3 @@ class Snapshot(SnapshotBase):
 
     def __exit__(self, *args: object) -> None:
         self.close()
-
-
-def _close_all() -> None:
-    """At exit, close all nodes so that peers are notified, and flush the log."""
-    mark_exiting()
-    for node in list(_open_nodes.values()):
-        with contextlib.suppress(BufferError):
-            node.close()
-    _log.drain()
-
-
-def _after_fork() -> None:
-    global _open_lock
-    _core.forked()
-    _log.after_fork()
-    _open_lock = threading.Lock()
-    _open_nodes.clear()
-
-
-atexit.register(_close_all)
-os.register_at_fork(after_in_child=_after_fork)
