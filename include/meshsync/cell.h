@@ -134,6 +134,44 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cell_json(const meshsyn
                                                                    char *out, size_t *len,
                                                                    meshsync_error *error);
 
+/**
+ * Write the canonical text of a scalar, which is also its key in a table without a typed key. Equal
+ * values have equal texts whatever their types: the integer 7, the float 7.0 and the string "7" all
+ * give `7`. Other examples are `0.1`, `True`, `2026-07-01` (a date, or a time at midnight),
+ * `2026-07-01 12:00:00.250` and `PT1.5S`. Strings and bytes are copied unchanged.
+ *
+ * @param[out]    out  A buffer for the text, which is not zero-terminated. May be NULL if *len is 0.
+ * @param[in,out] len  On input the size of @p out, and on output the length of the text, in bytes.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_LIMIT  The text does not fit. *len is the required size.
+ * @retval MESHSYNC_E_TYPE   The cell is missing, NaN or not a scalar.
+ * @threads Any. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cell_text(const meshsync_cell *cell,
+                                                                   char *out, size_t *len,
+                                                                   meshsync_error *error);
+
+/**
+ * Parse text as a scalar of the given type. This accepts the results of meshsync_cell_text(), JSON
+ * numbers, `NaN` and `Infinity`, `true` and `false`, and ISO 8601 dates, times and durations. A time
+ * without an offset is in UTC.
+ *
+ * @param[out] digits  A buffer of 16 bytes, which holds the value of a decimal.
+ * @param[out] cell    Receives a cell without a name, which may point into @p text or @p digits.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_TYPE  The text is not exactly a value of this type.
+ * @threads Any. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cell_parse(meshsync_bytes text,
+                                                                    const meshsync_type *type,
+                                                                    uint8_t *digits,
+                                                                    meshsync_cell *cell,
+                                                                    meshsync_error *error);
+
 MESHSYNC_END_DECLS
 
 #endif

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The stored form of rows, and of the cells of a table stored by column
+ * (docs/internals/table-format.md). The decoders accept untrusted bytes and return only valid cells,
+ * which point into those bytes or the arena. The encoders require results of msy_cell_convert() or
+ * of a decoder. */
+#ifndef MSY_TABLE_ROW_ENCODING_H
+#define MSY_TABLE_ROW_ENCODING_H
+
+#include "table/arena.h"
+#include "table/layout.h"
+
+enum {
+    MSY_EXT_CELLS = 7,
+    /* A missing item takes one bit in the store but a whole cell in memory. This limit on the list
+     * items of one value keeps a decoded row below 100 MB. */
+    MSY_ROW_ITEMS_MAX = 1 << 20
+};
+
+/* Encodes one cell for each column of the layout, in order. Each is missing or has exactly its
+ * column's type. Replaces the content of `out`, into which *value then points. Returns E_LIMIT or
+ * E_NO_MEMORY, with a message that has no key. Give `out` twice the size limit of a value. */
+meshsync_status msy_row_encode(const struct msy_layout *layout, const meshsync_cell *cells,
+                               struct msy_buf *out, meshsync_value *value, meshsync_error *error);
+/* Returns true if the value has the form of a stored row, and gets its layout id and its body. */
+bool msy_row_open(const meshsync_value *value, uint8_t id[MSY_LAYOUT_ID_BYTES],
+                  meshsync_bytes *body);
+/* Decodes column i of a body, with its name, to cells[places[i]], or to cells[i] if places is NULL.
+ * A column whose place is MSY_NAME_ABSENT is skipped. Returns E_TYPE if the body is malformed, or
+ * E_NO_MEMORY. */
+meshsync_status msy_row_decode(const struct msy_layout *layout, meshsync_bytes body,
+                               const uint32_t *places, struct msy_arena *arena,
+                               meshsync_cell *cells);
+
+/* Encodes a cell as the value of a map field. *value points into the cell's memory or into `out`,
+ * whose content is replaced. Signed integers, floats, bool, str and bytes become plain values, and
+ * a missing value becomes NIL. msy_cell_from_value() decodes the result. */
+meshsync_status msy_field_encode(const meshsync_cell *cell, struct msy_buf *out,
+                                 meshsync_value *value, meshsync_error *error);
+/* Decodes the data of a field's ext value. Returns the same errors as msy_row_decode(). */
+meshsync_status msy_field_decode(meshsync_bytes data, struct msy_arena *arena, meshsync_cell *cell);
+
+#endif
