@@ -54,18 +54,20 @@ def fill(path):
                 pass
 
 
-def refused(checks, node, kind):
-    """Puts until one is refused; the keys that were taken."""
+def refused(checks, node, kind, prefix):
+    """Puts large values and then smaller ones until each size is refused, and returns the keys that
+    were written. The file system decides how much space the store has preallocated, so only the
+    size of the disk bounds the number of puts."""
     taken = []
-    for i in range(400):
-        key = f"{kind} {len(taken)} {i}"
-        done = node.run("put", "s", "c", key, "v" * 20000)
-        if done.code != 0:
-            checks.that("the disk of" in done.err and "is full" in done.err and
-                        "free some space" in done.err, f"{kind}: the command says so", done)
-            return taken
-        taken.append(key)
-    checks.that(False, f"{kind}: a put is refused")
+    for size in (100000, 20000):
+        for _ in range(KINDS[kind][0] // size):
+            key = f"{prefix} {len(taken)}"
+            done = node.run("put", "s", "c", key, "v" * size)
+            if done.code != 0:
+                break
+            taken.append(key)
+        checks.that(done.code != 0 and "the disk of" in done.err and "is full" in done.err and
+                    "free some space" in done.err, f"{kind}: a put is refused", done)
     return taken
 
 
@@ -104,14 +106,14 @@ def one(checks, place, kind):
         checks.equal(node.run("put", "s", "c", key, "v" * 100).code, 0, f"{kind}: a put")
     filler = os.path.join(disk, "filler")
     fill(filler)
-    taken += refused(checks, node, kind)
+    taken += refused(checks, node, kind, "first")
     goes_on(checks, node, taken, kind, "full")
     node.kill()
     fill(filler)
     if kind == "xfs":  # Without any free block it makes no socket for commands.
         os.truncate(filler, os.path.getsize(filler) - MIB // 4)
     checks.that(node.start(), f"{kind}: it starts on the full disk")
-    taken += refused(checks, node, kind)
+    taken += refused(checks, node, kind, "second")
     goes_on(checks, node, taken, kind, "after a kill")
     checks.equal(node.run("space", "leave", "t", "--erase").code, 0, f"{kind}: it erases a space")
     with open(node.log, encoding="utf-8") as log:
