@@ -72,6 +72,13 @@ struct ArrowArrayStream {
  */
 typedef int32_t (*meshsync_rows_fn)(void *user, uint64_t rows);
 
+/**
+ * Receives a row that has several siblings. The function may replace row->cells by other cells, in
+ * any order, which must stay valid until its next call. It runs on the calling thread, and may read
+ * from the snapshot, for example through another handle of the table. An error ends the read.
+ */
+typedef meshsync_status (*meshsync_row_fn)(void *user, meshsync_table_row *row);
+
 /** Selects the rows and columns that meshsync_table_to_arrow() reads. */
 typedef struct meshsync_arrow_options {
     size_t size;                        /**< Set this to the sizeof of the struct. */
@@ -82,7 +89,8 @@ typedef struct meshsync_arrow_options {
     const char *const *columns;         /**< The names of the columns to read, or NULL for all. */
     size_t columns_count;               /**< Number of names. */
     meshsync_rows_fn progress;          /**< Called every few thousand rows, or NULL. */
-    void *user;                         /**< Passed to `progress`. */
+    void *user;                         /**< Passed to `progress` and `merge`. */
+    meshsync_row_fn merge;              /**< Called for each row that has siblings, or NULL. */
 } meshsync_arrow_options;
 
 /**

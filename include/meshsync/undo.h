@@ -1,27 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file undo.h
- * @brief Undoing a commit, the writes of one device, or everything since a version.
+ * @brief Undoing a commit, a load, the writes of one device, or everything since a version.
  *
  * Threads: the function in this header may be called from any thread.
  */
 #ifndef MESHSYNC_UNDO_H
 #define MESHSYNC_UNDO_H
 
-#include <meshsync/types.h>
+#include <meshsync/space.h>
 
 MESHSYNC_BEGIN_DECLS
 
 /**
  * Selects the changes to undo. A change is selected if it matches every criterion that is set. At
- * least one of commit, to, device and since must be set. Set unused members to zero. The struct is
- * used only during the call.
+ * least one of commit, load, to, device and since must be set. Set unused members to zero. The
+ * struct is used only during the call.
  */
 typedef struct meshsync_undo_selection {
     size_t size;            /**< Set this to the sizeof of the struct. */
     const char *commit;     /**< Select the commit with this version token, as formatted by
                                  meshsync_token_format(). A token with several heads selects all of
-                                 them, but not their dependencies. Cannot be combined with to,
+                                 them, but not their dependencies. Cannot be combined with load, to,
                                  device, since or until. */
     const char *to;         /**< Select the changes that reached this node after this version, given
                                  in any form that meshsync_snapshot_open_at() accepts. */
@@ -36,6 +36,11 @@ typedef struct meshsync_undo_selection {
     int32_t dry_run;        /**< 1 to compute the report without writing anything. */
     int32_t reserved;       /**< Must be 0. */
     uint64_t mass;          /**< 1 to override the delete guards. @since 0.3 */
+    const char *load;       /**< Select the commits of the load with this id, whichever node made
+                                 them. See meshsync_load_report. @since 0.3 */
+    meshsync_progress_fn progress; /**< Reports progress and can cancel the call, or NULL. It is
+                                        also called while the undo is planned. @since 0.3 */
+    void *user;                    /**< Passed to `progress`. @since 0.3 */
 } meshsync_undo_selection;
 
 /**
@@ -78,7 +83,7 @@ typedef struct meshsync_undo_report {
  * @retval MESHSYNC_E_INVALID    The selection is empty or contradictory, or a version or time is
  *     malformed or predates the space.
  * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist, or this node lacks a selected
- *     change.
+ *     change or has no commit of the load.
  * @retval MESHSYNC_E_FORGOTTEN  A selected change is too old, because compaction may have discarded
  *     the values that it replaced. Nothing was written. @p error gives the earliest time from which
  *     changes can be undone.
@@ -87,6 +92,7 @@ typedef struct meshsync_undo_report {
  *     them.
  * @retval MESHSYNC_E_LIMIT      The writes for a single path do not fit in one commit.
  * @retval MESHSYNC_E_CONFLICT   Concurrent writes to one path made the undo fail repeatedly.
+ * @retval MESHSYNC_E_CANCELLED  The progress callback cancelled the call.
  * @threads Any. Blocks on the disk, for a time that grows with the number of affected paths. Needs
  *     128 KiB of stack, like meshsync_txn_commit().
  * @since 0.2

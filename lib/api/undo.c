@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The public undo function. It selects the changes to undo, and reverts them in one or more
  * ordinary commits. */
+#include <meshsync/arrow.h>
 #include <meshsync/sync.h>
 #include <meshsync/undo.h>
 #include <meshsync/write.h>
@@ -9,6 +10,7 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "base/callback_wrappers.h"
 #include "undo/undo.h"
 
 /* UNDO_TRIES_MAX is the maximum number of consecutive retries after conflicts with other writers.
@@ -30,8 +32,22 @@ struct undo_run {
                                 overridden it with selection.mass. */
     bool counting;           /* True during the dry run that counts deletions, in which nothing is
                                 committed. */
+    bool cancelled;          /* True if the progress callback cancelled the call. */
     struct msy_buf removals; /* The deletions that the undo would make, as found by a dry run. */
 };
+
+/* Reports progress. Returns true if the application cancels the undo. */
+static bool undo_cancelled(void *user)
+{
+    struct undo_run *run = (struct undo_run *)user;
+    if (run->selection.progress != NULL && !run->cancelled) {
+        const uint64_t passes = run->guarded && run->selection.dry_run == 0 ? 2 : 1;
+        const uint64_t permille = run->undo.visited * 1000 / (run->undo.ops * passes + 1);
+        run->cancelled = msy_call_progress(run->selection.progress, run->selection.user,
+                                           (uint32_t)(permille < 999 ? permille : 999)) != 0;
+    }
+    return run->cancelled;
+}
 
 /* ---- The selection ---- */
 
@@ -56,6 +72,7 @@ static void undo_note_selection(struct undo_run *run)
     char device[2 * MESHSYNC_NODE_ID_BYTES + 1];
     char prefix[2 * MESHSYNC_PATH_BYTES_MAX + 1];
     undo_note_add(run, "commit", selection->commit);
+    undo_note_add(run, "load", selection->load);
     undo_note_add(run, "to", selection->to);
     if (selection->device != NULL) {
         meshsync_hex_format(selection->device, MESHSYNC_NODE_ID_BYTES, device);
@@ -91,9 +108,9 @@ static meshsync_status undo_parse_commit(struct undo_run *run, meshsync_error *e
     const meshsync_undo_selection *selection = &run->selection;
     meshsync_token token;
     if (selection->to != NULL || selection->device != NULL || selection->since != NULL ||
-        selection->until != NULL) {
+        selection->until != NULL || selection->load != NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "commit cannot be combined with to, device, since or until");
+                        "commit cannot be combined with to, device, since, until or load");
     }
     if (meshsync_token_parse(selection->commit, &token, NULL) != MESHSYNC_OK || token.len == 0) {
         return msy_fail(error, MESHSYNC_E_INVALID,
@@ -103,6 +120,19 @@ static meshsync_status undo_parse_commit(struct undo_run *run, meshsync_error *e
     }
     run->choice.commits = run->tips;
     return msy_check_token(&token, run->tips, &run->choice.commits_count, error);
+}
+
+static meshsync_status undo_parse_load(struct undo_run *run, meshsync_error *error)
+{
+    const char *id = run->selection.load;
+    const size_t len = strnlen(id, MESHSYNC_LOAD_ID_BYTES);
+    if (len != MESHSYNC_LOAD_ID_BYTES - 1 || strspn(id, "0123456789abcdef") != len) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "\"%.64s\" is not the id of a load, which has %d lower-case hex digits", id,
+                        MESHSYNC_LOAD_ID_BYTES - 1);
+    }
+    run->choice.load = msy_key_name(id);
+    return MESHSYNC_OK;
 }
 
 static meshsync_status undo_check(struct undo_run *run, meshsync_error *error)
@@ -119,10 +149,10 @@ static meshsync_status undo_check(struct undo_run *run, meshsync_error *error)
                         (unsigned long long)selection->mass);
     }
     if (selection->commit == NULL && selection->to == NULL && selection->device == NULL &&
-        selection->since == NULL) {
+        selection->since == NULL && selection->load == NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "nothing is selected: give a commit, a version to revert to, a device or "
-                        "a time");
+                        "nothing is selected: give a commit, a version to revert to, a device, "
+                        "a time or a load");
     }
     choice->until_ms = UINT64_MAX;
     choice->device = selection->device;
@@ -139,6 +169,9 @@ static meshsync_status undo_check(struct undo_run *run, meshsync_error *error)
     }
     if (status == MESHSYNC_OK) {
         status = undo_time(selection->until, "until", &choice->until_ms, error);
+    }
+    if (status == MESHSYNC_OK && selection->load != NULL) {
+        status = undo_parse_load(run, error);
     }
     if (status == MESHSYNC_OK && choice->since_ms > choice->until_ms) {
         return msy_fail(error, MESHSYNC_E_INVALID, "since is later than until: swap them");
@@ -229,6 +262,9 @@ static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_erro
     if (status == MESHSYNC_OK) {
         status = undo_explain(run, txn, error);
     }
+    if (status == MESHSYNC_OK && txn->work.request.intents_count > 0 && undo_cancelled(run)) {
+        status = MESHSYNC_E_CANCELLED;
+    }
     *more = txn->work.request.intents_count > 0;
     if (status != MESHSYNC_OK || !*more || run->counting) {
         msy_txn_end(txn);
@@ -315,6 +351,11 @@ static meshsync_status undo_all(struct undo_run *run, meshsync_error *error)
         undo_note_selection(run);
         status = undo_passes(run, error);
     }
+    if (run->cancelled) {
+        status = msy_fail(error, MESHSYNC_E_CANCELLED,
+                          "the undo was cancelled after %llu commits; repeat it to complete it",
+                          (unsigned long long)run->report.commits);
+    }
     run->report.changes = told->changes;
     run->report.changed = told->changed;
     run->report.restored = told->restored;
@@ -336,6 +377,8 @@ static meshsync_status undo_run(struct undo_run *run, meshsync_undo_report *repo
     msy_cut_init(&run->cut, &node->alloc);
     msy_buf_init(&run->removals, &node->alloc, run->undo.removals.max);
     run->undo.now_ms = msy_node_unix_ms(node);
+    run->undo.cancelled = undo_cancelled;
+    run->undo.user = run;
     status = undo_all(run, error);
     msy_buf_fini(&run->removals);
     msy_cut_fini(&run->cut);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the note in a change's metadata that identifies the change as an undo. */
+/* Reads the notes in a change's metadata that identify the change as an undo or a load. */
 #include "state/undo_note.h"
 
 #include "leaf/control.h"
 #include "wire/msgpack_check.h"
 
-bool msy_undo_note(meshsync_bytes meta, meshsync_bytes *text)
+bool msy_note_find(meshsync_bytes meta, const char *key, meshsync_bytes *text)
 {
     struct msy_cursor cursor;
     struct msy_msgpack_head head;
@@ -13,13 +13,18 @@ bool msy_undo_note(meshsync_bytes meta, meshsync_bytes *text)
     msy_cursor_init(&cursor, meta);
     const uint64_t count = msy_mp_read(&cursor, &head) && head.type == MSY_MP_MAP ? head.number : 0;
     for (uint64_t i = 0; i < count && msy_mp_str(&cursor, &name); i++) {
-        if (msy_bytes_equal(name, msy_key_name(MSY_UNDO_NOTE))) {
+        if (msy_bytes_equal(name, msy_key_name(key))) {
             return msy_mp_str(&cursor, text);
         }
         (void)msy_mp_raw(&cursor, &name); /* On failure, the next read fails too and ends the
                                              loop. */
     }
     return false;
+}
+
+bool msy_undo_note(meshsync_bytes meta, meshsync_bytes *text)
+{
+    return msy_note_find(meta, MSY_UNDO_NOTE, text);
 }
 
 meshsync_status msy_undo_note_at(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,

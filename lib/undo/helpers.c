@@ -12,6 +12,17 @@ enum { UNDO_REF_BYTES = 40, UNDO_DOT_BYTES = 10, UNDO_SLACK_BYTES = 1 << 20 };
 /* Maximum size of an undo record that lists no undone changes. */
 enum { UNDO_RECORD_BYTES = MESHSYNC_PATH_BYTES_MAX + 32 };
 
+meshsync_status msy_undo_poll(struct msy_undo *undo, uint64_t work)
+{
+    enum { POLL_WORK = 1024 }; /* About a millisecond. */
+    undo->work += work;
+    if (undo->work < POLL_WORK || undo->cancelled == NULL) {
+        return MESHSYNC_OK;
+    }
+    undo->work = 0;
+    return undo->cancelled(undo->user) ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
+}
+
 uint8_t msy_undo_flags(const struct msy_undo *undo, uint64_t lsn)
 {
     return lsn >= undo->from && lsn <= undo->last ? undo->flags.data[undo->last - lsn] : 0;

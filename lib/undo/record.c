@@ -155,6 +155,7 @@ meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_pathlog *back, u
         if (status == MESHSYNC_OK && note.data != NULL) {
             status = record_add(undo, back, lsn, note, watermark);
         }
+        status = status == MESHSYNC_OK ? msy_undo_poll(undo, 1) : status;
     }
     msy_free(undo->alloc, header, sizeof *header);
     return status == MESHSYNC_OK ? record_erasures(undo, back->txn) : status;

@@ -150,7 +150,8 @@ static meshsync_status select_change(struct selector *at, uint64_t lsn)
         return MESHSYNC_OK;
     }
     if (msy_record_is_stub(&record)) {
-        return select_stub(at, lsn, &record);
+        /* A stub has neither metadata nor a current value that undoing a load could remove. */
+        return choice->load.len > 0 ? MESHSYNC_OK : select_stub(at, lsn, &record);
     }
     status = msy_store_suspect(at->txn, lsn, msy_control_header(&record, at->header));
     if (status != MESHSYNC_OK) {
@@ -161,6 +162,13 @@ static meshsync_status select_change(struct selector *at, uint64_t lsn)
         /* The change is too old. If it is local, every earlier change in the log arrived before it
          * was written and is also too old. The search then ends. */
         return (record.flags & MSY_RECORD_LOCAL) != 0 ? MESHSYNC_E_END : MESHSYNC_OK;
+    }
+    if (choice->load.len > 0) {
+        meshsync_bytes id;
+        if (!msy_note_find(at->header->meta, MSY_LOAD_NOTE, &id) ||
+            !msy_bytes_equal(id, choice->load)) {
+            return MESHSYNC_OK;
+        }
     }
     if (choice->device != NULL) {
         status = select_matches_device(at, &is);
@@ -187,8 +195,17 @@ static meshsync_status select_changes(struct selector *at, meshsync_error *error
         if (cut == NULL || !msy_cut_has(cut, last)) {
             status = select_change(at, last);
         }
+        status = status == MESHSYNC_OK ? msy_undo_poll(at->undo, 1) : status;
     }
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    if (status == MESHSYNC_OK && at->choice->load.len > 0 && at->undo->flags.len == 0) {
+        return msy_fail(
+            error, MESHSYNC_E_NOT_FOUND,
+            "no commit of load %.*s matches: the load wrote nothing, belongs to another "
+            "space, has not arrived or was compacted",
+            (int)at->choice->load.len, (const char *)at->choice->load.data);
+    }
+    return status;
 }
 
 /* ---- Paths ---- */
@@ -303,6 +320,10 @@ static meshsync_status select_ranges(struct selector *at)
         }
         status = msy_pathlog_change(&back, lsn, &change);
         status = status == MESHSYNC_OK ? select_ops(at, change, &any) : status;
+        if (status == MESHSYNC_OK) {
+            undo->ops += change->ops_count;
+            status = msy_undo_poll(undo, change->ops_count);
+        }
         if (status == MESHSYNC_OK && (flags & MSY_UNDO_SELECTED) != 0) {
             undo->report.changes += any ? 1 : 0;
             status = select_extend(at, change);

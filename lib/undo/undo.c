@@ -214,7 +214,9 @@ static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, m
     const size_t bytes = at->request->bytes.len;
     const uint32_t intents = at->request->intents_count;
     at->request_begun = intents;
-    meshsync_status status = undo_enter(at, key);
+    at->undo->visited += 1;
+    meshsync_status status = msy_undo_poll(at->undo, 1);
+    status = status == MESHSYNC_OK ? undo_enter(at, key) : status;
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* The collection has no
                                                                          schema. */

@@ -22,6 +22,7 @@ struct msy_undo_filter {
     uint32_t commits_count;
     const struct msy_cut *cut; /* Only changes outside this cut; NULL for any. */
     const uint8_t *device;     /* Only changes by this device; NULL for any. */
+    meshsync_bytes load;       /* Only changes of the load with this id; empty for any. */
     uint64_t since_ms;         /* Only changes with a timestamp at or after this time. */
     uint64_t until_ms;         /* Only changes with a timestamp before this time; UINT64_MAX for
                                   any. */
@@ -119,6 +120,12 @@ struct msy_undo {
     size_t before_len;
     uint32_t ops_max; /* Maximum number of ops in one step. */
     struct msy_undo_report report, step;
+    bool (*cancelled)(
+        void *user); /* Set by the caller, and polled during long loops. May be NULL. */
+    void *user;
+    uint64_t work;    /* Counts ops, changes and paths, to decide when to poll. */
+    uint64_t ops;     /* Number of ops in the affected changes. */
+    uint64_t visited; /* Number of paths processed so far. With `ops`, it estimates the progress. */
 };
 
 void msy_undo_init(struct msy_undo *undo, struct msy_alloc *alloc, uint32_t space);

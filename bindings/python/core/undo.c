@@ -2,7 +2,18 @@
 /* Wraps meshsync_undo(), which reverts selected changes. */
 #include "core.h"
 
-/* undo(space, (commit, to, device, since, until, table, prefix, why, dry_run), mass)
+/* Briefly takes the GIL to check for Ctrl-C. `user` points to the saved thread state. */
+static int32_t undo_check_signals(void *user, uint32_t permille)
+{
+    PyThreadState **state = user;
+    (void)permille;
+    PyEval_RestoreThread(*state);
+    const int interrupted = PyErr_CheckSignals();
+    *state = PyEval_SaveThread();
+    return interrupted;
+}
+
+/* undo(space, (commit, to, device, since, until, table, prefix, why, dry_run), mass, load)
  * -> (changes, changed, restored, left, lost, added, commits, version) */
 static PyObject *undo_run(PyObject *module, PyObject *args)
 {
@@ -16,9 +27,10 @@ static PyObject *undo_run(PyObject *module, PyObject *args)
     meshsync_undo_report report = {.size = sizeof report};
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!(zzzzzzOzp)|p", core.space, &space, &selection.commit,
+    if (!PyArg_ParseTuple(args, "O!(zzzzzzOzp)|pz", core.space, &space, &selection.commit,
                           &selection.to, &device, &selection.since, &selection.until,
-                          &selection.collection, &prefix, &selection.why, &dry_run, &mass) ||
+                          &selection.collection, &prefix, &selection.why, &dry_run, &mass,
+                          &selection.load) ||
         core_check(space->node) != 0) {
         return NULL;
     }
@@ -35,9 +47,14 @@ static PyObject *undo_run(PyObject *module, PyObject *args)
     selection.dry_run = dry_run;
     selection.mass = (uint64_t)mass;
     PyThreadState *state = core_release_gil(space->node);
+    selection.progress = undo_check_signals;
+    selection.user = &state;
     const meshsync_status status = meshsync_undo(space->handle, &selection, &report, &error);
     core_acquire_gil(space->node, state);
     Py_XDECREF(kept);
+    if (PyErr_Occurred()) {
+        return NULL;
+    }
     meshsync_token_format(&report.version, version);
     return status != MESHSYNC_OK
                ? core_raise(status, &error)

@@ -1,14 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Undo: reverts a commit, a device's changes, or all changes since a version."""
+"""Undo: reverts a commit, a load, a device's changes, or all changes since a version."""
 
 from __future__ import annotations
 
 from datetime import datetime
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from . import _core
 from ._access import Access, device_of
 from ._arguments import flag
+from ._errors import Invalid
 from ._history import version_or_none
 
 
@@ -32,6 +33,15 @@ class Undone(NamedTuple):
     """The version of the last commit, or "" if nothing was committed."""
 
 
+class LoadResult(Protocol):
+    """What undo() needs from the result of Table.load()."""
+
+    @property
+    def id(self) -> str | None: ...
+    @property
+    def version(self) -> str | None: ...
+
+
 class UndoMixin(_core.Space):
     """Adds undo() to Space."""
 
@@ -39,10 +49,11 @@ class UndoMixin(_core.Space):
              device: str | Access | None = None, since: str | datetime | None = None,
              until: str | datetime | None = None, table: str | None = None, prefix: str = "",
              why: str | None = None, dry_run: bool = False,
-             mass: bool = False) -> Undone:
+             mass: bool = False, load: LoadResult | str | None = None) -> Undone:
         """Revert changes on all nodes. Newer writes are kept.
 
-        Select the changes with `commit`, with `to`, or with any of `device`, `since` and `until`.
+        Select the changes with `commit`, with `load`, with `to`, or with any of `device`, `since`
+        and `until`. If Ctrl-C interrupts the call, repeat it to complete the undo.
 
         Args:
             commit: Undo the commit with this version.
@@ -55,6 +66,8 @@ class UndoMixin(_core.Space):
             why: The reason, stored with the undo's commits.
             dry_run: Return the result without changing anything.
             mass: Allow deleting more keys than a table's delete guard permits. See set_policy().
+            load: Undo all commits of this load. Pass the result of Table.load(), the `load`
+                attribute of its exception, or its id.
 
         Raises:
             Refused: A delete guard refuses the undo. This also applies to a dry run.
@@ -62,5 +75,14 @@ class UndoMixin(_core.Space):
         dry_run, mass = flag("dry_run", dry_run), flag("mass", mass)
         since, until, to = (version_or_none(version) for version in (since, until, to))
         author = None if device is None else device_of(self, device)
+        if load is not None and not isinstance(load, str):
+            if not hasattr(load, "id"):
+                raise TypeError("load must be the result of Table.load() or its id, not "
+                                f"{type(load).__name__}")
+            if not load.id and load:
+                raise Invalid("the load was part of a transaction: undo that transaction's commit")
+            if not load.id or not load.version:
+                return Undone(0, 0, 0, 0, 0, 0, 0, "")
+            load = load.id
         return Undone(*_core.undo(
-            self, (commit, to, author, since, until, table, prefix, why, dry_run), mass))
+            self, (commit, to, author, since, until, table, prefix, why, dry_run), mass, load))
