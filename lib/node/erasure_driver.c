@@ -3,6 +3,7 @@
  * thread then removes the old values from the log. */
 #include "node/erasure_driver.h"
 
+#include "base/interrupt.h"
 #include "node/compact_driver.h"
 #include "node/maintenance_throttle.h"
 
@@ -133,13 +134,16 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
     struct msy_cursor cursor;
     uint32_t waited_ms = 0;
     msy_cursor_init(&cursor, keys);
-    /* Finish earlier erasures first. Ignore any error, because a failed earlier erasure must not
+    /* Finish earlier erasures first. Ignore a failure, because a failed earlier erasure must not
      * prevent the new keys from being deleted. */
-    (void)erasure_steps(space, &answer, NULL);
+    meshsync_status status = erasure_steps(space, &answer, error);
+    status = status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_OK;
     const uint32_t before = answer.received.accepted;
-    meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0) {
-        status = erasure_commit(space, erasure, &cursor, &report->version, error);
+        status = msy_interrupt_poll(error);
+        if (status == MESHSYNC_OK) {
+            status = erasure_commit(space, erasure, &cursor, &report->version, error);
+        }
     }
     for (bool again = true; again && status == MESHSYNC_OK;) {
         status = erasure_steps(space, &answer, error);

@@ -14,9 +14,12 @@
 #include <unistd.h>
 
 #include "base/buf.h"
+#include "base/interrupt.h"
 #include "secure/crypto.h"
 
 enum { FILE_BLOCK_BYTES = 1 << 20, FILE_FOLDER_BYTES_MAX = 2048 };
+/* While a stream is not ready, the interrupt handler is polled at this interval. */
+enum { FILE_WAIT_MS = 50 };
 
 static meshsync_status file_status(int errno_value)
 {
@@ -71,6 +74,9 @@ meshsync_status msy_file_read(const struct msy_file *file, void *bytes, size_t l
 {
     uint8_t *to = (uint8_t *)bytes;
     while (len > 0) {
+        if (msy_interrupt_poll(error) != MESHSYNC_OK) {
+            return MESHSYNC_E_CANCELLED;
+        }
         ssize_t got = pread(file->fd, to, len, (off_t)at);
         if (got < 0 && errno == EINTR) {
             continue;
@@ -167,13 +173,18 @@ static meshsync_status file_transfer(const struct msy_file *file, short events, 
     size_t done = 0;
     ssize_t n = 1;
     while (done < *len && n != 0) {
+        if (msy_interrupt_poll(error) != MESHSYNC_OK) {
+            return MESHSYNC_E_CANCELLED;
+        }
+        const int ready = poll(&stream, 1, FILE_WAIT_MS); /* The transfer reports any error. */
+        if (ready == 0 || (ready < 0 && errno == EINTR)) {
+            continue;
+        }
         n = events == POLLIN ? read(stream.fd, bytes + done, *len - done)
                              : write(stream.fd, bytes + done, *len - done);
         if (n >= 0) {
             done += (size_t)n;
-        } else if (errno == EAGAIN) {
-            (void)poll(&stream, 1, -1); /* The next attempt reports any error. */
-        } else if (errno != EINTR) {
+        } else if (errno != EAGAIN && errno != EINTR) {
             return msy_file_fail(file, errno, events == POLLIN ? "read failed" : "write failed",
                                  error);
         }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/interrupt.h"
 #include "store/lmdb_page_check.h"
 #include "store/lmdb_small_tables.h"
 
@@ -361,7 +362,10 @@ static uint8_t *check_page_at(struct check *at, uint32_t level)
 static meshsync_status check_enter(struct check *at, uint64_t page, uint32_t level, bool leaf)
 {
     uint8_t *bytes = check_page_at(at, level);
-    meshsync_status status = check_take(at, page, 1);
+    meshsync_status status = msy_interrupt_poll(at->error);
+    if (status == MESHSYNC_OK) {
+        status = check_take(at, page, 1);
+    }
     if (status == MESHSYNC_OK) {
         status = check_read(at->fd, bytes, (size_t)at->file.page_bytes, page * at->file.page_bytes,
                             at->error);

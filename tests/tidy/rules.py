@@ -130,6 +130,8 @@ MAY_CALL = {
 # Variables that outlive a call, in the core; each is known to be harmless.
 MAY_KEEP = {
     "lib/base/error.c": ("assert_failures",),
+    # Set by the application for its own threads, and never polled by a state machine.
+    "lib/base/interrupt.c": ("interrupt",),
     # A forked child has nothing else by which it could find what to close.
     "lib/base/close_on_fork.c": ("inherit_noted", "inherit_pid"),
 }

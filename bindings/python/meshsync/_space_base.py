@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 from contextvars import ContextVar
+from typing import Any, cast
 
 from . import _core
 from ._escape import escaped
@@ -16,10 +17,18 @@ class SpaceBase(_core.Space):
     node: NodeBase
     name: str
     id: str
-    _current_txn: ContextVar[_core.Txn | None]
+    _current_txn: ContextVar[Any]
+    """The innermost transaction block of a task or thread. See _txn.py."""
+
+    def _txn(self) -> _core.Txn | None:
+        """Return the open transaction that the caller's reads and writes belong to."""
+        found = self._current_txn.get()
+        while isinstance(found, list):
+            found = found[0]
+        return cast("_core.Txn | None", found)
 
     def _in_txn(self) -> bool:
-        return self._current_txn.get() is not None
+        return self._txn() is not None
 
     @property
     def digest(self) -> str:
