@@ -4,6 +4,9 @@
 
 #include <meshsync/interrupt.h>
 
+#include <stdbool.h>
+#include <stddef.h>
+
 struct interrupt {
     meshsync_interrupt_fn handler;
     void *user;
