@@ -255,6 +255,9 @@ struct core_write {
     meshsync_condition condition; /* Used by CORE_PUT and CORE_DELETE. */
     int64_t delta;                /* Used by CORE_ADD. */
     meshsync_bytes element;       /* Used by CORE_SET_ADD and CORE_SET_REMOVE. */
+    /* If not NULL, this function performs the write, and `kind` is ignored. */
+    meshsync_status (*perform)(meshsync_txn *txn, const struct core_write *write,
+                               meshsync_error *error);
 };
 /* Writes in the current transaction and returns None. Without a current transaction, commits the
  * write durably and returns its version as a str. */
