@@ -7,6 +7,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "signals.h"
+
 struct core_module core;
 
 /* Number of object locks that this thread holds. A Python finalizer may run on this thread while a
@@ -23,6 +25,9 @@ PyObject *core_raise_message(meshsync_status status, const char *message)
 PyObject *core_raise(meshsync_status status, const meshsync_error *error)
 {
     const bool detailed = error != NULL && error->status == status && error->message[0] != '\0';
+    if (core_signal_raise()) {
+        return NULL;
+    }
     if (core.raise == NULL) {
         PyErr_SetString(PyExc_RuntimeError, meshsync_strerror(status));
         return NULL;
@@ -114,6 +119,7 @@ void core_after_fork(void)
 {
     core.forks += 1;
     locks_held = 0;
+    core_signals_start();
 }
 
 void core_free(PyObject *self)

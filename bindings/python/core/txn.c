@@ -12,6 +12,11 @@ struct core_txn *core_space_txn(struct core_space *space)
         return NULL;
     }
     PyObject *found = PyObject_CallNoArgs(space->get_txn);
+    while (found != NULL && PyList_Check(found)) { /* Follow the links described in _txn.py. */
+        PyObject *next = PySequence_GetItem(found, 0);
+        Py_DECREF(found);
+        found = next;
+    }
     if (found == NULL || !PyObject_TypeCheck(found, core.txn)) {
         Py_XDECREF(found);
         return NULL;
