@@ -43,6 +43,7 @@ PACKAGE_LAYERS = (
 )
 
 CORE_LAYERS = (
+    ("signals",),
     ("log_queue", "msgpack", "runtime"),
     ("value",),
     ("row", "snapshot", "txn"),

@@ -44,6 +44,9 @@ static meshsync_status txn_write(meshsync_txn *txn, const struct core_write *wri
 {
     const char *collection = write->collection;
     const meshsync_path *path = write->path;
+    if (write->perform != NULL) {
+        return write->perform(txn, write, error);
+    }
     switch (write->kind) {
     case CORE_PUT:
         return meshsync_txn_put(txn, collection, path, write->value, &write->condition, error);

@@ -220,7 +220,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
                 warn(f"merge={merge!r} has no effect: table {name!r} does not exist, and a "
                      "read-only node cannot create it")
             return False
-        txn = self._current_txn.get()
+        txn = self._txn()
         if txn is not None and txn.has_read:
             raise WrongState(f"{name!r} cannot be created or changed now, because this transaction "
                              "has already read data: open it before the first read")

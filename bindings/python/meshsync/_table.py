@@ -263,7 +263,7 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[str, Any]):
     def _fill_all(self, pairs: Iterable[Any], done: Callable[[int], object] | None = None,
                   ttl: Span | None = None, **said: Unpack[LineageArgs]) -> int:
         """Write (key, value) pairs as _bulk() would, but in C. Returns the number of pairs."""
-        outer = self.space._current_txn.get()
+        outer = self.space._txn()
         rest = iter(pairs)
         count, pair = 0, None
         while outer is None:
