@@ -6,27 +6,37 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import io
+import math
 import os
-from collections.abc import Iterator
-from errno import EEXIST, EISDIR, ENOENT
-from typing import Any
+import tempfile
+import threading
+import time
+from collections.abc import Iterable, Iterator
+from datetime import datetime
+from errno import EISDIR, ENOENT, ENOTDIR, ENOTEMPTY
+from typing import Any, SupportsIndex
 
-from fsspec.spec import AbstractFileSystem
+from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 from fsspec.transaction import Transaction
 
-from . import _core, _node, _options
-from ._arguments import DEFAULT, flag, integer, warn
-from ._errors import Conflict, Invalid, Limit, NotFound, ReadOnly, WrongType
-from ._node import Table
+from . import _files, _open, _options
+from ._arguments import DEFAULT, flag, integer, text, warn
+from ._errors import Invalid, Limit, NotFound, ReadOnly, WrongState, WrongType
+from ._files import Batch, Content, Path
+from ._node import Node, Snapshot, Space, Table
+from ._values import from_us
 
-FILE_BYTES_MAX = 4 << 20
 _NAME_BYTES_MAX = 64
+_KEY_BYTES_MAX = 478
+# A call that reads many files renews its snapshot after this time, before the snapshot expires.
+_SNAPSHOT_S_MAX = 20
 # Arguments that fsspec itself uses or passes along. They concern caching and progress, not results.
 _FSSPEC_OPTIONS = {
     "asynchronous", "block_size", "cache_options", "cache_type", "callback", "detail",
     "listings_expiry_time", "loop", "max_paths", "maxdepth", "on_error", "refresh", "size",
     "skip_instance_cache", "use_listings_cache", "withdirs"}
 _WRITE_OPTIONS = {"if_absent", "if_seen", "ttl"}
+_Changes = Iterable[tuple[Path, str, Content | None]]
 
 
 def _unused(options: dict[str, Any]) -> None:
@@ -37,73 +47,214 @@ def _unused(options: dict[str, Any]) -> None:
         warn(f"{name} has no effect on the meshsync file system: remove it")
 
 
-def _missing(path: str, why: str = "no such value") -> FileNotFoundError:
-    return FileNotFoundError(ENOENT, why, f"meshsync://{path}")
+def _missing(path: Path, why: str = "no such file") -> FileNotFoundError:
+    return FileNotFoundError(ENOENT, why, str(path))
 
 
-def _folder(path: str) -> dict[str, Any]:
-    return {"name": path, "size": 0, "type": "directory"}
+def _name(path: Path) -> str:
+    return "/".join(filter(None, path))
 
 
-def _file(table: Table, path: str, key: str) -> dict[str, Any]:
-    try:
-        with table.view(key) as data:
-            return {"name": path, "size": data.nbytes, "type": "file"}
-    except WrongType:  # The value is neither bytes nor str.
-        return {"name": path, "size": None, "type": "other"}
+def _folder(path: Path) -> dict[str, Any]:
+    return {"name": _name(path), "size": 0, "type": "directory"}
 
 
-def _children(table: Table, prefix: str) -> Iterator[tuple[str, bool]]:
-    """Yield (name, is_folder) for each direct child of a prefix, without scanning subfolders."""
-    start: str | None = None
-    while True:
-        for key in table.keys(prefix=prefix, start=start):
-            name, below, _ = key[len(prefix):].partition("/")
-            if name:  # Paths cannot name keys with "//".
-                yield name, bool(below)
-            if below:
-                start = f"{prefix}{name}0"  # Skip the subfolder: "0" follows "/" in ASCII.
-                break
+def _fits(key: str) -> bool:
+    return len(key.encode(errors="replace")) + key.count("\0") <= _KEY_BYTES_MAX
+
+
+def _check_table_name(name: str) -> None:
+    if len(name.encode()) > _NAME_BYTES_MAX or "\0" in name:
+        raise Invalid(f"{name!r} is not a table name: use at most {_NAME_BYTES_MAX} bytes")
+
+
+class _Folder:
+    """One table in a snapshot, with the changes of the current transaction applied to it."""
+
+    def __init__(self, table: Table | None, pending: Batch | None) -> None:
+        self.table, self._pending = table, pending
+
+    def _change(self, path: Path) -> _files.Change | None:
+        return None if self._pending is None else self._pending.changes.get(path)
+
+    def content(self, path: Path) -> Content | None:
+        change = self._change(path)
+        if change is not None and change.mode != "a":
+            return None if change.mode == "d" else _files.joined(change.pieces)
+        found = None if self.table is None else _files.stored(self.table, path)
+        if change is None:
+            return found
+        return _files.joined(change.pieces if found is None else (found.loaded(), *change.pieces))
+
+    def file(self, path: Path) -> dict[str, Any] | None:
+        """Return the details of a file, or None if it does not exist."""
+        try:
+            content = self.content(path)
+        except WrongType:
+            return {"name": _name(path), "size": None, "type": "other"}
+        if content is None:
+            return None
+        change = self._change(path)
+        if change is not None or self.table is None:
+            modified = change and change.at
         else:
-            return
+            siblings = self.table._source()._entry(path.table, path.key)[2]
+            modified = from_us((max(hlc for _, _, hlc in siblings) >> 16) * 1000)
+        return {"name": _name(path), "size": content.size, "type": "file", "mtime": modified}
+
+    def keys(self, folder: Path, start: str = "") -> Iterator[str]:
+        """Iterate over the keys below a folder, in order."""
+        prefix = f"{folder.key}/" if folder.key else ""
+        start = start or prefix
+        found: Iterable[str] = ()
+        if self.table is not None and _fits(start):
+            found = self.table.keys(prefix=prefix, start=start or None)
+        if self._pending is None:
+            return iter(found)
+        return self._pending.keys(folder._replace(key=prefix), start, found)
+
+    def children(self, folder: Path) -> Iterator[tuple[Path, bool]]:
+        """Yield (path, is_folder) for each child of a folder, without scanning subfolders."""
+        prefix = f"{folder.key}/" if folder.key else ""
+        start, last = "", None
+        while True:
+            for key in self.keys(folder, start):
+                name, below, _ = key[len(prefix):].partition("/")
+                if name and key != last:  # Paths cannot name keys with "//".
+                    yield folder._replace(key=prefix + name), bool(below)
+                last = key
+                if below:
+                    start = f"{prefix}{name}0"  # Skip the subfolder: "0" follows "/" in ASCII.
+                    break
+            else:
+                return
 
 
-class _WriteBuffer(io.BytesIO):
-    """A writable file that is buffered in memory and stored atomically on close."""
+class _Reader(AbstractBufferedFile):
+    """A file as it was when it was opened."""
 
-    def __init__(self, fs: MeshFileSystem, path: str, data: bytes, new: bool, now: bool) -> None:
-        super().__init__(data)
-        self.seek(0, io.SEEK_END)
-        self.path = path
-        self._fs, self._new, self._now = fs, new, now
-        self._wanted = True
-        self._data = b""
+    def __init__(self, fs: MeshFileSystem, path: str, content: Content,
+                 options: dict[str, Any]) -> None:
+        self._content = content
+        super().__init__(fs, path, "rb", options.get("block_size") or _files.PART_BYTES,
+                         cache_type=options.get("cache_type")
+                         or ("readahead" if content.parts else "none"),
+                         cache_options=options.get("cache_options"), size=content.size)
+
+    def _fetch_range(self, start: int, end: int) -> bytes:
+        end = min(end, self._content.size)
+        return self._content.read(start, end) if start < end else b""
+
+    def read1(self, size: int = -1) -> Any:
+        return self.read(size)
+
+    def readline(self, size: int | None = -1) -> bytes:
+        """Read a line. fsspec's own method takes no size, and reads a block for each line."""
+        line = b""
+        left = math.inf if size is None or size < 0 else size
+        while not line.endswith(b"\n") and (data := self.read(min(len(line) + 256, left))):
+            used = data.find(b"\n") + 1 or len(data)
+            self.seek(used - len(data), os.SEEK_CUR)
+            line += data[:used]
+            left -= used
+        return line
+
+    def getvalue(self) -> bytes:
+        return self._content.read(0, self._content.size)
+
+
+class _Writer(io.BufferedIOBase):
+    """A writable file that is buffered locally, and stored atomically when it is closed."""
+
+    def __init__(self, fs: MeshFileSystem, path: Path, mode: str, offset: int,
+                 autocommit: bool) -> None:
+        """`offset` is the size of the file that is appended to. The buffer has a hole there."""
+        self.fs, self.path, self.mode = fs, _name(path), mode
+        self._path, self._offset, self._autocommit = path, offset, autocommit
+        self._pending = None if autocommit else fs._pending()
+        self._buffer = tempfile.SpooledTemporaryFile(_files.VALUE_BYTES_MAX)
+        if offset > _files.VALUE_BYTES_MAX:
+            self._buffer.rollover()
+        self.size = self._buffer.seek(offset)
+
+    def _open_buffer(self) -> Any:
+        if self.closed:
+            raise ValueError("I/O operation on closed file")
+        return self._buffer
+
+    def writable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def readable(self) -> bool:
+        return self.mode != "ab"
+
+    def tell(self) -> int:
+        return int(self._open_buffer().tell())
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        if whence == os.SEEK_END:
+            offset, whence = self.size + offset, os.SEEK_SET
+        return int(self._open_buffer().seek(offset, whence))
+
+    def read(self, size: int | None = -1) -> bytes:
+        if not self.readable():
+            raise io.UnsupportedOperation("the file is open for appending: open it with 'rb'")
+        return bytes(self._open_buffer().read(size))
+
+    read1 = read
 
     def write(self, data: Any) -> int:
-        """Buffer data. Raises Limit before the buffer would exceed the maximum file size."""
-        if self.tell() + memoryview(data).nbytes > FILE_BYTES_MAX:
-            self._wanted = False
-            raise Limit(f"meshsync://{self.path} would be over {FILE_BYTES_MAX >> 20} MiB, the "
-                        "maximum size of a value: write it in parts, each under its own key")
-        return super().write(data)
+        if self.mode == "ab":
+            self.seek(self.size)
+        try:
+            count = int(self._open_buffer().write(data))
+        except OSError:
+            self.discard()  # Never store a file with a gap.
+            raise
+        self.size = max(self.size, self.tell()) if count else self.size
+        return count
+
+    def truncate(self, size: int | None = None) -> int:
+        size = self.tell() if size is None else size
+        if size < self._offset:
+            raise io.UnsupportedOperation("the file is open for appending: open it with 'wb'")
+        self._open_buffer().truncate(size)
+        self.size = min(self.size, size)
+        return size
+
+    def _read(self, start: int, end: int) -> bytes:
+        self._buffer.seek(self._offset + start)
+        return self._buffer.read(end - start)
+
+    def getvalue(self) -> bytes:
+        at = self.tell()
+        data = self._read(0, self.size - self._offset)
+        self.seek(at)
+        return data
 
     def commit(self) -> None:
-        """Store the file. An fsspec transaction calls this when it completes."""
-        if self._wanted:
-            self._wanted = False
-            self._fs._store(self.path, self._data if self.closed else self.getvalue(), self._new)
+        """Store the file, or add it to the transaction in which it was opened."""
+        if not self._buffer.closed:
+            with self._buffer:
+                content = Content(self.size - self._offset, self._read)
+                self.fs._change([(self._path, self.mode[0], content)], self._pending)
+        super().close()
 
     def discard(self) -> None:
         """Drop the buffered data, leaving the stored file unchanged."""
-        self._wanted = False
+        self._buffer.close()
+        super().close()
 
     def close(self) -> None:
-        """Close the file and store it, unless an fsspec transaction will store it later."""
-        if not self.closed:
-            self._data = self.getvalue() if self._wanted else b""
-            super().close()
-            if self._now:
+        """Close the file. With autocommit=False outside a transaction, commit() stores it."""
+        try:
+            if self._autocommit or self._pending is not None:
                 self.commit()
+        finally:
+            super().close()
 
     def __exit__(self, kind: Any, *args: Any) -> None:
         if kind is not None:
@@ -112,31 +263,68 @@ class _WriteBuffer(io.BytesIO):
 
 
 class _FileTransaction(Transaction):
-    """Implements `with fs.transaction:`. The files of each space appear atomically on all nodes."""
+    """Implements `with fs.transaction:`. The changes to a space appear atomically on all nodes."""
+
+    def __init__(self, fs: MeshFileSystem, **options: Any) -> None:
+        super().__init__(fs, **options)
+        self.batch = Batch()
+        self._depth = 0
+        self._failed = False
+
+    def start(self) -> None:
+        """Start the transaction. A nested block becomes part of the outer one."""
+        self._depth += 1
+        self.fs._intrans, self.fs._transaction = True, self
+
+    def __exit__(self, kind: Any, *args: Any) -> None:
+        self.complete(kind is None)
 
     def complete(self, commit: bool = True) -> None:
-        """Store all files, or none if `commit` is false."""
-        with contextlib.ExitStack() as spaces:
-            try:
-                if commit:
-                    for file in self.files:  # A transaction cannot see tables created later.
-                        self.fs._table(file.path)
-                    for name in {file.path.split("/")[0] for file in self.files}:
-                        spaces.enter_context(self.fs._space(name).txn())
-            except BaseException:
-                super().complete(False)
-                raise
-            super().complete(commit)
+        """Make all changes, or none if `commit` is false."""
+        self._depth = max(self._depth - 1, 0)
+        self._failed |= not commit
+        if self._depth:
+            return
+        try:
+            if commit and self._failed:
+                raise WrongState("no file was changed, because a nested transaction failed: retry "
+                                 "the whole transaction")
+            if commit:
+                for file in self.files:  # Some may still be open.
+                    file.commit()
+                self.batch.commit(self.fs._space, atomic=True)
+        finally:
+            while self.files:
+                self.files.pop().discard()
+            self.batch.close()
+            self.batch, self._failed = Batch(), False
+            self.fs._intrans, self.fs._transaction = False, None
+
+
+class _Pairs:
+    """Stands in for a file system in fsspec's copy(), to learn where each file would go."""
+
+    def __init__(self, fs: MeshFileSystem) -> None:
+        self._fs = fs
+        self.found: list[tuple[Path, Path]] = []
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._fs, name)
+
+    def cp_file(self, path1: str, path2: str) -> None:
+        if not self._fs.isdir(path1):
+            self.found.append((self._fs._path(path1), self._fs._path(path2)))
 
 
 class MeshFileSystem(AbstractFileSystem):
-    """Exposes spaces and tables as folders, and bytes or str values as files of up to 4 MiB.
+    """Exposes spaces and tables as folders, and bytes or str values as files.
 
-    Create a space with mkdir() or through the node. A table is created with its first file.
+    Create a space with mkdir() or through the node. A table is created with its first file. If
+    another process has the node open for writing, the file system writes through that process.
 
     Args:
         node: The node's folder.
-        read_only: Open for reading only, which works while another process writes.
+        read_only: Open for reading only.
         network: Pass False to stay offline.
         **options: Further arguments for meshsync.open().
     """
@@ -154,167 +342,354 @@ class MeshFileSystem(AbstractFileSystem):
         self._folder = os.fspath(node)
         self._read_only = flag("read_only", read_only)
         self._settings = {name: value for name, value in options.items()
-                          if name in ("listen", "peers", "lan") or _options.exists(name)}
+                          if name in ("client", "listen", "peers", "lan") or _options.exists(name)}
         _unused({name: value for name, value in options.items() if name not in self._settings})
         if network is not DEFAULT:
             self._settings["network"] = flag("network", network)
-        self._node: _node.Node | None = None
+        self._node: Node | None = None
+        self._thread = threading.local()
+        self._made: Path | None = None
+
+    def start_transaction(self) -> Any:
+        """Start a transaction that end_transaction() commits."""
+        self.transaction.start()
+        return self.transaction
+
+    def end_transaction(self) -> None:
+        """Commit the transaction."""
+        self.transaction.complete()
+
+    def _pending(self) -> Batch | None:
+        return self.transaction.batch if self._intrans else None
 
     # Path resolution.
 
-    def _opened(self) -> _node.Node:
+    def _opened(self) -> Node:
         if self._node is None or self._node.closed:  # After a fork, the node reports closed.
-            self._node = _node.open(self._folder, read_only=self._read_only, **self._settings)
+            self._node = _open.open(self._folder, read_only=self._read_only, **self._settings)
         return self._node
 
-    def _space(self, name: str) -> _node.Space:
+    def _space(self, name: str) -> Space:
+        node = self._opened()
         try:
-            return self._opened().space(name, create=False)
+            return node.space(name, create=False)
         except (NotFound, Invalid):
-            raise _missing(name, "no such space: create it with mkdir() or join it with "
-                           "node.join()") from None
+            raise _missing(Path(name, "", ""), "no such space: create it with mkdir() or join it "
+                           "with node.join()") from None
 
-    def _parts(self, path: str) -> tuple[str, str, str]:
+    def _path(self, path: str) -> Path:
         space, _, rest = self._strip_protocol(path).partition("/")
         table, _, key = rest.partition("/")
-        return space, table, key
-
-    def _table(self, path: str) -> Table:
-        """Return the table of a path for writing, creating it if necessary."""
-        space, table, _ = self._parts(path)
-        return self._space(space).table(table)
+        return Path(space, table, key)
 
     @contextlib.contextmanager
-    def _reading(self, path: str) -> Iterator[tuple[Table, str]]:
-        """Yield the table of a path in a new snapshot, and the key."""
-        space, table, key = self._parts(path)
-        with self._space(space).snapshot() as now:
+    def _consistently(self) -> Iterator[dict[str, tuple[float, Snapshot]]]:
+        """Make the reads of this thread share a snapshot, so that they see whole transactions."""
+        snapshots = getattr(self._thread, "snapshots", None)
+        if snapshots is not None:
+            yield snapshots
+            return
+        snapshots = self._thread.snapshots = {}
+        try:
+            yield snapshots
+        finally:
+            self._thread.snapshots = None
+            for _, snapshot in snapshots.values():
+                snapshot.close()
+
+    @contextlib.contextmanager
+    def _reading(self, path: Path) -> Iterator[_Folder]:
+        """Yield the table of a path. Raises FileNotFoundError if there is none."""
+        self._made = None
+        with self._consistently() as snapshots:
+            if time.monotonic() > snapshots.get(path.space, (-math.inf,))[0]:
+                snapshots[path.space] = (time.monotonic() + _SNAPSHOT_S_MAX,
+                                         self._space(path.space).snapshot())
+            pending = self._pending()
             try:
-                found = now[table]
+                table = snapshots[path.space][1][path.table]
             except (NotFound, Invalid):
-                raise _missing(path) from None
-            if not isinstance(found, Table):
-                raise WrongType(f"meshsync://{space}/{table} is not a table and cannot hold files: "
-                                f"{found!r}")
-            yield found, key
+                if pending is None or path._replace(key="") not in pending.tables:
+                    raise _missing(path) from None
+                table = None
+            if table is not None and (not isinstance(table, Table)
+                                      or getattr(table, "key_kinds", None)):
+                raise WrongType(f"{path._replace(key='')} is not a table with text keys and cannot "
+                                f"hold files: {table!r}")
+            yield _Folder(table, pending)
 
     @contextlib.contextmanager
-    def _viewing(self, path: str) -> Iterator[memoryview]:
-        """Yield a zero-copy view of a file's content."""
-        with self._reading(path) as (table, key):
-            if not key:
-                raise IsADirectoryError(EISDIR, "a table is a folder, not a file",
-                                        f"meshsync://{path}")
-            try:
-                data = table.view(key)
-            except NotFound:
-                raise _missing(path) from None
-            except WrongType:
-                raise WrongType(f"meshsync://{path} is not a file, because it is neither bytes nor "
-                                "str: read it with table[key]") from None
-            with data:
-                yield data
+    def _content(self, path: Path) -> Iterator[Content]:
+        if path.table:
+            with self._reading(path) as folder:
+                if path.key and (content := folder.content(path)) is not None:
+                    yield content
+                    return
+                if path.key:  # Zarr and fsspec's mappers expect this error for a subfolder too.
+                    raise _missing(path)
+        self.info(_name(path))
+        raise IsADirectoryError(EISDIR, "is a folder, not a file", str(path))
 
     # Reading.
 
     def info(self, path: str, **options: Any) -> dict[str, Any]:
-        """Return the name, size and type of a file or folder."""
+        """Return the name, size and type of a file or folder, and the `mtime` of a file."""
         _unused(options)
-        path = self._strip_protocol(path)
-        space, table, _ = self._parts(path)
-        if not table:
-            if space:
-                self._space(space)
-            return _folder(path)
-        with self._reading(path) as (found, key):
-            if not key:
-                return _folder(path)
-            if key in found:
-                return _file(found, path, key)
-            if any(True for _ in found.keys(prefix=f"{key}/", limit=1)):
-                return _folder(path)
-        raise _missing(path)
+        at = self._path(path)
+        if not at.table:
+            if at.space:
+                self._space(at.space)
+            return _folder(at)
+        with self._reading(at) as folder:
+            if at.key and (found := folder.file(at)) is not None:
+                return found
+            if not at.key or next(folder.keys(at), None) is not None:
+                return _folder(at)
+        raise _missing(at)
+
+    def _type(self, path: str) -> Any:
+        # fsspec's own tests for existence would take any failure, such as Locked, for "no".
+        try:
+            return self.info(path)["type"]
+        except (FileNotFoundError, WrongType):
+            return None
+
+    def exists(self, path: str, **options: Any) -> bool:
+        """Return whether a file or folder exists. Raises if the node cannot be read."""
+        _unused(options)
+        return self._type(path) is not None
+
+    def isfile(self, path: str) -> bool:
+        """Return whether a path is a file. Raises if the node cannot be read."""
+        return bool(self._type(path) == "file")
+
+    def isdir(self, path: str) -> bool:
+        """Return whether a path is a folder. Raises if the node cannot be read."""
+        return bool(self._type(path) == "directory")
 
     def ls(self, path: str, detail: bool = True, **options: Any) -> list[Any]:
         """List a folder. A "/" within a key separates subfolders."""
         _unused(options)
         detail = flag("detail", detail)
-        path = self._strip_protocol(path)
-        space, table, _ = self._parts(path)
-        if not space:
-            found = [_folder(name) for name in self._opened().spaces()]
-        elif not table:
-            tables = self._space(space).tables().items()
-            found = [_folder(f"{space}/{name}") for name, kind in tables if kind == "table"]
+        at = self._path(path)
+        found: list[Any]
+        if not at.space:
+            found = [_folder(Path(name, "", "")) for name in self._opened().spaces()]
+        elif not at.table:
+            pending = self._pending()
+            tables = {at._replace(table=name)
+                      for name, kind in self._space(at.space).tables().items() if kind == "table"}
+            tables |= {new for new in (pending.tables if pending else ()) if new.space == at.space}
+            found = [_folder(table) for table in sorted(tables)]
         else:
-            with self._reading(path) as (rows, key):
-                prefix = f"{key}/" if key else ""
-                found = [_folder(f"{path}/{name}") if folder
-                         else _file(rows, f"{path}/{name}", prefix + name)
-                         for name, folder in _children(rows, prefix)]
-            if not found and self.info(path)["type"] != "directory":
-                found = [self.info(path)]
+            # Empty subfolders are not stored, but DuckDB lists one directly after creating it.
+            made = self._made == at
+            with self._reading(at) as folder:
+                found = [_folder(child) if is_folder or not detail else folder.file(child)
+                         for child, is_folder in folder.children(at)]
+                found = [one for one in found if one is not None]  # A value may have just expired.
+                if not found and not made and (itself := self.info(path))["type"] != "directory":
+                    found = [itself]
         return found if detail else [one["name"] for one in found]
 
+    def find(self, path: str, maxdepth: int | None = None, withdirs: bool = False,
+             detail: bool = False, **options: Any) -> Any:
+        """List all files below a path, from one snapshot of each space."""
+        _unused(options)
+        if maxdepth is not None:
+            maxdepth = integer("maxdepth", maxdepth, 1)
+        with self._consistently():
+            return super().find(path, maxdepth, flag("withdirs", withdirs), flag("detail", detail),
+                                **options)
+
+    def du(self, path: str, total: bool = True, maxdepth: int | None = None,
+           withdirs: bool = False, **options: Any) -> Any:
+        """Return the size of the files below a path. Other values count as 0."""
+        found = self.find(path, maxdepth, withdirs, detail=True, **options)
+        sizes = {name: info["size"] or 0 for name, info in found.items()}
+        return sum(sizes.values()) if flag("total", total) else sizes
+
+    def modified(self, path: str) -> datetime:
+        """Return when a file was last written, by the clock of the node that wrote it."""
+        with self._content(self._path(path)):
+            found: datetime = self.info(path)["mtime"]
+        return found
+
+    def created(self, path: str) -> datetime:
+        """Return when a file was first written, as far as this node's history reaches."""
+        found, at = self.modified(path), self._path(path)
+        with self._reading(at) as folder:
+            for change in () if folder.table is None else folder.table.history(at.key):
+                if any(op.kind != "put" for op in change.ops):
+                    break
+                found = min(found, change.at)
+        return found
+
     def ukey(self, path: str) -> str:
-        """Return a hash of a file's content, so that caches can detect changes."""
-        with self._viewing(self._strip_protocol(path)) as data:
-            return hashlib.sha256(data).hexdigest()
+        """Return a hash that changes with a file's content, so that caches can detect changes."""
+        with self._content(self._path(path)) as content:
+            found = hashlib.sha256()
+            for data in [content.parts.encode()] if content.parts else content.chunks():
+                found.update(data)
+        return found.hexdigest()
+
+    def cat(self, path: Any, recursive: bool = False, on_error: str = "raise",
+            **options: Any) -> Any:
+        """Return the content of one or several files, from one snapshot of each space."""
+        if on_error not in ("raise", "omit", "return"):
+            raise Invalid(f"invalid on_error={on_error!r}: expected raise, omit or return")
+        with self._consistently():
+            return super().cat(path, flag("recursive", recursive), on_error, **options)
+
+    def cat_file(self, path: str, start: SupportsIndex | None = None,
+                 end: SupportsIndex | None = None, **options: Any) -> bytes:
+        """Return a range of a file. Negative positions count from the end, as in a slice."""
+        compression = options.pop("compression", None)
+        _unused(options)
+        if compression is not None:
+            with self.open(path, compression=compression) as file:
+                return bytes(file.read()[start:end])
+        with self._content(self._path(path)) as content:
+            first, stop, _ = slice(start, end).indices(content.size)
+            return content.read(first, stop) if first < stop else b""
 
     def _open(self, path: str, mode: str = "rb", autocommit: bool = True,
-              **options: Any) -> io.BytesIO:
+              **options: Any) -> _Reader | _Writer:
         _unused(options)
         if mode not in ("rb", "wb", "ab", "xb"):
             raise Invalid(f"unsupported mode {mode!r}: use 'rb', 'wb', 'ab' or 'xb'")
-        data = b""
-        if mode in ("rb", "ab"):
-            try:
-                with self._viewing(path) as seen:
-                    data = bytes(seen)
-            except FileNotFoundError:
-                if mode == "rb":
-                    raise
+        at = self._path(path)
         if mode == "rb":
-            return io.BytesIO(data)
-        if self._read_only:
-            raise ReadOnly(f"meshsync://{path}: the node is open for reading only")
-        if not self._parts(path)[2]:
-            raise Invalid(f"meshsync://{path} has no key: write to meshsync://space/table/key")
-        space, table, key = self._parts(path)
-        # Let the library validate the table name and the key before any table is created.
-        _core.Table(self._space(space), table, None, None, None).get(key)
-        return _WriteBuffer(self, path, data, mode == "xb", autocommit)
+            with self._content(at) as content:
+                return _Reader(self, _name(at), content.loaded(), options)
+        self._check_target(at)
+        offset = 0
+        if mode == "xb" and self._type(path) not in (None, "directory"):
+            raise _files.exists_error(at)
+        if mode == "ab":
+            with contextlib.suppress(FileNotFoundError), self._content(at) as content:
+                offset = content.size
+        return _Writer(self, at, mode, offset, autocommit)
 
     # Writing.
 
-    def _store(self, path: str, data: bytes, new: bool) -> None:
-        try:
-            self._table(path).put(self._parts(path)[2], data, if_absent=new)
-        except Conflict:
-            raise FileExistsError(EEXIST, "file exists", f"meshsync://{path}") from None
+    def _check_writable(self, path: Path) -> None:
+        if self._read_only:
+            raise ReadOnly(f"{path}: the node is open for reading only")
+
+    def _check_target(self, path: Path) -> None:
+        """Raise if a file cannot be written at a path."""
+        self._check_writable(path)
+        if not path.key or not path.table:
+            raise Invalid(f"{path} has no key: write to meshsync://space/table/key")
+        if path.key.startswith(_files.PARTS_PREFIX):
+            raise Invalid(f"{path} is reserved for the parts of large files: remove the double "
+                          "slash")
+        self._space(path.space)
+        _check_table_name(path.table)
+        if not _fits(path.key):
+            raise Limit(f"the path of {path} within its table is over {_KEY_BYTES_MAX} bytes: use "
+                        "a shorter one")
+        with contextlib.suppress(FileNotFoundError), self._reading(path):
+            pass
+
+    def _change(self, changes: _Changes, pending: Batch | None) -> None:
+        """Add changes to a transaction's batch, or commit them if there is none."""
+        if pending is not None:
+            pending.add(changes)
+            return
+        with contextlib.closing(Batch()) as batch:
+            batch.add(changes)
+            batch.commit(self._space, atomic=False)
+
+    def pipe_file(self, path: str, value: Any, mode: str = "overwrite", **options: Any) -> None:
+        """Write a file. With mode="create", raise FileExistsError if it exists."""
+        if text("mode", mode) not in ("overwrite", "create"):
+            raise Invalid(f"invalid mode={mode!r}: expected overwrite or create")
+        with self.open(path, "xb" if mode == "create" else "wb", **options) as file:
+            file.write(value)
 
     def mkdir(self, path: str, create_parents: bool = True, **options: Any) -> None:
         """Create a space and, if the path names one, a table. Subfolders need no creation."""
         _unused(options)
-        space, table, _ = self._parts(path)
+        at, pending = self._path(path), self._pending()
         parents = flag("create_parents", create_parents)
-        if len(table.encode()) > _NAME_BYTES_MAX or "\0" in table:
-            raise Invalid(f"{table!r} is not a table name: use at most {_NAME_BYTES_MAX} bytes")
-        made = self._opened().space(space) if parents or not table else self._space(space)
-        if table:
-            made.table(table)
+        _check_table_name(at.table)
+        space = (self._opened().space(at.space) if parents or not at.table
+                 else self._space(at.space))
+        if at.table and pending is not None:
+            pending.tables.add(at._replace(key=""))
+        elif at.table:
+            space.table(at.table)
+        self._made = None if self.exists(path) else at
 
     def makedirs(self, path: str, exist_ok: bool = False) -> None:
         """Create a space and a table, like mkdir()."""
         if not flag("exist_ok", exist_ok) and self.exists(path):
-            warn(f"exist_ok=False is not enforced: meshsync://{self._strip_protocol(path)} exists")
+            warn(f"exist_ok=False is not enforced: {self._path(path)} exists")
         self.mkdir(path)
+
+    def rmdir(self, path: str) -> None:
+        """Check that a folder is empty. A subfolder ends with its last file, and tables remain."""
+        if self.isfile(path):
+            raise NotADirectoryError(ENOTDIR, "is a file: use rm()", str(self._path(path)))
+        if self.isdir(path) and self.ls(path, detail=False):
+            raise OSError(ENOTEMPTY, "the folder is not empty: use rm(recursive=True)",
+                          str(self._path(path)))
+
+    def _copies(self, pairs: list[tuple[Path, Path]]) -> Iterator[tuple[Path, str, Content | None]]:
+        for source, target in pairs:
+            self._check_target(target)
+            with self._content(source) as content:
+                loaded = content.loaded()
+            yield target, "w", loaded
 
     def cp_file(self, path1: str, path2: str, **options: Any) -> None:
         """Copy one file."""
         _unused(options)
         if not self.isdir(path1):
-            self.pipe_file(path2, self.cat_file(path1))
+            self._change(self._copies([(self._path(path1), self._path(path2))]), self._pending())
+
+    def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None,
+           **options: Any) -> None:
+        """Move files. Within a space, a move that fits one commit is atomic."""
+        _unused(options)
+        recursive = flag("recursive", recursive)
+        if maxdepth is not None:
+            maxdepth = integer("maxdepth", maxdepth, 1)
+        if path1 == path2:
+            return
+        if not recursive:
+            self._files_of(path1, False, maxdepth)
+        if isinstance(path1, os.PathLike):
+            path1 = os.fspath(path1)
+        pairs = _Pairs(self)
+        AbstractFileSystem.copy(pairs, path1, path2, recursive, maxdepth, on_error="raise")
+        targets = {target for _, target in pairs.found}
+        if len(targets) < len(set(pairs.found)):
+            raise Invalid("several files would be moved to the same path: move them separately")
+
+        def changes() -> _Changes:
+            yield from self._copies(pairs.found)
+            yield from ((source, "d", None) for source, _ in pairs.found if source not in targets)
+        self._change(changes(), self._pending())
+
+    def _files_of(self, path: Any, recursive: bool, maxdepth: int | None) -> list[Path]:
+        """Expand paths to the files to remove. Raises for a missing file."""
+        found = []
+        with self._consistently():
+            for one in self.expand_path(path, recursive=recursive, maxdepth=maxdepth):
+                if self.info(one)["type"] != "directory":
+                    found.append(self._path(one))
+                elif not recursive:
+                    raise IsADirectoryError(EISDIR, "is a folder: use recursive=True",
+                                            str(self._path(one)))
+        return found
+
+    def _delete(self, files: list[Path]) -> None:
+        for path in files:
+            self._check_writable(path)
+        self._change(((path, "d", None) for path in files), self._pending())
 
     def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
         """Delete files, or with `recursive` all files in a folder. Tables are not deleted."""
@@ -323,19 +698,9 @@ class MeshFileSystem(AbstractFileSystem):
             maxdepth = integer("maxdepth", maxdepth, 1)
             if not recursive and "**" not in str(path):
                 warn("maxdepth has no effect without recursive=True")
-        files = []
-        for one in self.expand_path(path, recursive=recursive, maxdepth=maxdepth):
-            if self.info(one)["type"] != "directory":
-                files.append(one)
-            elif not recursive:
-                raise IsADirectoryError(EISDIR, "is a folder: use recursive=True",
-                                        f"meshsync://{one}")
-        for one in files:  # Delete after all checks, so that a refused call deletes nothing.
-            self.rm_file(one)
+        self._delete(self._files_of(path, recursive, maxdepth))
 
     def _rm(self, path: str) -> None:
-        path = self._strip_protocol(path)
-        with self._reading(path) as (table, key):
-            if key not in table:
-                raise _missing(path)
-        del self._table(path)[key]
+        if self._type(path) in (None, "directory"):
+            raise _missing(self._path(path))
+        self._delete([self._path(path)])

@@ -80,11 +80,7 @@ def test_folders_are_parts_of_keys(files, space):
 def test_files_say_what_is_wrong(files, space):
     files.pipe_file("lab/t/full", b"x" * (4 << 20))
     assert files.size("lab/t/full") == 4 << 20
-    for data in (b"x" * ((4 << 20) + 1), b"x"):
-        with pytest.raises(ms.Limit, match="over 4 MiB.*in parts"):
-            with files.open("lab/t/full", "ab" if data == b"x" else "wb") as file:
-                file.write(data)
-    assert len(files.cat("lab/t/full")) == 4 << 20
+    assert space.table("t")["full"] == b"x" * (4 << 20)  # A file that fits is one plain value.
     with pytest.raises(RuntimeError), files.open("lab/t/half", "wb") as file:
         file.write(b"half")
         raise RuntimeError
@@ -109,7 +105,7 @@ def test_files_of_a_transaction_come_together(files, space):
     before = space.version
     with files.transaction:
         files.pipe({"lab/new/a": b"1", "lab/newer/b": b"2"})
-        assert not files.exists("lab/new/a")
+        assert files.exists("lab/new/a") and space.version == before
     assert files.cat(["lab/new/a", "lab/newer/b"]) == {"lab/new/a": b"1", "lab/newer/b": b"2"}
     assert space.version != before
     with pytest.raises(RuntimeError), files.transaction:

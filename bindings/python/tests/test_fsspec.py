@@ -1,0 +1,321 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Files follow fsspec's contract, their transactions are atomic, and other libraries use them."""
+
+import pickle
+import random
+import threading
+import zipfile
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+import meshsync as ms
+
+fsspec = pytest.importorskip("fsspec")
+fsspec.register_implementation("meshsync", "meshsync.fs.MeshFileSystem", clobber=True)
+pytestmark = pytest.mark.filterwarnings("error::meshsync.ArgumentWarning")
+MIB = 1 << 20
+
+
+@pytest.fixture
+def options(space):
+    return {"node": space.node.path, "network": False}
+
+
+@pytest.fixture
+def files(options):
+    return fsspec.filesystem("meshsync", **options)
+
+
+def noise(size, seed=0):
+    return random.Random(seed).randbytes(size)
+
+
+def everything(files, folder="lab"):
+    return {name: files.cat_file(name) for name in files.find(folder)}
+
+
+def test_sizes_times_and_ranges(files, space):
+    before = datetime.now(UTC) - timedelta(seconds=1)
+    files.pipe("lab/t/a", b"01234\n6789")
+    space.table("t")["number"] = 3
+    first, checksum = files.modified("lab/t/a"), files.checksum("lab/t/a")
+    assert before < first <= datetime.now(UTC) + timedelta(seconds=1)
+    assert files.ls("lab/t")[0] == files.info("lab/t/a") == {
+        "name": "lab/t/a", "size": 10, "type": "file", "mtime": first}
+    for start in (None, -20, -3, 0, 4, 20):
+        for end in (None, -20, -2, 0, 6, 20):
+            assert files.cat_file("lab/t/a", start, end) == b"01234\n6789"[start:end]
+    assert files.read_block("lab/t/a", 0, 2, b"\n") == b"01234\n"
+    assert files.tail("lab/t/a", 2) == b"89" and files.du("lab") == files.du("lab/t/a") == 10
+    with files.open("lab/t/a") as file:
+        assert (file.size, file.readline(2), list(file)) == (10, b"01", [b"234\n", b"6789"])
+    while files.modified("lab/t/a") == first:
+        files.pipe("lab/t/a", b"9876543210")
+    assert files.created("lab/t/a") == first and files.checksum("lab/t/a") != checksum
+    files.rm("lab/t/a")
+    for call in (files.modified, files.created, files.size, files.ukey):
+        with pytest.raises(FileNotFoundError):
+            call("lab/t/a")
+    files.touch("lab/t/a")
+    assert files.created("lab/t/a") > first
+    with pytest.raises(OSError, match="not empty"):
+        files.rmdir("lab/t")
+
+
+def test_a_failure_is_not_a_missing_file(tmp_path, files):
+    (tmp_path / "file").write_text("not a folder")
+    broken = fsspec.filesystem("meshsync", node=tmp_path / "file", network=False)
+    for call in (broken.exists, broken.isfile, broken.isdir, broken.find):
+        with pytest.raises(ms.Error):
+            call("lab/t/a")
+    files.touch("lab/t/a")
+    assert not files.exists("lab/t/" + "k" * 600) and not files.exists("lab/" + "t" * 99 + "/a")
+
+
+def test_exclusive_creation_is_checked_again_at_the_commit(files):
+    late = files.open("lab/t/lock", "xb")
+    files.pipe_file("lab/t/lock", b"first", mode="create")
+    with pytest.raises(FileExistsError):
+        late.close()
+    with pytest.raises(FileExistsError), files.transaction:
+        files.pipe_file("lab/t/other", b"")
+        files.pipe_file("lab/t/new", b"second", mode="create")
+        with files.open("lab/t/new", "wb", autocommit=True) as file:
+            file.write(b"first")
+    assert everything(files) == {"lab/t/lock": b"first", "lab/t/new": b"first"}
+
+
+def test_concurrent_appends_lose_nothing(files):
+    def append(letter):
+        for _ in range(10):
+            with files.open("lab/t/log", "ab") as file:
+                file.write(letter)
+
+    threads = [threading.Thread(target=append, args=(letter,)) for letter in (b"a", b"b", b"c")]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    assert bytes(sorted(files.cat("lab/t/log"))) == b"a" * 10 + b"b" * 10 + b"c" * 10
+
+
+def test_a_move_loses_nothing(files):
+    start = {"lab/t/a": b"a", "lab/t/b": b"b", "lab/t/d/c": b"c", "lab/t/d/d": b"d",
+             "lab/t/d/e/a": b"f"}
+    files.pipe(start)
+    files.mv("lab/t/a", "meshsync://lab/t/a")
+    files.mv("lab/t/a", "lab/t/")
+    for error, source, target in ((FileNotFoundError, ["lab/t/a", "lab/t/x"], "lab/u/"),
+                                  (FileNotFoundError, "lab/t/a", "nowhere/t/a"),
+                                  (IsADirectoryError, "lab/t/d", "lab/t/x"),
+                                  (ms.Invalid, ["lab/t/a", "lab/t/d/e/a"], "lab/u/")):
+        with pytest.raises(error):
+            files.mv(source, target)
+    assert everything(files) == start
+    files.mv(["lab/t/a", "lab/t/b"], ["lab/t/b", "lab/t/a"])
+    files.mv("lab/t/d", "lab/t/top", recursive=True, maxdepth=1)
+    files.mv("lab/t/d", "lab/t/d/inner", recursive=True)
+    assert everything(files) == {"lab/t/a": b"b", "lab/t/b": b"a", "lab/t/top/c": b"c",
+                                 "lab/t/top/d": b"d", "lab/t/d/inner/e/a": b"f"}
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_transactions_agree_with_a_dictionary(files, options, seed):
+    rng = random.Random(seed)
+    names = [f"lab/{table}/{key}" for table in "tu" for key in ("a", "d/b", "d/c", "d/e/f", "d0")]
+    outside = fsspec.filesystem("meshsync", skip_instance_cache=True, **options)
+    committed = {}
+    for _ in range(12):
+        model, fails = dict(committed), rng.random() < 0.3
+        try:
+            with files.transaction:
+                for _ in range(8):
+                    one, other = rng.sample(names, 2)
+                    action = rng.choice(["wb", "ab", "xb", "mv", "cp", "rm"])
+                    data = rng.randbytes(2)
+                    if action == "xb" and one in model:
+                        with pytest.raises(FileExistsError):
+                            files.open(one, action)
+                    elif action in ("wb", "ab", "xb"):
+                        with files.open(one, action) as file:
+                            file.write(data)
+                        model[one] = (model.get(one, b"") if action == "ab" else b"") + data
+                    elif one not in model:
+                        with pytest.raises(FileNotFoundError):
+                            files.rm(one) if action == "rm" else getattr(files, action)(one, other)
+                    elif action == "rm":
+                        folder = one.rpartition("/")[0]
+                        files.rm(folder, recursive=True)
+                        model = {name: value for name, value in model.items()
+                                 if not name.startswith(folder + "/")}
+                    else:
+                        getattr(files, action)(one, other)
+                        model[other] = model.pop(one) if action == "mv" else model[one]
+                    assert everything(files) == model
+                    assert files.isdir("lab/t/d") == any("t/d/" in name for name in model)
+                assert everything(outside) == committed
+                if fails:
+                    raise InterruptedError
+            committed = model
+        except InterruptedError:
+            pass
+        assert everything(files) == committed
+
+
+def test_a_failed_transaction_writes_nothing(files, space, tmp_path):
+    (tmp_path / "local").write_bytes(noise(5 * MIB))
+    files.pipe("lab/t/a", b"1")
+    before = space.version
+    with pytest.raises(ms.WrongState, match="nested"), files.transaction:
+        files.put(str(tmp_path / "local"), "lab/new/a")
+        still_open = files.open("lab/t/b", "wb")
+        with pytest.raises(InterruptedError), files.transaction:
+            files.rm("lab/t/a")
+            raise InterruptedError
+    still_open.close()
+    assert space.version == before
+    files.start_transaction()
+    files.open("lab/t/b", "wb").write(b"never closed")
+    assert space.version == before
+    files.end_transaction()
+    deferred = files.open("lab/t/c", "wb", autocommit=False)
+    deferred.close()
+    assert everything(files) == {"lab/t/a": b"1", "lab/t/b": b"never closed"}
+    deferred.commit()
+    assert files.exists("lab/t/c")
+
+
+def test_a_large_file(files, space):
+    data = noise(9 * MIB + 5)
+    files.pipe("lab/t/big", data)
+    assert files.find("lab") == ["lab/t/big"] and files.size("lab/t/big") == len(data)
+    assert files.cat_file("lab/t/big", MIB - 1, -MIB) == data[MIB - 1:-MIB]
+    with files.open("lab/t/big") as reader:
+        with files.open("lab/t/big", "ab") as file:
+            assert file.tell() == len(data)
+            file.write(b"end")
+        assert reader.read() == data  # An open file does not change.
+    files.mv("lab/t/big", "lab/t/moved")
+    assert files.cat("lab/t/moved") == data + b"end"
+    table = space.table("t")
+    assert len(table) == 11
+    del table[next(iter(table))]
+    with pytest.raises(OSError, match="part 0 of the file"):
+        files.cat("lab/t/moved")
+    files.pipe("lab/t/moved", b"small")
+    assert dict(table) == {"moved": b"small"}
+
+
+def test_a_refused_commit_leaves_no_parts(files, space):
+    files.pipe({f"lab/t/{number}": b"" for number in range(3)})
+    space.set_policy("t", guard_keys=1, guard_percent=1)
+    with pytest.raises(ms.Refused), files.transaction:
+        files.rm("lab/t", recursive=True)
+        files.pipe("lab/t/big", noise(5 * MIB))
+    assert list(space.table("t")) == ["0", "1", "2"]
+
+
+def test_a_peer_never_sees_part_of_a_transaction_of_several_commits(pair):
+    here, there = pair
+    files, far = (fsspec.filesystem("meshsync", node=one.node.path) for one in pair)
+    files.pipe({"lab/t/old": b"old", "lab/t/gone": b""})
+    there.wait(here.version, timeout=60)
+    new = {f"lab/t/{number}": noise(size, number)
+           for number, size in enumerate((5 * MIB, 3 * MIB, 3 * MIB, 3 * MIB, 1))}
+    with files.transaction:
+        files.pipe(new)
+        files.mv("lab/t/old", "lab/t/new")
+        files.rm("lab/t/gone")
+    there.wait(here.version, timeout=60)
+    assert everything(far) == {**new, "lab/t/new": b"old"}
+    names = ("0", "1", "2", "3", "4", "old", "new", "gone")
+    table = there.table("t")
+    assert len({next(table.history(name)).version for name in names}) == 1
+    with there.at(next(table.history("0")).version) as then:
+        assert list(then["t"]) == list(table)  # No part arrived after the files.
+    assert far.modified("lab/t/0") == files.modified("lab/t/0")
+
+
+@pytest.mark.parametrize("cache", ["blockcache", "filecache", "simplecache"])
+def test_caching_file_systems(cache, files, options, tmp_path):
+    data = noise(3 * MIB)
+    chain = {"meshsync": options, cache: {"cache_storage": str(tmp_path / "cache")}}
+    with fsspec.open(f"{cache}::meshsync://lab/t/a", "wb", **chain) as file:
+        file.write(data)
+    assert files.cat("lab/t/a") == data
+    for _ in range(2):
+        with fsspec.open(f"{cache}::meshsync://lab/t/a", **chain) as file:
+            file.seek(2 * MIB - 3)
+            assert file.read(9) == data[2 * MIB - 3:][:9]
+    if cache != "simplecache":
+        checking = fsspec.filesystem(cache, fs=files, check_files=True)
+        for content in (b"old", b"new"):
+            files.pipe("lab/t/b", content)
+            with checking.open("lab/t/b") as file:
+                assert file.read() == content
+
+
+def test_pickles_mappers_and_archives(files, options):
+    files.get_mapper("lab/t/map").update({"a": b"1", "b/c": b"2"})
+    assert dict(pickle.loads(pickle.dumps(files)).get_mapper("lab/t/map")) == {
+        "a": b"1", "b/c": b"2"}
+    assert pickle.loads(pickle.dumps(files.open("lab/t/map/a"))).read() == b"1"
+    assert fsspec.AbstractFileSystem.from_json(files.to_json()).cat("lab/t/map/a") == b"1"
+    with files.open("lab/t/a.zip", "wb") as file, zipfile.ZipFile(file, "w") as archive:
+        archive.writestr("inner", "text")
+    with fsspec.open("zip://inner::meshsync://lab/t/a.zip", "r", meshsync=options) as file:
+        assert file.read() == "text"
+    for line in ("one\n", "two\n"):
+        with files.open("lab/t/a.gz", "a", compression="gzip") as file:
+            file.write(line)
+    assert files.read_text("lab/t/a.gz", compression="infer") == "one\ntwo\n"
+
+
+def test_duckdb(files):
+    db = pytest.importorskip("duckdb").connect(config={
+        "threads": 2, "autoinstall_known_extensions": False, "autoload_known_extensions": False})
+    db.register_filesystem(files)
+    db.sql("create table t as select range as n, range % 3 as p, hash(range) as h from range(6e5"
+           "::int)")
+    expected = db.sql("select count(*), sum(n), sum(h) from t").fetchall()
+    for more in ("", ", overwrite"):
+        db.sql("copy t to 'meshsync://lab/db/t.parquet'")
+        db.sql(f"copy t to 'meshsync://lab/db/split' (format parquet, partition_by p{more})")
+    assert files.size("lab/db/t.parquet") > 4 * MIB
+    for source in ("t.parquet", "split/*/*.parquet", "split/**/*.parquet"):
+        assert db.sql(f"select count(*), sum(n), sum(h) from 'meshsync://lab/db/{source}'"
+                      ).fetchall() == expected
+    for number in (1, 2):
+        db.sql(f"copy (select {number} as n, 'ü' as s) to 'meshsync://lab/db/{number}.csv'")
+    assert db.sql("from 'meshsync://lab/db/*.csv' order by n").fetchall() == [(1, "ü"), (2, "ü")]
+
+
+def test_zarr_with_shards(options):
+    zarr, np = pytest.importorskip("zarr", minversion="3"), pytest.importorskip("numpy")
+    data = np.random.default_rng(0).random((1024, 1024))
+    for shards in ((1024, 1024), (512, 1024)):
+        zarr.create_array("meshsync://lab/z/a", shape=data.shape, dtype="f8", chunks=(128, 512),
+                          shards=shards, storage_options=options, overwrite=True)[:] = data
+        array = zarr.open_array("meshsync://lab/z/a", storage_options=options)
+        assert (array[700:703, 5:9] == data[700:703, 5:9]).all()
+    array[3, 3] = data[3, 3] = -1
+    assert (array[:] == data).all() and array.nchunks_initialized > 0
+
+
+def test_pandas_and_pyarrow(files, options):
+    pd, dataset = pytest.importorskip("pandas"), pytest.importorskip("pyarrow.dataset")
+    frame = pd.DataFrame({"n": [1, 2, 3], "s": ["a", "ü", "a"]})
+    frame.to_csv("meshsync://lab/t/a.csv.gz", index=False, storage_options=options)
+    frame.to_parquet("meshsync://lab/t/a.parquet", storage_options=options)
+    assert pd.read_csv("meshsync://lab/t/a.csv.gz", storage_options=options).equals(frame)
+    assert pd.read_parquet("meshsync://lab/t/a.parquet", storage_options=options).equals(frame)
+    rows = dataset.dataset("lab/t/a.parquet", filesystem=files).to_table()
+    for _ in range(2):
+        dataset.write_dataset(rows, "lab/t/set", format="parquet", filesystem=files,
+                              partitioning=["s"], partitioning_flavor="hive",
+                              existing_data_behavior="delete_matching")
+    found = dataset.dataset("lab/t/set", filesystem=files, partitioning="hive")
+    assert found.to_table().sort_by("n").to_pydict() == frame.to_dict("list")
+    assert found.filesystem.get_file_info("lab/t/a.parquet").mtime == files.modified(
+        "lab/t/a.parquet")
