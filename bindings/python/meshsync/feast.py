@@ -12,11 +12,12 @@ Configure it in feature_store.yaml:
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import os
 import struct
 from collections.abc import Callable, Sequence
-from datetime import UTC, datetime
-from typing import Any, Literal
+from datetime import UTC, datetime, timedelta
+from typing import Any, Literal, NamedTuple
 
 from feast import Entity, FeatureView
 from feast.infra.key_encoding_utils import serialize_entity_key
@@ -26,15 +27,23 @@ from feast.protos.feast.types.EntityKey_pb2 import EntityKey
 from feast.protos.feast.types.Value_pb2 import Value
 from feast.repo_config import FeastConfigBaseModel, RepoConfig
 
-from . import _core, _node
+from . import _core, _open
 from ._arguments import DEFAULT
 from ._errors import Conflict, NotFound
-from ._values import from_us, to_us
+from ._node import Node
+from ._values import from_us
 
 Row = tuple[EntityKey, dict[str, Value], datetime, datetime | None]
 Found = tuple[datetime | None, dict[str, Value] | None]
 _TIME = struct.Struct(">Q")
 _TIME_BIAS = 1 << 63  # Added to times, so that those before 1970 are positive and sort first.
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+# The creation time is stored like a feature with this name, which release 0.2 can also decode.
+_CREATED = ""
+_NAME_BYTES_MAX = 64
+_KEY_BYTES_MAX = 478
+# Starts a hashed key. Feast's keys start with a small count or type, in four bytes.
+_HASHED = b"\xff" * 4
 
 
 class MeshOnlineStoreConfig(FeastConfigBaseModel):
@@ -45,74 +54,138 @@ class MeshOnlineStoreConfig(FeastConfigBaseModel):
     """The node's folder. A relative path starts at the feature repository."""
     space: str = "feast"
     read_only: bool = False
-    """Serve features while another process writes to the folder."""
+    """Only serve features, and leave syncing and writing to another process."""
     network: bool | None = None
     """Whether to use the network. On by default, unless the node is already open offline."""
 
 
-def _stored(features: dict[str, Value], at: datetime) -> bytes:
-    """Encode a row. The event time comes first, so that merge="max" selects the newest row."""
-    us = to_us(at if at.tzinfo is not None else at.replace(tzinfo=UTC))
-    return _TIME.pack(us + _TIME_BIAS) + _core.pack(
-        {name: value.SerializeToString() for name, value in features.items()})
+def _time(at: datetime | None) -> bytes:
+    """Encode a time so that the bytes sort by time. Feast's naive times are in UTC."""
+    if at is None or at != at:  # pandas gives NaT for a missing time.
+        return bytes(_TIME.size)
+    aware = at if at.tzinfo is not None else at.replace(tzinfo=UTC)
+    return _TIME.pack((aware - _EPOCH) // timedelta(microseconds=1) + _TIME_BIAS)
+
+
+class _Features(NamedTuple):
+    """The serialized features of one entity, with their encoded times."""
+
+    event: bytes
+    created: bytes
+    values: dict[str, bytes]
+
+    @classmethod
+    def decode(cls, data: bytes) -> _Features:
+        values = _core.unpack(data[_TIME.size:])
+        created = values.pop(_CREATED, b"")[-_TIME.size:] or _time(None)
+        return cls(data[:_TIME.size], created, values)
+
+    def encode(self) -> bytes:
+        """The times come first, so that merge="max" selects the newest of concurrent rows."""
+        created = Value(bytes_val=self.created).SerializeToString()
+        return self.event + _core.pack({_CREATED: created, **self.values})
+
+    def then(self, later: _Features) -> _Features:
+        """Combine the row with one that is written later. Of each feature, the newest is kept."""
+        late = later.event < self.event or (
+            later.event == self.event and _time(None) < later.created < self.created)
+        old, new = (later, self) if late else (self, later)
+        return new._replace(values=old.values | new.values)
 
 
 def _found(data: bytes | None, wanted: Sequence[str] | None) -> Found:
     if data is None:
         return None, None
-    features = {}
-    for name, value in _core.unpack(data[_TIME.size:]).items():
-        if wanted is None or name in wanted:
-            features[name] = Value()
-            features[name].ParseFromString(value)
-    return from_us(_TIME.unpack_from(data)[0] - _TIME_BIAS), features
+    row = _Features.decode(data)
+    names = row.values if wanted is None else filter(row.values.__contains__, wanted)
+    return (from_us(_TIME.unpack(row.event)[0] - _TIME_BIAS),
+            {name: Value.FromString(row.values[name]) for name in names})
+
+
+def _table_name(config: RepoConfig, view: FeatureView, version: int) -> str:
+    """Return "project.view", or if that is too long, its start without the dot and a hash."""
+    name = f"{config.project}.{view.name}"
+    if (not version and len(name.encode()) <= _NAME_BYTES_MAX and "\0" not in name
+            and name != "meshsync.schemas"):
+        return name
+    start = name.replace(".", "-").replace("\0", "").encode()[:20].decode(errors="ignore")
+    return f"{start}~{hashlib.sha256(name.encode()).hexdigest()[:32]}~{version}"
+
+
+def _pinned(view: FeatureView) -> int | None:
+    """Return the version that a request such as "view@v2:feature" asks for."""
+    return getattr(getattr(view, "projection", None), "version_tag", None)
+
+
+def _version(config: RepoConfig, view: FeatureView) -> int:
+    if not getattr(config.registry, "enable_online_feature_view_versioning", False):
+        return 0
+    pinned = _pinned(view)
+    return pinned if pinned is not None else getattr(view, "current_version_number", None) or 0
+
+
+def _key(config: RepoConfig, key: EntityKey) -> bytes:
+    data = bytes(serialize_entity_key(
+        key, entity_key_serialization_version=config.entity_key_serialization_version))
+    fits = len(data) + data.count(0) <= _KEY_BYTES_MAX  # A zero byte takes two.
+    return data if fits else _HASHED + hashlib.sha256(data).digest()
 
 
 class MeshOnlineStore(OnlineStore):
     """Stores each feature view in a table. Among concurrent rows, the newest event time wins."""
+
+    _node: Node | None = None
 
     @property
     def async_supported(self) -> SupportedAsyncMethods:
         """Both are supported: reads take microseconds, and writes run in a thread."""
         return SupportedAsyncMethods(read=True, write=True)
 
-    def _space(self, config: RepoConfig) -> _node.Space:
+    def _is_versioned_read_supported(self) -> bool:
+        return True
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {}  # Another process opens the node itself.
+
+    def _opened(self, config: RepoConfig) -> Node:
         store = config.online_store
         folder = os.path.join(config.repo_path or "", os.path.expanduser(store.node))
-        self._node = _node.open(folder, read_only=store.read_only,
+        self._node = _open.open(folder, read_only=store.read_only,
                                 network=DEFAULT if store.network is None else store.network)
-        return self._node.space(store.space)
+        return self._node
 
-    @staticmethod
-    def _name(config: RepoConfig, view: FeatureView) -> str:
-        return f"{config.project}.{view.name}"
-
-    @staticmethod
-    def _key(config: RepoConfig, key: EntityKey) -> bytes:
-        return bytes(serialize_entity_key(
-            key, entity_key_serialization_version=config.entity_key_serialization_version))
+    async def initialize(self, config: RepoConfig) -> None:
+        """Open the node when a server starts, so that it syncs before the first request."""
+        if not config.online_store.read_only:
+            await asyncio.to_thread(self._opened, config)
 
     def online_write_batch(self, config: RepoConfig, table: FeatureView, data: list[Row],
                            progress: Callable[[int], Any] | None) -> None:
-        """Write rows, skipping any whose stored row has a newer event time."""
-        rows: dict[bytes, bytes] = {}
-        for key, features, at, _ in data:
-            name, row = self._key(config, key), _stored(features, at)
-            if row[:_TIME.size] >= rows.get(name, b"")[:_TIME.size]:
-                rows[name] = row
-        stored = self._space(config).table(self._name(config, table), merge="max")
+        """Write features, except those that are stored with a newer event or creation time."""
+        rows: dict[bytes, _Features] = {}
+        for entity, features, event, created in data:
+            if features:
+                key = _key(config, entity)
+                row = _Features(_time(event), _time(created), {
+                    name: value.SerializeToString() for name, value in features.items()})
+                rows[key] = rows[key].then(row) if key in rows else row
+        stored = self._opened(config).space(config.online_store.space).table(
+            _table_name(config, table, _version(config, table)), merge="max")
 
-        def write(item: tuple[bytes, bytes]) -> None:
-            seen = stored.entry(item[0])
-            if seen.value is None or seen.value[:_TIME.size] <= item[1][:_TIME.size]:
-                stored.put(item[0], item[1], if_seen=seen)
+        def write(item: tuple[bytes, _Features]) -> None:
+            key, row = item
+            seen = stored.entry(key)
+            value = (row if seen.value is None else _Features.decode(seen.value).then(row)).encode()
+            if value != seen.value:
+                stored.put(key, value, if_seen=seen)
 
         while True:
             try:
                 stored._bulk(write, rows.items())
                 break
             except Conflict:  # A row changed in the meantime and may be newer. Compare again.
-                continue
+                if stored.space._in_txn():
+                    raise
         if progress is not None:
             progress(len(data))
 
@@ -125,13 +198,20 @@ class MeshOnlineStore(OnlineStore):
     def online_read(self, config: RepoConfig, table: FeatureView, entity_keys: list[EntityKey],
                     requested_features: list[str] | None = None) -> list[Found]:
         """Read the features of the given entities from a single snapshot."""
-        with self._space(config).snapshot() as now:
-            try:
-                stored = now[self._name(config, table)]
-            except NotFound:  # The table has not been written or replicated yet.
-                return [(None, None)] * len(entity_keys)
-            return [_found(stored.get(self._key(config, key)), requested_features)
-                    for key in entity_keys]
+        node, store = self._opened(config), config.online_store
+        names = [_table_name(config, table, _version(config, table))]
+        if _pinned(table) is None:  # Release 0.2 stored all versions of a view in one table.
+            names.append(_table_name(config, table, 0))
+        if store.read_only or store.space in node.spaces():
+            with node.space(store.space, create=False).snapshot() as now:
+                for name in names:
+                    try:
+                        stored = now[name]
+                    except NotFound:
+                        continue
+                    return [_found(stored.get(_key(config, key)), requested_features)
+                            for key in entity_keys]
+        return [(None, None)] * len(entity_keys)  # Nothing has been written or replicated yet.
 
     async def online_read_async(self, config: RepoConfig, table: FeatureView,
                                 entity_keys: list[EntityKey],
@@ -144,13 +224,19 @@ class MeshOnlineStore(OnlineStore):
                entities_to_keep: Sequence[Entity], partial: bool) -> None:
         """Create the tables of the current feature views, and clear those of deleted views."""
         for view in tables_to_keep:
-            self._space(config).table(self._name(config, view), merge="max")
+            self._opened(config).space(config.online_store.space).table(
+                _table_name(config, view, _version(config, view)), merge="max")
         self.teardown(config, tables_to_delete, entities_to_delete)
 
     def teardown(self, config: RepoConfig, tables: Sequence[FeatureView],
                  entities: Sequence[Entity]) -> None:
-        """Delete all rows of the given feature views, on all nodes."""
-        space = self._space(config)
-        for view in tables:
-            if self._name(config, view) in space.tables():
-                space.table(self._name(config, view)).clear()
+        """Delete all rows of all versions of the given feature views, on all nodes."""
+        node = self._opened(config)
+        if config.online_store.space not in node.spaces():
+            return
+        space = node.space(config.online_store.space)
+        plain = {_table_name(config, view, 0) for view in tables}
+        hashed = {_table_name(config, view, 1).rpartition("~")[0] for view in tables}
+        for name in space.tables():
+            if name in plain or name.rpartition("~")[0] in hashed:
+                space.table(name).clear()
