@@ -4,8 +4,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from contextvars import Token
-from typing import NamedTuple, TypedDict, cast
+from threading import Event
+from typing import Any, NamedTuple, TypedDict, cast
 
 from . import _arguments, _core, _policy
 from ._arguments import U32_MAX, flag, integer, warn
@@ -14,6 +14,8 @@ from ._messages import counted
 from ._wait import WaitMixin
 
 _TXN_TIMEOUT_S = 30
+_OUTLIVED = ("a transaction ended while a task that it started was writing in a nested one. Await "
+             "the task inside the block, or start it outside")
 
 
 class LineageArgs(TypedDict, total=False):
@@ -51,12 +53,20 @@ class _Outermost(_core.Txn):
     separately, so the whole transaction must then be aborted.
     """
 
+    def __init__(self, space: WaitMixin) -> None:
+        del space  # Already consumed by _core.Txn.__new__().
+        self.nested: list[Txn] = []
+        """The nested blocks that are open, oldest first."""
+
 
 class Txn:
     """A transaction, which commits all writes of its `with` or `async with` block atomically.
 
     A nested transaction becomes part of the outer one. If the nested block fails after writing, the
     outer transaction commits nothing.
+
+    A task that is started inside the block takes part in the transaction until the block ends, and
+    is independent afterwards.
     """
 
     def __init__(self, space: WaitMixin, peers: int, timeout: float) -> None:
@@ -64,8 +74,13 @@ class Txn:
         self._peers = peers
         self._timeout = timeout
         self._core: _Outermost | None = None
+        self._outermost = False
         self._writes_before = 0
-        self._token: Token[_core.Txn | None] | None = None
+        # Tasks and callbacks copy the context variable, and a copy cannot be reset from here. The
+        # variable therefore holds a link, a list of one item, which all copies share. The item is
+        # the transaction while the block is open, and afterwards the enclosing block's link or None.
+        self._link: list[Any] = [None]
+        self._enclosing: list[Any] | None = None
         self._lineage = Lineage()
         self._ttl_ms: int | None = None
         self._outer_ttl_ms: int | None = None
@@ -81,7 +96,7 @@ class Txn:
     def __enter__(self) -> Txn:
         if self._core is not None:
             raise WrongState("a transaction cannot be reused: call space.txn() again")
-        outer = cast("_Outermost | None", self._space._current_txn.get())
+        outer = cast("_Outermost | None", self._space._txn())
         if outer is not None:
             if self._lineage != Lineage():
                 raise WrongState("a nested transaction cannot have why, job, run, inputs or notes: "
@@ -92,19 +107,24 @@ class Txn:
             if self._peers > outer.peers:
                 raise WrongState("a nested transaction does not commit by itself: pass "
                                  f"peers={self._peers} to the outer one")
-            self._core, self._writes_before = outer, outer.writes
-            if self._ttl_ms is not None:
-                self._outer_ttl_ms = outer._ttl(self._ttl_ms)
-            return self
-        self._core = _Outermost(self._space)
-        self._core.peers = self._peers
-        if self._ttl_ms is not None:
-            self._core._ttl(self._ttl_ms)
-        if self._lineage != Lineage():
-            self._lineage.attach(self._core)
-        self._token = self._space._current_txn.set(self._core)
+            self._enclosing = self._space._current_txn.get()
+        self._begin(outer)
+        self._space._current_txn.set(self._link)
         self._space._count_txn(1)
         return self
+
+    def _begin(self, outer: _Outermost | None) -> None:
+        core = _Outermost(self._space) if outer is None else outer
+        before_ms = None if self._ttl_ms is None else core._ttl(self._ttl_ms)
+        if outer is None:
+            core.peers = self._peers
+            if self._lineage != Lineage():
+                self._lineage.attach(core)
+        else:
+            core.nested.append(self)
+        self._outermost, self._writes_before = outer is None, core.writes
+        self._outer_ttl_ms = None if outer is None else before_ms
+        self._core = self._link[0] = core
 
     def _validate(self) -> None:
         """Raise any error that entering the transaction would raise, without committing."""
@@ -112,20 +132,45 @@ class Txn:
         self.__exit__(GeneratorExit)
 
     def _leave(self, failed: bool) -> bool:
-        """Leave the block. Returns true for the outermost block: it must commit or abort."""
-        if self._outer_ttl_ms is not None:
-            cast(_core.Txn, self._core)._ttl(self._outer_ttl_ms)
-            self._outer_ttl_ms = None
-        if self._token is None:
-            if failed and self._core is not None and self.writes > self._writes_before:
-                self._core.poisoned = True
+        """Leave the block. Returns true if the caller must commit."""
+        core = self._core
+        if core is None or self._link[0] is not core:
             return False
-        self._space._current_txn.reset(self._token)
+        self._link[0] = self._enclosing
+        if self._space._current_txn.get() is self._link:
+            self._space._current_txn.set(self._enclosing)
         self._space._count_txn(-1)
-        self._token = None
-        return True
+        if self._outermost:
+            return self._end(core, failed)
+        if self not in core.nested:
+            if not failed:
+                raise WrongState(f"nothing was committed: {_OUTLIVED}")
+            return False
+        core.nested.remove(self)
+        core.poisoned |= failed and core.writes > self._writes_before
+        if self._outer_ttl_ms is not None:
+            core._ttl(self._outer_ttl_ms)
+        return False
 
-    def _commit(self) -> None:
+    def _end(self, core: _Outermost, failed: bool) -> bool:
+        """Leave the outermost block, in which other tasks may still have nested blocks open."""
+        blocks, core.nested = core.nested, []
+        torn = False
+        for block in blocks:
+            outer = block._enclosing
+            while outer is not None and isinstance(outer[0], list):
+                outer = outer[0]
+            if core.writes > block._writes_before:
+                torn = True  # A commit could store half of that block's writes.
+            else:
+                block._begin(None if outer is None else outer[0])
+        if failed or torn:
+            core._abort()
+        if torn and not failed:
+            raise WrongState(f"nothing was committed: {_OUTLIVED}")
+        return not failed
+
+    def _commit(self, abandoned: Event | None = None) -> None:
         core = cast(_Outermost, self._core)
         if core.poisoned:
             core._abort()
@@ -141,26 +186,24 @@ class Txn:
             self._space._wait_version(
                 version, self._timeout, self._peers, False,
                 "the transaction was committed on this node (do not repeat it), but is not "
-                f"confirmed by {counted(self._peers, 'peer')}")
+                f"confirmed by {counted(self._peers, 'peer')}", abandoned)
 
     def __exit__(self, kind: type[BaseException] | None, *args: object) -> None:
         if self._leave(kind is not None):
-            if kind is None:
-                self._commit()
-            else:
-                cast(_core.Txn, self._core)._abort()
+            self._commit()
 
     async def __aenter__(self) -> Txn:
         return self.__enter__()
 
     async def __aexit__(self, kind: type[BaseException] | None, *args: object) -> None:
         if self._leave(kind is not None):
-            if kind is None:
-                import asyncio
+            import asyncio
 
-                await asyncio.to_thread(self._commit)
-            else:
-                cast(_core.Txn, self._core)._abort()
+            abandoned = Event()
+            try:
+                await asyncio.to_thread(self._commit, abandoned)
+            finally:
+                abandoned.set()  # Otherwise the thread of a cancelled task would keep waiting.
 
 
 class TxnMixin(WaitMixin):

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from threading import Event
 
 from . import _arguments
 from ._arguments import U32_MAX, flag, integer
@@ -51,14 +52,14 @@ class WaitMixin(SpaceBase):
         self._wait_version(version, timeout, peers, agreed, "version not reached")
 
     def _wait_version(self, version: str | None, timeout: float, peers: int, agreed: bool,
-                      failure: str) -> None:
+                      failure: str, abandoned: Event | None = None) -> None:
         count = max(peers, 1) if agreed else peers
         why: str | None = None
 
         def ready(wait_ms: int) -> bool:
             nonlocal why
             why = self._wait(version, count, agreed, wait_ms)
-            return why is None
+            return why is None or (abandoned is not None and abandoned.is_set())
         try:
             self._wait_for(ready, timeout, failure)
         except Timeout as late:
