@@ -51,6 +51,9 @@ typedef struct meshsync_table_options {
                                          together with the first row that uses them. */
     int32_t by_column;              /**< 1 to store each cell of a new table as a map field, so that
                                          concurrent writes to different columns do not conflict. */
+    int32_t missing_ok;             /**< 1 to open a table that does not exist at present, for
+                                         example to read a dropped table at a tag. */
+    int32_t reserved;               /**< Must be 0. */
 } meshsync_table_options;
 
 /**
@@ -92,10 +95,12 @@ typedef struct meshsync_table_info {
     uint64_t revision;              /**< Equal in two results of one handle if and only if their
                                          columns and keys are equal. */
     uint64_t by_column;             /**< 1 if new rows are stored as map fields. */
+    uint64_t key_clashes;           /**< Number of other keys that nodes concurrently gave the
+                                         table. The rows that have such keys stay readable. */
 } meshsync_table_info;
 
 /**
- * Get the columns of a table as of a snapshot.
+ * Get the columns of a table as of a snapshot. A table that the snapshot lacks has no columns.
  *
  * @threads One at a time per table and snapshot. Reads the store.
  * @since 0.3
@@ -179,7 +184,8 @@ typedef struct meshsync_table_write {
     meshsync_bytes key;         /**< The key. Encode a typed key with meshsync_table_key_pack(). */
     const meshsync_cell *cells; /**< The cells, in any order. */
     size_t cells_count;         /**< Number of cells. */
-    meshsync_condition condition; /**< The write condition. A table stored by column has none. */
+    meshsync_condition condition; /**< The write condition. In a table stored by column, only an
+                                       update of one cell can have one. It applies to that field. */
     int32_t mode;                 /**< enum meshsync_row_mode. */
     int32_t reserved;             /**< Must be 0. */
 } meshsync_table_write;
@@ -187,6 +193,11 @@ typedef struct meshsync_table_write {
 /**
  * Write a row. A table stored by column writes only the cells that differ from the stored row. A
  * write that fails leaves the transaction unchanged. To delete a row, use meshsync_txn_delete().
+ *
+ * A cell may belong to any column of the table, also to one that was added after the handle was
+ * opened. If the stored row changes before the commit, meshsync_txn_commit() combines the cells with
+ * the newer row. meshsync_txn_commit_async() instead reports MESHSYNC_E_CONFLICT if the write would
+ * lose a cell of the newer row.
  *
  * @param[in] txn  The transaction.
  *

@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The internal interface of table handles, for reading and writing many rows in one public call.
+ * These functions take objects, not the application's handles, and the caller has acquired them. */
+#ifndef MSY_TABLE_TABLE_H
+#define MSY_TABLE_TABLE_H
+
+#include "table/layout.h"
+
+/* Looks up a table handle and marks the table as in use. Returns E_STATE if it already is. */
+meshsync_status msy_table_acquire(const meshsync_table *handle, meshsync_table **table,
+                                  meshsync_error *error);
+/* Marks the table as no longer in use, and returns `status`. */
+meshsync_status msy_table_release(meshsync_table *table, meshsync_status status);
+
+/* Returns the space object. The application's handle is its member `handle`. */
+meshsync_space *msy_table_space(const meshsync_table *table);
+const char *msy_table_name(const meshsync_table *table);
+/* Returns the columns and the key that were given on opening, or NULL if none were. */
+const struct msy_layout *msy_table_declared(const meshsync_table *table);
+/* Returns the columns that the handle knows, in the order in which it stores them. */
+const struct msy_layout *msy_table_known(const meshsync_table *table);
+/* Makes a handle that was opened without columns know the table's current columns. Call this after
+ * a load through another handle has added columns. */
+meshsync_status msy_table_learn(meshsync_table *table, meshsync_error *error);
+
+/* These three functions implement meshsync_table_get_info(), meshsync_table_get() and
+ * meshsync_table_next(). Acquire the snapshot with msy_read_acquire(). `scan` is an open scan object
+ * of that snapshot (msy_handle_get()). The caller checks the snapshot's age now and then. */
+meshsync_status msy_table_info(meshsync_table *table, meshsync_snapshot *snapshot,
+                               meshsync_table_info *info, meshsync_error *error);
+meshsync_status msy_table_get(meshsync_table *table, meshsync_snapshot *snapshot,
+                              meshsync_bytes key, meshsync_table_row *row, meshsync_error *error);
+meshsync_status msy_table_next(meshsync_table *table, meshsync_scan *scan, meshsync_table_row *row,
+                               meshsync_error *error);
+/* Restricts reads to the names in `wanted`, which is borrowed until the next call. The other cells
+ * of a row may then be missing, and cannot cause an error. NULL lifts the restriction. */
+void msy_table_select(meshsync_table *table, const struct msy_name_index *wanted);
+
+/*
+ * Like meshsync_table_put(), where `txn` is the application's handle, but keeps one snapshot for
+ * all the writes of the transaction. The transaction's end or msy_table_put_pause() closes it. A
+ * write is fastest if it has one cell for each column of msy_table_known(), in that order.
+ */
+meshsync_status msy_table_put(meshsync_table *table, meshsync_txn *txn,
+                              const meshsync_table_write *row, meshsync_error *error);
+void msy_table_put_pause(meshsync_txn *txn);
+
+#endif
