@@ -16,11 +16,12 @@ from datetime import datetime
 from errno import EISDIR, ENOENT, ENOTDIR, ENOTEMPTY
 from typing import Any, SupportsIndex
 
+from fsspec.callbacks import DEFAULT_CALLBACK
 from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 from fsspec.transaction import Transaction
 
 from . import _files, _open, _options
-from ._arguments import DEFAULT, flag, integer, text, warn
+from ._arguments import DEFAULT, flag, integer, warn
 from ._errors import Invalid, Limit, NotFound, ReadOnly, WrongState, WrongType
 from ._files import Batch, Content, Path
 from ._node import Node, Snapshot, Space, Table
@@ -45,6 +46,13 @@ def _unused(options: dict[str, Any]) -> None:
         if name in _WRITE_OPTIONS and options[name]:
             raise Invalid(f"{name} is not supported for files: use Table.put({name}=...)")
         warn(f"{name} has no effect on the meshsync file system: remove it")
+
+
+def _mode(mode: str) -> str:
+    """Convert the mode of pipe_file() and put_file() to that of open()."""
+    if mode not in ("overwrite", "create"):
+        raise Invalid(f"invalid mode={mode!r}: expected overwrite or create")
+    return "xb" if mode == "create" else "wb"
 
 
 def _missing(path: Path, why: str = "no such file") -> FileNotFoundError:
@@ -604,10 +612,32 @@ class MeshFileSystem(AbstractFileSystem):
 
     def pipe_file(self, path: str, value: Any, mode: str = "overwrite", **options: Any) -> None:
         """Write a file. With mode="create", raise FileExistsError if it exists."""
-        if text("mode", mode) not in ("overwrite", "create"):
-            raise Invalid(f"invalid mode={mode!r}: expected overwrite or create")
-        with self.open(path, "xb" if mode == "create" else "wb", **options) as file:
+        with self.open(path, _mode(mode), **options) as file:
             file.write(value)
+
+    def put_file(self, lpath: str, rpath: str, callback: Any = DEFAULT_CALLBACK,
+                 mode: str = "overwrite", **options: Any) -> None:
+        """Store a local file. With mode="create", raise FileExistsError if it exists."""
+        lpath = os.path.expanduser(lpath)
+        if os.path.isdir(lpath):
+            self.mkdir(rpath)
+            return
+        at, writes = self._path(rpath), _mode(mode)
+        _unused(options)
+        with open(lpath, "rb") as source:
+            callback.set_size(os.fstat(source.fileno()).st_size)
+            self._check_writable(at)
+            self.mkdir(at.space)
+            with self.open(rpath, writes) as file:
+                while data := source.read(self.blocksize):
+                    callback.relative_update(file.write(data))
+
+    def get_file(self, rpath: str, lpath: Any = None, callback: Any = DEFAULT_CALLBACK,
+                 outfile: Any = None, **options: Any) -> None:
+        """Copy a file to a local path, or to an open file."""
+        if isinstance(lpath, (str, os.PathLike)):
+            lpath = os.path.expanduser(lpath)
+        super().get_file(rpath, lpath, callback=callback, outfile=outfile, **options)
 
     def mkdir(self, path: str, create_parents: bool = True, **options: Any) -> None:
         """Create a space and, if the path names one, a table. Subfolders need no creation."""

@@ -105,6 +105,10 @@ def rows(count):
     return pytest.importorskip("numpy").empty((count, 2), object)
 
 
+def no_callback():
+    return importlib.import_module("fsspec.callbacks").DEFAULT_CALLBACK
+
+
 class Client(list):
     """A stand-in for the OpenLineage client."""
 
@@ -212,6 +216,10 @@ CALLS = {
     "MeshFileSystem.cat_file": lambda w: dict(path="lab/files/a", start=1, end=-1, options={}),
     "MeshFileSystem.pipe_file": lambda w: dict(path="lab/new/b", value=b"", mode="create",
                                                options={}),
+    "MeshFileSystem.put_file": lambda w: dict(lpath=__file__, rpath="lab/new/b", mode="create",
+                                              callback=no_callback(), options={}),
+    "MeshFileSystem.get_file": lambda w: dict(rpath="lab/files/a", lpath=os.devnull, outfile=None,
+                                              callback=no_callback(), options={}),
     "MeshFileSystem.rmdir": lambda w: dict(path="lab/files/empty"),
     "MeshFileSystem.mv": lambda w: dict(path1="lab/files/a", path2="lab/new/b", recursive=True,
                                         maxdepth=2, options={}),
