@@ -120,6 +120,25 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_renew(meshsync
                                                                         meshsync_error *error);
 
 /**
+ * Make an expired snapshot readable again, at the state that it showed before. A long loop can thus
+ * read one state without preventing the store from reusing pages. Does nothing if the snapshot has
+ * not expired.
+ *
+ * If anything has been committed meanwhile, the snapshot then shows an earlier version, like one
+ * from meshsync_snapshot_open_at(), but still hides the values that it hid. Its scans keep
+ * returning MESHSYNC_E_EXPIRED, so open a new scan from the last key.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_FORGOTTEN  Compaction has discarded the state. The snapshot stays expired.
+ * @retval MESHSYNC_E_INVALID    The snapshot belongs to a transaction.
+ * @retval MESHSYNC_E_RESOURCE   All reader slots are in use.
+ * @threads One at a time per snapshot. Reads the store.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_snapshot_resume(meshsync_snapshot *snapshot, meshsync_error *error);
+
+/**
  * Prevent a snapshot from expiring, so that the values borrowed from it stay valid for longer than
  * meshsync_options.snapshot_ms_max. The store cannot reuse old pages meanwhile, so it grows.
  * Monitor this with snapshots_held and snapshot_oldest_ms in meshsync_stats.

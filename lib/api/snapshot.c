@@ -78,6 +78,22 @@ meshsync_status meshsync_snapshot_renew(meshsync_snapshot *snapshot, meshsync_er
                             status == MESHSYNC_OK ? msy_snapshot_renew(snapshot, error) : status);
 }
 
+meshsync_status meshsync_snapshot_resume(meshsync_snapshot *snapshot, meshsync_error *error)
+{
+    meshsync_status status = msy_read_acquire(snapshot, &snapshot, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_check_space_here(snapshot->space, error);
+    if (status == MESHSYNC_OK && snapshot->of_txn) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "a transaction's snapshot cannot be resumed");
+    }
+    if (status == MESHSYNC_OK && msy_snapshot_check(snapshot, NULL) != MESHSYNC_OK) {
+        status = msy_snapshot_resume(snapshot, error);
+    }
+    return msy_read_release(snapshot, status);
+}
+
 meshsync_status meshsync_snapshot_hold(meshsync_snapshot *snapshot, meshsync_error *error)
 {
     meshsync_status status = msy_read_acquire(snapshot, &snapshot, error);

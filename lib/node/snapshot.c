@@ -52,6 +52,7 @@ static meshsync_status snapshot_share(meshsync_snapshot *snapshot, const meshsyn
     }
     status = snapshot_init_view(snapshot, NULL, error);
     snapshot->view.now_ms = other->view.now_ms;
+    snapshot->shown_ms = other->shown_ms;
     return status;
 }
 
@@ -116,6 +117,7 @@ meshsync_status msy_snapshot_renew(meshsync_snapshot *snapshot, meshsync_error *
                         "the snapshot is held: release it or open another");
     } else {
         msy_snapshot_unpin(snapshot);
+        snapshot->shown_lsn = 0;
         status = snapshot_begin(snapshot, NULL, error);
     }
     if (status == MESHSYNC_OK) {
@@ -181,21 +183,18 @@ meshsync_status msy_snapshot_new(meshsync_space *space, const meshsync_snapshot 
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_snapshot_rewind(meshsync_snapshot *snapshot, const struct msy_cut *cut,
-                                    meshsync_error *error)
+/* Makes the open snapshot show the version in snapshot->cut. */
+static meshsync_status snapshot_apply_cut(meshsync_snapshot *snapshot, meshsync_error *error)
 {
     struct msy_alloc *alloc = &snapshot->space->node->alloc;
-    snapshot->past = true;
-    msy_cut_init(&snapshot->cut, alloc);
+    const uint32_t space = snapshot->space->number;
     snapshot->rewind = (struct msy_rewind *)msy_new(alloc, sizeof *snapshot->rewind);
     if (snapshot->rewind == NULL ||
-        msy_rewind_init(snapshot->rewind, alloc, snapshot->txn, snapshot->space->number) !=
-            MESHSYNC_OK ||
-        msy_cut_copy(&snapshot->cut, cut) != MESHSYNC_OK) {
+        msy_rewind_init(snapshot->rewind, alloc, snapshot->txn, space) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     msy_cut_apply(&snapshot->cut, snapshot->rewind);
-    if (msy_cut_retained(cut, snapshot->txn, snapshot->space->number, MSY_WATERMARKS_LOWEST) !=
+    if (msy_cut_retained(&snapshot->cut, snapshot->txn, space, MSY_WATERMARKS_LOWEST) !=
         MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_FORGOTTEN,
                         "the version was compacted while it was being opened");
@@ -203,6 +202,53 @@ meshsync_status msy_snapshot_rewind(meshsync_snapshot *snapshot, const struct ms
     snapshot->view.rewind = snapshot->rewind;
     snapshot->view.past_schema = true;
     snapshot->view.cut = &snapshot->cut;
+    snapshot->view.now_ms = snapshot->shown_ms;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_snapshot_rewind(meshsync_snapshot *snapshot, const struct msy_cut *cut,
+                                    meshsync_error *error)
+{
+    snapshot->past = true;
+    msy_cut_init(&snapshot->cut, &snapshot->space->node->alloc);
+    return msy_cut_copy(&snapshot->cut, cut) == MESHSYNC_OK
+               ? snapshot_apply_cut(snapshot, error)
+               : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+}
+
+/* Makes a reopened snapshot show the state that it showed when it expired. */
+static meshsync_status snapshot_restore(meshsync_snapshot *snapshot, meshsync_error *error)
+{
+    uint64_t lsn = 0;
+    if (snapshot->past) {
+        return snapshot_apply_cut(snapshot, error);
+    }
+    if (snapshot->shown_lsn == 0 || msy_history_last_lsn(snapshot->txn, &lsn) != MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_FORGOTTEN,
+                        "the state of the snapshot is no longer known: open a new one");
+    }
+    if (lsn == snapshot->shown_lsn) {
+        snapshot->view.now_ms = snapshot->shown_ms;
+        return MESHSYNC_OK;
+    }
+    snapshot->past = true;
+    msy_cut_init(&snapshot->cut, &snapshot->space->node->alloc);
+    msy_cut_until(&snapshot->cut, snapshot->shown_lsn);
+    return snapshot_apply_cut(snapshot, error);
+}
+
+meshsync_status msy_snapshot_resume(meshsync_snapshot *snapshot, meshsync_error *error)
+{
+    meshsync_status status = snapshot_begin(snapshot, NULL, error);
+    if (status == MESHSYNC_OK) {
+        status = snapshot_restore(snapshot, error);
+    }
+    if (status != MESHSYNC_OK) {
+        msy_snapshot_unpin(snapshot);
+        return status;
+    }
+    snapshot->opened_ms = msy_node_mono_ms(snapshot->space->node);
+    atomic_store(&snapshot->owned.pinned_ms, snapshot->opened_ms);
     return MESHSYNC_OK;
 }
 
@@ -219,6 +265,12 @@ meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *
         (atomic_load_explicit(&snapshot->holds, memory_order_relaxed) > 0 ||
          msy_node_mono_ms(snapshot->space->node) - snapshot->opened_ms <= age_ms_max)) {
         return MESHSYNC_OK;
+    }
+    if (snapshot->open && !snapshot->past) {
+        snapshot->shown_ms = snapshot->view.now_ms;
+        if (msy_history_last_lsn(snapshot->txn, &snapshot->shown_lsn) != MESHSYNC_OK) {
+            snapshot->shown_lsn = 0;
+        }
     }
     msy_snapshot_unpin(snapshot);
     return msy_fail(error, MESHSYNC_E_EXPIRED,

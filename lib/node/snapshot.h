@@ -42,6 +42,9 @@ struct meshsync_snapshot {
     struct msy_rewind *rewind;   /* Owned. If `past` is true, the object that reconstructs the
                                     earlier state. NULL after the snapshot has expired. */
     struct meshsync_scan *scans; /* Owned. */
+    /* Recorded when a snapshot of the current state expires, so that it can be resumed: the last
+     * LSN that it showed (0 if unknown), and the time against which it checked TTLs. */
+    uint64_t shown_lsn, shown_ms;
 };
 
 /* Begins the snapshot's read transaction and creates its handle. If `over` is not NULL, it holds a
@@ -63,6 +66,8 @@ meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *
 /* Moves a snapshot to the current state. Returns E_STATE if a newer state exists and
  * snapshot->holds is above 0. */
 meshsync_status msy_snapshot_renew(meshsync_snapshot *snapshot, meshsync_error *error);
+/* Reopens an expired snapshot at the state that it showed. On failure, it stays expired. */
+meshsync_status msy_snapshot_resume(meshsync_snapshot *snapshot, meshsync_error *error);
 void msy_snapshot_hold(meshsync_snapshot *snapshot);
 /* Undoes one msy_snapshot_hold(), if any is in effect. May be called from any thread. */
 void msy_snapshot_unhold(meshsync_snapshot *snapshot);

@@ -95,13 +95,15 @@ meshsync_status msy_view_leaf(const struct msy_view *view, meshsync_bytes key, m
     if (status != MESHSYNC_OK) {
         return msy_store_flag_leaf(view->txn, key, status);
     }
-    if (view->rewind == NULL) {
-        return view->now_ms == 0 ? status : msy_leaf_drop_expired(view->txn, leaf, view->now_ms);
+    if (view->rewind != NULL) {
+        if (view->cut != NULL) {
+            msy_cut_enter(view->cut, key, view->rewind);
+        }
+        status = msy_rewind(view->rewind, key, leaf);
     }
-    if (view->cut != NULL) {
-        msy_cut_enter(view->cut, key, view->rewind);
-    }
-    return msy_rewind(view->rewind, key, leaf);
+    return status != MESHSYNC_OK || view->now_ms == 0
+               ? status
+               : msy_leaf_drop_expired(view->txn, leaf, view->now_ms);
 }
 
 /*

@@ -313,6 +313,9 @@ static meshsync_status case_snapshot_shared(struct api_world *world)
         status = meshsync_snapshot_renew(snapshot, &world->error);
     }
     if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_resume(snapshot, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
         status = meshsync_snapshot_share(snapshot, &other, &world->error);
     }
     if (status == MESHSYNC_OK) {
@@ -844,7 +847,8 @@ const struct api_case api_cases[] = {
     {"meshsync_snapshot_hold meshsync_snapshot_let_go meshsync_snapshot_get_info "
      "meshsync_snapshot_collection meshsync_snapshot_count",
      case_snapshot_facts},
-    {"meshsync_snapshot_renew meshsync_snapshot_share meshsync_scan_take", case_snapshot_shared},
+    {"meshsync_snapshot_renew meshsync_snapshot_resume meshsync_snapshot_share meshsync_scan_take",
+     case_snapshot_shared},
     {"meshsync_snapshot_open meshsync_snapshot_close meshsync_snapshot_cursor meshsync_get "
      "meshsync_sibling_at "
      "meshsync_set_contains meshsync_scan_open meshsync_scan_next meshsync_scan_close "

@@ -36,7 +36,7 @@ PACKAGE_LAYERS = (
     ("_access", "_conflicts", "_counters_sets_maps", "_frozen"),
     ("_compaction", "_diff", "_erasure", "_tags", "_undo"),
     ("_node",),
-    ("_open",),
+    ("_files", "_open"),
     ("_old_pickles",),
     ("__init__", "_mlflow", "feast", "fs", "openlineage", "torch"),
     ("__main__",),

@@ -362,11 +362,66 @@ static void test_take(void **state)
     api_remove(folder);
 }
 
+/* Resumes and holds a snapshot. On a slow machine it can expire again in between. */
+static void resume_and_hold(meshsync_snapshot *snapshot)
+{
+    meshsync_error error = {0};
+    do {
+        API_OK(meshsync_snapshot_resume(snapshot, &error));
+    } while (meshsync_snapshot_hold(snapshot, NULL) == MESHSYNC_E_EXPIRED);
+}
+
+/* An expired snapshot can be resumed, again and again, at the state that it showed. */
+static void test_resume(void **state)
+{
+    meshsync_error error = {0};
+    char folder[API_PATH_BYTES_MAX];
+    meshsync_bytes part;
+    meshsync_entry entry;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_txn *txn = NULL;
+    meshsync_snapshot_info info = {.size = sizeof info};
+    uint64_t keys = 0;
+    (void)state;
+    api_folder(folder);
+    space_node = open_brief(folder);
+    meshsync_space *space = api_space(space_node);
+    const meshsync_path path = api_path(&part, "0000", NULL);
+    api_put(space, "0000", "old");
+    API_OK(meshsync_snapshot_open(space, &snapshot, &error));
+    for (int round = 0; round < 3; round++) {
+        while (meshsync_get(snapshot, "r", &path, &entry, NULL) != MESHSYNC_E_EXPIRED) {
+        }
+        if (round > 0) {
+            write_over(space, 0);
+        }
+        resume_and_hold(snapshot);
+        if (round > 0) {
+            API_FAILS(MESHSYNC_E_EXPIRED, meshsync_scan_next(scan, &entry, &error));
+        } else { /* Nothing was committed, so it still shows the current state. */
+            API_OK(meshsync_snapshot_get_info(snapshot, &info, &error));
+        }
+        API_OK(meshsync_snapshot_count(snapshot, "r", &keys, &error));
+        assert_int_equal(keys, 1);
+        API_OK(meshsync_scan_open(snapshot, "r", NULL, &scan, &error));
+        API_OK(meshsync_get(snapshot, "r", &path, &entry, &error));
+        assert_int_equal(entry.value.bytes.len, 3);
+        assert_memory_equal(entry.value.bytes.data, "old", 3);
+        meshsync_snapshot_let_go(snapshot);
+    }
+    API_OK(meshsync_txn_begin(space, &txn, &error));
+    API_OK(meshsync_txn_snapshot(txn, &snapshot, &error));
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_snapshot_resume(snapshot, &error));
+    API_OK(meshsync_node_close(space_node));
+    api_remove(folder);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_info),  cmocka_unit_test(test_hold), cmocka_unit_test(test_renew),
-        cmocka_unit_test(test_share), cmocka_unit_test(test_take),
+        cmocka_unit_test(test_share), cmocka_unit_test(test_take), cmocka_unit_test(test_resume),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
