@@ -19,7 +19,8 @@ from datetime import UTC, datetime
 from errno import EEXIST, EIO
 from typing import Any, NamedTuple
 
-from ._errors import Conflict, Error, Forgotten, Invalid, Limit, NotFound, Refused, WrongType
+from ._errors import (Conflict, Error, Forgotten, Invalid, Limit, NotFound, Refused, Unsupported,
+                      WrongType)
 from ._node import Space, Table
 
 VALUE_BYTES_MAX = 4 << 20
@@ -94,11 +95,10 @@ def _of_parts(table: Table, path: Path, parts: str, size: int) -> Content:
     def part(index: int) -> bytes:
         # If the file was replaced after it was opened, its parts are still in the history.
         for snapshot in (space.snapshot, lambda: space.at(version or space.version)):
-            with contextlib.suppress(NotFound, Forgotten), snapshot() as source:
-                data = source[path.table][f"{PARTS_PREFIX}{parts}/{index}"]
-                if isinstance(data, bytes) and len(data) == min(PART_BYTES,
-                                                                size - index * PART_BYTES):
-                    return data
+            with (contextlib.suppress(NotFound, Forgotten, WrongType), snapshot() as source,
+                  source[path.table].view(f"{PARTS_PREFIX}{parts}/{index}") as data):
+                if data.nbytes == min(PART_BYTES, size - index * PART_BYTES):
+                    return bytes(data)
         raise OSError(EIO, f"part {index} of the file was deleted or damaged: open the file again, "
                       "or restore it with undo", str(path))
 
@@ -121,7 +121,7 @@ def stored(table: Table, path: Path) -> Content | None:
         return None
     except WrongType:
         value: Any = None
-        with contextlib.suppress(WrongType):
+        with contextlib.suppress(WrongType, Unsupported):
             value = table.entry(path.key).value
         if isinstance(value, list) and value:  # The table has merge="all".
             value = value[0]

@@ -59,6 +59,11 @@ def _missing(path: Path, why: str = "no such file") -> FileNotFoundError:
     return FileNotFoundError(ENOENT, why, str(path))
 
 
+def _raise_unless_missing(error: OSError) -> None:
+    if not isinstance(error, FileNotFoundError):
+        raise error
+
+
 def _name(path: Path) -> str:
     return "/".join(filter(None, path))
 
@@ -499,6 +504,16 @@ class MeshFileSystem(AbstractFileSystem):
                 if not found and not made and (itself := self.info(path))["type"] != "directory":
                     found = [itself]
         return found if detail else [one["name"] for one in found]
+
+    def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True,
+             on_error: Any = _raise_unless_missing, **options: Any) -> Any:
+        """Walk a tree like os.walk(). By default, only a missing folder is skipped."""
+        _unused(options)
+        if maxdepth is not None:
+            maxdepth = integer("maxdepth", maxdepth, 1)
+        if not callable(on_error) and on_error not in ("omit", "raise"):
+            raise Invalid(f"invalid on_error={on_error!r}: expected omit, raise or a function")
+        return super().walk(path, maxdepth, flag("topdown", topdown), on_error, **options)
 
     def find(self, path: str, maxdepth: int | None = None, withdirs: bool = False,
              detail: bool = False, **options: Any) -> Any:

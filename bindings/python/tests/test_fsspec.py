@@ -63,7 +63,7 @@ def test_sizes_times_and_ranges(files, space):
         files.rmdir("lab/t")
 
 
-def test_a_failure_is_not_a_missing_file(tmp_path, files):
+def test_a_failure_is_not_a_missing_file(tmp_path, files, monkeypatch):
     (tmp_path / "file").write_text("not a folder")
     broken = fsspec.filesystem("meshsync", node=tmp_path / "file", network=False)
     for call in (broken.exists, broken.isfile, broken.isdir, broken.find):
@@ -71,6 +71,13 @@ def test_a_failure_is_not_a_missing_file(tmp_path, files):
             call("lab/t/a")
     files.touch("lab/t/a")
     assert not files.exists("lab/t/" + "k" * 600) and not files.exists("lab/" + "t" * 99 + "/a")
+
+    def damaged(*args):
+        raise ms.Corrupt("the store is damaged")
+
+    monkeypatch.setattr(ms.Table, "view", damaged)
+    with pytest.raises(ms.Corrupt):  # It is an OSError, which fsspec's own walk() ignores.
+        files.find("lab")
 
 
 def test_exclusive_creation_is_checked_again_at_the_commit(files):
@@ -186,7 +193,9 @@ def test_a_failed_transaction_writes_nothing(files, space, tmp_path):
     assert files.exists("lab/t/c")
 
 
-def test_a_large_file(files, space):
+@pytest.mark.parametrize("merge", [None, "all"])
+def test_a_large_file(files, space, merge):
+    space.table("t", merge=merge)
     data = noise(9 * MIB + 5)
     files.pipe("lab/t/big", data)
     assert files.find("lab") == ["lab/t/big"] and files.size("lab/t/big") == len(data)
@@ -204,7 +213,7 @@ def test_a_large_file(files, space):
     with pytest.raises(OSError, match="part 0 of the file"):
         files.cat("lab/t/moved")
     files.pipe("lab/t/moved", b"small")
-    assert dict(table) == {"moved": b"small"}
+    assert list(table) == ["moved"] and table.view("moved") == b"small"
 
 
 def test_a_refused_commit_leaves_no_parts(files, space):

@@ -207,6 +207,8 @@ CALLS = {
     "MeshFileSystem.isdir": lambda w: dict(path="lab/files"),
     "MeshFileSystem.find": lambda w: dict(path="lab", maxdepth=2, withdirs=True, detail=True,
                                           options={}),
+    "MeshFileSystem.walk": lambda w: dict(path="lab", maxdepth=2, topdown=True, on_error="raise",
+                                          options={}),
     "MeshFileSystem.du": lambda w: dict(path="lab", total=True, maxdepth=2, withdirs=True,
                                         options={}),
     "MeshFileSystem.modified": lambda w: dict(path="lab/files/a"),
