@@ -23,29 +23,31 @@ MESHSYNC_BEGIN_DECLS
 #define ARROW_FLAG_NULLABLE 2
 #define ARROW_FLAG_MAP_KEYS_SORTED 4
 
+/** The type of an Arrow array. */
 struct ArrowSchema {
-    const char *format;
-    const char *name;
-    const char *metadata;
-    int64_t flags;
-    int64_t n_children;
-    struct ArrowSchema **children;
-    struct ArrowSchema *dictionary;
-    void (*release)(struct ArrowSchema *);
-    void *private_data;
+    const char *format;                    /**< The type, as a format string. */
+    const char *name;                      /**< The field's name, or NULL. */
+    const char *metadata;                  /**< Length-prefixed keys and values, or NULL. */
+    int64_t flags;                         /**< ARROW_FLAG_ bits. */
+    int64_t n_children;                    /**< Number of children. */
+    struct ArrowSchema **children;         /**< The types of the children. */
+    struct ArrowSchema *dictionary;        /**< The type of a dictionary's values, or NULL. */
+    void (*release)(struct ArrowSchema *); /**< Frees the schema. NULL once it is released. */
+    void *private_data;                    /**< Belongs to the producer. */
 };
 
+/** The data of an Arrow array. */
 struct ArrowArray {
-    int64_t length;
-    int64_t null_count;
-    int64_t offset;
-    int64_t n_buffers;
-    int64_t n_children;
-    const void **buffers;
-    struct ArrowArray **children;
-    struct ArrowArray *dictionary;
-    void (*release)(struct ArrowArray *);
-    void *private_data;
+    int64_t length;                       /**< Number of values. */
+    int64_t null_count;                   /**< Number of missing values, or -1 if unknown. */
+    int64_t offset;                       /**< Position of the first value in the buffers. */
+    int64_t n_buffers;                    /**< Number of buffers. */
+    int64_t n_children;                   /**< Number of children. */
+    const void **buffers;                 /**< The buffers that the type prescribes. */
+    struct ArrowArray **children;         /**< The children. */
+    struct ArrowArray *dictionary;        /**< A dictionary's values, or NULL. */
+    void (*release)(struct ArrowArray *); /**< Frees the array. NULL once it is released. */
+    void *private_data;                   /**< Belongs to the producer. */
 };
 
 #endif
@@ -53,12 +55,13 @@ struct ArrowArray {
 #ifndef ARROW_C_STREAM_INTERFACE
 #define ARROW_C_STREAM_INTERFACE
 
+/** A sequence of arrays of one type. The callbacks return 0 or an errno value. */
 struct ArrowArrayStream {
-    int (*get_schema)(struct ArrowArrayStream *, struct ArrowSchema *out);
-    int (*get_next)(struct ArrowArrayStream *, struct ArrowArray *out);
-    const char *(*get_last_error)(struct ArrowArrayStream *);
-    void (*release)(struct ArrowArrayStream *);
-    void *private_data;
+    int (*get_schema)(struct ArrowArrayStream *, struct ArrowSchema *out); /**< Gets the type. */
+    int (*get_next)(struct ArrowArrayStream *, struct ArrowArray *out);    /**< Gets an array. */
+    const char *(*get_last_error)(struct ArrowArrayStream *); /**< Describes the last failure. */
+    void (*release)(struct ArrowArrayStream *);               /**< Frees the stream. */
+    void *private_data;                                       /**< Belongs to the producer. */
 };
 
 #endif
@@ -99,6 +102,11 @@ typedef struct meshsync_arrow_options {
  * buffers are aligned, and all offsets have 64 bits. A missing float is stored as NaN and any other
  * missing number as 0, with its validity bit cleared.
  *
+ * The table's columns are followed by the undeclared members of the rows, each with the narrowest
+ * type that holds all its values. A member that has the name of a key column is omitted if it always
+ * equals the key, and otherwise gets an underscore appended. The column "key" has the type "bytes"
+ * if any key is not UTF-8. A snapshot does not expire during the call, unless it is a transaction's.
+ *
  * @param[in]  options  The options, or NULL for the whole table.
  * @param[out] schema   Receives the schema. Call its release callback.
  * @param[out] array    Receives the rows. Call its release callback.
@@ -106,6 +114,7 @@ typedef struct meshsync_arrow_options {
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_TYPE       A value is not a row or does not fit its column. @p error names the
  *     key and the column. If a name has several types, open the table with the one to read it as.
+ * @retval MESHSYNC_E_INVALID    A selected column is repeated or does not exist.
  * @retval MESHSYNC_E_CANCELLED  The progress callback cancelled the call.
  * @threads One at a time per table and snapshot. Reads the store.
  * @since 0.3
@@ -136,11 +145,17 @@ typedef struct meshsync_load_options {
     meshsync_rows_fn progress;       /**< Called after each commit and between batches, or NULL. */
     void *user;                      /**< Passed to `progress`. */
     uint64_t ttl_ms;                 /**< As for meshsync_txn_set_ttl(). */
-    int32_t mode;                    /**< enum meshsync_row_mode. */
+    int32_t mode;                    /**< enum meshsync_row_mode. With UPDATE, columns that the
+                                          input lacks keep their values. REPLACE fails instead if a
+                                          stored row has a value in such a column. */
     int32_t duplicates;              /**< enum meshsync_duplicates. */
     int32_t skip_missing_keys;       /**< 1 to skip the rows that have no key instead of failing. */
     int32_t add_columns;             /**< 1 to add the input's new columns to a table that already
                                           has columns instead of failing. */
+    int32_t check_only;              /**< 1 to read and check the whole input but write nothing. The
+                                          report then predicts `rows` and `skipped`. */
+    int32_t ack;                     /**< As in meshsync_commit_options, for the last commit. */
+    uint64_t mass;                   /**< 1 to override the delete guard. */
 } meshsync_load_options;
 
 /** The result of a load. It is also set if the load fails. */
@@ -150,13 +165,22 @@ typedef struct meshsync_load_report {
     uint64_t skipped;                /**< Number of rows skipped for a missing or repeated key. */
     uint64_t commits;                /**< Number of transactions committed. */
     meshsync_token version;          /**< The version after the last commit. */
-    char id[MESHSYNC_LOAD_ID_BYTES]; /**< Identifies all commits of the load to meshsync_undo(). */
+    char id[MESHSYNC_LOAD_ID_BYTES]; /**< Identifies all commits of the load to meshsync_undo().
+                                          Empty if the load used the caller's transaction. */
     uint8_t reserved[7];             /**< Always 0. */
 } meshsync_load_report;
 
 /**
  * Write the rows of an Arrow stream to a table. A table without columns takes those of the input.
  * New columns are recorded together with the first rows, so a load that writes no row records none.
+ *
+ * A new column gets the type in its field's "meshsync.type" metadata, or else the type that matches
+ * its Arrow type. Times without a zone are in UTC. Nanoseconds give "time" or "duration", structs
+ * and maps give "json", and a column of the null type is not recorded. Key columns are also stored
+ * as columns if the table has them. A key is missing if any part of it is null, NaN or empty.
+ *
+ * Rows are checked and sorted in groups of up to two million, before any row of the group is
+ * written. Errors identify a row by its line, or else by its position, counted from 0.
  *
  * @param[in] stream  The input. The call consumes it but does not release it.
  *
@@ -171,6 +195,22 @@ typedef struct meshsync_load_report {
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_load(
     meshsync_table *table, struct ArrowArrayStream *stream, const meshsync_load_options *options,
     meshsync_load_report *report, meshsync_error *error);
+
+/**
+ * Mark a transaction as a part of a load that the application performs itself, so that
+ * meshsync_undo() can select all its commits. Call this after meshsync_txn_explain(). It adds the
+ * lineage note "meshsync.load".
+ *
+ * @param[in,out] id  A buffer of MESHSYNC_LOAD_ID_BYTES bytes with the load's id. If it holds an
+ *                    empty string, it receives a new id.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The id is malformed, or the transaction already has one.
+ * @threads One at a time per transaction. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_set_load(meshsync_txn *txn, char *id,
+                                                                      meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

@@ -3,6 +3,8 @@
  * effect. */
 #include "api/check_arguments.h"
 
+#include <meshsync/arrow.h>
+
 #include <string.h>
 
 #include "base/path_encoding.h"
@@ -90,6 +92,20 @@ void msy_check_warn(meshsync_node *node, enum msy_warning warning)
     if ((atomic_fetch_or_explicit(&node->warned, bit, memory_order_relaxed) & bit) == 0) {
         msy_log_write(&node->log, MSY_LOG_WARN, "api", "%s", texts[warning]);
     }
+}
+
+meshsync_status msy_check_load_id(const char *id, meshsync_error *error)
+{
+    enum { DIGITS = MESHSYNC_LOAD_ID_BYTES - 1 };
+    size_t len = 0;
+    while (len < DIGITS && id[len] != '\0' && strchr("0123456789abcdef", id[len]) != NULL) {
+        len++;
+    }
+    return len == DIGITS && id[len] == '\0'
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_INVALID,
+                          "\"%.33s\" is not the id of a load, which has %d lower-case hex digits",
+                          id, DIGITS);
 }
 
 meshsync_status msy_check_name(const char *name, const char *what, meshsync_error *error)

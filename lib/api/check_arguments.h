@@ -29,6 +29,8 @@ static inline meshsync_status msy_check_given(const void *pointer, const char *w
 /* Checks that a name has 1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8, and returns E_INVALID
  * otherwise. */
 meshsync_status msy_check_name(const char *name, const char *what, meshsync_error *error);
+/* Returns E_INVALID unless the text has the form of a load's id. */
+meshsync_status msy_check_load_id(const char *id, meshsync_error *error);
 /* Resolves a node handle, and checks that the node is open and that this process opened it. Fails
  * with E_INVALID, E_CANCELLED or E_FORKED. */
 meshsync_status msy_check_node(const meshsync_node *handle, meshsync_node **node,

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The public undo function. It selects the changes to undo, and reverts them in one or more
  * ordinary commits. */
-#include <meshsync/arrow.h>
 #include <meshsync/sync.h>
 #include <meshsync/undo.h>
 #include <meshsync/write.h>
@@ -122,19 +121,6 @@ static meshsync_status undo_parse_commit(struct undo_run *run, meshsync_error *e
     return msy_check_token(&token, run->tips, &run->choice.commits_count, error);
 }
 
-static meshsync_status undo_parse_load(struct undo_run *run, meshsync_error *error)
-{
-    const char *id = run->selection.load;
-    const size_t len = strnlen(id, MESHSYNC_LOAD_ID_BYTES);
-    if (len != MESHSYNC_LOAD_ID_BYTES - 1 || strspn(id, "0123456789abcdef") != len) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "\"%.64s\" is not the id of a load, which has %d lower-case hex digits", id,
-                        MESHSYNC_LOAD_ID_BYTES - 1);
-    }
-    run->choice.load = msy_key_name(id);
-    return MESHSYNC_OK;
-}
-
 static meshsync_status undo_check(struct undo_run *run, meshsync_error *error)
 {
     const meshsync_undo_selection *selection = &run->selection;
@@ -171,7 +157,8 @@ static meshsync_status undo_check(struct undo_run *run, meshsync_error *error)
         status = undo_time(selection->until, "until", &choice->until_ms, error);
     }
     if (status == MESHSYNC_OK && selection->load != NULL) {
-        status = undo_parse_load(run, error);
+        status = msy_check_load_id(selection->load, error);
+        choice->load = msy_key_name(selection->load);
     }
     if (status == MESHSYNC_OK && choice->since_ms > choice->until_ms) {
         return msy_fail(error, MESHSYNC_E_INVALID, "since is later than until: swap them");

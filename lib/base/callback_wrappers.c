@@ -38,6 +38,16 @@ int32_t msy_call_progress(meshsync_progress_fn fn, void *user, uint32_t permille
     return fn(user, permille);
 }
 
+int32_t msy_call_rows(meshsync_rows_fn fn, void *user, uint64_t rows)
+{
+    return fn(user, rows);
+}
+
+meshsync_status msy_call_row(meshsync_row_fn fn, void *user, meshsync_table_row *row)
+{
+    return fn(user, row);
+}
+
 void msy_call_close(meshsync_close_fn fn, void *user)
 {
     fn(user);
