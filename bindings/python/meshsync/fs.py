@@ -495,8 +495,9 @@ class MeshFileSystem(AbstractFileSystem):
             tables |= {new for new in (pending.tables if pending else ()) if new.space == at.space}
             found = [_folder(table) for table in sorted(tables)]
         else:
-            # Empty subfolders are not stored, but DuckDB lists one directly after creating it.
-            made = self._made == at
+            # Empty subfolders are not stored, and fsspec's tests require that listing one fails.
+            # DuckDB, however, lists the URL of one directly after creating it.
+            made = self._made == at and path == str(at)
             with self._reading(at) as folder:
                 found = [_folder(child) if is_folder or not detail else folder.file(child)
                          for child, is_folder in folder.children(at)]
