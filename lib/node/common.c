@@ -68,6 +68,16 @@ meshsync_status msy_node_begin_read(meshsync_node *node, struct msy_store_txn **
                : msy_fail(error, status, "cannot read the store: %s", meshsync_strerror(status));
 }
 
+meshsync_status msy_node_begin_long_read(meshsync_node *node, struct msy_store_txn **txn,
+                                         meshsync_error *error)
+{
+    const meshsync_status status = msy_node_begin_read(node, txn, error);
+    if (status == MESHSYNC_OK) {
+        msy_store_allow_interrupt(*txn);
+    }
+    return status;
+}
+
 void msy_node_end_read(struct msy_store_txn *txn)
 {
     msy_store_abort(txn);

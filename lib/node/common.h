@@ -125,6 +125,9 @@ void msy_node_disown(meshsync_node *node, struct msy_owned *owned);
 
 meshsync_status msy_node_begin_read(meshsync_node *node, struct msy_store_txn **txn,
                                     meshsync_error *error);
+/* The same for a read that may take long. See msy_store_allow_interrupt(). */
+meshsync_status msy_node_begin_long_read(meshsync_node *node, struct msy_store_txn **txn,
+                                         meshsync_error *error);
 void msy_node_end_read(struct msy_store_txn *txn);
 /* Sets the error message for a failed lookup of the named collection, and returns status. */
 meshsync_status msy_node_collection_failed(meshsync_status status, const char *name,

@@ -10,6 +10,7 @@
 
 #include <string.h>
 
+#include "base/interrupt.h"
 #include "node/maintenance_throttle.h"
 #include "system/clock.h"
 
@@ -134,6 +135,7 @@ static meshsync_status compact_plan(meshsync_space *space, struct compact_plan *
                                               .lag = compact_lag,
                                               .user = node,
                                               .perms = perms};
+        msy_store_allow_interrupt(txn);
         status = compact_limit(space, txn, &spec, plan, error);
     }
     msy_perms_free(perms);
@@ -144,6 +146,9 @@ static meshsync_status compact_plan(meshsync_space *space, struct compact_plan *
 meshsync_status msy_compact_step(meshsync_node *node, const struct msy_replica_event *event,
                                  struct msy_answer *answer, meshsync_error *error)
 {
+    if (msy_interrupt_poll(error) != MESHSYNC_OK) {
+        return MESHSYNC_E_CANCELLED;
+    }
     struct msy_work *work = msy_work_new(node);
     if (work == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
@@ -234,7 +239,8 @@ static meshsync_status compact_await(meshsync_space *space, struct compact_plan 
     const uint64_t wanted = plan->wanted; /* Ignore changes that are written during the wait. */
     while (status == MESHSYNC_OK && plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR &&
            plan->keep.lsn < wanted && msy_compact_wait(space->node, &waited_ms)) {
-        status = compact_plan(space, plan, error);
+        status = msy_interrupt_poll(error);
+        status = status == MESHSYNC_OK ? compact_plan(space, plan, error) : status;
     }
     return status;
 }

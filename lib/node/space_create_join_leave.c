@@ -2,6 +2,7 @@
 /* Creates, joins and leaves spaces by submitting events to the writer. */
 #include "node/space_create_join_leave.h"
 
+#include "base/interrupt.h"
 #include "node/maintenance_throttle.h"
 #include "secure/recovery_key.h"
 
@@ -143,6 +144,9 @@ static meshsync_status admin_sweep(meshsync_node *node, struct msy_answer *answe
     const struct msy_replica_event event = {.type = MSY_REPLICA_SWEEP, .limiter = &steps.brake};
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && answer->space != 0) {
+        if (msy_interrupt_poll(error) != MESHSYNC_OK) {
+            return MESHSYNC_E_CANCELLED; /* The node deletes the rest later. */
+        }
         msy_throttle_begin(&steps);
         status = admin_call(node, &event, "", answer, error);
         msy_throttle_end(&steps, 0);

@@ -39,7 +39,7 @@ meshsync_status msy_store_look(struct msy_store_txn *txn, enum msy_table table, 
         key.len > MSY_STORE_KEY_BYTES_MAX) {
         return MESHSYNC_E_INVALID;
     }
-    if (txn->failed != MESHSYNC_OK) {
+    if (msy_store_read_fails(txn)) {
         return txn->failed;
     }
     return txn->ops->look != NULL ? txn->ops->look(txn, table, key, value, beside)

@@ -6,9 +6,12 @@
 #include <string.h>
 
 #include "base/buf.h"
+#include "base/interrupt.h"
 #include "store/store_ops.h"
 
 enum { STORE_CHECKSUM_BYTES = 4 };
+/* Polling the interrupt handler after this many reads costs little and still responds at once. */
+enum { STORE_POLL_READS = 256 };
 
 static bool store_table_valid(enum msy_table table)
 {
@@ -92,6 +95,7 @@ meshsync_status msy_store_begin(struct msy_store *store, enum msy_txn_mode mode,
     begun->timed = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->timed);
     begun->uses_reserve = false;
     begun->large = false;
+    begun->until_poll = 0;
     begun->changes_count = 0;
     begun->failed = MESHSYNC_OK;
     *txn = begun;
@@ -131,6 +135,20 @@ void msy_store_expect_many(struct msy_store_txn *txn)
     txn->large = true;
 }
 
+void msy_store_allow_interrupt(struct msy_store_txn *txn)
+{
+    txn->until_poll = STORE_POLL_READS;
+}
+
+bool msy_store_read_fails(struct msy_store_txn *txn)
+{
+    if (txn->until_poll != 0 && --txn->until_poll == 0 && txn->failed == MESHSYNC_OK) {
+        txn->until_poll = STORE_POLL_READS;
+        txn->failed = msy_interrupt_poll(NULL);
+    }
+    return txn->failed != MESHSYNC_OK;
+}
+
 meshsync_status msy_store_get(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes *value)
 {
@@ -138,7 +156,7 @@ meshsync_status msy_store_get(struct msy_store_txn *txn, enum msy_table table, m
     if (!store_key_valid(table, key)) {
         return MESHSYNC_E_INVALID;
     }
-    if (txn->failed != MESHSYNC_OK) {
+    if (msy_store_read_fails(txn)) {
         return txn->failed;
     }
     meshsync_status status = txn->ops->get(txn, table, key, value);
@@ -242,7 +260,7 @@ static meshsync_status iter_move(struct msy_store_iter *iter, enum msy_store_mov
 {
     *found_key = (meshsync_bytes){NULL, 0};
     *value = (meshsync_bytes){NULL, 0};
-    if (iter->txn->failed != MESHSYNC_OK) {
+    if (msy_store_read_fails(iter->txn)) {
         return iter->txn->failed;
     }
     iter->changes_count = iter->txn->changes_count;

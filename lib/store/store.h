@@ -131,6 +131,9 @@ uint64_t msy_store_spare(struct msy_store_txn *txn);
  * memtable and writes the rows directly to the B-tree. This is cheaper per row, and leaves nothing
  * to flush later. */
 void msy_store_expect_many(struct msy_store_txn *txn);
+/* Makes a read transaction poll the thread's interrupt handler, so that its reads may fail with
+ * E_CANCELLED. The caller must hold no lock while it reads. */
+void msy_store_allow_interrupt(struct msy_store_txn *txn);
 
 /* Gets a value. Returns E_NOT_FOUND if the key does not exist. Corruption is never reported as
  * E_NOT_FOUND. */

@@ -110,9 +110,13 @@ struct msy_store_txn {
     uint32_t compacted;     /* enum msy_store_has: whether any change was compacted. */
     bool uses_reserve;      /* Set by msy_store_use_reserve(). */
     bool large;             /* Set by msy_store_expect_many(). */
+    uint32_t until_poll;    /* Reads until the interrupt handler is polled, or 0 for never. */
     uint64_t changes_count; /* Number of puts and deletes. Each invalidates cursor positions. */
     meshsync_status failed; /* Set by an implementation when the transaction can only abort. */
 };
+
+/* Counts a read, and returns true if it must fail with txn->failed. */
+bool msy_store_read_fails(struct msy_store_txn *txn);
 
 struct msy_store_iter {
     const struct msy_store_ops *ops; /* Static. */

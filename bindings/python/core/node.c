@@ -6,6 +6,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "signals.h"
+
 static int node_options(PyObject *given, meshsync_options *options)
 {
     PyObject *name = NULL, *text = NULL;
@@ -89,7 +91,11 @@ static void node_end(struct core_node *self)
 static PyObject *node_close(struct core_node *self, PyObject *args)
 {
     (void)args;
-    if (self->closed || self->forks != core.forks) {
+    const int deferred = core_signal_defer_close(self);
+    if (deferred < 0) {
+        return NULL;
+    }
+    if (deferred > 0 || self->closed || self->forks != core.forks) {
         Py_RETURN_NONE;
     }
     if (core_in_call()) {
@@ -356,6 +362,7 @@ static PyMethodDef node_functions[] = {
 
 int core_add_node(PyObject *module)
 {
+    core_signals_start();
     return core_add_functions(module, node_functions) != 0
                ? -1
                : core_add_type(module, &node_spec, &core.node);
