@@ -42,7 +42,7 @@ static meshsync_status diff_pin(meshsync_diff *diff, meshsync_error *error)
     if (diff->txn != NULL) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_node_begin_read(node, &diff->txn, error);
+    meshsync_status status = msy_node_begin_long_read(node, &diff->txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -121,7 +121,7 @@ static meshsync_status diff_start(meshsync_diff *diff, const char *before, const
                                  .before = &diff->before,
                                  .after = &diff->after,
                                  .merge = msy_node_merges(space->node)};
-    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    meshsync_status status = msy_node_begin_long_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -13,7 +13,7 @@ static meshsync_status version_find(meshsync_space *space, const char *version, 
 {
     struct msy_store_txn *txn = NULL;
     meshsync_error inner;
-    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    meshsync_status status = msy_node_begin_long_read(space->node, &txn, error);
     if (status == MESHSYNC_OK) {
         status = msy_resolve_version(txn, space->number, version, cut, msy_check_inner(&inner));
         status = msy_check_forward(status, &inner, "finding the version", error);
@@ -103,7 +103,7 @@ static meshsync_status history_start(meshsync_history *history, const char *coll
     const meshsync_bytes name = {(const uint8_t *)collection, strlen(collection)};
     struct msy_store_txn *txn = NULL;
     meshsync_error inner;
-    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    meshsync_status status = msy_node_begin_long_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -164,7 +164,7 @@ static meshsync_status history_step(meshsync_history *history, meshsync_history_
     struct msy_store_txn *txn = NULL;
     meshsync_history_change full;
     meshsync_error inner;
-    meshsync_status status = msy_node_begin_read(node, &txn, error);
+    meshsync_status status = msy_node_begin_long_read(node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -84,7 +84,7 @@ static meshsync_status draft_try(struct tag_draft *draft, draft_fn fill, const v
                                  meshsync_token *token, meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
-    meshsync_status status = msy_node_begin_read(draft->space->node, &txn, error);
+    meshsync_status status = msy_node_begin_long_read(draft->space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -433,7 +433,7 @@ meshsync_status meshsync_tag_check(meshsync_space *space, const char *name,
         status = msy_check_given(report, "report", error);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_node_begin_read(space->node, &txn, error);
+        status = msy_node_begin_long_read(space->node, &txn, error);
     }
     if (status != MESHSYNC_OK) {
         return status;

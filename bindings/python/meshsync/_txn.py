@@ -78,7 +78,7 @@ class Txn:
         self._writes_before = 0
         # Tasks and callbacks copy the context variable, and a copy cannot be reset from here. The
         # variable therefore holds a link, a list of one item, which all copies share. The item is
-        # the transaction while the block is open, and afterwards the enclosing block's link or None.
+        # the transaction while the block is open, and then the enclosing block's link or None.
         self._link: list[Any] = [None]
         self._enclosing: list[Any] | None = None
         self._lineage = Lineage()
