@@ -19,6 +19,11 @@ meshsync_status msy_cell_convert(const meshsync_cell *cell, const meshsync_type 
                                  struct msy_arena *arena, meshsync_cell *out,
                                  meshsync_error *error);
 
+/* Implements meshsync_cell_parse() for a valid scalar type. */
+meshsync_status msy_cell_parse(meshsync_bytes text, const meshsync_type *type,
+                               uint8_t decimal[MSY_DECIMAL_BYTES], meshsync_cell *cell,
+                               meshsync_error *error);
+
 /* Compares the types and values of two valid cells. Floats are compared by their bits, except that
  * all scalar NaNs are equal. */
 bool msy_cell_equal(const meshsync_cell *a, const meshsync_cell *b);

@@ -10,6 +10,8 @@
  * E_TYPE for a missing value, NaN, a vector, a list, or JSON that is null, an array or an object. */
 meshsync_status msy_cell_text(const meshsync_cell *cell, struct msy_buf *out);
 meshsync_status msy_cell_json(const meshsync_cell *cell, struct msy_buf *out);
+/* Like msy_cell_json(), but returns E_TYPE for a value that JSON lacks, such as a time or NaN. */
+meshsync_status msy_cell_json_exact(const meshsync_cell *cell, struct msy_buf *out);
 
 /* Writes a cell for an error message, escaped and shortened to fit. Returns out. */
 enum { MSY_CELL_DESCRIPTION_BYTES = 48 };

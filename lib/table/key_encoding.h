@@ -28,6 +28,8 @@ meshsync_status msy_key_encode(const meshsync_column *key, const meshsync_cell *
  * Returns E_TYPE if the bytes are not a typed key, or E_NO_MEMORY. */
 meshsync_status msy_key_decode(meshsync_bytes key, struct msy_arena *arena, meshsync_cell *cells,
                                size_t *count);
+/* Like msy_key_decode(), with `room` for key.len bytes in place of the arena. */
+bool msy_key_split(meshsync_bytes key, uint8_t *room, meshsync_cell *cells, size_t *count);
 
 /* Writes any key for an error message: typed keys as their texts joined with "/", escaped for a
  * terminal and shortened to fit. Returns out. */

@@ -32,7 +32,7 @@ meshsync_status msy_row_decode(const struct msy_layout *layout, meshsync_bytes b
                                meshsync_cell *cells);
 
 /* Encodes a cell as the value of a map field. *value points into the cell's memory or into `out`,
- * whose content is replaced. Signed integers, floats, bool, str and bytes become plain values, and
+ * whose content is replaced. Integers except u8, floats, bool, str and bytes become plain values, and
  * a missing value becomes NIL. msy_cell_from_value() decodes the result. */
 meshsync_status msy_field_encode(const meshsync_cell *cell, struct msy_buf *out,
                                  meshsync_value *value, meshsync_error *error);

@@ -20,8 +20,7 @@ struct msy_cells {
     size_t count;
 };
 
-/* Returns true if the value is a JSON object or a msgpack map, judging by its first byte. A map
- * with a key that is not a string is not an object. */
+/* Returns true if the value is a JSON object or a msgpack map, judging by its first byte. */
 bool msy_value_is_object(const meshsync_value *value);
 /*
  * Reads the members of an object as named cells, in their stored order. A repeated name is an

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks the structure of a cell, and iterates over the items of a list, a vector or a JSON array. */
+#ifndef MSY_TABLE_CELL_ITEMS_H
+#define MSY_TABLE_CELL_ITEMS_H
+
+#include "table/cell_type.h"
+
+/* Returns NULL, or the reason why a cell is malformed. The items of a list are not checked. Unlike
+ * a column's type, a cell's type may have an empty dimension, and a list may have any kind. */
+const char *msy_cell_check(const meshsync_cell *cell);
+
+struct msy_items {
+    const meshsync_cell *cell;
+    struct msy_cursor json;
+    size_t count;
+    size_t at;
+};
+
+/* Starts to iterate over a checked cell. Returns false if it is not a sequence. The items of a
+ * vector with several dimensions are vectors, and those of a JSON array are "json" cells. */
+bool msy_items_open(struct msy_items *items, const meshsync_cell *cell);
+/* Returns false after the last item. */
+bool msy_items_next(struct msy_items *items, meshsync_cell *item);
+
+#endif

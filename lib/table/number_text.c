@@ -1,0 +1,298 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Converts numbers to and from base 10. The C library only ever parses digits with an exponent, and
+ * only the digits of its output are used, so the locale has no effect. */
+#include <float.h>
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "table/number.h"
+
+/* An exponent saturates here, far beyond any type's range and the number of digits in a value. */
+enum { NUMBER_EXPONENT_MAX = 100000000 };
+
+static size_t number_skip_digits(meshsync_bytes text, size_t at)
+{
+    while (at < text.len && text.data[at] >= '0' && text.data[at] <= '9') {
+        at++;
+    }
+    return at;
+}
+
+size_t msy_number_scan(meshsync_bytes text)
+{
+    size_t start = text.len > 0 && text.data[0] == '-' ? 1 : 0;
+    size_t at = number_skip_digits(text, start);
+    if (at == start || (text.data[start] == '0' && at > start + 1)) {
+        return 0;
+    }
+    if (at < text.len && text.data[at] == '.') {
+        start = at + 1;
+        at = number_skip_digits(text, start);
+    }
+    if (at > start && at < text.len && (text.data[at] | 0x20) == 'e') {
+        bool sign = at + 1 < text.len && (text.data[at + 1] == '+' || text.data[at + 1] == '-');
+        start = at + 1 + sign;
+        at = number_skip_digits(text, start);
+    }
+    return at > start ? at : 0;
+}
+
+/* Reads a number that is known to be well formed. Any bytes between digits are the decimal point. */
+static void number_read(meshsync_bytes text, struct msy_number *number)
+{
+    int64_t exponent = 0;
+    size_t at = text.data[0] == '-' ? 1 : 0;
+    number->negative = at == 1;
+    number->approximate = false;
+    number->count = 0;
+    for (; at < text.len && (text.data[at] | 0x20) != 'e'; at++) {
+        char digit = (char)text.data[at];
+        if (digit < '0' || digit > '9') {
+            number->approximate = true;
+            continue;
+        }
+        exponent -= number->approximate;
+        if (number->count == MSY_NUMBER_DIGITS_MAX) {
+            exponent += 1;
+            if (digit != '0') {
+                number->digits[MSY_NUMBER_DIGITS_MAX - 1] = '1';
+            }
+        } else if (number->count > 0 || digit != '0') {
+            number->digits[number->count++] = digit;
+        }
+    }
+    if (at < text.len) {
+        int64_t written = 0;
+        bool minus = text.data[at + 1] == '-';
+        for (at += minus || text.data[at + 1] == '+' ? 2 : 1; at < text.len; at++) {
+            written = written < NUMBER_EXPONENT_MAX ? written * 10 + text.data[at] - '0' : written;
+        }
+        exponent += minus ? -written : written;
+        number->approximate = true;
+    }
+    for (; number->count > 0 && number->digits[number->count - 1] == '0'; number->count--) {
+        exponent += 1;
+    }
+    exponent = exponent > NUMBER_EXPONENT_MAX ? NUMBER_EXPONENT_MAX : exponent;
+    exponent = exponent < -NUMBER_EXPONENT_MAX ? -NUMBER_EXPONENT_MAX : exponent;
+    number->exponent = number->count == 0 ? 0 : (int32_t)exponent;
+}
+
+bool msy_number_parse(meshsync_bytes text, struct msy_number *number)
+{
+    if (text.len == 0 || msy_number_scan(text) != text.len) {
+        return false;
+    }
+    number_read(text, number);
+    return true;
+}
+
+/* Returns the float of the given kind that is nearest to a number. */
+static double number_round(const struct msy_number *number, int32_t kind)
+{
+    static const double powers[] = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
+                                    1e8,  1e9,  1e10, 1e11, 1e12, 1e13, 1e14, 1e15,
+                                    1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22};
+    double value = 0;
+    if (FLT_EVAL_METHOD == 0 && number->count <= 15 && abs(number->exponent) <= 22) {
+        /* Both operands are exact, so one operation rounds correctly. */
+        for (int32_t i = 0; i < number->count; i++) {
+            value = value * 10 + (number->digits[i] - '0');
+        }
+        value = number->exponent < 0 ? value / powers[-number->exponent]
+                                     : value * powers[number->exponent];
+    } else {
+        char text[MSY_NUMBER_TEXT_BYTES];
+        (void)snprintf(text, sizeof text, "0%.*se%d", (int)number->count, number->digits,
+                       (int)number->exponent);
+        value = strtod(text, NULL);
+    }
+    /* Narrow floats are rounded from the double, as they are if the application parses the text. */
+    return msy_float_round(kind, number->negative ? -value : value);
+}
+
+static void number_from_float(int32_t kind, double value, bool whole, struct msy_number *number)
+{
+    char text[DBL_MAX_10_EXP + 8];
+    double size = value < 0 ? -value : value;
+    if (whole && (size >= 0x1p53 || size == (double)(int64_t)size)) {
+        number_read(msy_bytes(text, (size_t)snprintf(text, sizeof text, "%.0f", value)), number);
+        return;
+    }
+    /* For a normal float, fewer digits than the type always preserves show up as trailing zeros. */
+    int digits = kind == MESHSYNC_KIND_F8 && size >= DBL_MIN   ? DBL_DIG
+                 : kind == MESHSYNC_KIND_F4 && size >= FLT_MIN ? FLT_DIG
+                                                               : 1;
+    do {
+        size_t len = (size_t)snprintf(text, sizeof text, "%.*e", digits - 1, value);
+        number_read(msy_bytes(text, len), number);
+    } while (digits++ < DBL_DECIMAL_DIG && number_round(number, kind) != value);
+}
+
+static void decimal_negate(uint8_t bytes[MSY_DECIMAL_BYTES])
+{
+    unsigned carry = 1;
+    for (int i = 0; i < MSY_DECIMAL_BYTES; i++, carry >>= 8) {
+        carry += (uint8_t)~bytes[i];
+        bytes[i] = (uint8_t)carry;
+    }
+}
+
+static void number_from_decimal(const uint8_t *bytes, uint8_t scale, struct msy_number *number)
+{
+    uint8_t rest[MSY_DECIMAL_BYTES];
+    char text[48];
+    size_t at = sizeof text;
+    bool negative = bytes[MSY_DECIMAL_BYTES - 1] >= 0x80;
+    memcpy(rest, bytes, sizeof rest);
+    if (negative) {
+        decimal_negate(rest);
+    }
+    for (int top = MSY_DECIMAL_BYTES - 1; top >= 0;) {
+        unsigned remainder = 0;
+        for (int i = top; i >= 0; i--) {
+            remainder = remainder << 8 | rest[i];
+            rest[i] = (uint8_t)(remainder / 10);
+            remainder %= 10;
+        }
+        text[--at] = (char)('0' + remainder);
+        while (top >= 0 && rest[top] == 0) {
+            top--;
+        }
+    }
+    number_read(msy_bytes(text + at, sizeof text - at), number);
+    number->negative = negative;
+    number->exponent -= number->count > 0 ? scale : 0;
+}
+
+bool msy_decimal_fits(const uint8_t bytes[MSY_DECIMAL_BYTES], uint8_t precision)
+{
+    struct msy_number number;
+    number_from_decimal(bytes, 0, &number);
+    return number.count + number.exponent <= precision;
+}
+
+void msy_number_from_cell(const meshsync_cell *cell, bool whole, struct msy_number *number)
+{
+    if (msy_kind_is_float(cell->type.kind)) {
+        number_from_float(cell->type.kind, msy_float_round(cell->type.kind, cell->real), whole,
+                          number);
+    } else if (cell->type.kind == MESHSYNC_KIND_DECIMAL) {
+        number_from_decimal(cell->bytes.data, cell->type.scale, number);
+    } else {
+        char text[24];
+        int len = cell->type.kind == MESHSYNC_KIND_U8
+                      ? snprintf(text, sizeof text, "%" PRIu64, (uint64_t)cell->integer)
+                      : snprintf(text, sizeof text, "%" PRId64, cell->integer);
+        number_read(msy_bytes(text, (size_t)len), number);
+    }
+}
+
+static unsigned number_digit(const struct msy_number *number, int32_t i)
+{
+    return i >= 0 && i < number->count ? (unsigned)(number->digits[i] - '0') : 0;
+}
+
+static const char *number_to_integer(const struct msy_number *number, meshsync_cell *cell)
+{
+    uint64_t size = 0;
+    if (number->exponent < 0) {
+        return "it has a fraction";
+    }
+    for (int32_t i = 0; i < number->count + number->exponent; i++) {
+        if (__builtin_mul_overflow(size, 10u, &size) ||
+            __builtin_add_overflow(size, number_digit(number, i), &size)) {
+            return "out of range";
+        }
+    }
+    uint64_t max = cell->type.kind == MESHSYNC_KIND_U8 ? (number->negative ? 0 : UINT64_MAX)
+                                                       : (uint64_t)INT64_MAX + number->negative;
+    cell->integer = (int64_t)(number->negative ? 0 - size : size);
+    return size <= max && msy_integer_fits(cell->type.kind, cell->integer) ? NULL : "out of range";
+}
+
+static const char *number_to_decimal(const struct msy_number *number, uint8_t *bytes,
+                                     meshsync_cell *cell)
+{
+    int32_t digits = number->count == 0 ? 0 : number->count + number->exponent + cell->type.scale;
+    if (number->exponent < -cell->type.scale) {
+        return "too many fractional digits";
+    }
+    if (digits > cell->type.precision) {
+        return "out of range";
+    }
+    memset(bytes, 0, MSY_DECIMAL_BYTES);
+    for (int32_t i = 0; i < digits; i++) {
+        unsigned carry = number_digit(number, i);
+        for (int j = 0; j < MSY_DECIMAL_BYTES; j++, carry >>= 8) {
+            carry += bytes[j] * 10u;
+            bytes[j] = (uint8_t)carry;
+        }
+    }
+    if (number->negative) {
+        decimal_negate(bytes);
+    }
+    cell->bytes = msy_bytes(bytes, MSY_DECIMAL_BYTES);
+    return NULL;
+}
+
+static bool number_is_float(const struct msy_number *number, const meshsync_cell *cell, bool whole)
+{
+    struct msy_number back;
+    msy_number_from_cell(cell, whole, &back);
+    return back.count == number->count && back.exponent == number->exponent &&
+           memcmp(back.digits, number->digits, (size_t)back.count) == 0;
+}
+
+const char *msy_number_to_cell(const struct msy_number *number, uint8_t decimal[MSY_DECIMAL_BYTES],
+                               meshsync_cell *cell)
+{
+    if (cell->type.kind == MESHSYNC_KIND_DECIMAL) {
+        return number_to_decimal(number, decimal, cell);
+    }
+    if (!msy_kind_is_float(cell->type.kind)) {
+        return number_to_integer(number, cell);
+    }
+    cell->real = number_round(number, cell->type.kind);
+    if (!isfinite(cell->real)) {
+        return "out of range";
+    }
+    /* Every float kind holds the integers of three digits. JavaScript writes floats beyond 64 bits
+     * as integers, with only their shortest digits. */
+    int32_t whole = number->count + number->exponent;
+    return number->approximate || (number->exponent >= 0 && whole <= 3) ||
+                   number_is_float(number, cell, true) ||
+                   (whole > 20 && number_is_float(number, cell, false))
+               ? NULL
+               : "it would be rounded";
+}
+
+size_t msy_number_format(const struct msy_number *number, int scale, bool scientific,
+                         char out[MSY_NUMBER_TEXT_BYTES])
+{
+    int32_t point = number->count + number->exponent; /* The number of digits before the point. */
+    int32_t exponent = 0;
+    size_t len = 0;
+    if (scientific ? point > 16 || point < -3
+                   : point > MSY_NUMBER_DIGITS_MAX || number->exponent < -MSY_NUMBER_DIGITS_MAX) {
+        exponent = point - 1;
+        point = 1;
+        scale = 0;
+    }
+    if (number->negative) {
+        out[len++] = '-';
+    }
+    int32_t end = number->count > point + scale ? number->count : point + scale;
+    for (int32_t i = point > 0 ? 0 : point - 1; i < end; i++) {
+        if (i == point) {
+            out[len++] = '.';
+        }
+        out[len++] = (char)('0' + number_digit(number, i));
+    }
+    if (exponent != 0) {
+        len += (size_t)snprintf(out + len, MSY_NUMBER_TEXT_BYTES - len, "e%+03d", (int)exponent);
+    }
+    return len;
+}

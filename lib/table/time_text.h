@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Converts times, dates and durations between their units, and to and from ISO 8601 text. */
+#ifndef MSY_TABLE_TIME_TEXT_H
+#define MSY_TABLE_TIME_TEXT_H
+
+#include "table/cell_type.h"
+
+enum { MSY_TIME_TEXT_BYTES = 64 };
+
+static inline bool msy_kind_is_temporal(int32_t kind)
+{
+    return kind >= MESHSYNC_KIND_TIME && kind <= MESHSYNC_KIND_DURATION_NS;
+}
+
+/* These two set the value of a cell that has a temporal kind. They return NULL, or the reason why
+ * the value does not fit. */
+const char *msy_time_convert(int32_t kind, int64_t integer, meshsync_cell *cell);
+const char *msy_time_parse(meshsync_bytes text, meshsync_cell *cell);
+
+/* Writes a valid temporal cell and returns the length. With `iso`, a time always has the form
+ * 2026-07-01T00:00:00Z. Otherwise it has the form of meshsync_cell_text(). */
+size_t msy_time_format(const meshsync_cell *cell, bool iso, char out[MSY_TIME_TEXT_BYTES]);
+
+#endif
