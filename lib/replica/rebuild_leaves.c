@@ -6,10 +6,10 @@
 
 #include <stdlib.h>
 
+#include "base/arena.h"
 #include "base/dynamic_array.h"
 #include "replica/access_track.h"
 #include "replica/apply.h"
-#include "replica/arena.h"
 #include "replica/common.h"
 #include "replica/repair_state.h"
 #include "replica/ttl_schedule.h"

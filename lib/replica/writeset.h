@@ -5,9 +5,9 @@
 #ifndef MSY_REPLICA_WRITESET_H
 #define MSY_REPLICA_WRITESET_H
 
+#include "base/arena.h"
 #include "base/parallel_job.h"
 #include "log/log.h"
-#include "replica/arena.h"
 #include "secure/crypto.h"
 #include "state/state.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements the per-batch arena allocator as a list of reusable chunks. */
-#include "replica/arena.h"
+/* Implements the arena allocator as a list of reusable chunks. */
+#include "base/arena.h"
 
 enum { ARENA_CHUNK_BYTES = 64 * 1024 };
 
@@ -54,8 +54,15 @@ void *msy_arena_take(struct msy_arena *arena, size_t size)
 
 void msy_arena_reset(struct msy_arena *arena)
 {
-    for (struct msy_arena_chunk *chunk = arena->first; chunk != NULL; chunk = chunk->next) {
+    for (struct msy_arena_chunk **link = &arena->first; *link != NULL;) {
+        struct msy_arena_chunk *chunk = *link;
         chunk->used = 0;
+        if (chunk->size > ARENA_CHUNK_BYTES) { /* Otherwise ever larger chunks would pile up. */
+            *link = chunk->next;
+            msy_free(arena->alloc, chunk, sizeof *chunk + chunk->size);
+        } else {
+            link = &chunk->next;
+        }
     }
     arena->at = arena->first;
 }
