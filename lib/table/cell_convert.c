@@ -11,7 +11,8 @@
 #include "table/number.h"
 #include "table/time_text.h"
 
-/* The functions for scalars return NULL or a reason. An empty reason means that the types differ. */
+/* The functions for scalars return NULL or a reason. An empty reason means that the types
+ * differ. */
 static const char other_type[] = "";
 static const char no_memory[] = "out of memory";
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks the structure of a cell, and iterates over the items of a list, a vector or a JSON array. */
+/* Checks the structure of a cell, and iterates over the items of a list, a vector or a JSON
+ * array. */
 #ifndef MSY_TABLE_CELL_ITEMS_H
 #define MSY_TABLE_CELL_ITEMS_H
 

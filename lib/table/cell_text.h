@@ -7,7 +7,8 @@
 #include "table/cell_type.h"
 
 /* Appends the canonical text of a cell, which is its key in a table without a typed key. Returns
- * E_TYPE for a missing value, NaN, a vector, a list, or JSON that is null, an array or an object. */
+ * E_TYPE for a missing value, NaN, a vector, a list, or JSON that is null, an array or an
+ * object. */
 meshsync_status msy_cell_text(const meshsync_cell *cell, struct msy_buf *out);
 meshsync_status msy_cell_json(const meshsync_cell *cell, struct msy_buf *out);
 /* Like msy_cell_json(), but returns E_TYPE for a value that JSON lacks, such as a time or NaN. */

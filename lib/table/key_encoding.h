@@ -24,8 +24,8 @@ bool msy_key_type_valid(const meshsync_type *type);
 meshsync_status msy_key_encode(const meshsync_column *key, const meshsync_cell *cells, size_t count,
                                struct msy_arena *arena, struct msy_buf *out, meshsync_error *error);
 /* Decodes a key to at most MESHSYNC_KEY_COLUMNS_MAX cells without names. Integers are i8, or u8
- * above INT64_MAX, and floats are f8, so pass the cells to msy_cell_convert() for the declared types.
- * Returns E_TYPE if the bytes are not a typed key, or E_NO_MEMORY. */
+ * above INT64_MAX, and floats are f8, so pass the cells to msy_cell_convert() for the declared
+ * types. Returns E_TYPE if the bytes are not a typed key, or E_NO_MEMORY. */
 meshsync_status msy_key_decode(meshsync_bytes key, struct msy_arena *arena, meshsync_cell *cells,
                                size_t *count);
 /* Like msy_key_decode(), with `room` for key.len bytes in place of the arena. */

@@ -41,10 +41,12 @@ size_t msy_number_scan(meshsync_bytes text);
 /* Returns false unless the whole text is a JSON number. */
 bool msy_number_parse(meshsync_bytes text, struct msy_number *number);
 /* Gets the value of an integer, a decimal or a finite float. A float gives the fewest digits that
- * identify it among its kind, except that an integral float gives all its digits if `whole` is set. */
+ * identify it among its kind, except that an integral float gives all its digits if `whole` is
+ * set. */
 void msy_number_from_cell(const meshsync_cell *cell, bool whole, struct msy_number *number);
 /* Sets the value of a cell whose type is an integer, a float or a decimal. Only an approximate
- * number is rounded, and only to a float. Returns NULL, or the reason why the number does not fit. */
+ * number is rounded, and only to a float. Returns NULL, or the reason why the number does not
+ * fit. */
 const char *msy_number_to_cell(const struct msy_number *number, uint8_t decimal[MSY_DECIMAL_BYTES],
                                meshsync_cell *cell);
 /* Writes a number with at least `scale` fractional digits, and returns the length. With

@@ -39,7 +39,8 @@ size_t msy_number_scan(meshsync_bytes text)
     return at > start ? at : 0;
 }
 
-/* Reads a number that is known to be well formed. Any bytes between digits are the decimal point. */
+/* Reads a number that is known to be well formed. Any bytes between digits are the decimal
+ * point. */
 static void number_read(meshsync_bytes text, struct msy_number *number)
 {
     int64_t exponent = 0;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The stored form of rows, and of the cells of a table stored by column
- * (docs/internals/table-format.md). The decoders accept untrusted bytes and return only valid cells,
- * which point into those bytes or the arena. The encoders require results of msy_cell_convert() or
- * of a decoder. */
+ * (docs/internals/table-format.md). The decoders accept untrusted bytes and return only valid
+ * cells, which point into those bytes or the arena. The encoders require results of
+ * msy_cell_convert() or of a decoder. */
 #ifndef MSY_TABLE_ROW_ENCODING_H
 #define MSY_TABLE_ROW_ENCODING_H
 
@@ -32,8 +32,8 @@ meshsync_status msy_row_decode(const struct msy_layout *layout, meshsync_bytes b
                                meshsync_cell *cells);
 
 /* Encodes a cell as the value of a map field. *value points into the cell's memory or into `out`,
- * whose content is replaced. Integers except u8, floats, bool, str and bytes become plain values, and
- * a missing value becomes NIL. msy_cell_from_value() decodes the result. */
+ * whose content is replaced. Integers except u8, floats, bool, str and bytes become plain values,
+ * and a missing value becomes NIL. msy_cell_from_value() decodes the result. */
 meshsync_status msy_field_encode(const meshsync_cell *cell, struct msy_buf *out,
                                  meshsync_value *value, meshsync_error *error);
 /* Decodes the data of a field's ext value. Returns the same errors as msy_row_decode(). */

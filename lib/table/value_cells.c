@@ -11,7 +11,8 @@
 #include "table/row_encoding.h"
 #include "wire/value_array.h"
 
-/* The functions for msgpack take bytes that msy_msgpack_check() accepted, which bounds the depth. */
+/* The functions for msgpack take bytes that msy_msgpack_check() accepted, which bounds the
+ * depth. */
 enum { EXT_TIMESTAMP = -1, EXT_JSON = 1, EXT_ARRAY = 5 };
 
 static meshsync_status value_fail(meshsync_status status, const char *name, meshsync_error *error)
