@@ -11,7 +11,14 @@ PYTHON_INCLUDE = $(shell $(PYTHON) -c 'import sysconfig; print(sysconfig.get_pat
 PYTHON_WARNINGS := -Wno-pedantic -Wno-cast-function-type -Wno-cast-align -Wno-cast-qual
 
 .PHONY: python
-python: $(PYTHON_CORE) $(patsubst bindings/python/meshsync/%,$(PYTHON_FOLDER)/%,$(PYTHON_FILES))
+python: $(PYTHON_CORE) $(patsubst bindings/python/meshsync/%,$(PYTHON_FOLDER)/%,$(PYTHON_FILES)) \
+    $(O)/python/pymeshsync.dist-info/entry_points.txt
+
+# fsspec and MLflow find the package through its entry points, as if it were installed.
+$(O)/python/pymeshsync.dist-info/entry_points.txt: pyproject.toml
+	@mkdir -p $(@D) && printf 'Metadata-Version: 2.1\nName: pymeshsync\nVersion: %s\n' \
+	    $(VERSION) >$(@D)/METADATA
+	@sed -n '/^\[project\.entry-points\./,/^$$/{s/project\.entry-points\.//;s/"//g;p}' $< >$@
 
 # Debian's Python has the test packages, whichever Python comes first in PATH.
 PYTHON_TESTED = $$(for python in $(PYTHON) /usr/bin/python3; do \
@@ -33,7 +40,7 @@ python-released: python meshnode
 PYTHON_VENV := $(O)/venv
 $(PYTHON_VENV)/tools:
 	@$(PYTHON_TESTED) -m venv --system-site-packages $(PYTHON_VENV)
-	@$(PYTHON_VENV)/bin/pip install -q setuptools wheel auditwheel patchelf && touch $@
+	@$(PYTHON_VENV)/bin/pip install -q 'setuptools>=77' build wheel auditwheel patchelf && touch $@
 $(PYTHON_VENV)/packages: $(PYTHON_VENV)/tools
 	@sh mk/deps.sh python
 	@$(PYTHON_VENV)/bin/pip install -q --no-compile mypy ruff tqdm lmdb 'numpy<2' 'pandas<3' \
@@ -42,40 +49,44 @@ $(PYTHON_VENV)/packages: $(PYTHON_VENV)/tools
 PYTHON_VENV_NEW := $(O)/venv-new
 $(PYTHON_VENV_NEW)/packages:
 	@$(PYTHON_TESTED) -m venv $(PYTHON_VENV_NEW)
-	@$(PYTHON_VENV_NEW)/bin/pip install -q --no-compile pytest feast fsspec mlflow-skinny \
+	@$(PYTHON_VENV_NEW)/bin/pip install -q --no-compile pytest feast fsspec duckdb zarr mlflow-skinny \
 	    openlineage-python pandas polars pyarrow && touch $@
 
 # A wheel that has the libraries inside, for machines without a compiler.
 wheel: python meshnode $(PYTHON_VENV)/tools
-	@rm -rf $(O)/wheel
+	@rm -rf $(O)/wheel build/lib.*
 	@MESHSYNC_BUILD=$(abspath $(O)) $(PYTHON_VENV)/bin/pip wheel -q --no-build-isolation \
 	    --no-deps -w $(O)/wheel/plain .
-	@PATH=$(abspath $(PYTHON_VENV)/bin):$$PATH auditwheel repair -w $(O)/wheel \
+	@PATH=$(abspath $(PYTHON_VENV)/bin):$$PATH auditwheel repair -w $(O)/wheel/bundled \
 	    $(O)/wheel/plain/*.whl 2>$(O)/wheel.log || { cat $(O)/wheel.log; exit 1; }
-	@rm -rf $(O)/wheel/plain && ls $(O)/wheel/*.whl
+	@$(PYTHON_VENV)/bin/python mk/wheel_licenses.py $(O)/wheel/bundled/*.whl $(O)/wheel \
+	    $(PYTHON_CORE) $(O)/meshnode
+	@rm -rf $(O)/wheel/plain $(O)/wheel/bundled && ls $(O)/wheel/*.whl
 
 # Types, rules, and all tests on the installed wheel, where no compiler is in PATH. None is skipped.
 PYTHON_TEST_WHEEL = MESHSYNC_WITH_ALL=1 MESHSYNC_ROWS=300_000 \
     MESHSYNC_EXAMPLES=100 python -m pytest -q -p no:cacheprovider
 PYTHON_INSTALL_WHEEL = install -q --no-index --force-reinstall --no-deps $(O)/wheel/*.whl
 python-campaign: wheel $(PYTHON_VENV)/packages $(PYTHON_VENV_NEW)/packages
-	@$(PYTHON_VENV)/bin/ruff check -q --no-cache setup.py bindings examples tests bench
+	@$(PYTHON_VENV)/bin/ruff check -q --no-cache setup.py mk bindings examples tests bench
 	@$(PYTHON_VENV)/bin/mypy --cache-dir $(O)/mypy
 	@PYTHONPATH=$(O)/python $(PYTHON_VENV)/bin/python -m mypy.stubtest meshsync._core \
 	    --ignore-disjoint-bases
 	@$(PYTHON_VENV)/bin/pip $(PYTHON_INSTALL_WHEEL)
 	@PATH=$(abspath $(PYTHON_VENV)/bin) $(PYTHON_TEST_WHEEL) bindings/python/tests \
-	    --ignore bindings/python/tests/test_feast.py
+	    --ignore-glob '*/test_feast*.py' -k 'not duckdb and not zarr'
 	@$(PYTHON_VENV_NEW)/bin/pip $(PYTHON_INSTALL_WHEEL)
 	@PATH=$(abspath $(PYTHON_VENV_NEW)/bin) $(PYTHON_TEST_WHEEL) -k 'not resume' \
-	    $(addprefix bindings/python/tests/test_,feast.py integrations.py columns.py)
+	    $(addprefix bindings/python/tests/test_,feast.py feast_contract.py fsspec.py \
+	    integrations.py lineage.py columns.py)
 	@$(MAKE) python-sdist python-git
 
 # Checks that the source distribution builds. It is not optimized, which saves a minute.
 .PHONY: python-sdist
 python-sdist: $(PYTHON_VENV)/tools
 	@rm -rf $(O)/sdist $(O)/venv-sdist && mkdir -p $(O)/sdist
-	@$(PYTHON_VENV)/bin/python setup.py -q sdist -d $(O)/sdist 2>$(O)/sdist.log
+	@$(PYTHON_VENV)/bin/python -m build --sdist --no-isolation -o $(O)/sdist . \
+	    >$(O)/sdist.log 2>&1 && ! grep -i warning: $(O)/sdist.log || { cat $(O)/sdist.log; exit 1; }
 	@$(PYTHON_TESTED) -m venv $(O)/venv-sdist
 	@CFLAGS=-O0 $(O)/venv-sdist/bin/pip install -q $(O)/sdist/*.tar.gz
 	@$(O)/venv-sdist/bin/python -m meshsync
