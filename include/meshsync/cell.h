@@ -135,10 +135,10 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cell_json(const meshsyn
                                                                    meshsync_error *error);
 
 /**
- * Write the canonical text of a scalar, which is also its key in a table without a typed key. Equal
- * values have equal texts whatever their types: the integer 7, the float 7.0 and the string "7" all
- * give `7`. Other examples are `0.1`, `True`, `2026-07-01` (a date, or a time at midnight),
- * `2026-07-01 12:00:00.250` and `PT1.5S`. Strings and bytes are copied unchanged.
+ * Write the canonical text of a scalar, which is also its key in a table without a typed key. The
+ * integer 7, the float 7.0 and the string "7" all give `7`. Other examples are `True`, `1.50`
+ * (a decimal keeps its scale), `2026-07-01` (a date, or a time at midnight), `PT1.5S` and
+ * `2026-07-01 12:00:00.250`. Strings and bytes are copied unchanged.
  *
  * @param[out]    out  A buffer for the text, which is not zero-terminated. May be NULL if *len is 0.
  * @param[in,out] len  On input the size of @p out, and on output the length of the text, in bytes.
