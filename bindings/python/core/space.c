@@ -11,10 +11,14 @@ static meshsync_status space_open(struct core_node *node, const char *name, cons
     if (how == SPACE_JOIN) {
         return meshsync_space_join(node->handle, ticket, name, space, error);
     }
-    const meshsync_status status = meshsync_space_find(node->handle, name, space, error);
-    return status == MESHSYNC_E_NOT_FOUND && how == SPACE_MAKE
-               ? meshsync_space_create(node->handle, name, space, error)
-               : status;
+    meshsync_status status = meshsync_space_find(node->handle, name, space, error);
+    if (status != MESHSYNC_E_NOT_FOUND || how != SPACE_MAKE) {
+        return status;
+    }
+    status = meshsync_space_create(node->handle, name, space, error);
+    /* Another thread or process may have created the space in the meantime. */
+    return status == MESHSYNC_E_EXISTS ? meshsync_space_find(node->handle, name, space, error)
+                                       : status;
 }
 
 /* Space(node, name, how, ticket, txn_variable): `how` is an enum space_how. */
