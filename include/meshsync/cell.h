@@ -121,7 +121,7 @@ MESHSYNC_API meshsync_cell meshsync_cell_vector(const char *name, meshsync_kind 
  * floats become strings, bytes become base64url, and vectors and lists become arrays. A "json" cell
  * with this text converts back to the same value when it is written to a column of the cell's type.
  *
- * @param[out]    out  A buffer for the text, which is not zero-terminated. May be NULL if *len is 0.
+ * @param[out]    out  Receives the text, which is not zero-terminated. May be NULL if *len is 0.
  * @param[in,out] len  On input the size of @p out, and on output the length of the text, in bytes.
  *
  * @retval MESHSYNC_OK
@@ -140,7 +140,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cell_json(const meshsyn
  * (a decimal keeps its scale), `2026-07-01` (a date, or a time at midnight), `PT1.5S` and
  * `2026-07-01 12:00:00.250`. Strings and bytes are copied unchanged.
  *
- * @param[out]    out  A buffer for the text, which is not zero-terminated. May be NULL if *len is 0.
+ * @param[out]    out  Receives the text, which is not zero-terminated. May be NULL if *len is 0.
  * @param[in,out] len  On input the size of @p out, and on output the length of the text, in bytes.
  *
  * @retval MESHSYNC_OK
@@ -155,8 +155,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cell_text(const meshsyn
 
 /**
  * Parse text as a scalar of the given type. This accepts the results of meshsync_cell_text(), JSON
- * numbers, `NaN` and `Infinity`, `true` and `false`, and ISO 8601 dates, times and durations. A time
- * without an offset is in UTC.
+ * numbers, `NaN` and `Infinity`, `true` and `false`, and ISO 8601 dates, times and durations.
+ * A time without an offset is in UTC.
  *
  * @param[out] digits  A buffer of 16 bytes, which holds the value of a decimal.
  * @param[out] cell    Receives a cell without a name, which may point into @p text or @p digits.
