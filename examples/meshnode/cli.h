@@ -184,8 +184,10 @@ struct cli_context {
     uint64_t started_ms;   /* Monotonic start time of the running node, or 0 if none is running. */
     uint32_t absent;       /* Bit mask of the node's files that did not exist before creation_open()
                               was called. */
-    bool running;          /* True if the node is running, that is, connected to the network. */
-    bool created;          /* True if the node did not exist before this command. */
+    meshsync_owner_info owner; /* The program that owns the folder, if `beside` is true. */
+    bool beside;               /* True if another process has the folder open for writing. */
+    bool running;              /* True if the node is running, that is, connected to the network. */
+    bool created;              /* True if the node did not exist before this command. */
     bool json;
 };
 
@@ -281,6 +283,11 @@ const char *plural_s(uint64_t count);
 const char *entries_noun(uint64_t count);
 /* Formats 1234567 as "1.2 MB". Returns out. */
 const char *show_bytes(uint64_t bytes, char out[32]);
+
+/* Sets ctx->owner and ctx->beside. ctx->node must be NULL, read-only or a client. */
+void cli_find_owner(struct cli_context *ctx);
+/* Formats ctx->owner as "process 7 (python3)". Returns out. */
+const char *cli_owner_name(const struct cli_context *ctx, char out[64]);
 
 /* Runs the command in this process, once ctx->node has been set up. Returns the exit code. */
 int cli_run(struct cli_context *ctx);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides where a command runs. Some commands need no node. The others are sent to the running node
- * through its control socket or, if no node is running, open the store directly. */
+ * through its control socket. Without one, they run as a client of the program that owns the
+ * folder, or open the store directly. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,8 +19,42 @@ enum {
                                               this process serves no other client. */
 };
 
+void cli_find_owner(struct cli_context *ctx)
+{
+    meshsync_node *node = ctx->node;
+    meshsync_options options;
+    meshsync_options_init(&options, sizeof options);
+    options.path = ctx->dir;
+    options.mode = MESHSYNC_MODE_READ;
+    ctx->owner = (meshsync_owner_info){.size = sizeof ctx->owner};
+    ctx->beside = (node != NULL || meshsync_node_open(&options, &node, NULL) == MESHSYNC_OK) &&
+                  meshsync_node_owner(node, &ctx->owner, NULL) == MESHSYNC_OK;
+    if (node != ctx->node) {
+        (void)meshsync_node_close(node); /* Nothing was written. */
+    }
+}
+
+const char *cli_owner_name(const struct cli_context *ctx, char out[64])
+{
+    if (ctx->owner.program[0] == '\0') {
+        (void)snprintf(out, 64, "another process");
+    } else {
+        (void)snprintf(out, 64, "process %d (%s)", (int)ctx->owner.pid, ctx->owner.program);
+    }
+    return out;
+}
+
 int cli_run(struct cli_context *ctx)
 {
+    char owner[64];
+    if (((ctx->command->flags & CLI_RUNNING) != 0 || ctx->command->handler == cmd_sync) &&
+        ctx->beside && !ctx->running) {
+        return cli_fail(
+            ctx, MESHSYNC_E_UNREACHABLE, "%s owns '%s' %s", cli_owner_name(ctx, owner), ctx->dir,
+            ctx->owner.shared ? "with its network off; start the network there, or end that process"
+                              : "but does not answer commands; ask that program, or end it and "
+                                "use 'meshnode run'");
+    }
     if ((ctx->command->flags & CLI_RUNNING) != 0 && !ctx->running) {
         return cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
                         "no node is running in '%s'; start one with 'meshnode run'", ctx->dir);
@@ -29,17 +64,65 @@ int cli_run(struct cli_context *ctx)
     return code;
 }
 
+static bool dispatch_reads(const struct cli_context *ctx)
+{
+    return (ctx->command->flags & CLI_WRITES) == 0 ||
+           (ctx->command->handler == cmd_tag && cmd_tag_reads(&ctx->args)) ||
+           (ctx->command->handler == cmd_space_compact && cmd_space_compact_reads(&ctx->args));
+}
+
+/* Returns true if the command reports the state of the folder's owner. Other commands that only
+ * read do not contact the owner, so they work even while it is stopped. */
+static bool dispatch_asks_owner(const struct cli_context *ctx)
+{
+    const cli_handler handler = ctx->command->handler;
+    return (ctx->command->flags & CLI_RUNNING) != 0 || handler == cmd_status || handler == cmd_id ||
+           handler == cmd_wait;
+}
+
+static bool dispatch_has_file(const struct cli_context *ctx, const char *name)
+{
+    char *path = NULL;
+    if (asprintf(&path, "%s/%s", ctx->dir, name) < 0) {
+        return false;
+    }
+    bool has = access(path, F_OK) == 0;
+    free(path);
+    return has;
+}
+
+/* Opens the node as a client. Returns E_NOT_FOUND if no program shares the folder. */
+static meshsync_status dispatch_attach(struct cli_context *ctx, meshsync_error *error)
+{
+    meshsync_options options;
+    meshsync_options_init(&options, sizeof options);
+    options.path = ctx->dir;
+    options.mode = MESHSYNC_MODE_CLIENT;
+    options.snapshot_ms_max = DISPATCH_SNAPSHOT_MS_MAX;
+    meshsync_status status = dispatch_has_file(ctx, "commit.sock")
+                                 ? meshsync_node_open(&options, &ctx->node, error)
+                                 : MESHSYNC_E_NOT_FOUND;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_node_start(ctx->node, error);
+    }
+    if (status != MESHSYNC_OK) {
+        (void)meshsync_node_close(ctx->node); /* Nothing was written. */
+        ctx->node = NULL;
+        return status;
+    }
+    cli_find_owner(ctx);
+    ctx->running = ctx->owner.started != 0;
+    ctx->started_ms = monotonic_ms() - ctx->owner.up_ms;
+    return MESHSYNC_OK;
+}
+
 static meshsync_status dispatch_try_open(struct cli_context *ctx, int create, meshsync_error *error)
 {
     meshsync_options options;
     meshsync_options_init(&options, sizeof options);
     options.path = ctx->dir;
     options.create = create;
-    const bool reads =
-        (ctx->command->flags & CLI_WRITES) == 0 ||
-        (ctx->command->handler == cmd_tag && cmd_tag_reads(&ctx->args)) ||
-        (ctx->command->handler == cmd_space_compact && cmd_space_compact_reads(&ctx->args));
-    options.mode = reads ? MESHSYNC_MODE_READ : MESHSYNC_MODE_WRITE;
+    options.mode = dispatch_reads(ctx) ? MESHSYNC_MODE_READ : MESHSYNC_MODE_WRITE;
     options.busy_wait_ms = DISPATCH_SLICE_MS;
     options.snapshot_ms_max = DISPATCH_SNAPSHOT_MS_MAX;
     return create != 0 ? creation_open(ctx, &options, error)
@@ -64,23 +147,12 @@ static int dispatch_on_store(struct cli_context *ctx)
     return code != CLI_EXIT_DONE || status == MESHSYNC_OK ? code : cli_error(ctx, status, NULL);
 }
 
-static bool dispatch_has_key(const struct cli_context *ctx)
-{
-    char *path = NULL;
-    if (asprintf(&path, "%s/identity.key", ctx->dir) < 0) {
-        return false;
-    }
-    bool has = access(path, F_OK) == 0;
-    free(path);
-    return has;
-}
-
 static int dispatch_open_failed(struct cli_context *ctx, meshsync_status status,
                                 const meshsync_error *error)
 {
     if (status == MESHSYNC_E_NOT_FOUND && (ctx->command->flags & CLI_CREATES) == 0) {
         return cli_fail(ctx, status,
-                        dispatch_has_key(ctx)
+                        dispatch_has_file(ctx, "identity.key")
                             ? "'%s' has a key but no store, as after 'meshnode repair'; create a "
                               "store with 'meshnode init' or 'meshnode space join'"
                             : "there is no node in '%s'; create one with 'meshnode init', or "
@@ -88,10 +160,13 @@ static int dispatch_open_failed(struct cli_context *ctx, meshsync_status status,
                         ctx->dir);
     }
     if (status == MESHSYNC_E_STORE_LOCKED) {
-        return cli_fail(
-            ctx, status,
-            "another process is writing to '%s' and did not finish within 5 s; try again later",
-            ctx->dir);
+        char owner[64];
+        cli_find_owner(ctx);
+        return cli_fail(ctx, status,
+                        "another process is writing to '%s' and did not finish within 5 s; try "
+                        "again later, or end %s, which does not share the folder",
+                        ctx->dir,
+                        ctx->owner.pid != 0 ? cli_owner_name(ctx, owner) : "that process");
     }
     return cli_error_open(ctx, status, error);
 }
@@ -118,8 +193,18 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
                             "command as that user or as root",
                             ctx->dir, strerror(errno));
         }
+        meshsync_error refusal = {.status = MESHSYNC_OK};
+        const meshsync_status attached = !dispatch_reads(ctx) || dispatch_asks_owner(ctx)
+                                             ? dispatch_attach(ctx, &refusal)
+                                             : MESHSYNC_E_NOT_FOUND;
+        if (attached == MESHSYNC_OK) {
+            return dispatch_on_store(ctx);
+        }
+        if (dispatch_asks_owner(ctx)) {
+            cli_find_owner(ctx);
+        }
         if ((ctx->command->flags & CLI_RUNNING) != 0) {
-            return cli_run(ctx); /* Reports that no node is running. */
+            return cli_run(ctx); /* Reports that no node is running, or who owns the folder. */
         }
         meshsync_error error = {.status = MESHSYNC_OK};
         meshsync_status status = dispatch_open(ctx, &error);
@@ -132,6 +217,9 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
                 ctx, MESHSYNC_E_PERMISSION,
                 "another user is running a node in '%s'; run the command as that user or as root",
                 ctx->dir);
+        }
+        if (status == MESHSYNC_E_STORE_LOCKED && late && attached != MESHSYNC_E_NOT_FOUND) {
+            return cli_fail(ctx, status, "%s", refusal.message);
         }
         if (status != MESHSYNC_E_STORE_LOCKED || late) {
             return dispatch_open_failed(ctx, status, &error);

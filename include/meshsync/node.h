@@ -43,6 +43,8 @@ MESHSYNC_BEGIN_DECLS
  *                                   options->create to 2 to create a new node there anyway.
  * @retval MESHSYNC_E_STORE_LOCKED   Another writer still had the folder open after
  *                                   options->busy_wait_ms.
+ * @retval MESHSYNC_E_UNREACHABLE    The mode is MESHSYNC_MODE_CLIENT, and no process shared the
+ *                                   folder within options->busy_wait_ms.
  * @retval MESHSYNC_E_STORE_VERSION  The store has the format of a later release. It was not
  *                                   modified.
  * @retval MESHSYNC_E_STORE_CORRUPT  The store is damaged. It was not modified.
@@ -56,7 +58,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_open(const meshsyn
 
 /**
  * Start networking on a new thread, which the node owns. To use the application's event loop
- * instead, see loop.h.
+ * instead, see loop.h. In a client, the thread only runs watches and asynchronous waits, and relays
+ * the events of the owner to queues.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_STATE     The node is already started, or it is read-only.
@@ -66,6 +69,57 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_open(const meshsyn
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_start(meshsync_node *node,
+                                                                    meshsync_error *error);
+
+/**
+ * Let other processes write to this node's folder, until the node is closed. They open it with
+ * MESHSYNC_MODE_CLIENT, and must run as the same user or as root. Calling this again does nothing.
+ *
+ * The node serves the socket commit.sock in its folder. On a full disk, the call succeeds and the
+ * socket is created once there is space. Sharing costs nothing while no client is attached.
+ *
+ * A client has the owner's identity and reads its own writes. These calls need the owner, and
+ * return MESHSYNC_E_READ_ONLY in a client: listening, LAN discovery, port mapping, compaction, and
+ * starting on an event loop. If the owner dies, a client's commit that was in progress returns
+ * MESHSYNC_E_IO, and may or may not have been made. Later calls use the next owner, or return
+ * MESHSYNC_E_UNREACHABLE. Reads continue. See docs/guides/processes.md.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_READ_ONLY  The node is read-only or a client.
+ * @retval MESHSYNC_E_IO         The socket cannot be created. The node keeps working.
+ * @retval MESHSYNC_E_RESOURCE   The system is out of threads or file descriptors.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_share(meshsync_node *node,
+                                                                    meshsync_error *error);
+
+/** The size of a program's name, including the terminating zero. */
+#define MESHSYNC_PROGRAM_BYTES_MAX 20
+
+/** The process that has a folder open for writing. */
+typedef struct meshsync_owner_info {
+    size_t size;     /**< Set this to the sizeof of the struct. */
+    uint64_t up_ms;  /**< Time since the owner opened the folder, in milliseconds. */
+    int32_t pid;     /**< The owner's process id, or 0 if it runs release 0.1 or 0.2. */
+    int32_t shared;  /**< 1 if the owner serves clients. */
+    int32_t started; /**< 1 if the owner has started networking. */
+    char program[MESHSYNC_PROGRAM_BYTES_MAX]; /**< The name of the owner's program, or "". */
+} meshsync_owner_info;
+
+/**
+ * Describe the owner of a node's folder, which may be the node itself. A read-only node, and a
+ * client that the owner does not answer, learn only `pid` and `program`; the rest is then 0.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  No process has the folder open for writing.
+ *
+ * @threads Any. In a client, blocks until the owner answers, for 10 seconds at most.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_owner(meshsync_node *node,
+                                                                    meshsync_owner_info *info,
                                                                     meshsync_error *error);
 
 /**

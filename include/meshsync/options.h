@@ -15,8 +15,10 @@ MESHSYNC_BEGIN_DECLS
 /** Whether a node is opened for writing or read-only. */
 typedef enum meshsync_mode {
     MESHSYNC_MODE_WRITE = 0, /**< Open the folder as its only writer, and create missing files. */
-    MESHSYNC_MODE_READ = 1   /**< Open the folder read-only. A writer in this or another process may
+    MESHSYNC_MODE_READ = 1,  /**< Open the folder read-only. A writer in this or another process may
                                   have it open at the same time. */
+    MESHSYNC_MODE_CLIENT = 2 /**< Read the folder directly, and send writes to its owner: the writer
+                                  that has called meshsync_node_share(). @since 0.3 */
 } meshsync_mode;
 
 /** The severity of a log message. */
@@ -89,7 +91,8 @@ typedef struct meshsync_options {
     uint64_t snapshot_ms_max;       /**< Age at which a snapshot expires, in milliseconds: 1 ms to 1
                                          day. Default 60000. */
     uint64_t busy_wait_ms;          /**< How long opening waits for another writer to close the
-                                         folder, in milliseconds: up to 1 day. Default 0. */
+                                         folder, in milliseconds: up to 1 day. Default 0. A client
+                                         waits this long for an owner, whenever it needs one. */
     uint64_t keepalive_ms;          /**< Interval between heartbeats to a peer, in milliseconds: 100
                                          to 60000. Default 2000. */
     uint64_t retry_ms_max;          /**< Maximum backoff between attempts to dial a peer or to

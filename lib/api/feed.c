@@ -305,7 +305,7 @@ meshsync_status meshsync_watch_start(meshsync_space *space, const meshsync_feed_
     if (status == MESHSYNC_OK) {
         status = msy_node_not_simulated(space->node, "meshsync_queue_open()", error);
     }
-    if (status == MESHSYNC_OK && space->node->read_only) {
+    if (status == MESHSYNC_OK && space->node->read_only && space->node->client == NULL) {
         status = msy_fail(error, MESHSYNC_E_READ_ONLY,
                           "a read-only node has no thread for callbacks: use a feed");
     }

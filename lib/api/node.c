@@ -158,3 +158,36 @@ meshsync_status meshsync_node_id(const meshsync_node *node, uint8_t id[MESHSYNC_
     }
     return status;
 }
+
+meshsync_status meshsync_node_share(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_status status = msy_check_node(node, &node, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_simulated(node, "meshsync_sim_dial()", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_client(node, "share the folder", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_may_write(node, error);
+    }
+    if (status == MESHSYNC_OK && msy_progress_closing(&node->progress)) {
+        status = msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
+    }
+    return status == MESHSYNC_OK ? msy_share_start(node, error) : status;
+}
+
+meshsync_status meshsync_node_owner(meshsync_node *node, meshsync_owner_info *info,
+                                    meshsync_error *error)
+{
+    meshsync_owner_info full = {.size = sizeof full};
+    meshsync_status status = msy_check_node(node, &node, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(info, "info", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_owner(node, &full, error);
+    }
+    return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", error)
+                                 : status;
+}

@@ -39,7 +39,7 @@ static const struct msy_option option_table[] = {
      OPTION_DAY_MS, false},
     {"readers_max", MSY_OPTION_U32, offsetof(meshsync_options, readers_max), 1024, 8, 4096, false},
     {"mode", MSY_OPTION_I32, offsetof(meshsync_options, mode), MESHSYNC_MODE_WRITE,
-     MESHSYNC_MODE_WRITE, MESHSYNC_MODE_READ, false},
+     MESHSYNC_MODE_WRITE, MESHSYNC_MODE_CLIENT, false},
     {"log_level", MSY_OPTION_I32, offsetof(meshsync_options, log_level), MESHSYNC_LOG_INFO,
      MESHSYNC_LOG_ERROR, MESHSYNC_LOG_DEBUG, false},
     {"create", MSY_OPTION_I32, offsetof(meshsync_options, create), 1, 0, 2, false},

@@ -7,8 +7,6 @@
 
 #include "api/check_arguments.h"
 
-enum { SYNC_ROUND_MS_MAX = 24 * 3600 * 1000 };
-
 meshsync_status meshsync_node_listen(meshsync_node *node, const char *address, char *bound,
                                      meshsync_error *error)
 {
@@ -18,6 +16,9 @@ meshsync_status meshsync_node_listen(meshsync_node *node, const char *address, c
     }
     if (status == MESHSYNC_OK) {
         status = msy_node_not_simulated(node, "meshsync_sim_dial()", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_client(node, "listen", error);
     }
     return status == MESHSYNC_OK ? msy_network_listen(node->network, address, bound, error)
                                  : status;
@@ -30,6 +31,9 @@ meshsync_status meshsync_node_lan(meshsync_node *node, const char *group, const 
     if (status == MESHSYNC_OK) {
         status = msy_node_not_simulated(node, "meshsync_sim_lan()", error);
     }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_client(node, "discover peers", error);
+    }
     return status == MESHSYNC_OK ? msy_network_lan(node->network, group, interface, error) : status;
 }
 
@@ -39,6 +43,9 @@ meshsync_status meshsync_node_map_ports(meshsync_node *node, const char *gateway
     meshsync_status status = msy_check_node(node, &node, error);
     if (status == MESHSYNC_OK) {
         status = msy_node_not_simulated(node, "meshsync_sim_dial()", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_client(node, "map ports", error);
     }
     return status == MESHSYNC_OK ? msy_network_map_ports(node->network, gateway, error) : status;
 }
@@ -58,14 +65,14 @@ static meshsync_status peer_check(meshsync_node **node, const char *address, mes
 meshsync_status meshsync_peer_add(meshsync_node *node, const char *address, meshsync_error *error)
 {
     meshsync_status status = peer_check(&node, address, error);
-    return status == MESHSYNC_OK ? msy_network_dial(node->network, address, error) : status;
+    return status == MESHSYNC_OK ? msy_node_dial(node, address, true, error) : status;
 }
 
 meshsync_status meshsync_peer_remove(meshsync_node *node, const char *address,
                                      meshsync_error *error)
 {
     meshsync_status status = peer_check(&node, address, error);
-    return status == MESHSYNC_OK ? msy_network_undial(node->network, address, error) : status;
+    return status == MESHSYNC_OK ? msy_node_dial(node, address, false, error) : status;
 }
 
 static meshsync_status sync_check_info(meshsync_node **node, const void *info)
@@ -81,7 +88,7 @@ static meshsync_status sync_refusal_at(meshsync_node *node, const uint8_t *peer,
     meshsync_error text = {.status = MESHSYNC_OK};
     uint32_t number = 0;
     memcpy(refusal->peer, peer, sizeof refusal->peer);
-    meshsync_status status = msy_network_refusal_at(node->network, index, &number, refusal);
+    meshsync_status status = msy_node_refusal_at(node, index, &number, refusal);
     if (status == MESHSYNC_OK) {
         status = msy_spaces_by_number(node, number, &space, NULL);
     }
@@ -106,7 +113,7 @@ meshsync_status meshsync_peer_at(meshsync_node *node, uint32_t index, meshsync_p
     }
     memset(&full, 0, sizeof full);
     full.size = sizeof full;
-    status = msy_network_peer_at(node->network, index, &full);
+    status = msy_node_peer_at(node, index, &full);
     if (status == MESHSYNC_OK && full.state >= MESHSYNC_PEER_LIVE && full.spaces == 0) {
         meshsync_refusal first = {.message = "no space in common"};
         (void)sync_refusal_at(node, full.id, 0, &first); /* If no refusal is found, the default
@@ -190,13 +197,10 @@ meshsync_status meshsync_node_meter(meshsync_node *node, meshsync_metered metere
     if (status == MESHSYNC_OK) {
         status = msy_node_not_simulated(node, "meshsync_sim_meter()", error);
     }
-    if (status == MESHSYNC_OK && node->read_only) {
+    if (status == MESHSYNC_OK && node->read_only && node->client == NULL) {
         msy_check_warn(node, MSY_WARN_READ_ONLY);
     }
-    if (status == MESHSYNC_OK) {
-        msy_network_meter(node->network, metered);
-    }
-    return status;
+    return status == MESHSYNC_OK ? msy_node_meter(node, metered, error) : status;
 }
 
 meshsync_status meshsync_node_sync(meshsync_node *node, uint64_t bytes_max, uint64_t timeout_ms,
@@ -205,7 +209,7 @@ meshsync_status meshsync_node_sync(meshsync_node *node, uint64_t bytes_max, uint
     meshsync_sync_report full = {.size = sizeof full};
     meshsync_status status = msy_check_node(node, &node, error);
     if (status == MESHSYNC_OK &&
-        (bytes_max > MSY_PACE_ROUND_ALL || timeout_ms > SYNC_ROUND_MS_MAX)) {
+        (bytes_max > MSY_PACE_ROUND_ALL || timeout_ms > MSY_SYNC_ROUND_MS_MAX)) {
         status = msy_fail(error, MESHSYNC_E_INVALID,
                           bytes_max > MSY_PACE_ROUND_ALL ? "bytes_max exceeds 1 TiB"
                                                          : "timeout_ms exceeds one day");
@@ -233,7 +237,7 @@ meshsync_status meshsync_member_at(meshsync_node *node, uint32_t index, meshsync
     }
     memset(&full, 0, sizeof full);
     full.size = sizeof full;
-    status = msy_network_member_at(node->network, index, &full);
+    status = msy_node_member_at(node, index, &full);
     return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", NULL)
                                  : status;
 }

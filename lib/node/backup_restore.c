@@ -11,10 +11,11 @@
 
 #include "base/close_on_fork.h"
 #include "node/sealed_file.h"
+#include "node/share_client.h"
 
 enum {
     BACKUP_VERSION = 1,
-    BACKUP_HEADER_BYTES = 4096,
+    BACKUP_HEADER_BYTES = MSY_BACKUP_HEADER_BYTES,
     BACKUP_BLOCK_BYTES = 1 << 20,
     BACKUP_MAGIC_BYTES = 16,
     BACKUP_STORE_ID_BYTES = 16,
@@ -70,9 +71,10 @@ static meshsync_status backup_header(meshsync_node *node, uint64_t length, uint8
     return backup_store(node, header, error);
 }
 
-static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *file,
-                                   uint8_t *header, meshsync_error *error)
+meshsync_status msy_backup_copy(meshsync_node *node, int fd, uint8_t *header, meshsync_error *error)
 {
+    const struct msy_file opened = {.fd = fd, .label = backup_label};
+    const struct msy_file *file = &opened;
     uint64_t end = 0;
     if (lseek(file->fd, BACKUP_HEADER_BYTES, SEEK_SET) < 0) {
         return msy_file_fail(file, errno, "seek failed", error);
@@ -95,7 +97,20 @@ static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *f
     if (end <= BACKUP_HEADER_BYTES) {
         return msy_fail(error, MESHSYNC_E_IO, "the copy of the store is empty");
     }
-    status = backup_header(node, end - BACKUP_HEADER_BYTES, header, error);
+    return backup_header(node, end - BACKUP_HEADER_BYTES, header, error);
+}
+
+static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *file,
+                                   uint8_t *header, meshsync_error *error)
+{
+    struct msy_client_call call = {.request = {.code = MSY_SHARE_BACKUP},
+                                   .fd = &file->fd,
+                                   .result = header,
+                                   .result_size = BACKUP_HEADER_BYTES};
+    const meshsync_status status = node->client != NULL
+                                       ? msy_client_call(node, &call, error)
+                                       : msy_backup_copy(node, file->fd, header, error);
+    const uint64_t end = BACKUP_HEADER_BYTES + msy_get_be64(header + BACKUP_AT_LENGTH);
     return status == MESHSYNC_OK ? msy_file_seal(file, end, error) : status;
 }
 

@@ -3,7 +3,10 @@
  * transactions, merge functions and notifications. */
 #include "node/common.h"
 
+#include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 /* ---- Checks ---- */
 
@@ -18,11 +21,56 @@ meshsync_status msy_node_check(const meshsync_node *node, meshsync_error *error)
 
 meshsync_status msy_node_may_write(const meshsync_node *node, meshsync_error *error)
 {
-    if (node->read_only) {
+    if (node->read_only && node->client == NULL) {
         return msy_fail(error, MESHSYNC_E_READ_ONLY,
                         "the node is read-only: reopen it for writing");
     }
     return MESHSYNC_OK;
+}
+
+void msy_node_program(int32_t pid, char program[MESHSYNC_PROGRAM_BYTES_MAX])
+{
+    char path[32];
+    char name[MESHSYNC_PROGRAM_BYTES_MAX] = "";
+    (void)snprintf(path, sizeof path, "/proc/%d/comm", (int)pid);
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd >= 0 && read(fd, name, sizeof name - 1) > 0) {
+        name[strcspn(name, "\n")] = '\0';
+    }
+    if (fd >= 0) {
+        (void)close(fd); /* Nothing was written. */
+    }
+    msy_text_escape(name, program, MESHSYNC_PROGRAM_BYTES_MAX);
+}
+
+bool msy_node_name_owner(const meshsync_node *node, char text[MSY_OWNER_TEXT_BYTES])
+{
+    char program[MESHSYNC_PROGRAM_BYTES_MAX];
+    int32_t pid = 0;
+    const bool owned = msy_store_find_writer(node->folder_fd, &pid);
+    msy_node_program(pid, program);
+    if (program[0] != '\0') {
+        (void)snprintf(text, MSY_OWNER_TEXT_BYTES, "process %d (%s)", (int)pid, program);
+    } else {
+        (void)snprintf(text, MSY_OWNER_TEXT_BYTES, "another process");
+    }
+    return owned;
+}
+
+meshsync_status msy_node_not_client(const meshsync_node *node, const char *what,
+                                    meshsync_error *error)
+{
+    char owner[MSY_OWNER_TEXT_BYTES];
+    if (node->client == NULL) {
+        return MESHSYNC_OK;
+    }
+    return msy_node_name_owner(node, owner)
+               ? msy_fail(error, MESHSYNC_E_READ_ONLY,
+                          "a client cannot %s: do that in %s, which owns %.100s, or end it first",
+                          what, owner, node->options.path)
+               : msy_fail(error, MESHSYNC_E_READ_ONLY,
+                          "a client cannot %s: reopen %.100s as its owner", what,
+                          node->options.path);
 }
 
 meshsync_status msy_node_not_simulated(const meshsync_node *node, const char *instead,

@@ -51,7 +51,15 @@ struct meshsync_node {
     struct msy_process_mark mark;
     meshsync_options options; /* The node owns options.path. */
     size_t path_size;
-    bool read_only;
+    bool read_only;            /* True if the store is read-only. A client can still commit. */
+    int folder_fd;             /* The folder of a read-only node, otherwise -1. */
+    uint64_t opened_ms;        /* Monotonic time. */
+    struct msy_client *client; /* Owned. NULL unless the mode is MESHSYNC_MODE_CLIENT. */
+    pthread_t poller;          /* A client's thread for callbacks. Valid if `polls` is true. */
+    _Atomic bool polls;
+    _Atomic(pthread_t) poller_self;    /* The same thread, as recorded by itself, or 0. */
+    _Atomic(struct msy_share *) share; /* Owned. NULL unless the node serves clients. */
+    _Atomic bool shares;
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     struct msy_entropy entropy;
     struct msy_identity *identity;
@@ -107,8 +115,17 @@ static inline uint64_t msy_node_unix_ms(const meshsync_node *node)
 
 /* Returns E_FORKED unless this is the process that opened the node. */
 meshsync_status msy_node_check(const meshsync_node *node, meshsync_error *error);
-/* Returns E_READ_ONLY for a read-only node. */
+/* Returns E_READ_ONLY for a read-only node that is not a client. */
 meshsync_status msy_node_may_write(const meshsync_node *node, meshsync_error *error);
+/* Returns E_READ_ONLY for a client, naming the owner. `what` is a verb phrase. */
+meshsync_status msy_node_not_client(const meshsync_node *node, const char *what,
+                                    meshsync_error *error);
+/* Gets the name of a process's program, or "" if it is unknown. */
+void msy_node_program(int32_t pid, char program[MESHSYNC_PROGRAM_BYTES_MAX]);
+/* Describes the owner of a read-only node's folder, as in "process 7 (meshnode)". Returns false if
+ * there is none. */
+enum { MSY_OWNER_TEXT_BYTES = 48 };
+bool msy_node_name_owner(const meshsync_node *node, char text[MSY_OWNER_TEXT_BYTES]);
 
 /* Returns E_UNSUPPORTED for a simulated node, and OK otherwise. The error message recommends the
  * function named in `instead`. */

@@ -12,6 +12,7 @@
 
 #include "base/interrupt.h"
 #include "node/maintenance_throttle.h"
+#include "node/node_status.h"
 #include "system/clock.h"
 
 /* Between rounds, the background thread sleeps for a tenth of the shortest retention period. The
@@ -78,7 +79,7 @@ static uint64_t compact_lag(void *user, const uint8_t device[MESHSYNC_NODE_ID_BY
 {
     meshsync_node *node = (meshsync_node *)user;
     meshsync_peer_info info = {.size = sizeof info};
-    for (uint32_t i = 0; msy_network_peer_at(node->network, i, &info) == MESHSYNC_OK; i++) {
+    for (uint32_t i = 0; msy_node_peer_at(node, i, &info) == MESHSYNC_OK; i++) {
         if (info.has_id != 0 && memcmp(info.id, device, sizeof info.id) == 0) {
             return info.lag_changes;
         }
@@ -211,7 +212,7 @@ static meshsync_status compact_horizon(meshsync_space *space, uint64_t *ms, mesh
 static bool compact_has_peer(meshsync_node *node)
 {
     meshsync_peer_info info = {.size = sizeof info};
-    for (uint32_t i = 0; msy_network_peer_at(node->network, i, &info) == MESHSYNC_OK; i++) {
+    for (uint32_t i = 0; msy_node_peer_at(node, i, &info) == MESHSYNC_OK; i++) {
         if (info.state == MESHSYNC_PEER_LIVE || info.state == MESHSYNC_PEER_SYNCING) {
             return true;
         }

@@ -4,6 +4,7 @@
 
 #include "base/path_encoding.h"
 #include "node/control_write.h"
+#include "node/node_status.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 
@@ -125,13 +126,19 @@ static meshsync_status invites_record(meshsync_space *space, const uint8_t id[32
     return status;
 }
 
-static void invites_addresses(meshsync_node *node, struct msy_ticket *ticket)
+static meshsync_status invites_addresses(meshsync_node *node, struct msy_ticket *ticket,
+                                         meshsync_error *error)
 {
-    while (node->remember != NULL && ticket->addresses_count < MSY_TICKET_ADDRESSES_MAX &&
-           msy_addrfile_listen_at(node->remember, ticket->addresses_count,
-                                  ticket->addresses[ticket->addresses_count])) {
-        ticket->addresses_count += 1;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && ticket->addresses_count < MSY_TICKET_ADDRESSES_MAX) {
+        status = msy_node_listen_at(node, ticket->addresses_count,
+                                    ticket->addresses[ticket->addresses_count]);
+        ticket->addresses_count += status == MESHSYNC_OK ? 1 : 0;
     }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "cannot get the addresses of the folder's owner: %s",
+                          meshsync_strerror(status));
 }
 
 static void invites_ticket(meshsync_node *node, const struct msy_space_row_descriptor *row,
@@ -147,7 +154,6 @@ static void invites_ticket(meshsync_node *node, const struct msy_space_row_descr
     ticket->expires_ms = expires_ms;
     node->entropy.fill(node->entropy.user, ticket->invite_seed, sizeof ticket->invite_seed);
     msy_ticket_bind(ticket->invite_seed, node->id);
-    invites_addresses(node, ticket);
 }
 
 meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invite_spec *requested,
@@ -170,7 +176,10 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
     if (status == MESHSYNC_OK) {
         invites_ticket(node, &facts.row, spec.expires_ms, &ticket);
         msy_sign_public(id, ticket.invite_seed);
-        status = invites_record(space, id, facts.row.version, &spec, error);
+        status = invites_addresses(node, &ticket, error);
+        if (status == MESHSYNC_OK) {
+            status = invites_record(space, id, facts.row.version, &spec, error);
+        }
         if (status == MESHSYNC_OK) {
             status = msy_ticket_encode(&ticket, text, error);
         }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens, starts and closes a node. Also checks which threads may block, and collects the node's
- * statistics. */
+/* Opens, starts and closes a node. Also checks which threads may block. */
 #include "node/node.h"
 
 #include <errno.h>
@@ -11,8 +10,10 @@
 #include <unistd.h>
 
 #include "base/callback_wrappers.h"
+#include "base/close_on_fork.h"
 #include "node/folder_check.h"
 #include "node/net_callbacks.h"
+#include "node/share_client.h"
 #include "system/clock.h"
 
 /* ---- Opening: the folder, the store, the identity ---- */
@@ -37,7 +38,10 @@ static meshsync_status node_check_folder(meshsync_node *node, meshsync_error *er
     int folder = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
     int result = folder < 0 ? -1 : fstatat(folder, "data.mdb", &found, 0);
     int errno_value = errno;
-    if (folder >= 0) {
+    if (node->read_only) {
+        msy_inherit_register(folder);
+        node->folder_fd = folder;
+    } else if (folder >= 0) {
         (void)close(folder); /* No data was written through this descriptor. */
     }
     if (result == 0) {
@@ -141,6 +145,23 @@ static meshsync_status node_open_identity(meshsync_node *node, bool known, meshs
     return status;
 }
 
+static meshsync_status node_open_writer(meshsync_node *node, meshsync_error *error)
+{
+    if (node->options.mode == MESHSYNC_MODE_CLIENT) {
+        const meshsync_status status = msy_client_open(node, error);
+        return status == MESHSYNC_OK ? msy_writer_init(&node->writer, node, error) : status;
+    }
+    node->remember = msy_addrfile_new(&node->alloc, node->options.path, &node->log);
+    if (node->remember == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    const meshsync_status status = msy_writer_init(&node->writer, node, error);
+    if (status == MESHSYNC_OK && node->options.remember == 0) {
+        msy_addrfile_no_peers(node->remember);
+    }
+    return status;
+}
+
 static meshsync_status node_open_parts(meshsync_node *node, const char *path, meshsync_error *error)
 {
     bool known = false;
@@ -168,18 +189,10 @@ static meshsync_status node_open_parts(meshsync_node *node, const char *path, me
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (!node->read_only) {
-        node->remember = msy_addrfile_new(&node->alloc, node->options.path, &node->log);
-        status = node->remember != NULL ? msy_writer_init(&node->writer, node, error)
-                                        : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
-        if (status == MESHSYNC_OK && node->options.remember == 0) {
-            msy_addrfile_no_peers(node->remember);
-        }
+    if (node->options.mode != MESHSYNC_MODE_READ) {
+        status = node_open_writer(node, error);
     }
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    return msy_node_open_network(node, error);
+    return status == MESHSYNC_OK ? msy_node_open_network(node, error) : status;
 }
 
 /* Called after the network has shut down. The event loop makes no further callbacks. */
@@ -281,7 +294,9 @@ meshsync_status msy_node_new(const meshsync_options *options, meshsync_node **ou
     node->alloc = alloc;
     node->options = *options;
     node->options.path = NULL;
-    node->read_only = options->mode == MESHSYNC_MODE_READ;
+    node->read_only = options->mode != MESHSYNC_MODE_WRITE;
+    node->folder_fd = -1;
+    node->opened_ms = msy_clock_mono_ms();
     node->log.fn = node_log;
     node->log.user = node;
     node->log.level_max = options->log_level;
@@ -309,7 +324,7 @@ meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **o
     }
     msy_reserve_std_fds();
     status = node_open_parts(node, options->path, error);
-    if (status == MESHSYNC_OK && !node->read_only) {
+    if (status == MESHSYNC_OK && options->mode != MESHSYNC_MODE_READ) {
         status = msy_writer_start(&node->writer, error);
     }
     if (status != MESHSYNC_OK) {
@@ -326,9 +341,45 @@ meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **o
 
 /* ---- Starting and closing ---- */
 
+/* Does for a client what the network thread does for an owner: runs watches and asynchronous waits.
+ * The client is not told of the owner's commits, so it polls. */
+static void *node_poll(void *user)
+{
+    meshsync_node *node = (meshsync_node *)user;
+    bool more = false;
+    atomic_store(&node->poller_self, pthread_self());
+    while (msy_progress_sleep(&node->progress, more ? 0 : MSY_READER_POLL_MS)) {
+        msy_client_relay_notices(node);
+        atomic_store(&node->waits.due, true);
+        (void)msy_waits_run(node, true);
+        more = msy_watches_run(node, true);
+    }
+    return NULL;
+}
+
+static meshsync_status node_start_client(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    (void)pthread_mutex_lock(&node->lock);
+    if (node->closing || atomic_load(&node->polls)) {
+        status = msy_fail(error, MESHSYNC_E_STATE,
+                          node->closing ? "the node is closing" : "the node is already started");
+    } else {
+        msy_waits_open(&node->waits);
+        status = msy_thread_start(&node->poller, "meshsync-poll", false, node_poll, node, error);
+        atomic_store(&node->polls, status == MESHSYNC_OK);
+    }
+    (void)pthread_mutex_unlock(&node->lock);
+    return status;
+}
+
 meshsync_status msy_node_start(meshsync_node *node, enum msy_net_mode mode, struct uv_loop_s *loop,
                                meshsync_error *error)
 {
+    if (node->client != NULL) {
+        return mode == MSY_NET_THREAD ? node_start_client(node, error)
+                                      : msy_node_not_client(node, "run the network", error);
+    }
     if (node->read_only) {
         return msy_fail(error, MESHSYNC_E_STATE,
                         "a read-only node cannot be started: reopen it for writing");
@@ -375,6 +426,10 @@ void msy_node_finish(meshsync_node *node)
     msy_progress_close(&node->progress);
     msy_writer_stop(&node->writer);
     msy_writer_join(&node->writer);
+    msy_share_end(node);
+    if (atomic_load(&node->polls)) {
+        (void)pthread_join(node->poller, NULL);
+    }
     msy_compact_join(node);
     msy_progress_drain(&node->progress);
     msy_waits_end(node);
@@ -388,6 +443,8 @@ void msy_node_finish(meshsync_node *node)
         merge = next;
     }
     msy_writer_fini(&node->writer);
+    msy_client_close(node);
+    msy_inherit_close(node->folder_fd);
     msy_network_free(node->network);
     msy_store_close(node->simulation == NULL ? node->store : NULL);
     msy_identity_free(node->identity);
@@ -419,6 +476,7 @@ static meshsync_status node_begin_close(meshsync_node *node, bool async, meshsyn
     }
     (void)pthread_mutex_unlock(&node->lock);
     if (first) {
+        msy_share_stop(node);
         msy_progress_close(&node->progress);
     }
     return first ? MESHSYNC_OK : MESHSYNC_E_STATE;
@@ -433,6 +491,7 @@ meshsync_status msy_node_close(meshsync_node *node)
     if (status != MESHSYNC_OK) {
         return status;
     }
+    msy_share_end(node); /* Let the commits of clients finish while the writer still runs. */
     if (msy_network_started(node->network)) {
         msy_network_close(node->network);
     }
@@ -479,8 +538,9 @@ meshsync_status msy_node_may_block(const meshsync_node *node, bool peers, meshsy
         return msy_fail(error, MESHSYNC_E_IN_CALLBACK,
                         "this call would deadlock on the writer thread: make it on another thread");
     }
-    if (msy_network_on_loop_thread(net) &&
-        (msy_network_mode(net) == MSY_NET_THREAD || node->in_callback || peers)) {
+    if (pthread_equal(pthread_self(), atomic_load(&node->poller_self)) ||
+        (msy_network_on_loop_thread(net) &&
+         (msy_network_mode(net) == MSY_NET_THREAD || node->in_callback || peers))) {
         return msy_fail(error, MESHSYNC_E_IN_CALLBACK,
                         "this call would block the network thread: make it on another thread");
     }
@@ -492,53 +552,4 @@ meshsync_status msy_node_may_wait(const meshsync_node *node, bool peers, meshsyn
     meshsync_status status = msy_node_not_simulated(
         node, "meshsync_sim_run_for(), then a call that does not wait", error);
     return status == MESHSYNC_OK ? msy_node_may_block(node, peers, error) : status;
-}
-
-/* ---- Statistics ---- */
-
-static uint64_t node_oldest_ms(meshsync_node *node)
-{
-    uint64_t now_ms = msy_node_mono_ms(node);
-    uint64_t oldest_ms = now_ms;
-    (void)pthread_mutex_lock(&node->lock);
-    for (const struct msy_owned *at = node->owned; at != NULL; at = at->next) {
-        uint64_t pinned_ms = atomic_load(&at->pinned_ms);
-        if (pinned_ms != 0 && pinned_ms < oldest_ms) {
-            oldest_ms = pinned_ms;
-        }
-    }
-    (void)pthread_mutex_unlock(&node->lock);
-    return now_ms - oldest_ms;
-}
-
-meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
-{
-    struct msy_replica_stats replica = {0};
-    struct msy_mesh_stats mesh = {0};
-    struct msy_store_stats store = {0};
-    struct msy_store_txn *txn = NULL;
-    meshsync_status status = msy_store_get_usage(node->store, &store);
-    if (status == MESHSYNC_OK) {
-        status = msy_node_begin_read(node, &txn, NULL);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_history_last_lsn(txn, &stats->lsn);
-        msy_node_end_read(txn);
-    }
-    if (!node->read_only) {
-        msy_writer_get_stats(&node->writer, &replica);
-        msy_network_get_stats(node->network, &mesh);
-    }
-    mesh.changes_in = 0; /* Avoid double counting: the replica's changes_in already includes the
-                            changes received from peers. */
-#define STATS_SUM(name, kind, help) stats->name += replica.name + mesh.name;
-    MESHSYNC_STATS_MAP(STATS_SUM)
-    stats->store_map_bytes = store.map_bytes;
-    stats->store_used_bytes = store.used_bytes;
-    stats->store_bytes_max = store.bytes_max;
-    stats->store_readers = store.readers_count;
-    stats->snapshot_oldest_ms = node_oldest_ms(node);
-    stats->snapshots_held = atomic_load(&node->snapshots_held);
-    stats->memory_bytes = __atomic_load_n(&node->alloc.bytes_used, __ATOMIC_RELAXED);
-    return status;
 }

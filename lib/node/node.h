@@ -18,7 +18,9 @@
 #include "node/folder_check.h"
 #include "node/grant_revoke.h"
 #include "node/invite_create_withdraw.h"
+#include "node/node_status.h"
 #include "node/policy_write.h"
+#include "node/share_server.h"
 #include "node/snapshot.h"
 #include "node/space_create_join_leave.h"
 #include "node/space_info.h"
@@ -55,6 +57,5 @@ meshsync_status msy_node_may_block(const meshsync_node *node, bool peers, meshsy
 /* Like msy_node_may_block(), for a call that waits for an event. Also refuses simulated nodes,
  * because simulated time does not advance during a call. */
 meshsync_status msy_node_may_wait(const meshsync_node *node, bool peers, meshsync_error *error);
-meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats);
 
 #endif

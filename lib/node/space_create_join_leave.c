@@ -4,6 +4,7 @@
 
 #include "base/interrupt.h"
 #include "node/maintenance_throttle.h"
+#include "node/share_client.h"
 #include "secure/recovery_key.h"
 
 /* Submits an event to the writer thread and waits for the result. The string `name` is copied into
@@ -30,10 +31,39 @@ static meshsync_status admin_call(meshsync_node *node, const struct msy_replica_
     return status;
 }
 
+/* Lets the folder's owner create or join a space. */
+static meshsync_status admin_in_owner(meshsync_node *node, struct msy_client_call *call,
+                                      meshsync_space **space, meshsync_error *error)
+{
+    const meshsync_status status = msy_client_call(node, call, error);
+    return status == MESHSYNC_OK ? msy_spaces_by_number(node, call->space, space, error) : status;
+}
+
+static meshsync_status admin_create_in_owner(meshsync_node *node, const char *name,
+                                             const meshsync_space_plan *plan, char *key,
+                                             meshsync_space **space, meshsync_error *error)
+{
+    const bool compactable = plan != NULL && plan->compactable != 0;
+    struct msy_client_call call = {
+        .request = {.code = MSY_SHARE_CREATE,
+                    .a = plan != NULL ? plan->version : 0,
+                    .b = (compactable ? 1u : 0u) | (key != NULL ? 2u : 0u),
+                    .text = msy_key_name(name)},
+        .result = key};
+    if (key != NULL) {
+        memset(key, 0, MESHSYNC_RECOVERY_KEY_BYTES);
+        call.result_size = MESHSYNC_RECOVERY_KEY_BYTES - 1;
+    }
+    return admin_in_owner(node, &call, space, error);
+}
+
 meshsync_status msy_admin_create(meshsync_node *node, const char *name,
                                  const meshsync_space_plan *plan, char *key, meshsync_space **space,
                                  meshsync_error *error)
 {
+    if (node->client != NULL) {
+        return admin_create_in_owner(node, name, plan, key, space, error);
+    }
     /* If the caller does not choose a space version, create a version 2 space whose members have
      * the same rights as in version 1. */
     const bool is_default = plan == NULL || plan->version == 0;
@@ -123,6 +153,12 @@ meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char
 {
     struct msy_answer answer = {.space = 0};
     struct msy_ticket ticket;
+    if (node->client != NULL) {
+        struct msy_client_call call = {.request = {.code = MSY_SHARE_JOIN,
+                                                   .text = msy_key_name(name),
+                                                   .data = msy_key_name(text)}};
+        return admin_in_owner(node, &call, space, error);
+    }
     meshsync_status status = msy_ticket_decode(text, strlen(text), &ticket, error);
     if (status == MESHSYNC_OK) {
         status = admin_join_ticket(node, &ticket, name, &answer, error);
@@ -159,7 +195,11 @@ meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_erro
     const struct msy_replica_event event = {
         .type = MSY_REPLICA_LEAVE, .space = space->number, .erase = erase ? 1 : 0};
     struct msy_answer answer = {.space = 0};
-    meshsync_status status = admin_call(space->node, &event, "", &answer, error);
+    struct msy_client_call call = {
+        .request = {.code = MSY_SHARE_LEAVE, .space = space->number, .a = erase ? 1 : 0}};
+    meshsync_status status = space->node->client != NULL
+                                 ? msy_client_call(space->node, &call, error)
+                                 : admin_call(space->node, &event, "", &answer, error);
     if (status != MESHSYNC_OK || !erase) {
         return status;
     }

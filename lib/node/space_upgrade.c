@@ -4,6 +4,7 @@
 
 #include "base/path_encoding.h"
 #include "node/control_write.h"
+#include "node/node_status.h"
 #include "node/space_table.h"
 
 /* The state that is read before the upgrade record is written. */
@@ -20,9 +21,8 @@ static meshsync_status upgrade_find_old(meshsync_space *space, struct msy_store_
 {
     meshsync_peer_info peer = {.size = sizeof peer};
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; status == MESHSYNC_OK &&
-                         msy_network_peer_at(space->node->network, i, &peer) == MESHSYNC_OK;
-         i++) {
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK && msy_node_peer_at(space->node, i, &peer) == MESHSYNC_OK; i++) {
         struct msy_access access = {.member = false};
         if (peer.space_version == 1) {
             status = msy_spaces_may(space->node, txn, space->number, peer.id, &access);

@@ -2,6 +2,7 @@
 /* Requests a sync round from the mesh state machine and waits for it to finish. */
 #include "node/sync_round.h"
 
+#include "node/share_client.h"
 #include "node/wait_replication.h"
 #include "system/clock.h"
 
@@ -62,6 +63,13 @@ static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_eve
 meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint64_t timeout_ms,
                                    meshsync_sync_report *report, meshsync_error *error)
 {
+    if (node->client != NULL) {
+        struct msy_client_call call = {
+            .request = {.code = MSY_SHARE_ROUND, .a = bytes_max, .b = timeout_ms},
+            .result = report,
+            .result_size = sizeof *report};
+        return msy_client_call(node, &call, error);
+    }
     struct msy_network *net = node->network;
     const struct msy_mesh_event event = {.type = MSY_MESH_ROUND,
                                          .id = atomic_fetch_add(&node->rounds, 1) + 1,

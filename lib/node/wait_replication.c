@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "node/common.h"
+#include "node/share_client.h"
 #include "system/clock.h"
 
 /* Maximum number of asynchronous commits and waits that are waiting for peers. */
@@ -76,6 +77,19 @@ static meshsync_status wait_admitted(meshsync_node *node, uint32_t space, bool *
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
+/* Lets the folder's owner do a client's wait, because only the owner hears from peers. */
+static meshsync_status wait_in_owner(meshsync_node *node, uint32_t space,
+                                     const struct msy_wait *wait, meshsync_error *error)
+{
+    const struct msy_share_message request = {
+        .code = MSY_SHARE_WAIT,
+        .space = space,
+        .b = (uint64_t)wait->k << 1 | (wait->agreed ? 1u : 0u),
+        .text = msy_bytes(wait->peer, wait->peer != NULL ? sizeof node->id : 0),
+        .data = msy_bytes(wait->tips, wait->count * sizeof *wait->tips)};
+    return msy_client_wait(node, request, wait->deadline_ms, error);
+}
+
 /* Checks whether each change in wait->tips is stored on at least wait->k peers. This node must
  * already have these changes. */
 static meshsync_status wait_held(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
@@ -85,6 +99,10 @@ static meshsync_status wait_held(meshsync_node *node, uint32_t space, const stru
     bool ours = wait->peer != NULL && memcmp(wait->peer, node->id, sizeof node->id) == 0;
     uint32_t k = ours ? 0 : wait->k;
     *held = true;
+    if (node->client != NULL) {
+        *held = k == 0 || wait_in_owner(node, space, wait, NULL) == MESHSYNC_OK;
+        return MESHSYNC_OK;
+    }
     if (wait->agreed) {
         struct msy_agreement agreement;
         status = wait_agreement(node, space, wait, &agreement);
@@ -397,7 +415,8 @@ meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
     meshsync_status status = MESHSYNC_OK;
     /* Waiting for peers requires a started network, except in a simulation, where the simulator
      * connects the nodes. */
-    if (wait->k > 0 && node->simulation == NULL && !msy_network_started(node->network)) {
+    if (wait->k > 0 && node->simulation == NULL && node->client == NULL &&
+        !msy_network_started(node->network)) {
         return msy_fail(error, MESHSYNC_E_UNREACHABLE,
                         "cannot wait for peers: the node is not started");
     }
@@ -412,7 +431,9 @@ meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
         full.count = heads.count;
     }
     if (status == MESHSYNC_OK) {
-        status = wait_loop(space, &full, error);
+        status = node->client != NULL && full.k > 0
+                     ? wait_in_owner(node, space->number, &full, error)
+                     : wait_loop(space, &full, error);
     }
     msy_vector_fini(&heads);
     msy_progress_leave(&node->progress);
@@ -428,7 +449,7 @@ meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wai
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (!msy_network_started(node->network)) {
+    if (!msy_network_started(node->network) && !atomic_load(&node->polls)) {
         return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the node is not started");
     }
     struct msy_work *work = msy_work_new(node); /* This item never goes to the writer. */
@@ -460,6 +481,11 @@ meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, mes
 {
     meshsync_node *node = space->node;
     meshsync_status status = MESHSYNC_OK;
+    if (node->client != NULL) {
+        const struct msy_share_message request = {.code = MSY_SHARE_WAIT_SYNCED,
+                                                  .space = space->number};
+        return msy_client_wait(node, request, deadline_ms, error);
+    }
     if (atomic_load(&space->synced)) {
         return MESHSYNC_OK;
     }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements the writer thread: its inbox, group commit, the effects of the replica state machine,
+/* Implements the writer thread: group commit, the effects of the replica state machine,
  * and recovery from a failed batch. writer_group_commit.h has an overview. */
 #include "node/writer_group_commit.h"
 
@@ -8,6 +8,7 @@
 #include "couple/couple.h"
 #include "node/common.h"
 #include "node/compact_driver.h"
+#include "node/share_client.h"
 #include "system/clock.h"
 
 /* Minimum batch size that enables group commit. After a batch of at least this size, the same
@@ -32,84 +33,7 @@ static void writer_wake_callers(struct msy_writer *writer)
     writer->wakeups_due = 0;
 }
 
-/* ---- The inbox ---- */
-
-static bool writer_full(const struct msy_writer *writer, const struct msy_work *work)
-{
-    return writer->inbox_count >= MSY_INBOX_COUNT_MAX ||
-           (writer->inbox_count > 0 && writer->inbox_bytes + work->weight > MSY_INBOX_BYTES_MAX);
-}
-
-/* Adds a work item to the inbox. The caller must hold the lock. All callers that wait for the same
- * batch sleep on the same futex. */
-static void writer_add(struct msy_writer *writer, struct msy_work *work)
-{
-    if (work->answer != NULL) {
-        work->answer->wakeup = writer->batches % MSY_WRITER_WAKEUPS;
-    }
-    work->next = NULL;
-    *writer->last = work;
-    writer->last = &work->next;
-    writer->inbox_count += 1;
-    writer->inbox_bytes += work->weight;
-}
-
-static void writer_weigh(struct msy_work *work)
-{
-    work->weight = sizeof *work + work->request.bytes.len + work->bytes.len;
-}
-
-meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
-                               enum msy_writer_put how)
-{
-    if (writer->simulation != NULL) {
-        return writer->simulation->put(writer->simulation->user, work);
-    }
-    meshsync_status status = MESHSYNC_OK;
-    bool wake = false;
-    writer_weigh(work);
-    (void)pthread_mutex_lock(&writer->lock);
-    while (how == MSY_WRITER_BLOCK && writer_full(writer, work) && !writer->stopping) {
-        writer->inbox_waiting += 1;
-        (void)pthread_cond_wait(&writer->not_full, &writer->lock);
-        writer->inbox_waiting -= 1;
-    }
-    if (writer->stopping) {
-        status = MESHSYNC_E_CANCELLED;
-    } else if (writer->frozen != MESHSYNC_OK) {
-        status = writer->frozen;
-    } else if (how == MSY_WRITER_TRY && writer_full(writer, work)) {
-        status = MESHSYNC_E_BUSY;
-    } else {
-        writer_add(writer, work);
-        /* If an application thread is running a batch itself, do not wake the writer thread. The
-         * application thread does that when its batch is done. */
-        wake =
-            !writer->led && (writer->inbox_count == 1 || writer->inbox_count == writer->inbox_goal);
-    }
-    if (wake && how == MSY_WRITER_TRY) {
-        /* Signal before unlocking. After the unlock, the writer may run the item's callback, and
-         * the node may then be closed and freed. */
-        (void)pthread_cond_signal(&writer->filled);
-    }
-    (void)pthread_mutex_unlock(&writer->lock);
-    if (wake && how != MSY_WRITER_TRY) {
-        /* Signal after unlocking, so that the writer does not block on the lock. The node cannot be
-         * freed meanwhile, because closing waits for this caller. */
-        (void)pthread_cond_signal(&writer->filled);
-    }
-    return status;
-}
-
-bool msy_writer_busy(struct msy_writer *writer)
-{
-    (void)pthread_mutex_lock(&writer->lock);
-    writer->paused =
-        writer->paused || (writer->inbox_bytes > MSY_INBOX_BYTES_HIGH && !writer->stopping);
-    bool busy = writer->paused;
-    (void)pthread_mutex_unlock(&writer->lock);
-    return busy;
-}
+/* ---- State for other threads ---- */
 
 bool msy_writer_ended(struct msy_writer *writer)
 {
@@ -457,8 +381,33 @@ static void writer_release(struct msy_writer *writer)
     writer->count = 0;
 }
 
+static void writer_forwarded(void *writer, const struct msy_replica_effect *effect)
+{
+    writer_done((struct msy_writer *)writer, effect);
+}
+
+/* Runs a client's batch in the folder's owner. */
+static void writer_forward(struct msy_writer *writer)
+{
+    meshsync_error error;
+    msy_error_clear(&error);
+    const meshsync_status status = msy_client_forward(writer->node, writer->events, writer->count,
+                                                      writer_forwarded, writer, &error);
+    for (uint32_t i = 0; i < writer->count && status != MESHSYNC_OK; i++) {
+        if (writer->works[i] != NULL) {
+            msy_work_answer(writer->works[i], status, NULL, 0, &error);
+        }
+    }
+    writer_wake_callers(writer);
+    writer_release(writer);
+}
+
 static void writer_run(struct msy_writer *writer)
 {
+    if (writer->node->client != NULL) {
+        writer_forward(writer);
+        return;
+    }
     writer->quiet = false;
     meshsync_error error;
     meshsync_status status = MESHSYNC_OK;
@@ -504,12 +453,11 @@ static bool writer_may_lead(const struct msy_writer *writer, const struct msy_wo
 static bool writer_lead(struct msy_writer *writer, struct msy_work *work)
 {
     struct msy_thread_guard guard;
-    writer_weigh(work);
     (void)pthread_mutex_lock(&writer->lock);
     bool leads = writer_may_lead(writer, work);
     if (leads) {
         writer->led = true;
-        writer_add(writer, work);
+        msy_writer_add(writer, work);
         writer_take(writer);
     }
     (void)pthread_mutex_unlock(&writer->lock);
@@ -564,6 +512,9 @@ static void writer_tick(struct msy_writer *writer)
     uint64_t now_ms = msy_clock_mono_ms();
     meshsync_error error;
     uint32_t freed = 0;
+    if (writer->node->client != NULL) {
+        return;
+    }
     if (now_ms >= writer->sweep_at_ms) {
         writer->sweep_at_ms = now_ms + MSY_WRITER_SWEEP_MS;
         (void)msy_store_sweep_readers(writer->node->store, &freed); /* If this fails, the next sweep
@@ -737,7 +688,8 @@ meshsync_status msy_writer_init(struct msy_writer *writer, meshsync_node *node,
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     status = msy_helper_init(&writer->helper, error);
-    return status == MESHSYNC_OK ? writer_open_machine(writer, error) : status;
+    return status == MESHSYNC_OK && node->client == NULL ? writer_open_machine(writer, error)
+                                                         : status;
 }
 
 meshsync_status msy_writer_start(struct msy_writer *writer, meshsync_error *error)

@@ -11,6 +11,8 @@
  *
  * Only one thread at a time runs the state machine. That is either the writer thread, or a caller
  * that runs its own commit while the writer thread is idle. Such a caller is said to "lead".
+ *
+ * The writer of a client has no state machine. It sends each batch to the folder's owner.
  */
 #ifndef MSY_NODE_WRITER_GROUP_COMMIT_H
 #define MSY_NODE_WRITER_GROUP_COMMIT_H
@@ -23,6 +25,7 @@
 #include "node/simulation.h"
 #include "node/wakeup.h"
 #include "node/work_item.h"
+#include "node/writer_inbox.h"
 #include "replica/replica.h"
 
 /* Maximum size of the writer's inbox, in bytes. While the inbox is full, asynchronous commits fail
@@ -121,23 +124,10 @@ void msy_writer_stop(struct msy_writer *writer);
 void msy_writer_join(struct msy_writer *writer);
 void msy_writer_fini(struct msy_writer *writer);
 
-enum msy_writer_put {
-    MSY_WRITER_TRY = 0,   /* Fail with E_BUSY if the inbox is full. */
-    MSY_WRITER_BLOCK = 1, /* Wait until the inbox has space. */
-    MSY_WRITER_FORCE = 2  /* Ignore the inbox limits. The caller must limit such work by other
-                             means. */
-};
-/* Puts a work item into the inbox. The writer takes ownership only if this returns OK. */
-meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
-                               enum msy_writer_put how);
 /* Submits a work item and waits for the result, which is always stored in *answer. Always takes
  * ownership of work. */
 meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work,
                                 struct msy_answer *answer);
-/* Returns true while the network must not read from its connections. The pause begins when the
- * inbox exceeds MSY_INBOX_BYTES_HIGH, and ends when the inbox has drained to half of that size.
- * When the pause ends, the writer calls msy_network_wake(). */
-bool msy_writer_busy(struct msy_writer *writer);
 /* Returns true if the thread has ended after msy_writer_stop(). In that case also joins the
  * thread. */
 bool msy_writer_ended(struct msy_writer *writer);

@@ -27,6 +27,9 @@ enum { OPEN_CHECKED_PAGES = 1024 };
  * Length of the byte range that the writer locks in writer.lock. Writers of earlier releases lock
  * the whole file instead, so a reader can tell which kind of writer is running. This matters
  * because earlier writers ignore the locks that readers set on the data file (lmdb_readers.c).
+ *
+ * The writer shortens the range by its process id, because the kernel does not report the holder of
+ * an OFD lock. Other processes can then name the writer, even on a full disk.
  */
 #define OPEN_LOCK_BYTES (INT64_C(1) << 62)
 
@@ -172,6 +175,34 @@ static meshsync_status open_sync_data(const struct opening *opening)
                        : open_fail_errno(opening, sync_errno, "sync " MSY_LMDB_DATA_NAME);
 }
 
+/* True if a writer holds a lock on writer.lock at or after this offset. Sets *len to its length. */
+static bool open_find_lock(int folder_fd, int64_t from, int64_t *len)
+{
+    int fd = openat(folder_fd, OPEN_LOCK_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET, .l_start = from};
+    bool locked = fd >= 0 && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_WRLCK;
+    if (fd >= 0) {
+        (void)close(fd); /* Nothing was written, so a close error is harmless. */
+    }
+    *len = lock.l_len;
+    return locked;
+}
+
+static bool open_is_locked(const struct opening *opening, int64_t from)
+{
+    int64_t len = 0;
+    return open_find_lock(opening->dir_fd, from, &len);
+}
+
+bool msy_store_find_writer(int folder_fd, int32_t *pid)
+{
+    int64_t len = 0;
+    const bool locked = open_find_lock(folder_fd, 0, &len);
+    const bool named = locked && len <= OPEN_LOCK_BYTES && len >= OPEN_LOCK_BYTES - INT32_MAX;
+    *pid = named ? (int32_t)(OPEN_LOCK_BYTES - len) : 0;
+    return locked;
+}
+
 /* Takes the writer lock, which is an open file description (OFD) lock. Unlike a process lock, it is
  * not lost when another descriptor of the file is closed. The kernel releases it when the process
  * exits, even after a crash. */
@@ -184,14 +215,20 @@ static meshsync_status open_lock(struct opening *opening)
         return open_fail_errno(opening, errno, "open " OPEN_LOCK_NAME);
     }
     msy_inherit_register(store->lock_fd);
-    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_len = OPEN_LOCK_BYTES};
+    struct flock lock = {
+        .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_len = OPEN_LOCK_BYTES - getpid()};
     if (fcntl(store->lock_fd, F_OFD_SETLK, &lock) == 0) {
         return MESHSYNC_OK;
     }
     if (errno == EAGAIN || errno == EACCES) {
+        char holder[24] = "";
+        int32_t pid = 0;
+        if (msy_store_find_writer(opening->dir_fd, &pid) && pid != 0) {
+            (void)snprintf(holder, sizeof holder, " (id %d)", (int)pid);
+        }
         return msy_fail(opening->error, MESHSYNC_E_STORE_LOCKED,
-                        "store %s: it is already open for writing in this or another process",
-                        opening->options->path);
+                        "store %.160s: it is already open for writing in this or another process%s",
+                        opening->options->path, holder);
     }
     return open_fail_errno(opening, errno, "lock " OPEN_LOCK_NAME);
 }
@@ -336,18 +373,6 @@ static meshsync_status open_find_data(struct opening *opening)
                         opening->options->path);
     }
     return MESHSYNC_OK;
-}
-
-/* True if a writer holds a lock on writer.lock at or after this offset. */
-static bool open_is_locked(const struct opening *opening, int64_t from)
-{
-    int fd = openat(opening->dir_fd, OPEN_LOCK_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET, .l_start = from};
-    bool locked = fd >= 0 && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_WRLCK;
-    if (fd >= 0) {
-        (void)close(fd); /* Nothing was written, so a close error is harmless. */
-    }
-    return locked;
 }
 
 /* True if a writer is running. That writer has already checked the data, and may be changing it

@@ -98,6 +98,9 @@ void msy_store_library(int *major, int *minor, int *patch);
  */
 meshsync_status msy_store_open_lmdb(const struct msy_store_options *options,
                                     struct msy_store **store, meshsync_error *error);
+/* Returns true if a writer has the store in this folder open. Sets *pid to its process id, or to 0
+ * if the writer is of an earlier release. */
+bool msy_store_find_writer(int folder_fd, int32_t *pid);
 /* Shrinks a store's file by removing its free pages. Returns E_STORE_LOCKED if a writer or a reader
  * has the store open. */
 meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, uint64_t *freed_bytes,

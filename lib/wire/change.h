@@ -175,6 +175,8 @@ struct msy_change {
 
 void msy_change_init(struct msy_change *change, struct msy_alloc *alloc);
 void msy_change_fini(struct msy_change *change);
+/* True if a canonical msgpack value has the form that this kind of op requires. */
+bool msy_change_payload_fits(uint32_t kind, meshsync_bytes payload);
 /*
  * Parses and validates a change. Checks every rule of docs/internals/format.md that can be checked
  * without a key or another change. The rules cover canonical form, limits, ordering, indexes, paths

@@ -259,7 +259,7 @@ static bool parse_actor_rows(meshsync_bytes payload, uint32_t numbers)
     return msy_cursor_left(&cursor) == 0;
 }
 
-static bool parse_payload_fits(uint32_t kind, meshsync_bytes payload)
+bool msy_change_payload_fits(uint32_t kind, meshsync_bytes payload)
 {
     struct msy_cursor cursor;
     struct msy_msgpack_head head;
@@ -377,7 +377,8 @@ static meshsync_status parse_op(struct msy_change *change, struct msy_cursor *cu
         parts != (salted ? MSY_OP_ELEMENTS + 1 : MSY_OP_ELEMENTS) ||
         !parse_collection(change, cursor, op, collections_seen) || !msy_mp_uint(cursor, &kind) ||
         kind > UINT32_MAX || !msy_mp_bin(cursor, &op->path) || !msy_path_valid(op->path) ||
-        !msy_mp_raw(cursor, &op->payload) || !parse_payload_fits((uint32_t)kind, op->payload)) {
+        !msy_mp_raw(cursor, &op->payload) ||
+        !msy_change_payload_fits((uint32_t)kind, op->payload)) {
         return MESHSYNC_E_PROTOCOL;
     }
     op->kind = (uint32_t)kind;

@@ -43,6 +43,19 @@ static PyObject *node_check_options(PyObject *module, PyObject *args)
     return PyBytes_FromStringAndSize((const char *)&options, sizeof options);
 }
 
+/* busy_wait_ms({name: text}): returns that option as a number, whichever unit it was given in. */
+static PyObject *node_busy_wait_ms(PyObject *module, PyObject *args)
+{
+    PyObject *given = NULL;
+    meshsync_options options;
+    (void)module;
+    meshsync_options_init(&options, sizeof options);
+    if (!PyArg_ParseTuple(args, "O!", &PyDict_Type, &given) || node_options(given, &options) != 0) {
+        return NULL;
+    }
+    return PyLong_FromUnsignedLongLong(options.busy_wait_ms);
+}
+
 /* Node(path, {name: text}): the option names are those of meshsync_options_set(). */
 static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
@@ -136,6 +149,32 @@ static PyObject *node_start(struct core_node *self, PyObject *args)
     return core_check(self) != 0 ? NULL : done(meshsync_node_start(self->handle, &error), &error);
 }
 
+static PyObject *node_share(struct core_node *self, PyObject *args)
+{
+    meshsync_error error = {.status = 0};
+    (void)args;
+    return core_check(self) != 0 ? NULL : done(meshsync_node_share(self->handle, &error), &error);
+}
+
+static PyObject *node_owner(struct core_node *self, PyObject *args)
+{
+    meshsync_owner_info info = {.size = sizeof info};
+    meshsync_error error = {.status = 0};
+    (void)args;
+    if (core_check(self) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(self);
+    const meshsync_status status = meshsync_node_owner(self->handle, &info, &error);
+    core_acquire_gil(self, state);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? Py_BuildValue("") : core_raise(status, &error);
+    }
+    return Py_BuildValue("{s:i,s:s,s:N,s:N}", "pid", (int)info.pid, "program", info.program,
+                         "shared", PyBool_FromLong(info.shared), "network",
+                         PyBool_FromLong(info.started));
+}
+
 static PyObject *node_listen(struct core_node *self, PyObject *args)
 {
     char bound[MESHSYNC_ADDRESS_BYTES_MAX];
@@ -158,9 +197,11 @@ static PyObject *node_peer(struct core_node *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "s|p", &address, &add) || core_check(self) != 0) {
         return NULL;
     }
-    return done(add ? meshsync_peer_add(self->handle, address, &error)
-                    : meshsync_peer_remove(self->handle, address, &error),
-                &error);
+    PyThreadState *state = core_release_gil(self);
+    const meshsync_status status = add ? meshsync_peer_add(self->handle, address, &error)
+                                       : meshsync_peer_remove(self->handle, address, &error);
+    core_acquire_gil(self, state);
+    return done(status, &error);
 }
 
 static PyObject *node_lan(struct core_node *self, PyObject *args)
@@ -210,7 +251,9 @@ static PyObject *node_stats(struct core_node *self, PyObject *args)
     if (core_check(self) != 0) {
         return NULL;
     }
+    PyThreadState *state = core_release_gil(self);
     const meshsync_status status = meshsync_node_stats(self->handle, &stats);
+    core_acquire_gil(self, state);
     if (status != MESHSYNC_OK) {
         return core_raise(status, NULL);
     }
@@ -279,9 +322,16 @@ static PyObject *node_others(struct core_node *self, PyObject *args)
     for (uint32_t i = 0; all != NULL; i++) {
         meshsync_peer_info peer = {.size = sizeof peer};
         meshsync_member_info member = {.size = sizeof member};
-        if ((members ? meshsync_member_at(self->handle, i, &member)
-                     : meshsync_peer_at(self->handle, i, &peer)) != MESHSYNC_OK) {
+        PyThreadState *state = core_release_gil(self);
+        const meshsync_status status = members ? meshsync_member_at(self->handle, i, &member)
+                                               : meshsync_peer_at(self->handle, i, &peer);
+        core_acquire_gil(self, state);
+        if (status == MESHSYNC_E_END) {
             break;
+        }
+        if (status != MESHSYNC_OK || core_check(self) != 0) {
+            Py_DECREF(all);
+            return status != MESHSYNC_OK ? core_raise(status, NULL) : NULL;
         }
         PyObject *one = members ? member_dict(&member) : peer_dict(self->handle, &peer);
         if (one == NULL || PyList_Append(all, one) != 0) {
@@ -325,6 +375,8 @@ static PyObject *node_closed(PyObject *self, void *unused)
 static PyMethodDef node_methods[] = {
     {"start", (PyCFunction)node_start, METH_NOARGS, NULL},
     {"close", (PyCFunction)node_close, METH_NOARGS, NULL},
+    {"_share", (PyCFunction)node_share, METH_NOARGS, NULL},
+    {"_owner", (PyCFunction)node_owner, METH_NOARGS, NULL},
     {"_listen", (PyCFunction)node_listen, METH_VARARGS, NULL},
     {"_peer", (PyCFunction)node_peer, METH_VARARGS, NULL},
     {"_lan", (PyCFunction)node_lan, METH_VARARGS, NULL},
@@ -356,6 +408,7 @@ static PyType_Spec node_spec = {
 };
 
 static PyMethodDef node_functions[] = {
+    {"busy_wait_ms", node_busy_wait_ms, METH_VARARGS, NULL},
     {"options", node_check_options, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

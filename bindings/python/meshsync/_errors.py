@@ -127,7 +127,8 @@ _CLASSES: dict[str, type[Error]] = {
 }
 # Remedies in Python terms, appended to the library's message.
 _REMEDIES = {
-    "STORE_LOCKED": "open it with read_only=True, or close it in the other process",
+    "STORE_LOCKED": "open it with read_only=True, or close it in the other process. To write "
+                    'through that process, pass client=True or client="auto"',
     "EXPIRED": "take another snapshot, or raise snapshot_ms_max in meshsync.open()",
 }
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import threading
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
@@ -31,6 +32,41 @@ class NodeBase(_core.Node):
         self._lan_enabled = False
         self._merges: dict[str, tuple[int, Merge]] = {}
         self._addresses: dict[str, str] = {}
+        self._shared = False
+        # A client="auto" node applies these when it takes over: listen, peers and lan.
+        self._deferred: tuple[list[str], list[str], bool] | None = None
+        self._inner: NodeBase | None = None  # The owner that such a node has then opened.
+        self._closing = threading.RLock()
+
+    @property
+    def client(self) -> bool:
+        """Whether this node sends its writes to another node, which owns the folder."""
+        return self._options.get("mode") == "2" and self._inner is None
+
+    def owner(self) -> dict[str, Any] | None:
+        """Describe the process that has the folder open for writing, or return None.
+
+        The keys are pid, program, shared and network. A read-only node learns only the first two.
+        """
+        return self._owner()
+
+    def close(self) -> None:
+        """Close the node. If it owns the folder, its clients wait for the next owner."""
+        with self._closing:
+            super().close()
+            if self._inner is not None and self.closed:
+                self._inner.close()
+
+    def _follow_owner(self, network: bool | None) -> None:
+        """Adopt the owner's network setting, which decides where a client's writes go."""
+        owner = self._owner()
+        if owner is None or not owner["shared"]:
+            return
+        if network is not None and network != owner["network"]:
+            raise WrongState(f"network={network} cannot be applied: process {owner['pid']} "
+                             f"({owner['program']}) owns {self.path} with "
+                             f"network={owner['network']}. Omit network, or end that process first")
+        self._network = owner["network"]
 
     def _check_reopening(self, options: dict[str, str], lan: bool | None, network: bool | None,
                          connects: bool) -> None:
@@ -38,6 +74,16 @@ class NodeBase(_core.Node):
         def is_open(how: str) -> str:
             return f"this process already has {self.path} open with {how}. Close that node first"
 
+        if self.client:
+            self._follow_owner(True if network is None and connects else network)
+            if lan is False and self._deferred is not None and self._deferred[2]:
+                raise WrongState(f"lan=False cannot be applied: {is_open('lan=True')}")
+            _options.check_open_node(options, self._options, self.path, self._deferred is None,
+                                     self._network)
+            return
+        if self._inner is not None:
+            self._inner._check_reopening(options, lan, network, connects)
+            return
         if not self.read_only:
             if network is not None and network != self._network:
                 raise WrongState(f"network={network} cannot be applied: "
@@ -53,6 +99,14 @@ class NodeBase(_core.Node):
 
     def _connect(self, listen: Sequence[str], peers: Sequence[str], lan: bool | None) -> None:
         """Listen, then dial, so that no peer is contacted if an address cannot be bound."""
+        if self._inner is not None:
+            self._inner._connect(listen, peers, lan)
+            return
+        if self._deferred is not None:
+            self._deferred = ([*dict.fromkeys((*self._deferred[0], *listen))],
+                              [*dict.fromkeys((*self._deferred[1], *peers))],
+                              self._deferred[2] or bool(lan))
+            listen, lan = (), None
         for address in listen:
             self.listen(address)
         if lan and not self._lan_enabled:
@@ -68,7 +122,12 @@ class NodeBase(_core.Node):
 
     def start(self) -> None:
         """Start networking on a node that was opened with `network=False`."""
-        super().start()
+        if self.client:
+            self._follow_owner(True)
+        elif self._inner is not None:
+            self._inner.start()
+        else:
+            super().start()
         self._network = True
 
     @property
@@ -79,10 +138,12 @@ class NodeBase(_core.Node):
     @property
     def addresses(self) -> list[str]:
         """The addresses that this node listens on, with the ports actually bound."""
-        return list(self._addresses.values())
+        return list((self._inner or self)._addresses.values())
 
     def listen(self, address: str) -> str:
         """Listen on a "host:port" address, and return it with the port actually bound."""
+        if self._inner is not None:
+            return self._inner.listen(address)
         if address not in self._addresses:
             self._addresses[address] = self._listen(address)
         return self._addresses[address]
@@ -114,7 +175,7 @@ class NodeBase(_core.Node):
 
     def backup(self, file: str | os.PathLike[str]) -> None:
         """Write a backup of the whole node, including its identity key, to a new file."""
-        self._backup(os.fspath(file))
+        self._backup(os.path.expanduser(file))
 
     def spaces(self) -> list[str]:
         """Return the names of this node's spaces."""
@@ -141,5 +202,6 @@ class NodeBase(_core.Node):
         return register
 
     def __repr__(self) -> str:
-        state = ", closed" if self.closed else ", read only" if self.read_only else ""
+        state = (", closed" if self.closed else ", read only" if self.read_only
+                 else ", client" if self.client else "")
         return f"<meshsync node {self.path!r}{state}>"

@@ -8,28 +8,68 @@ import contextlib
 import logging
 import os
 import threading
+import time
 import weakref
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Literal, NamedTuple
 
-from . import _arguments, _core, _log, _options
+from . import _arguments, _core, _log, _options, _takeover
 from ._arguments import DEFAULT, flag, warn
-from ._errors import Locked, mark_exiting
+from ._errors import Error, Locked, NotFound, ReadOnly, Refused, WrongState, mark_exiting
 from ._node import Node, Table
+from ._node_base import NodeBase
 
 _open_lock = threading.Lock()
-_open_nodes: weakref.WeakValueDictionary[tuple[str, bool], Node] = weakref.WeakValueDictionary()
+# The key is the folder and the mode: "owner", "reader", "client" or "auto".
+_open_nodes: weakref.WeakValueDictionary[tuple[str, str], Node] = weakref.WeakValueDictionary()
+
+
+class _Settings(NamedTuple):
+    """The checked arguments of open(). Omitted ones are None."""
+
+    folder: str
+    options: dict[str, str]
+    listen: Sequence[str]
+    peers: Sequence[str]
+    lan: bool | None
+    network: bool | None
+    share: bool | None
+
+    @property
+    def connects(self) -> bool:
+        return bool(self.listen or self.peers or self.lan)
+
+
+def _find(folder: str, *modes: str) -> Node | None:
+    nodes = (_open_nodes.get((folder, mode)) for mode in modes)
+    return next((node for node in nodes if node is not None and not node.closed), None)
 
 
 def is_open(path: str) -> bool:
     """Return whether this process has the node in a folder open."""
-    nodes = (_open_nodes.get((os.path.realpath(path), read_only)) for read_only in (False, True))
-    return any(node is not None and not node.closed for node in nodes)
+    return _find(os.path.realpath(path), "owner", "reader", "client", "auto") is not None
+
+
+def _mode(read_only: bool, client: object, texts: dict[str, str]) -> str:
+    """Combine the arguments that say how to open the folder."""
+    if isinstance(client, str) and client != "auto":
+        raise ValueError(f'client must be True, False or "auto", not {client!r}')
+    mode = "auto" if client == "auto" else "client" if flag("client", client) else "owner"
+    number = texts.pop("mode", None)
+    named = None if number is None else ("owner", "reader", "client")[int(number)]
+    if named == "owner" and read_only:
+        warn("mode=0 has no effect with read_only=True: remove it")
+    modes = {mode, named or "owner", "reader" if read_only else "owner"} - {"owner"}
+    if len(modes) > 1 or (named == "owner" and mode != "owner"):
+        raise ValueError("read_only, client and mode each say how to open the folder: pass only "
+                         "one of them")
+    return modes.pop() if modes else "owner"
 
 
 def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
          peers: str | Sequence[str] = (), lan: bool = DEFAULT, read_only: bool = False,
-         network: bool = DEFAULT, **options: object) -> Node:
+         network: bool = DEFAULT, client: bool | Literal["auto"] = False, share: bool = DEFAULT,
+         **options: object) -> Node:
     """Open the node in a folder, creating it if necessary.
 
     If this process already has the folder open, the same Node is returned, with `listen`, `peers`
@@ -42,50 +82,143 @@ def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
         lan: Discover peers on the local network. Off by default.
         read_only: Open for reading only, which works while another process writes.
         network: Pass False to stay offline.
+        client: With True, write through the process that owns the folder. With "auto", own the
+            folder if it is free; otherwise be a client, and take over if the owner goes away.
+            `listen`, `lan` and the owner's options then apply while this process is the owner.
+        share: Pass False to accept no clients while this process owns the folder.
         **options: Node options by name, such as store_bytes_max="10GiB", exchange="none" or
             history_ms=timedelta(days=30).
 
     Raises:
         Locked: Another process has the folder open for writing.
-        WrongState: A setting conflicts with the node that this process already has open.
+        Refused: With client=True, no process shared the folder within `busy_wait_ms` (10 s).
+        WrongState: A setting conflicts with the folder's owner, or with the node that this process
+            already has open.
     """
     folder = os.path.realpath(os.path.expanduser(os.fspath(path)))
     if not os.fspath(path):
         warn('path="" is treated as the working directory: pass "." for that')
-    listen, peers = _arguments.texts("listen", listen), _arguments.texts("peers", peers)
-    discovers = None if lan is DEFAULT else flag("lan", lan)
-    online = None if network is DEFAULT else flag("network", network)
-    texts = _options.checked(options)
-    read_only = flag("read_only", read_only)
-    if "mode" in texts and read_only and not int(texts["mode"]):
-        warn("mode=0 has no effect with read_only=True: remove it")
-    read_only = read_only or bool(int(texts.get("mode", 0)))
-    if read_only or online is False:
-        _options.check_offline(read_only, listen, peers, discovers, online)
+    wanted = _Settings(folder, _options.checked(options), _arguments.texts("listen", listen),
+                       _arguments.texts("peers", peers),
+                       None if lan is DEFAULT else flag("lan", lan),
+                       None if network is DEFAULT else flag("network", network),
+                       None if share is DEFAULT else flag("share", share))
+    mode = _mode(flag("read_only", read_only), client, wanted.options)
+    if mode == "reader" or wanted.network is False:
+        _options.check_offline(mode == "reader", wanted.listen, wanted.peers, wanted.lan,
+                               wanted.network)
+    if mode == "client" and (wanted.listen or wanted.lan):
+        raise ReadOnly(f"{'listen' if wanted.listen else 'lan'} needs the network, which only the "
+                       'owner of the folder uses: pass it there, or use client="auto"')
+    if mode == "auto" and wanted.share is False:
+        raise ValueError('client="auto" needs sharing: remove share=False')
+    if mode in ("reader", "client") and wanted.share:
+        warn("share=True has no effect on a node that does not own the folder: remove it")
     with _open_lock:
-        node = _open_nodes.get((folder, read_only))
-        if node is not None and not node.closed:
-            node._check_reopening(texts, discovers, online, bool(listen or peers or discovers))
-            node._connect(listen, peers, discovers)
-            return node
-        texts = _options.for_new_node(texts, read_only, online is not False)
-        new = [] if read_only else _options.files_to_create(folder)
-        _log.start()
-        node = Node(folder, texts)
-        node.path, node.read_only = folder, read_only
-        node._reopen_table = _reopen_table
-        try:
-            if online is not False and not read_only:
-                node.start()
-            node._connect(listen, peers, discovers)
-        except BaseException:
-            unused = not node.spaces()  # Another process may have created the node meanwhile.
-            node.close()
-            for made in new if unused else ():
-                with contextlib.suppress(OSError):
-                    (os.rmdir if made == folder else os.remove)(made)
+        node = _find(folder, "owner", "auto") if mode in ("owner", "auto") else _find(folder, mode)
+        if node is not None and not (mode == "owner" and node.client):
+            return _reopen(node, wanted)
+        node = (_open_auto(wanted) if mode == "auto" else _open_client(wanted, False)
+                if mode == "client" else _open_directly(wanted, mode == "reader"))
+        _open_nodes[folder, "owner" if mode == "auto" and not node.client else mode] = node
+    return node
+
+
+def _reopen(node: Node, wanted: _Settings) -> Node:
+    owner = node._inner or node
+    if wanted.share is False and owner._shared:
+        raise WrongState(f"share=False cannot be applied: this process already has {node.path} "
+                         "open with share=True. Close that node first")
+    node._check_reopening(wanted.options, wanted.lan, wanted.network, wanted.connects)
+    node._connect(wanted.listen, wanted.peers, wanted.lan)
+    if wanted.share and not node.read_only and not node.client:
+        owner._share()
+        owner._shared = True
+    return node
+
+
+def _new_node(folder: str, options: dict[str, str], read_only: bool) -> Node:
+    _log.start()
+    node = Node(folder, options)
+    node.path, node.read_only = folder, read_only
+    node._reopen_table = _reopen_table
+    return node
+
+
+def _open_directly(wanted: _Settings, read_only: bool) -> Node:
+    """Open a folder as its owner, or for reading."""
+    folder = wanted.folder
+    options = _options.for_new_node(wanted.options, read_only, wanted.network is not False)
+    new = [] if read_only else _options.files_to_create(folder)
+    node = _new_node(folder, options, read_only)
+    try:
+        if wanted.network is not False and not read_only:
+            node.start()
+        node._connect(wanted.listen, wanted.peers, wanted.lan)
+        if wanted.share is not False and not read_only:
+            _share(node, required=bool(wanted.share))
+    except BaseException:
+        unused = not node.spaces()  # Another process may have created the node meanwhile.
+        node.close()
+        for made in new if unused else ():
+            with contextlib.suppress(OSError):
+                (os.rmdir if made == folder else os.remove)(made)
+        raise
+    return node
+
+
+def _share(node: Node, required: bool) -> None:
+    try:
+        node._share()
+        node._shared = True
+    except Error as error:
+        if required:
             raise
-        _open_nodes[folder, read_only] = node
+        logging.getLogger("meshsync").warning("other processes cannot be clients: %s", error)
+
+
+def _open_client(wanted: _Settings, takes_over: bool) -> Node:
+    node = _new_node(wanted.folder, _options.for_client(wanted.options, takes_over), False)
+    try:
+        _core.Node.start(node)
+        node._follow_owner(True if wanted.network is None and wanted.connects else wanted.network)
+        if takes_over:
+            node._options = {**wanted.options, **node._options}
+            node._deferred = ([], [], False)
+        node._connect(wanted.listen, wanted.peers, wanted.lan)
+    except BaseException:
+        node.close()
+        raise
+    return node
+
+
+def _open_auto(wanted: _Settings) -> Node:
+    """Open a folder as its owner or as a client. The owner may start or end at any moment."""
+    wait_ms = _core.busy_wait_ms(_options.for_client(wanted.options, True))
+    until = time.monotonic() + wait_ms / 1000
+    at_once = wanted._replace(options={**wanted.options, "busy_wait_ms": "0"})
+    while True:
+        try:
+            return _open_directly(at_once, False)
+        except Locked as locked:
+            try:
+                # The probe does not wait, because the owner may end without ever sharing.
+                _core.Node(wanted.folder, {"mode": "2", "log_level": "1"}).close()
+                node = _open_client(wanted, True)
+                break
+            except (Refused, NotFound) as error:
+                if time.monotonic() >= until:
+                    locked.args = error.args if isinstance(error, Refused) else locked.args
+                    raise locked from None
+        time.sleep(0.02)
+
+    def take_over(client: NodeBase) -> NodeBase:
+        assert client._deferred is not None
+        listen, peers, lan = client._deferred
+        # A folder that has been deleted must not come back as a new node.
+        return _open_directly(_Settings(wanted.folder, {**at_once.options, "create": "0"}, listen,
+                                        peers, lan, client._network, True), False)
+    _takeover.watch(node, take_over)
     return node
 
 
@@ -100,7 +233,7 @@ def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str]) -> Non
     Logs a warning if the restored node knows no peer. Backups made by releases 0.1 and 0.2 never
     contain peer addresses.
     """
-    _core.restore(os.fspath(file), os.path.expanduser(folder))
+    _core.restore(os.path.expanduser(file), os.path.expanduser(folder))
     if _core.known_peers(os.path.expanduser(folder)) == 0:
         logging.getLogger("meshsync").warning(
             "the restored node knows no peer; unless peers dial it, open it with peers= or "

@@ -17,6 +17,9 @@ _NEED_NETWORK = ("compression", "exchange", "history_ms", "keepalive_ms", "meter
                  "send_burst_bytes", "send_bytes_per_s", "send_day_bytes", "send_hours",
                  "send_peer_bytes_per_s")
 _NEED_WRITER = (*_NEED_NETWORK, "busy_wait_ms", "clock_ahead_ms_max", "remember", "store_bytes_max")
+_NEED_OWNER = (*_NEED_NETWORK, "clock_ahead_ms_max", "create", "remember", "store_bytes_max")
+# A client's default for busy_wait_ms, which is long enough for a restart or a takeover.
+_OWNER_WAIT_MS = 10_000
 _ONLY_FOR_OPENING = ("busy_wait_ms", "create", "mode")
 # These options affect no data, limit or guarantee. If the node is already open with another value,
 # open() only warns.
@@ -83,6 +86,16 @@ def for_new_node(texts: Mapping[str, str], read_only: bool, network: bool) -> di
     if read_only:
         return {**{name: text for name, text in texts.items() if name not in idle}, "mode": "1"}
     return dict(texts)  # Node.start() may still turn the network on.
+
+
+def for_client(texts: Mapping[str, str], takes_over: bool) -> dict[str, str]:
+    """Warn about options that only an owner can apply, and return those to open a client with."""
+    for name in () if takes_over else _differing(texts, {}):
+        if name in _NEED_OWNER:
+            _arguments.warn(f"{name} has no effect with client=True: pass it in the process that "
+                            "owns the folder")
+    kept = {name: text for name, text in texts.items() if name not in _NEED_OWNER}
+    return {"busy_wait_ms": str(_OWNER_WAIT_MS), **kept, "mode": "2"}
 
 
 def check_open_node(texts: Mapping[str, str], have: Mapping[str, str], path: str, read_only: bool,

@@ -151,6 +151,7 @@ class MeshOnlineStore(OnlineStore):
         store = config.online_store
         folder = os.path.join(config.repo_path or "", os.path.expanduser(store.node))
         self._node = _open.open(folder, read_only=store.read_only,
+                                client=False if store.read_only else "auto",
                                 network=DEFAULT if store.network is None else store.network)
         return self._node
 

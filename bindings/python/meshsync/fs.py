@@ -359,6 +359,8 @@ class MeshFileSystem(AbstractFileSystem):
         _unused({name: value for name, value in options.items() if name not in self._settings})
         if network is not DEFAULT:
             self._settings["network"] = flag("network", network)
+        if not self._read_only and "mode" not in self._settings:
+            self._settings.setdefault("client", "auto")
         self._node: Node | None = None
         self._thread = threading.local()
         self._made: Path | None = None

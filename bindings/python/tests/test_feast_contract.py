@@ -1,8 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The online store answers like Feast's own SQLite store."""
+"""The online store answers like Feast's own SQLite store, and Feast's commands run on it."""
 
+import json
 import os
+import shutil
+import signal
+import socket
 import struct
+import subprocess
+import sys
+import time
+import urllib.request
+from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
@@ -155,3 +164,71 @@ def test_rows_of_release_0_2_are_read_and_updated(tmp_path, space):
     assert store.read(table, longest) == [(DAY, {"a": Value(int64_val=5), "b": Value(int64_val=6)})]
     for value in ms._core.unpack(rows[stored][8:]).values():  # As release 0.2 reads a row.
         Value().ParseFromString(value)
+
+
+REPOSITORY = """
+from feast import Entity, FeatureView, Field, FileSource, ValueType, types
+url = Entity(name="url", join_keys=["url"], value_type=ValueType.STRING)
+pages = FeatureView(name="pages", entities=[url], schema=[Field(name="a", dtype=types.Int64)],
+                    source=FileSource(path="rows.parquet", timestamp_field="at"))
+"""
+FEAST = [sys.executable, "-c", "from feast.cli.cli import cli; cli()"]
+
+
+def until(condition, process):
+    deadline = time.monotonic() + 300
+    while not condition():
+        assert time.monotonic() < deadline and process.poll() is None
+        time.sleep(0.1)
+
+
+def stop(process):
+    process.send_signal(signal.SIGTERM)
+    process.wait(120)
+
+
+@pytest.mark.parametrize("daemon", [False, True], ids=["alone", "beside meshnode"])
+def test_the_commands_of_feast(tmp_path, daemon):
+    (tmp_path / "features.py").write_text(REPOSITORY)
+    (tmp_path / "feature_store.yaml").write_text(json.dumps({
+        "project": "shop", "provider": "local", "registry": "registry.db",
+        "entity_key_serialization_version": 3,
+        "online_store": {"type": "meshsync.feast.MeshOnlineStore", "node": "node"}}))
+    pd.DataFrame({"url": ["k"], "a": [1], "at": [DAY]}).to_parquet(tmp_path / "rows.parquet")
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    client = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+    def post(route, **body):
+        with client.open(urllib.request.Request(
+                f"http://127.0.0.1:{port}/{route}", json.dumps(body).encode(),
+                {"Content-Type": "application/json"}), timeout=120) as response:
+            return json.load(response)
+
+    def served():
+        found = post("get-online-features", features=["pages:a"], entities={"url": ["k"]})
+        return found["results"][1]["values"][0]
+
+    with ExitStack() as stack:
+        log = stack.enter_context(open(tmp_path / "log", "w"))
+        stack.callback(lambda: print((tmp_path / "log").read_text()))
+
+        def start(*argv):
+            process = subprocess.Popen(argv, cwd=tmp_path, stdout=log, stderr=log)
+            stack.callback(stop, process)
+            return process
+
+        if daemon:
+            ms.open(tmp_path / "node", network=False).close()
+            owner = start(shutil.which("meshnode"), "-d", "node", "run", "--listen", "127.0.0.1:0")
+            until((tmp_path / "node" / "commit.sock").exists, owner)
+        assert start(*FEAST, "apply").wait(300) == 0
+        server = start(*FEAST, "serve", "--workers", "2", "--port", str(port))
+        until(lambda: (tmp_path / "log").read_text().count("startup complete") >= 2, server)
+        assert served() is None
+        assert start(*FEAST, "materialize", "2026-01-01", "2026-01-03").wait(300) == 0
+        assert served() == 1
+        for number in range(2, 12):
+            post("write-to-online-store", feature_view_name="pages",
+                 df={"url": ["k"], "a": [number], "at": [(DAY + number * HOUR).isoformat()]})
+            assert served() == number

@@ -328,3 +328,18 @@ def test_pandas_and_pyarrow(files, options):
     assert found.to_table().sort_by("n").to_pydict() == frame.to_dict("list")
     assert found.filesystem.get_file_info("lab/t/a.parquet").mtime == files.modified(
         "lab/t/a.parquet")
+
+
+def test_files_are_written_beside_the_owner(files, run):
+    files.pipe("lab/t/a", b"1")
+    run("""
+        import sys
+        from meshsync.fs import MeshFileSystem
+        files = MeshFileSystem(sys.argv[1])
+        with files.transaction:
+            files.mv("lab/t/a", "lab/u/b")
+            files.pipe("lab/u/big", bytes(5 << 20))
+        with files.open("lab/u/b", "ab") as file:
+            file.write(b"2")
+        """, files.storage_options["node"])
+    assert everything(files) == {"lab/u/b": b"12", "lab/u/big": bytes(5 * MIB)}

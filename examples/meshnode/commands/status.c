@@ -253,6 +253,18 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
     }
 }
 
+static json_t *status_owner(const meshsync_owner_info *owner)
+{
+    json_t *object = json_object();
+    if (!json_put(object, "pid", owner->pid != 0 ? json_integer(owner->pid) : json_null()) ||
+        !json_put(object, "program", json_of_bytes(meshsync_bytes_of(owner->program))) ||
+        !json_put(object, "shared", json_boolean(owner->shared != 0))) {
+        json_decref(object);
+        return NULL;
+    }
+    return object;
+}
+
 static int status_json(struct cli_context *ctx, const uint8_t *id, const meshsync_stats *stats)
 {
     json_t *line = json_object();
@@ -271,7 +283,10 @@ static int status_json(struct cli_context *ctx, const uint8_t *id, const meshsyn
     uint64_t up_ms = ctx->running ? monotonic_ms() - ctx->started_ms : 0;
     bool good = json_put(line, "id", json_of_hex(id, MESHSYNC_NODE_ID_BYTES)) &&
                 json_put(line, "running", json_boolean(ctx->running)) &&
-                json_put(line, "pid", ctx->running ? json_integer(getpid()) : json_null()) &&
+                json_put(line, "pid",
+                         ctx->running ? json_integer(ctx->beside ? ctx->owner.pid : getpid())
+                                      : json_null()) &&
+                (!ctx->beside || json_put(line, "owner", status_owner(&ctx->owner))) &&
                 json_put(line, "up_ms", json_of_u64(up_ms)) &&
                 json_put(line, "stats", status_stats(stats));
     good = json_put(line, "spaces", spaces) && good;
@@ -287,7 +302,14 @@ static int status_print(struct cli_context *ctx, const uint8_t *id, const meshsy
 {
     io_text(&ctx->io, "id     ");
     print_hex(ctx, id, MESHSYNC_NODE_ID_BYTES);
-    if (ctx->running) {
+    char owner[64];
+    if (ctx->beside && !ctx->running) {
+        io_printf(&ctx->io, "\nstate  open in %s, %s\n", cli_owner_name(ctx, owner),
+                  ctx->owner.shared ? "with its network off" : "which does not answer commands");
+    } else if (ctx->beside) {
+        io_printf(&ctx->io, "\nstate  running, %s, for %" PRIu64 " s\n", cli_owner_name(ctx, owner),
+                  ctx->owner.up_ms / 1000);
+    } else if (ctx->running) {
         io_printf(&ctx->io, "\nstate  running, process %d, for %" PRIu64 " s\n", (int)getpid(),
                   (monotonic_ms() - ctx->started_ms) / 1000);
     } else {

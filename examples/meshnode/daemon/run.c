@@ -227,10 +227,12 @@ static int run_open_node(struct cli_context *ctx, meshsync_options *options,
     }
     opening_end(&opening);
     if (status == MESHSYNC_E_STORE_LOCKED) {
-        return cli_fail(
-            ctx, status,
-            "another node is running in '%s'; stop it, or select another directory with -d DIR",
-            ctx->dir);
+        char owner[64];
+        cli_find_owner(ctx);
+        return cli_fail(ctx, status,
+                        "another node is running in '%s'; stop it, or select another directory "
+                        "with -d DIR (the owner is %s)",
+                        ctx->dir, cli_owner_name(ctx, owner));
     }
     if (status == MESHSYNC_OK) {
         status = meshsync_node_start(ctx->node, &error);
@@ -528,6 +530,10 @@ static int run_serve(struct cli_context *ctx, struct run_log *log, const sigset_
                               : cli_fail(ctx, MESHSYNC_E_RESOURCE,
                                          "cannot create the control socket in '%s': %s", ctx->dir,
                                          strerror(errno));
+    }
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (meshsync_node_share(ctx->node, &error) != MESHSYNC_OK) {
+        cli_warn(ctx, "other programs cannot write to this node: %s", error.message);
     }
     if (ctx->created) {
         run_log_new_node(ctx, log);

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Executes the requests of one client connection in the owner. */
+#ifndef MSY_NODE_SHARE_REQUESTS_H
+#define MSY_NODE_SHARE_REQUESTS_H
+
+#include "node/common.h"
+#include "node/share_protocol.h"
+
+struct msy_share_session {
+    struct msy_share_link link; /* Must be the first member. */
+    meshsync_node *node;
+    const uint8_t *store;        /* The id from msy_share_store_id(). Borrowed. */
+    struct msy_mailbox *mailbox; /* Owned. NULL until the client asks for notifications. */
+    bool greeted;                /* True once the handshake has succeeded. */
+};
+
+/* The caller must then set the link's socket and wait function. */
+void msy_share_session_init(struct msy_share_session *session, meshsync_node *node,
+                            const uint8_t *store);
+void msy_share_session_fini(struct msy_share_session *session);
+/* Executes a request and sends its reply. An error means that the connection must be closed. */
+meshsync_status msy_share_execute(struct msy_share_session *session,
+                                  const struct msy_share_message *request);
+
+#endif
