@@ -239,9 +239,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_create(
 /**
  * Create a collection if it does not exist. An existing collection of the same type is left
  * unchanged, even if its view differs. A program can therefore call this at every start without
- * reverting a change that a newer program made. In a joined space, call
- * meshsync_space_wait_synced() first, because until then the node does not know which collections
- * exist.
+ * reverting a change that a newer program made. If another node concurrently calls
+ * meshsync_collection_create(), that node's settings apply. So does its type, unless this
+ * collection had already been written to.
  *
  * The parameters and results are the same as for meshsync_collection_create().
  *

@@ -147,7 +147,9 @@ static meshsync_status collection_find(meshsync_space *space, struct msy_store_t
         status = msy_schema_next(txn, space->number, msy_key_name(at.name), schema);
         if (status == MESHSYNC_OK) {
             memcpy(at.name, schema->name, sizeof at.name);
-            at.next += 1;
+            status = msy_schema_check_exists(txn, space->number, schema);
+            at.next += status == MESHSYNC_OK ? 1 : 0;
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
         }
     }
     at.generation = generation;
@@ -211,6 +213,9 @@ meshsync_status meshsync_collection_find(meshsync_space *space, const char *coll
         return status;
     }
     status = msy_schema_find(txn, space->number, msy_key_name(collection), &schema);
+    if (status == MESHSYNC_OK) {
+        status = msy_schema_check_exists(txn, space->number, &schema);
+    }
     if (status == MESHSYNC_OK) {
         status = msy_collection_describe(txn, space->number, &schema, &full);
     }

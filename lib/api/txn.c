@@ -523,6 +523,9 @@ meshsync_status meshsync_txn_commit(meshsync_txn *txn, const meshsync_commit_opt
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (txn->hooks != NULL) {
+        return txn->hooks->commit(txn, options, token, error);
+    }
     meshsync_node *node = txn->work.node;
     if (token != NULL) {
         token->len = 0;

@@ -8,163 +8,174 @@
 #include "node/control_write.h"
 #include "state/state.h"
 
-enum { CONTROL_TRIES_MAX = 8 };
-/* Maximum encoded size of a collection's columns: a name and a type for each column, plus the
- * msgpack headers. */
-enum {
-    CONTROL_FIELDS_BYTES_MAX =
-        5 + MESHSYNC_FIELDS_MAX * (4 + MESHSYNC_NAME_BYTES_MAX + MESHSYNC_FIELD_TYPE_BYTES_MAX)
+/* Each failed attempt means that another thread has changed the same schema. */
+enum { CONTROL_TRIES_MAX = 64 };
+
+/* What a request changes in the stored schema. */
+struct admin_plan {
+    struct msy_buf array; /* The new schema record, or empty if nothing changes. */
+    uint64_t last_lsn;    /* Identifies the stored records that the plan is based on. */
+    bool confirms;        /* True if the record only confirms a provisional collection. */
+    bool went_back;       /* msy_schema_went_back() of the new record. */
 };
 
-/* Encodes a schema record: [1, type, view, merge name, merge version, priority, born, views,
- * fields]. */
-static meshsync_status admin_schema_array(const struct msy_collection_spec *spec,
-                                          struct msy_buf *array)
+/* Returns the schema of a new collection. `dropped` is the collection that had the name, or NULL. */
+static struct msy_schema admin_new(const struct msy_collection_spec *spec,
+                                   const struct msy_schema *dropped)
 {
-    uint64_t priority = spec->priority < 0 ? MESHSYNC_PRIORITY_NORMAL : (uint64_t)spec->priority;
-    size_t start = msy_buf_begin(array);
-    (void)msy_mp_put_array(array, spec->born == 0 ? 6 : (spec->fields.len == 0 ? 8 : 9));
-    (void)msy_mp_put_uint(array, 1);
-    (void)msy_mp_put_uint(array, (uint64_t)spec->type);
-    (void)msy_mp_put_uint(array, (uint64_t)spec->view);
-    (void)msy_mp_put_str(array, msy_key_name(spec->merge_name));
-    (void)msy_mp_put_uint(array, spec->merge_version);
-    (void)msy_mp_put_uint(array, priority);
-    if (spec->born != 0) {
-        (void)msy_mp_put_uint(array, spec->born);
-        (void)msy_mp_put_uint(array, spec->views);
-        (void)msy_buf_append(array, spec->fields.data, spec->fields.len);
+    struct msy_schema next = {.type = spec->type,
+                              .view = spec->view,
+                              .merge_version = spec->merge_version,
+                              .priority = spec->priority < 0 ? 0 : spec->priority};
+    struct msy_cursor fields;
+    uint32_t count = 0;
+    (void)snprintf(next.merge_name, sizeof next.merge_name, "%s", spec->merge_name);
+    msy_cursor_init(&fields, spec->fields);
+    if (spec->fields.len > 0 && msy_mp_array(&fields, &count)) {
+        next.fields = msy_bytes(fields.at, msy_cursor_left(&fields));
+        next.fields_count = count / 2;
     }
-    return msy_buf_end(array, start);
+    if (dropped != NULL) {
+        next.flags = MSY_SCHEMA_AFTER_DROP | (dropped->flags & MSY_SCHEMA_WAS_MAP);
+    }
+    /* After a drop, the first write decides whether the old columns return with the old rows. */
+    if (spec->keep || dropped != NULL) {
+        next.born =
+            spec->type == MESHSYNC_REGISTER ? MSY_BORN_PROVISIONAL_REGISTER : MSY_BORN_PROVISIONAL;
+        next.flags |= spec->keep ? MSY_SCHEMA_IMPLICIT : 0;
+    }
+    return next;
 }
 
-/* Copies two properties of an existing collection into `spec`: its creation timestamp, and the set
- * of views that it has used in the past. */
-static void admin_inherit(const struct msy_schema *schema, uint64_t born,
-                          struct msy_collection_spec *spec)
+static meshsync_status admin_check_type(const struct msy_schema *schema,
+                                        const struct msy_collection_spec *spec,
+                                        meshsync_error *error)
 {
-    bool older = schema->view == spec->view && schema->merge_version > spec->merge_version &&
-                 strcmp(schema->merge_name, spec->merge_name) == 0;
-    spec->born = born;
-    spec->views = schema->views;
-    if (schema->view != spec->view || older) {
-        spec->views |= schema->view < 32 ? 1u << schema->view : 0;
-    }
-}
-
-/* Copies the columns of an existing collection into `old`. If `spec` lists no columns, sets
- * spec->fields to the existing columns. Sets *same to true if the columns do not change. */
-static meshsync_status admin_fields(const struct msy_schema *schema, struct msy_buf *old,
-                                    struct msy_collection_spec *spec, bool *same)
-{
-    size_t start = msy_buf_begin(old);
-    if (schema->fields_count > 0) {
-        (void)msy_mp_put_array(old, 2 * schema->fields_count);
-        (void)msy_buf_append(old, schema->fields.data, schema->fields.len);
-    }
-    meshsync_status status = msy_buf_end(old, start);
-    if (status == MESHSYNC_OK && spec->fields.len == 0) {
-        spec->fields = msy_buf_bytes(old);
-    }
-    *same = status == MESHSYNC_OK && msy_bytes_equal(spec->fields, msy_buf_bytes(old));
-    return status;
-}
-
-/* Compares `spec` with the existing collection, if there is one, and sets *same to true if nothing
- * needs to change. Completes `spec` with properties of the existing collection, after which
- * spec->fields may point into `old`. Returns E_TYPE if the types differ. */
-static meshsync_status admin_compare(meshsync_space *space, struct msy_collection_spec *spec,
-                                     struct msy_buf *old, bool *same, meshsync_error *error)
-{
-    struct msy_store_txn *txn = NULL;
-    struct msy_schema schema;
-    bool same_fields = false;
-    *same = false;
-    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_schema_find(txn, space->number, msy_key_name(spec->name), &schema);
-    uint64_t born = status == MESHSYNC_OK ? schema.born : 0;
-    if (status == MESHSYNC_OK && born == 0) {
-        status = msy_control_timestamp(txn, schema.lsn, &born);
-    }
-    if (status == MESHSYNC_OK) {
-        status = admin_fields(&schema, old, spec, &same_fields);
-    }
-    msy_node_end_read(txn);
-    if (status == MESHSYNC_E_NOT_FOUND) {
-        return MESHSYNC_OK;
-    }
-    if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "the schema of \"%s\" cannot be read", spec->name);
-    }
-    if (schema.type != spec->type && (schema.others >> spec->type & 1) != 0) {
+    if (schema->type != spec->type && (schema->others >> spec->type & 1) != 0) {
         return msy_fail(error, MESHSYNC_E_TYPE,
                         "\"%s\" was created as a %s on some node, but first as a %s: its data can "
                         "be read; use another name for the %s",
                         spec->name, msy_schema_type_name(spec->type),
-                        msy_schema_type_name(schema.type), msy_schema_type_name(spec->type));
+                        msy_schema_type_name(schema->type), msy_schema_type_name(spec->type));
     }
-    if (schema.type != spec->type) {
+    if (schema->type != spec->type) {
         return msy_fail(error, MESHSYNC_E_TYPE, "\"%s\" exists and is a %s, not a %s", spec->name,
-                        msy_schema_type_name(schema.type), msy_schema_type_name(spec->type));
+                        msy_schema_type_name(schema->type), msy_schema_type_name(spec->type));
     }
-    spec->priority = spec->priority < 0 ? schema.priority : spec->priority;
-    admin_inherit(&schema, born, spec);
-    *same =
-        spec->keep ||
-        (same_fields && schema.view == spec->view && schema.merge_version == spec->merge_version &&
-         schema.priority == spec->priority && strcmp(schema.merge_name, spec->merge_name) == 0);
     return MESHSYNC_OK;
 }
 
-/* Writes the schema record. Sets *again if another writer created the collection in the
- * meantime. */
-static meshsync_status admin_write_schema(meshsync_space *space,
-                                          const struct msy_collection_spec *spec, bool *again,
-                                          meshsync_error *error)
+/* Plans the change of an existing collection, which keeps the settings that `spec` leaves out. */
+static meshsync_status admin_change(meshsync_space *space, struct msy_store_txn *txn,
+                                    const struct msy_schema *schema,
+                                    const struct msy_collection_spec *spec, struct admin_plan *plan)
 {
-    const meshsync_bytes parts[] = {msy_key_name("schema"), msy_key_name(spec->name)};
-    enum meshsync_condition_kind condition = spec->born == 0 ? MESHSYNC_IF_ABSENT : MESHSYNC_IF_ANY;
-    struct msy_buf array;
-    msy_buf_init(&array, &space->node->alloc, MSY_ADMIN_RECORD_BYTES + spec->fields.len);
-    meshsync_status status = admin_schema_array(spec, &array);
-    if (status == MESHSYNC_OK) {
-        status = msy_admin_record(space, parts, 2, condition, msy_buf_bytes(&array), error);
-    } else {
-        (void)msy_fail(error, status, "schema: %s", meshsync_strerror(status));
+    struct msy_schema next = admin_new(spec, NULL);
+    const bool same_merge = strcmp(schema->merge_name, next.merge_name) == 0;
+    next.priority = spec->priority < 0 ? schema->priority : next.priority;
+    next.flags = schema->flags & (MSY_SCHEMA_WAS_MAP | MSY_SCHEMA_AFTER_DROP);
+    next.born = schema->born;
+    next.views = schema->views;
+    if (next.fields_count == 0) {
+        next.fields = schema->fields;
+        next.fields_count = schema->fields_count;
     }
-    msy_buf_fini(&array);
-    *again = status == MESHSYNC_E_CONFLICT;
-    return status;
+    const bool same = msy_bytes_equal(next.fields, schema->fields) && schema->view == next.view &&
+                      schema->merge_version == next.merge_version &&
+                      schema->priority == next.priority && same_merge;
+    const bool confirms =
+        msy_schema_is_provisional(schema) && (next.flags & MSY_SCHEMA_AFTER_DROP) == 0;
+    if (same && !confirms) {
+        return MESHSYNC_OK;
+    }
+    if (schema->view != next.view || (same_merge && schema->merge_version > next.merge_version)) {
+        next.views |= schema->view < 32 ? 1u << schema->view : 0;
+    }
+    if (confirms) {
+        next.born = msy_node_unix_ms(space->node) << 16;
+    }
+    plan->confirms = same;
+    plan->went_back = msy_schema_went_back(&next);
+    const meshsync_status status =
+        next.born == 0 ? msy_control_timestamp(txn, schema->lsn, &next.born) : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? msy_schema_write(&next, &plan->array) : status;
 }
 
-meshsync_status msy_admin_collection(meshsync_space *space,
-                                     const struct msy_collection_spec *requested,
+/* Compares `spec` with the existing collection, if any. Returns E_TYPE if the types differ. */
+static meshsync_status admin_plan(meshsync_space *space, struct msy_store_txn *txn,
+                                  const struct msy_collection_spec *spec, struct admin_plan *plan,
+                                  meshsync_error *error)
+{
+    struct msy_schema schema = {.last_lsn = 0};
+    meshsync_status status = msy_schema_find(txn, space->number, msy_key_name(spec->name), &schema);
+    const bool recorded = status == MESHSYNC_OK;
+    plan->last_lsn = schema.last_lsn;
+    if (recorded) {
+        status = msy_schema_check_exists(txn, space->number, &schema);
+    }
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        const struct msy_schema next = admin_new(spec, recorded ? &schema : NULL);
+        status = msy_schema_write(&next, &plan->array);
+    } else if (status == MESHSYNC_OK) {
+        status = admin_check_type(&schema, spec, error);
+        if (status != MESHSYNC_OK || spec->keep) {
+            return status;
+        }
+        status = admin_change(space, txn, &schema, spec, plan);
+    }
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status, "the schema of \"%s\" cannot be read", spec->name);
+}
+
+/* Returns E_CONFLICT if another writer changed the schema in the meantime. */
+static meshsync_status admin_try(meshsync_space *space, const struct msy_collection_spec *spec,
+                                 struct admin_plan *plan, meshsync_error *error)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    uint8_t context[MSY_UNCHANGED_BYTES] = {0};
+    struct msy_store_txn *txn = NULL;
+    msy_buf_reset(&plan->array);
+    plan->confirms = false;
+    plan->went_back = false;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = admin_plan(space, txn, spec, plan, error);
+    msy_node_end_read(txn);
+    if (status != MESHSYNC_OK || plan->array.len == 0) {
+        return status;
+    }
+    msy_put_be64(context, plan->last_lsn);
+    const struct msy_intent record = {.type = MSY_INTENT_PUT,
+                                      .condition = MSY_IF_UNCHANGED,
+                                      .path = msy_schema_path(path, msy_key_name(spec->name)),
+                                      .payload = msy_buf_bytes(&plan->array),
+                                      .context = msy_bytes(context, sizeof context)};
+    status = msy_admin_write(space, &record, NULL, error);
+    /* A device that may only read can still declare a collection that exists. */
+    return status == MESHSYNC_E_REFUSED && plan->confirms ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_admin_collection(meshsync_space *space, const struct msy_collection_spec *spec,
                                      meshsync_error *error)
 {
-    struct msy_collection_spec spec = *requested;
-    struct msy_buf old;
-    bool same = false;
-    bool again = true;
-    meshsync_status status = MESHSYNC_OK;
-    msy_buf_init(&old, &space->node->alloc, CONTROL_FIELDS_BYTES_MAX);
-    for (uint32_t i = 0; i < CONTROL_TRIES_MAX && again; i++) {
-        spec = *requested;
-        msy_buf_reset(&old);
-        status = admin_compare(space, &spec, &old, &same, error);
-        again = false;
-        if (status == MESHSYNC_OK && !same) {
-            status = admin_write_schema(space, &spec, &again, error);
-        }
+    struct admin_plan plan = {.last_lsn = 0};
+    meshsync_status status = MESHSYNC_E_CONFLICT;
+    msy_buf_init(&plan.array, &space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    for (uint32_t i = 0; i < CONTROL_TRIES_MAX && status == MESHSYNC_E_CONFLICT; i++) {
+        status = admin_try(space, spec, &plan, error);
     }
-    msy_buf_fini(&old);
-    if (status == MESHSYNC_OK && !same && spec.view < 32 && (spec.views >> spec.view & 1) != 0) {
+    msy_buf_fini(&plan.array);
+    if (status == MESHSYNC_E_CONFLICT) {
+        return msy_fail(error, status, "other threads keep changing \"%s\": try again", spec->name);
+    }
+    if (status == MESHSYNC_OK && plan.went_back) {
         char message[160];
         (void)snprintf(message, sizeof message,
                        "the view of \"%s\" was changed back: an older program may have started",
-                       spec.name);
+                       spec->name);
         msy_node_report_clash(space->node, space->number, message);
     }
     return status;

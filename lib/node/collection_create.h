@@ -12,15 +12,12 @@ struct msy_collection_spec {
     int32_t view;
     uint32_t merge_version;
     int32_t priority; /* enum meshsync_priority, or -1 to keep the current one. */
-    bool keep;        /* If true, an existing collection of the same type is left unchanged. */
-    uint64_t born;    /* Creation timestamp, as in msy_schema. msy_admin_collection() sets this
-                         field and `views`. */
-    uint32_t views;
+    bool keep;        /* If true, the creation is implicit. It changes no collection that exists
+                         or that another node creates concurrently. */
     meshsync_bytes fields; /* Columns as a msgpack array (format.md), or empty to keep the current
                               columns. */
 };
-meshsync_status msy_admin_collection(meshsync_space *space,
-                                     const struct msy_collection_spec *requested,
+meshsync_status msy_admin_collection(meshsync_space *space, const struct msy_collection_spec *spec,
                                      meshsync_error *error);
 /* Changes only the priority of a collection. Returns E_NOT_FOUND if it does not exist. */
 meshsync_status msy_admin_priority(meshsync_space *space, const char *name, int32_t priority,

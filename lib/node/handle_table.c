@@ -47,7 +47,7 @@ static const char *handle_name(int kind)
 {
     static const char *const names[] = {"handle",   "node",    "space", "transaction",
                                         "snapshot", "scan",    "feed",  "watch",
-                                        "queue",    "history", "diff"};
+                                        "queue",    "history", "diff",  "table"};
     return names[kind];
 }
 

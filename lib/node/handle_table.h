@@ -19,7 +19,8 @@ enum msy_handle_kind {
     MSY_HANDLE_WATCH = 7,
     MSY_HANDLE_QUEUE = 8,
     MSY_HANDLE_HISTORY = 9,
-    MSY_HANDLE_DIFF = 10
+    MSY_HANDLE_DIFF = 10,
+    MSY_HANDLE_TABLE = 11
 };
 
 /* Creates a handle for object. Returns NULL if memory ran out or there are too many handles. */

@@ -43,6 +43,9 @@ static void txn_free(struct msy_owned *owned)
     meshsync_txn *txn = txn_of_owned(owned);
     struct msy_alloc *alloc = &txn->work.node->alloc;
     txn_drop_overlay(txn);
+    if (txn->hooks != NULL) {
+        txn->hooks->release(txn);
+    }
     msy_handle_end(txn->handle, txn->work.node->finishing);
     msy_request_fini(&txn->work.request);
     msy_buf_fini(&txn->work.bytes);
@@ -108,6 +111,9 @@ static void txn_reset(meshsync_txn *txn)
 {
     struct msy_work *work = &txn->work;
     struct msy_alloc *alloc = &work->node->alloc;
+    if (txn->hooks != NULL) {
+        txn->hooks->release(txn);
+    }
     if (work->request.bytes.cap > MSY_TXN_KEEP_BYTES_MAX) {
         msy_request_fini(&work->request);
         msy_request_init(&work->request, alloc);

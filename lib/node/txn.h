@@ -23,6 +23,15 @@ struct msy_txn_type {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
 
+/* The state that lib/table attaches to a transaction in which it writes rows. */
+struct msy_txn_hooks {
+    /* Takes over meshsync_txn_commit() for the acquired transaction. */
+    meshsync_status (*commit)(meshsync_txn *txn, const meshsync_commit_options *options,
+                              meshsync_token *token, meshsync_error *error);
+    /* Frees the state and sets txn->hooks to NULL. */
+    void (*release)(meshsync_txn *txn);
+};
+
 struct meshsync_txn {
     struct msy_work work;   /* The work item for the writer. Must be the first member. */
     struct msy_owned owned; /* Valid from the creation of the object until the node closes. */
@@ -50,6 +59,7 @@ struct meshsync_txn {
     struct msy_store *over_store; /* In-memory store for the transaction's uncommitted writes. */
     struct msy_store_txn *over;
     uint32_t over_index;
+    struct msy_txn_hooks *hooks; /* Owned, or NULL. */
 };
 
 meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **txn, meshsync_error *error);

@@ -41,6 +41,48 @@ static meshsync_status commit_use_collection(struct msy_commit *at, meshsync_byt
     return msy_replica_collection(at->replica, at->space, name, make, &at->collection);
 }
 
+/* Returns true if a row replaces all columns of a stored value. A row starts with its layout id. */
+static bool commit_row_covers(meshsync_bytes row, meshsync_bytes stored)
+{
+    enum { ROW_HEAD_BYTES = 10 };
+    meshsync_value ours;
+    meshsync_value theirs;
+    (void)msy_value_decode_timed(row, &ours);
+    (void)msy_value_decode_timed(stored, &theirs);
+    if (theirs.type != MESHSYNC_VALUE_MSGPACK) {
+        return theirs.type != MESHSYNC_VALUE_JSON && theirs.type != MESHSYNC_VALUE_ROW;
+    }
+    return ours.bytes.len >= ROW_HEAD_BYTES && theirs.bytes.len >= ROW_HEAD_BYTES &&
+           memcmp(ours.bytes.data, theirs.bytes.data, ROW_HEAD_BYTES) == 0;
+}
+
+static meshsync_status commit_check_unchanged(struct msy_commit *at,
+                                              const struct msy_intent *intent,
+                                              meshsync_error *error)
+{
+    struct msy_ws_leaf *kept = NULL;
+    if (intent->context.len < MSY_UNCHANGED_BYTES) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "the condition is malformed");
+    }
+    const uint64_t read_lsn = msy_get_be64(intent->context.data);
+    const uint8_t rule = intent->context.data[8];
+    meshsync_status status = msy_commit_leaf(at, intent->path, &kept);
+    if (status != MESHSYNC_OK || rule == MSY_UNCHANGED_ALWAYS || kept->leaf.last_lsn == read_lsn) {
+        return status;
+    }
+    bool holds = rule == MSY_UNCHANGED_LAYOUT;
+    for (uint32_t i = 0; i < kept->leaf.entries_count && holds; i++) {
+        meshsync_bytes stored;
+        if (kept->leaf.entries[i].lsn > read_lsn) {
+            status = msy_control_payload(at->replica->txn, &kept->leaf.entries[i], &stored);
+            holds = status == MESHSYNC_OK && commit_row_covers(intent->payload, stored);
+        }
+    }
+    return status != MESHSYNC_OK || holds
+               ? status
+               : msy_fail(error, MESHSYNC_E_CONFLICT, MSY_CHANGED_MESSAGE);
+}
+
 static meshsync_status commit_check_condition(struct msy_commit *at,
                                               const struct msy_intent *intent,
                                               meshsync_error *error)
@@ -51,6 +93,9 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
     }
     if (intent->condition == MESHSYNC_IF_ANY) {
         return MESHSYNC_OK;
+    }
+    if (intent->condition == MSY_IF_UNCHANGED) {
+        return commit_check_unchanged(at, intent, error);
     }
     if (intent->condition != MESHSYNC_IF_ABSENT &&
         (intent->context.len < MSY_CONTEXT_HEAD_BYTES || intent->context.data[0] != 1 ||

@@ -211,6 +211,8 @@ meshsync_status msy_replica_collection(struct msy_replica *replica, struct msy_s
             return status;
         }
         slot->type = status == MESHSYNC_OK ? schema.type : 0;
+        slot->provisional = status == MESHSYNC_OK && msy_schema_is_provisional(&schema);
+        slot->mixed = status == MESHSYNC_OK && msy_schema_is_mixed(&schema);
         slot->controls = space->controls;
     }
     *collection = slot;

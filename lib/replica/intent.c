@@ -434,8 +434,10 @@ static meshsync_status intent_delete(struct msy_commit *at, const struct msy_int
     /* Delete the value explicitly even if a CLEAR follows, because a watcher of a register expects
      * a delete event. */
     meshsync_status status = intent_erase(at, intent);
-    return status == MESHSYNC_OK && intent->type == MSY_INTENT_CLEAR ? intent_clear(at, intent)
-                                                                     : status;
+    const bool fields = at->collection->mixed && intent->condition != MESHSYNC_WITH_CONTEXT;
+    return status == MESHSYNC_OK && (intent->type == MSY_INTENT_CLEAR || fields)
+               ? intent_clear(at, intent)
+               : status;
 }
 
 /* ---- Writing ---- */
@@ -541,11 +543,34 @@ static meshsync_status intent_replace(struct msy_commit *at,
     return msy_commit_op(at, leaf, kind, path, payload);
 }
 
+/* Sets *same if the path's only value is the intent's payload. */
+static meshsync_status intent_is_stored(struct msy_commit *at, const struct msy_intent *intent,
+                                        bool *same)
+{
+    struct msy_ws_leaf *leaf = NULL;
+    meshsync_bytes stored = {NULL, 0};
+    meshsync_status status = msy_commit_leaf(at, intent->path, &leaf);
+    if (status == MESHSYNC_OK && leaf->leaf.entries_count == 1) {
+        status = msy_control_payload(at->replica->txn, &leaf->leaf.entries[0], &stored);
+    }
+    *same = status == MESHSYNC_OK && msy_bytes_equal(stored, intent->payload);
+    return status;
+}
+
 static meshsync_status intent_put(struct msy_commit *at, const struct msy_intent *intent)
 {
     const struct intent_selection selection = {
         .selects = intent_select_seen, .of = intent, .intent = intent};
-    if (at->collection->type == MESHSYNC_MAP) {
+    if (at->name.len == 0 && msy_control_is(intent->path, "layout")) {
+        /* Every transaction that began before the first one committed has the same record. */
+        bool same = false;
+        meshsync_status status = intent_is_stored(at, intent, &same);
+        if (status != MESHSYNC_OK || same) {
+            return status;
+        }
+    }
+    if (at->collection->type == MESHSYNC_MAP ||
+        (at->collection->mixed && (at->rights.actions & MSY_ACTION_DELETE) != 0)) {
         meshsync_status status = intent->condition == MESHSYNC_WITH_CONTEXT
                                      ? intent_visit_ancestors(at, intent, false)
                                      : intent_displace(at, intent);

@@ -53,6 +53,8 @@ struct msy_collection_state {
     uint32_t space; /* 0 if the slot is empty. */
     uint32_t number;
     int32_t type;         /* 0 if the collection has no schema record. */
+    bool provisional;     /* msy_schema_is_provisional(). */
+    bool mixed;           /* msy_schema_is_mixed(). */
     uint64_t controls;    /* Value of space->controls when the type was read, or 0. */
     uint64_t guards_seen; /* Value of space->controls when the guard was read, or 0. */
 };

@@ -53,7 +53,8 @@ meshsync_status msy_schema_conflict_check(struct msy_replica *replica, uint32_t 
         /* Skip an unreadable sibling. The damage is reported when the sibling is next read. */
         if (entry->lsn != lsn && entry->kind == MSY_CONTROL_KIND_VALUE &&
             msy_control_payload(replica->txn, entry, &payload) == MESHSYNC_OK &&
-            msy_schema_parse(payload, &other) && other.type != made.type) {
+            msy_schema_parse(payload, &other) && other.type != made.type &&
+            !msy_schema_is_provisional(&other) && !msy_schema_is_provisional(&made)) {
             status = conflict_alarm(replica, space, part, &other, &made);
         }
     }

@@ -14,6 +14,7 @@
 #include "replica/compact.h"
 #include "replica/compact_checkpoint.h"
 #include "replica/compact_stubs.h"
+#include "replica/confirm_schema.h"
 #include "replica/delete_guard.h"
 #include "replica/digest_totals.h"
 #include "replica/drop_space.h"
@@ -271,7 +272,7 @@ static meshsync_status replica_event(struct msy_replica *replica,
     switch (events[0].type) {
     case MSY_REPLICA_COMMIT:
         *taken = msy_group_count(events, count);
-        return open ? msy_commit_group(replica, space, events, *taken)
+        return open ? msy_confirm_and_commit(replica, space, events, *taken)
                     : replica_no_space(replica, events, *taken);
     case MSY_REPLICA_CHANGES:
         return open && !space->row.left ? msy_receive_changes(replica, space, &events[0])

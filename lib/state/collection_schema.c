@@ -4,6 +4,7 @@
 
 #include "base/path_encoding.h"
 #include "leaf/control.h"
+#include "leaf/digest_sums.h"
 #include "leaf/lww_order.h"
 #include "log/log.h"
 #include "state/rewind.h"
@@ -53,8 +54,38 @@ static void schema_fields(struct msy_cursor *cursor, struct msy_schema *schema)
     }
 }
 
-/* The record is [1, type, view, merge name, merge version, priority, born, views, fields]. The last
- * three elements are optional. */
+meshsync_status msy_schema_write(const struct msy_schema *schema, struct msy_buf *array)
+{
+    const uint32_t implied = schema->type == MESHSYNC_MAP ? MSY_SCHEMA_WAS_MAP : 0;
+    const uint32_t flags = schema->flags & ~implied;
+    const uint32_t count = flags != 0                 ? 10
+                           : schema->fields_count > 0 ? 9
+                           : schema->born != 0        ? 8
+                                                      : 6;
+    const size_t start = msy_buf_begin(array);
+    (void)msy_mp_put_array(array, count);
+    (void)msy_mp_put_uint(array, 1);
+    (void)msy_mp_put_uint(array, (uint64_t)schema->type);
+    (void)msy_mp_put_uint(array, (uint64_t)schema->view);
+    (void)msy_mp_put_str(array, msy_key_name(schema->merge_name));
+    (void)msy_mp_put_uint(array, schema->merge_version);
+    (void)msy_mp_put_uint(array, (uint64_t)schema->priority);
+    if (count >= 8) {
+        (void)msy_mp_put_uint(array, schema->born);
+        (void)msy_mp_put_uint(array, schema->views);
+    }
+    if (count >= 9) {
+        (void)msy_mp_put_array(array, 2 * schema->fields_count);
+        (void)msy_buf_append(array, schema->fields.data, schema->fields.len);
+    }
+    if (count >= 10) {
+        (void)msy_mp_put_uint(array, flags);
+    }
+    return msy_buf_end(array, start);
+}
+
+/* The record is [1, type, view, merge name, merge version, priority, born, views, fields, flags].
+ * The last four elements are optional. */
 bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema)
 {
     struct msy_cursor cursor;
@@ -65,6 +96,7 @@ bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema)
     uint64_t merge_version = 0;
     uint64_t priority = 0;
     uint64_t views = 0;
+    uint64_t flags = 0;
     meshsync_bytes array;
     meshsync_bytes merge = {NULL, 0};
     memset(schema, 0, sizeof *schema);
@@ -89,6 +121,10 @@ bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema)
     } else if (count >= 9) {
         schema_fields(&cursor, schema);
     }
+    if (count >= 10 && msy_mp_uint(&cursor, &flags)) {
+        schema->flags = (uint32_t)flags;
+    }
+    schema->flags |= schema->type == MESHSYNC_MAP ? MSY_SCHEMA_WAS_MAP : 0;
     schema->views = (uint32_t)views;
     if (merge.len > 0) {
         memcpy(schema->merge_name, merge.data, merge.len);
@@ -120,9 +156,21 @@ static meshsync_status schema_record(struct msy_store_txn *txn, const struct msy
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
+/* Ranks a record by how deliberately its settings were chosen. */
+static int schema_rank(const struct msy_schema *schema)
+{
+    if ((schema->flags & MSY_SCHEMA_DROPPED) != 0) {
+        return 0;
+    }
+    if ((schema->flags & MSY_SCHEMA_IMPLICIT) != 0) {
+        return schema->view == MESHSYNC_VIEW_LWW ? 1 : 2;
+    }
+    return 3;
+}
+
 /* Chooses among concurrent schema records of a collection. The earliest creation determines the
  * type, so that a later record cannot make the existing data unreadable. All other properties come
- * from the latest record that has this type. */
+ * from the latest of the highest-ranking records that have this type. */
 static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy_leaf *leaf,
                                      struct msy_schema *schema)
 {
@@ -131,6 +179,7 @@ static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy
     struct msy_sibling_order best;
     bool found = false;
     uint32_t others = 0;
+    uint32_t was_map = 0;
     for (uint32_t i = 0; i < leaf->entries_count; i++) {
         meshsync_status status = schema_record(txn, leaf, i, &one, &order);
         if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
@@ -146,15 +195,23 @@ static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy
     }
     for (uint32_t i = 0; i < leaf->entries_count && found && leaf->entries_count > 1; i++) {
         meshsync_status status = schema_record(txn, leaf, i, &one, &order);
-        if (status == MESHSYNC_OK && one.type != schema->type) {
-            others |= one.type <= MESHSYNC_MAP ? 1u << one.type : 1u;
-        } else if (status == MESHSYNC_OK && msy_sibling_compare(&order, &best) > 0) {
+        if (status != MESHSYNC_OK) {
+            continue;
+        }
+        const int higher = schema_rank(&one) - schema_rank(schema);
+        was_map |= one.flags & MSY_SCHEMA_WAS_MAP;
+        if (one.type != schema->type) {
+            const uint32_t bit = one.type <= MESHSYNC_MAP ? 1u << one.type : 1u;
+            others |= msy_schema_is_provisional(&one) ? 0 : bit;
+        } else if (higher > 0 || (higher == 0 && msy_sibling_compare(&order, &best) > 0)) {
             one.born = schema->born;
             *schema = one;
             best = order;
         }
     }
     schema->others = others;
+    schema->flags |= was_map;
+    schema->last_lsn = leaf->last_lsn;
     return found ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
 }
 
@@ -179,12 +236,53 @@ static meshsync_status schema_from_leaf(struct msy_store_txn *txn, meshsync_byte
     return status;
 }
 
-static size_t schema_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name)
+meshsync_bytes msy_schema_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name)
 {
     size_t len = 0;
     (void)msy_path_append(path, &len, MESHSYNC_PATH_BYTES_MAX, msy_key_name("schema"));
     (void)msy_path_append(path, &len, MESHSYNC_PATH_BYTES_MAX, name);
-    return len;
+    return msy_bytes(path, len);
+}
+
+meshsync_status msy_schema_has_data(struct msy_store_txn *txn, uint32_t space,
+                                    const struct msy_schema *schema, bool *has)
+{
+    uint8_t prefix[MSY_KEY_BYTES_MAX];
+    uint64_t dots = 0;
+    uint32_t deltas = 0;
+    struct msy_leaf leaf;
+    struct msy_alloc alloc;
+    *has = false;
+    meshsync_status status = schema->collection == 0
+                                 ? MESHSYNC_OK
+                                 : msy_sums_count(txn, space, schema->collection, &dots, &deltas);
+    if (status != MESHSYNC_OK || dots == 0) {
+        return status;
+    }
+    /* The count includes counters that were reset, so look for a leaf that is not empty. */
+    struct msy_store_each row = {
+        .txn = txn,
+        .table = MSY_TABLE_STATE,
+        .prefix = msy_key_state(prefix, space, schema->collection, msy_bytes(NULL, 0))};
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_leaf_init(&leaf, &alloc);
+    while (msy_store_each(&row)) {
+        row.status = msy_leaf_read(&leaf, row.key, row.value);
+        *has = row.status == MESHSYNC_OK && !msy_leaf_empty(&leaf);
+        row.status = *has ? MESHSYNC_E_END : row.status;
+    }
+    msy_leaf_fini(&leaf);
+    return row.status;
+}
+
+meshsync_status msy_schema_check_exists(struct msy_store_txn *txn, uint32_t space,
+                                        const struct msy_schema *schema)
+{
+    bool has = true;
+    const meshsync_status status = (schema->flags & MSY_SCHEMA_DROPPED) != 0
+                                       ? msy_schema_has_data(txn, space, schema, &has)
+                                       : MESHSYNC_OK;
+    return status == MESHSYNC_OK && !has ? MESHSYNC_E_NOT_FOUND : status;
 }
 
 /* Fills in the collection's name, and its local number if one has been assigned. */
@@ -228,8 +326,7 @@ meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    meshsync_bytes state =
-        msy_key_state(key, space, control, msy_bytes(path, schema_path(path, name)));
+    meshsync_bytes state = msy_key_state(key, space, control, msy_schema_path(path, name));
     status = msy_store_get(txn, MSY_TABLE_STATE, state, &value);
     if (status == MESHSYNC_OK) {
         status = schema_from_leaf(txn, state, value, rewind, schema);

@@ -304,7 +304,8 @@ meshsync_status msy_view_get(struct msy_view *view, meshsync_bytes collection, m
     }
     status = view_at(view, path, entry, error);
     if (status == MESHSYNC_E_NOT_FOUND &&
-        (view->schema.type == MESHSYNC_SET || view->schema.type == MESHSYNC_MAP)) {
+        (view->schema.type == MESHSYNC_SET || view->schema.type == MESHSYNC_MAP ||
+         msy_schema_is_mixed(&view->schema))) {
         status = msy_view_below(view, msy_bytes(view->key, view->key_len), &below);
         if (status == MESHSYNC_OK && below) {
             entry->kind = 3;

@@ -387,8 +387,9 @@ static meshsync_status scan_shallow(struct msy_scanner *walk, meshsync_bytes key
 /* Returns true if the collection's paths have a single component and thus no descendants. */
 static bool scan_is_flat(const struct msy_scanner *walk)
 {
-    return walk->view->schema.type == MESHSYNC_REGISTER ||
-           walk->view->schema.type == MESHSYNC_COUNTER;
+    const struct msy_schema *schema = &walk->view->schema;
+    return (schema->type == MESHSYNC_REGISTER && !msy_schema_is_mixed(schema)) ||
+           schema->type == MESHSYNC_COUNTER;
 }
 
 meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry,

@@ -67,6 +67,7 @@ struct msy_view {
     uint64_t now_ms;    /* Current Unix time. Values that have expired by this time are hidden. If
                            0, no values are hidden. */
     uint64_t expiry_ms; /* Expiry time of the last value returned; 0 if it does not expire. */
+    uint64_t stamp;     /* Initially 0. Tables set it to a unique number, to recognize the view. */
     uint32_t space;
     uint8_t store_id[16];
     struct msy_alloc *alloc;

@@ -202,7 +202,8 @@ static meshsync_status overlay_intent(struct overlay *at, meshsync_bytes key)
     /* If the write has a causal context, it removes only the dots in that context, and leaves
      * ancestor and descendant paths alone. */
     bool whole = intent->condition != MESHSYNC_WITH_CONTEXT;
-    bool map = at->view->schema.type == MESHSYNC_MAP && whole;
+    bool map =
+        (at->view->schema.type == MESHSYNC_MAP || msy_schema_is_mixed(&at->view->schema)) && whole;
     bool tree = map || (at->view->schema.type == MESHSYNC_SET && whole);
     struct msy_cursor cursor;
     struct msy_msgpack_head head;
@@ -260,6 +261,9 @@ meshsync_status msy_overlay_apply(struct msy_view *view, const struct msy_intent
 {
     uint8_t bytes[MSY_KEY_BYTES_MAX];
     struct overlay at = {.view = view, .intent = intent, .next_index = next_index};
+    if (intent->collection.len == 0) {
+        return MESHSYNC_OK; /* Tables read uncommitted control records from the request. */
+    }
     meshsync_status status = msy_view_schema(view, intent->collection, error);
     if (status != MESHSYNC_OK) {
         return status;
