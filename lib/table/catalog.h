@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The columns of one table as of one view, derived from its layouts and old schemas.
+ *
+ * The catalog is a cache. It recognizes the last views by their stamp, and for any other view it
+ * compares the dots of the records from which it was built. It therefore needs no notification of
+ * writes, and works in a process that only reads the store.
+ */
+#ifndef MSY_TABLE_CATALOG_H
+#define MSY_TABLE_CATALOG_H
+
+#include "table/layout_records.h"
+#include "table/old_schemas.h"
+
+/* A view, and the transaction whose uncommitted layouts it shows. `txn` may be NULL. */
+struct msy_table_view {
+    struct msy_view *view;
+    const meshsync_txn *txn;
+};
+
+/* One column name. Its position is that of its cell in a row. */
+struct msy_slot {
+    const char *name;
+    meshsync_type type; /* The declared type, or else the first one. */
+    uint32_t first;     /* Position of the name's first type in msy_catalog.columns. */
+    uint32_t types_count;
+    bool declared;
+    bool old; /* True if an old schema has the name. Its first type is then from that schema. */
+};
+
+struct msy_catalog {
+    struct msy_alloc *alloc;
+    const char *name; /* Borrowed. */
+    const struct msy_layout
+        *declared; /* Borrowed, or NULL. Its columns are added to the table's. */
+    struct msy_layout_cache layouts;
+    struct msy_old_schemas python, fields;
+
+    uint64_t stamps[2];       /* The views that are known to match, or 0. */
+    struct msy_buf signature; /* Identifies the records from which the members below were built. */
+    struct msy_buf scratch;
+    uint64_t builds;   /* Increases with each rebuild. */
+    uint64_t revision; /* Increases with each rebuild that changes the columns or the key. */
+    struct msy_buf description; /* The columns and the key at `revision`. */
+
+    int32_t type; /* enum meshsync_collection_type, or 0 if the name was never used. */
+    bool exists;
+    bool has_python, has_fields; /* True if the old schemas apply to the table's values. */
+    bool python_removed;         /* True if no version of the Python schema is live. */
+    uint64_t generation;         /* Number of drops. */
+    uint64_t first_generation;   /* Layouts recorded before this generation do not count. */
+    meshsync_column *columns;    /* Owned. Each name with each of its types, grouped by name. */
+    uint32_t columns_count, columns_cap;
+    struct msy_slot *slots; /* Owned. */
+    uint32_t slots_count, slots_cap;
+    uint32_t recorded_count; /* The slots from here on are only declared. */
+    struct msy_name_index index;
+    uint32_t clashes;
+    const struct msy_layout **keys; /* Owned. One layout for each typed key, oldest first. */
+    uint32_t keys_count, keys_cap;
+    bool has_plain_keys;     /* True if the table has columns that were recorded without a key. */
+    meshsync_error mismatch; /* Why the declared columns contradict the table's, or MESHSYNC_OK. */
+};
+
+void msy_catalog_init(struct msy_catalog *catalog, struct msy_alloc *alloc, const char *name);
+void msy_catalog_fini(struct msy_catalog *catalog);
+/* Sets the declared columns. The next msy_catalog_refresh() applies them. */
+void msy_catalog_declare(struct msy_catalog *catalog, const struct msy_layout *declared);
+
+meshsync_status msy_catalog_validate(struct msy_catalog *catalog, struct msy_table_view at,
+                                     meshsync_error *error);
+/* Makes the catalog match a view. This leaves the view's last entry and its siblings as they are. */
+static inline meshsync_status msy_catalog_refresh(struct msy_catalog *catalog,
+                                                  struct msy_table_view at, meshsync_error *error)
+{
+    const uint64_t stamp = at.view->stamp;
+    return stamp != 0 && (stamp == catalog->stamps[0] || stamp == catalog->stamps[1])
+               ? MESHSYNC_OK
+               : msy_catalog_validate(catalog, at, error);
+}
+
+/* Gets any layout by its id, whether or not the table lists it. Returns E_NOT_FOUND. */
+meshsync_status msy_catalog_layout(struct msy_catalog *catalog, struct msy_table_view at,
+                                   const uint8_t *id, struct msy_cached_layout **found);
+/* Returns the layout that defines the key that this handle uses, or NULL for byte strings. */
+const struct msy_layout *msy_catalog_key(const struct msy_catalog *catalog);
+bool msy_catalog_same_key(const struct msy_layout *a, const struct msy_layout *b);
+/* Returns true if a slot's name has this type in the table. */
+bool msy_catalog_has_type(const struct msy_catalog *catalog, const struct msy_slot *slot,
+                          const meshsync_type *type);
+
+#endif

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Propagates the knowledge of one change along the dependencies of the later changes. */
+#include "table/causal_past.h"
+
+#include "base/dynamic_array.h"
+
+/* The first sequence numbers at which an actor may have seen, and has seen, the change. */
+struct msy_causal_actor {
+    struct msy_actor actor;
+    uint64_t maybe_seq, yes_seq;
+};
+
+void msy_causal_past_fini(struct msy_causal_past *past, struct msy_alloc *alloc)
+{
+    msy_free(alloc, past->actors, past->cap * sizeof *past->actors);
+}
+
+static int past_order(const void *item, const void *actor)
+{
+    return msy_actor_compare(&((const struct msy_causal_actor *)item)->actor,
+                             (const struct msy_actor *)actor);
+}
+
+/* Returns the greater of `least` and what is known about a change. */
+static enum msy_seen past_of(const struct msy_causal_past *past, const struct msy_tip *tip,
+                             enum msy_seen least)
+{
+    uint32_t at = 0;
+    if (!msy_array_find(past->actors, past->count, sizeof *past->actors, &tip->actor, past_order,
+                        &at) ||
+        tip->seq < past->actors[at].maybe_seq) {
+        return least;
+    }
+    return tip->seq >= past->actors[at].yes_seq || least == MSY_SEEN_YES ? MSY_SEEN_YES
+                                                                         : MSY_SEEN_MAYBE;
+}
+
+static meshsync_status past_note(struct msy_causal_past *past, struct msy_alloc *alloc,
+                                 const struct msy_tip *tip, enum msy_seen seen)
+{
+    uint32_t at = 0;
+    if (!msy_array_find(past->actors, past->count, sizeof *past->actors, &tip->actor, past_order,
+                        &at)) {
+        if (!msy_array_grow(alloc, &past->actors, &past->cap, past->count + 1,
+                            sizeof *past->actors)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        msy_array_open_gap(past->actors, past->count, at, sizeof *past->actors);
+        past->actors[at] = (struct msy_causal_actor){tip->actor, tip->seq, UINT64_MAX};
+        past->count += 1;
+    }
+    if (seen == MSY_SEEN_YES && tip->seq < past->actors[at].yes_seq) {
+        past->actors[at].yes_seq = tip->seq;
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status past_read(struct msy_causal_past *past, struct msy_view *view, uint64_t lsn)
+{
+    const struct msy_change_header *header = &view->header;
+    struct msy_record record;
+    struct msy_tip tip = {.seq = 0};
+    meshsync_status status = msy_history_record_raw(view->txn, lsn, &record);
+    if (status != MESHSYNC_OK || record.space != view->space) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    if (msy_record_is_stub(&record)) { /* Its dependencies are gone. */
+        msy_record_stub_tip(&record, &tip);
+        return past_note(past, view->alloc, &tip, MSY_SEEN_MAYBE);
+    }
+    status = msy_control_header(&record, &view->header);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    enum msy_seen seen = lsn == past->lsn ? MSY_SEEN_YES : MSY_SEEN_NO;
+    if (header->seq == 1 && header->has_predecessor) {
+        seen = past_of(past, &header->predecessor, seen);
+    }
+    for (uint32_t i = 0; i < header->heads_count; i++) {
+        seen = past_of(past, &header->heads[i], seen);
+    }
+    tip.actor = header->actor;
+    tip.seq = header->seq;
+    return seen == MSY_SEEN_NO ? MESHSYNC_OK : past_note(past, view->alloc, &tip, seen);
+}
+
+meshsync_status msy_causal_past_seen(struct msy_causal_past *past, struct msy_view *view,
+                                     const struct msy_tip *tip, uint64_t lsn, enum msy_seen *seen)
+{
+    for (uint64_t next = past->read_lsn < past->lsn ? past->lsn : past->read_lsn + 1; next <= lsn;
+         next++) {
+        const meshsync_status status = past_read(past, view, next);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        past->read_lsn = next;
+    }
+    *seen = lsn < past->lsn ? MSY_SEEN_NO : past_of(past, tip, MSY_SEEN_NO);
+    return MESHSYNC_OK;
+}

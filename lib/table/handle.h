@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The table object, for the files that implement its functions. */
+#ifndef MSY_TABLE_HANDLE_H
+#define MSY_TABLE_HANDLE_H
+
+#include "table/row_read.h"
+#include "table/table.h"
+#include "table/txn_rows.h"
+
+/* A layout that is known to be recorded if a certain transaction commits. */
+struct msy_recorded {
+    const void *txn; /* The transaction's handle, which is never reused. */
+    uint8_t id[MSY_LAYOUT_ID_BYTES];
+};
+
+struct meshsync_table {
+    struct msy_owned owned; /* Must be the first member. */
+    meshsync_space *space;  /* Borrowed. */
+    void *handle;           /* The application's handle, or NULL for an internal table. */
+    struct msy_exclusive exclusive;
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    bool by_column; /* The storage with which the handle creates the table. */
+    struct msy_catalog catalog;
+    struct msy_layout *declared; /* Owned, or NULL. */
+    struct msy_layout *known;    /* Owned. */
+    uint64_t known_generation;   /* The number of drops when `known` was made. */
+    uint64_t known_build;        /* The build of the catalog against which `known` was checked. */
+    bool known_clashes;          /* True if the handle has not chosen the type of a known column. */
+    struct msy_layout
+        *retired; /* Owned. The previous `known`, whose names a caller may still use. */
+
+    struct msy_row_reader reader; /* The row that was returned last. */
+    uint8_t key[MESHSYNC_PATH_BYTES_MAX];
+    uint64_t row_revision;    /* Identifies the names of the row that was returned last. */
+    uint64_t row_build;       /* The catalog's revision for that row. */
+    struct msy_buf row_names; /* The names of that row's other cells. */
+
+    struct msy_row_reader stored; /* The row that is being written. */
+    struct msy_layout *merged;    /* Owned, or NULL. The last layout that had more than `known`. */
+    struct msy_recorded recorded[2]; /* For `known` and for `merged`. */
+    struct msy_arena write_arena;
+    struct msy_buf encoded;
+
+    struct msy_arena key_arenas[2]; /* For packing and for reading keys. */
+    struct msy_buf packed_key;
+};
+
+/* Allocates a table object without a handle, or returns NULL. It knows no columns yet. */
+meshsync_table *msy_table_new(meshsync_space *space, meshsync_bytes name);
+void msy_table_free(meshsync_table *table);
+/* Brings table->known in line with the catalog after a drop or a change of the key. If `all` is set,
+ * a handle without declared columns also learns the columns that were added. */
+meshsync_status msy_table_update_known(meshsync_table *table, bool all, meshsync_error *error);
+/* Creates the collection if it is missing, without changing one that exists anywhere. */
+meshsync_status msy_table_create(meshsync_table *table, meshsync_error *error);
+meshsync_status msy_table_check_type(const meshsync_table *table, int32_t type,
+                                     meshsync_error *error);
+/* Returns E_INVALID unless the handle and a snapshot or transaction belong to one space. */
+meshsync_status msy_table_check_space(const meshsync_table *table, const meshsync_space *space,
+                                      meshsync_error *error);
+
+/* Commits this device's record of table->known. */
+meshsync_status msy_table_record_known(meshsync_table *table, meshsync_error *error);
+
+#endif

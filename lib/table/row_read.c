@@ -1,0 +1,578 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decodes stored rows, objects, old rows and map fields, and matches their columns by name. */
+#include "table/row_read.h"
+
+#include "base/dynamic_array.h"
+#include "base/error.h"
+#include "base/path_encoding.h"
+#include "table/cell_convert.h"
+#include "table/key_encoding.h"
+#include "table/row_encoding.h"
+#include "table/row_order.h"
+
+void msy_row_reader_init(struct msy_row_reader *reader, struct msy_catalog *catalog)
+{
+    *reader = (struct msy_row_reader){.catalog = catalog};
+    msy_arena_init(&reader->arena, catalog->alloc);
+}
+
+void msy_row_reader_fini(struct msy_row_reader *reader)
+{
+    struct msy_alloc *alloc = reader->catalog->alloc;
+    msy_name_index_fini(&reader->extras, alloc);
+    msy_free(alloc, reader->cells, reader->cap * sizeof *reader->cells);
+    msy_arena_fini(&reader->arena);
+}
+
+meshsync_status msy_row_fail(const struct msy_row_reader *reader, const char *column,
+                             meshsync_status status, const char *cause, meshsync_error *error)
+{
+    char key[MSY_KEY_DESCRIPTION_BYTES];
+    char name[48] = "";
+    if (error == NULL) {
+        return status;
+    }
+    if (column != NULL) {
+        msy_text_escape(column, name, sizeof name);
+    }
+    return msy_fail(error, status, "table %s, key \"%s\"%s%s%s: %s", reader->catalog->name,
+                    msy_key_describe(reader->key, key), column != NULL ? ", column \"" : "", name,
+                    column != NULL ? "\"" : "",
+                    cause == NULL || status == MESHSYNC_E_NO_MEMORY ? meshsync_strerror(status)
+                                                                    : cause);
+}
+
+/* ---- Cells ---- */
+
+static bool read_reserve(struct msy_row_reader *reader, uint32_t count)
+{
+    return msy_array_grow(reader->catalog->alloc, &reader->cells, &reader->cap, count,
+                          sizeof *reader->cells);
+}
+
+meshsync_status msy_row_begin(struct msy_row_reader *reader, meshsync_bytes key,
+                              meshsync_error *error)
+{
+    const struct msy_catalog *catalog = reader->catalog;
+    reader->key = key;
+    reader->count = 0;
+    if (!read_reserve(reader, catalog->slots_count + 1)) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    if (reader->indexed) {
+        msy_name_index_fini(&reader->extras, catalog->alloc);
+    }
+    msy_arena_reset(&reader->arena);
+    for (uint32_t i = 0; i < catalog->slots_count; i++) {
+        reader->cells[i] = (meshsync_cell){.name = catalog->slots[i].name};
+    }
+    reader->count = catalog->slots_count;
+    reader->layout = NULL;
+    reader->is_row = true;
+    reader->indexed = reader->from_fields = reader->expires = false;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_row_place(struct msy_row_reader *reader, meshsync_bytes name, bool add,
+                              uint32_t *place)
+{
+    const struct msy_catalog *catalog = reader->catalog;
+    meshsync_status status = MESHSYNC_OK;
+    *place = msy_name_index_find(&catalog->index, name);
+    if (*place != MSY_NAME_ABSENT) {
+        return MESHSYNC_OK;
+    }
+    reader->indexed = true;
+    for (uint32_t i = catalog->slots_count + reader->extras.count;
+         i < reader->count && status == MESHSYNC_OK; i++) {
+        status = msy_name_index_add(&reader->extras, catalog->alloc,
+                                    msy_key_name(reader->cells[i].name), i);
+    }
+    *place = msy_name_index_find(&reader->extras, name);
+    if (status != MESHSYNC_OK || *place != MSY_NAME_ABSENT || !add) {
+        return status;
+    }
+    const char *copy = msy_arena_text(&reader->arena, name);
+    if (copy == NULL || !read_reserve(reader, reader->count + 1)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    *place = reader->count++;
+    reader->cells[*place] = (meshsync_cell){.name = copy};
+    return MESHSYNC_OK;
+}
+
+static bool read_wants(const struct msy_row_reader *reader, const char *name)
+{
+    return reader->wanted == NULL ||
+           msy_name_index_find(reader->wanted, msy_key_name(name)) != MSY_NAME_ABSENT;
+}
+
+/* Handles a cell that cannot be read. That is no error if the caller did not ask for the cell. */
+static meshsync_status read_misfit(const struct msy_row_reader *reader, meshsync_cell *cell,
+                                   meshsync_status status, const char *cause, meshsync_error *error)
+{
+    *cell = (meshsync_cell){.name = cell->name};
+    if (status == MESHSYNC_E_NO_MEMORY || read_wants(reader, cell->name)) {
+        return msy_row_fail(reader, cell->name,
+                            status == MESHSYNC_E_INVALID ? MESHSYNC_E_TYPE : status, cause, error);
+    }
+    return MESHSYNC_OK;
+}
+
+/* Converts a cell that was written with its own type to the type that the handle declared. Unlike a
+ * write, this does not round floats. */
+static meshsync_status read_as_declared(struct msy_row_reader *reader, uint32_t place,
+                                        meshsync_error *error)
+{
+    const struct msy_catalog *catalog = reader->catalog;
+    meshsync_cell *cell = &reader->cells[place];
+    meshsync_error inner;
+    meshsync_cell converted;
+    meshsync_cell back;
+    if (place >= catalog->slots_count || !catalog->slots[place].declared || reader->as_written ||
+        msy_cell_is_null(cell) || msy_type_equal(&cell->type, &catalog->slots[place].type)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_cell_convert(cell, &catalog->slots[place].type, &reader->arena, &converted, &inner);
+    if (status == MESHSYNC_OK && msy_kind_is_float(cell->type.kind) &&
+        msy_kind_is_float(converted.type.kind)) {
+        status = msy_cell_convert(&converted, &cell->type, &reader->arena, &back, &inner);
+        if (status == MESHSYNC_OK && !msy_cell_equal(cell, &back)) {
+            status = msy_fail(&inner, MESHSYNC_E_TYPE,
+                              "the value would be rounded: open the table with the wider type");
+        }
+    }
+    if (status != MESHSYNC_OK) {
+        return read_misfit(reader, cell, status, inner.message, error);
+    }
+    *cell = converted;
+    return MESHSYNC_OK;
+}
+
+/* Gives a type to a cell that has none of its own: the member of an object, or a plain field. */
+static meshsync_status read_untyped(struct msy_row_reader *reader, uint32_t place,
+                                    meshsync_error *error)
+{
+    const struct msy_catalog *catalog = reader->catalog;
+    const struct msy_slot *slot = place < catalog->slots_count ? &catalog->slots[place] : NULL;
+    meshsync_cell *cell = &reader->cells[place];
+    meshsync_error inner;
+    meshsync_cell converted;
+    meshsync_status status = MESHSYNC_OK;
+    if (slot != NULL && (slot->types_count == 1 || (slot->declared && !reader->as_written))) {
+        status = msy_cell_convert(cell, &slot->type, &reader->arena, &converted, &inner);
+        if (status == MESHSYNC_OK) {
+            *cell = converted;
+            return MESHSYNC_OK;
+        }
+    }
+    if (status == MESHSYNC_OK || (reader->as_written && status != MESHSYNC_E_NO_MEMORY)) {
+        status = msy_cell_infer(cell, &reader->arena, &inner);
+    }
+    return status == MESHSYNC_OK ? status : read_misfit(reader, cell, status, inner.message, error);
+}
+
+/* ---- Stored rows ---- */
+
+static void read_map_layout(const struct msy_catalog *catalog, struct msy_cached_layout *cached)
+{
+    const struct msy_layout *layout = cached->layout;
+    cached->extras = 0;
+    cached->converts = false;
+    for (uint32_t i = 0; i < layout->columns_count; i++) {
+        const meshsync_column *column = &layout->columns[i];
+        const uint32_t at = msy_name_index_find(&catalog->index, msy_key_name(column->name));
+        cached->places[i] = at != MSY_NAME_ABSENT ? at : catalog->slots_count + cached->extras++;
+        cached->converts =
+            cached->converts || (at != MSY_NAME_ABSENT && catalog->slots[at].declared &&
+                                 !msy_type_equal(&catalog->slots[at].type, &column->type));
+    }
+    cached->mapped = catalog->builds;
+}
+
+static meshsync_status read_stored(struct msy_row_reader *reader, struct msy_table_view at,
+                                   const uint8_t *id, meshsync_bytes body, meshsync_error *error)
+{
+    struct msy_cached_layout *cached = reader->last;
+    meshsync_status status = MESHSYNC_OK;
+    if (cached == NULL || memcmp(cached->layout->id, id, MSY_LAYOUT_ID_BYTES) != 0) {
+        status = msy_catalog_layout(reader->catalog, at, id, &cached);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            return msy_row_fail(reader, NULL, MESHSYNC_E_TYPE,
+                                "the row's layout is not in this space: copy rows between spaces "
+                                "as rows, not as stored values",
+                                error);
+        }
+        if (status != MESHSYNC_OK) {
+            return msy_row_fail(reader, NULL, status, NULL, error);
+        }
+        reader->last = cached;
+    }
+    if (cached->mapped != reader->catalog->builds) {
+        read_map_layout(reader->catalog, cached);
+    }
+    status =
+        read_reserve(reader, reader->count + cached->extras)
+            ? msy_row_decode(cached->layout, body, cached->places, &reader->arena, reader->cells)
+            : MESHSYNC_E_NO_MEMORY;
+    if (status != MESHSYNC_OK) {
+        return msy_row_fail(reader, NULL, status, "the row is malformed: overwrite or delete it",
+                            error);
+    }
+    reader->count += cached->extras;
+    reader->layout = cached->layout;
+    for (uint32_t i = 0;
+         cached->converts && i < cached->layout->columns_count && status == MESHSYNC_OK; i++) {
+        status = read_as_declared(reader, cached->places[i], error);
+    }
+    return status;
+}
+
+/* ---- Objects and old rows ---- */
+
+static meshsync_status read_set(struct msy_row_reader *reader, meshsync_bytes name,
+                                const meshsync_cell *cell, uint32_t *place, meshsync_error *error)
+{
+    const meshsync_status status = msy_row_place(reader, name, true, place);
+    if (status != MESHSYNC_OK) {
+        return msy_row_fail(reader, NULL, status, NULL, error);
+    }
+    const char *kept = reader->cells[*place].name;
+    reader->cells[*place] = *cell;
+    reader->cells[*place].name = kept;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status read_object(struct msy_row_reader *reader, const meshsync_value *value,
+                                   meshsync_error *error)
+{
+    struct msy_cells members;
+    meshsync_error inner;
+    meshsync_status status = msy_cells_from_object(value, &reader->arena, &members, &inner);
+    if (status != MESHSYNC_OK) {
+        return msy_row_fail(reader, NULL, status, inner.message, error);
+    }
+    for (size_t i = 0; i < members.count && status == MESHSYNC_OK; i++) {
+        uint32_t place = 0;
+        status =
+            read_set(reader, msy_key_name(members.items[i].name), &members.items[i], &place, error);
+        status = status == MESHSYNC_OK ? read_untyped(reader, place, error) : status;
+    }
+    return status;
+}
+
+static meshsync_status read_old_cells(struct msy_row_reader *reader, const meshsync_column *columns,
+                                      struct msy_cells cells, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < cells.count && status == MESHSYNC_OK; i++) {
+        meshsync_error inner;
+        uint32_t place = i;
+        if (i < reader->catalog->slots_count && reader->catalog->slots[i].name == columns[i].name) {
+            reader->cells[i] = cells.items[i];
+            reader->cells[i].name = columns[i].name;
+        } else {
+            status =
+                read_set(reader, msy_key_name(columns[i].name), &cells.items[i], &place, error);
+        }
+        if (status == MESHSYNC_OK) {
+            meshsync_cell *cell = &reader->cells[place];
+            const char *name = cell->name;
+            status = msy_old_cell(cell, &columns[i].type, &reader->arena, &inner);
+            cell->name = name;
+            status = status == MESHSYNC_OK
+                         ? read_as_declared(reader, place, error)
+                         : read_misfit(reader, cell, status, inner.message, error);
+        }
+    }
+    return status;
+}
+
+static meshsync_status read_old(struct msy_row_reader *reader, struct msy_table_view at,
+                                const meshsync_value *value, uint64_t lsn, meshsync_error *error)
+{
+    struct msy_catalog *catalog = reader->catalog;
+    const bool numbered = value->type == MESHSYNC_VALUE_ROW;
+    struct msy_old_schemas *old =
+        numbered && catalog->has_fields ? &catalog->fields : &catalog->python;
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    struct msy_old_row row = {
+        msy_key_name(catalog->name), {path, 0}, lsn, {NULL, 0}, &reader->arena};
+    const meshsync_column *columns = NULL;
+    meshsync_error inner;
+    meshsync_status status = msy_cells_from_array(value->bytes, &reader->arena, &row.cells, &inner);
+    if (status != MESHSYNC_OK) {
+        return msy_row_fail(reader, NULL, status, inner.message, error);
+    }
+    if (numbered && row.cells.count > 0) {
+        row.cells = (struct msy_cells){row.cells.items + 1, row.cells.count - 1};
+    }
+    (void)msy_path_append(path, &row.path.len, sizeof path, reader->key);
+    status = msy_old_schemas_choose(old, at.view, &row, &columns);
+    if (status == MESHSYNC_E_NOT_FOUND && !numbered && catalog->python_removed) {
+        reader->is_row = false;
+        return MESHSYNC_OK;
+    }
+    if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_CONFLICT) {
+        return msy_row_fail(
+            reader, NULL, MESHSYNC_E_TYPE,
+            status == MESHSYNC_E_CONFLICT
+                ? "the row is ambiguous, because an earlier release wrote it while "
+                  "the table had several schemas: write it again"
+                : "the row has more cells than the table has columns: write it again",
+            error);
+    }
+    return status == MESHSYNC_OK ? read_old_cells(reader, columns, row.cells, error)
+                                 : msy_row_fail(reader, NULL, status, NULL, error);
+}
+
+static bool read_is_old(const struct msy_catalog *catalog, const meshsync_value *value)
+{
+    if (value->type == MESHSYNC_VALUE_ROW) {
+        return catalog->has_fields || catalog->has_python;
+    }
+    const uint8_t first = value->bytes.len > 0 ? value->bytes.data[0] : 0;
+    return value->type == MESHSYNC_VALUE_MSGPACK && catalog->has_python &&
+           ((first & 0xf0) == 0x90 || first == 0xdc || first == 0xdd);
+}
+
+meshsync_status msy_row_from_value(struct msy_row_reader *reader, struct msy_table_view at,
+                                   const meshsync_value *value, uint64_t lsn, meshsync_error *error)
+{
+    uint8_t id[MSY_LAYOUT_ID_BYTES];
+    meshsync_bytes body;
+    if (msy_row_open(value, id, &body)) {
+        return read_stored(reader, at, id, body, error);
+    }
+    if (msy_value_is_object(value)) {
+        return read_object(reader, value, error);
+    }
+    if (read_is_old(reader->catalog, value)) {
+        return read_old(reader, at, value, lsn == UINT64_MAX ? 0 : lsn, error);
+    }
+    reader->is_row = false;
+    return MESHSYNC_OK;
+}
+
+/* ---- Fields ---- */
+
+/* A plain field does not say which of a name's types it was written with. It keeps the type of the
+ * value, except that release 0.2 stored times as integers. */
+static meshsync_status read_clashing_field(struct msy_row_reader *reader, uint32_t place,
+                                           meshsync_error *error)
+{
+    const struct msy_catalog *catalog = reader->catalog;
+    const struct msy_slot *slot = &catalog->slots[place];
+    meshsync_cell *cell = &reader->cells[place];
+    const bool integer = cell->type.kind == MESHSYNC_KIND_I8 && msy_type_is_scalar(&cell->type);
+    bool time = false;
+    bool number = false;
+    for (uint32_t i = 0; i < slot->types_count && integer; i++) {
+        const meshsync_type *type = &catalog->columns[slot->first + i].type;
+        time = time || (slot->old && type->kind == MESHSYNC_KIND_TIME);
+        number = number || (msy_kind_is_integer(type->kind) && msy_type_is_scalar(type));
+    }
+    if (time && number && !reader->as_written) {
+        return read_misfit(reader, cell, MESHSYNC_E_TYPE,
+                           "the cell may be a time or an integer: write it again", error);
+    }
+    cell->type.kind = time && !number ? MESHSYNC_KIND_TIME : cell->type.kind;
+    return read_as_declared(reader, place, error);
+}
+
+meshsync_status msy_row_from_field(struct msy_row_reader *reader, meshsync_bytes name,
+                                   const meshsync_value *value, meshsync_error *error)
+{
+    const struct msy_catalog *catalog = reader->catalog;
+    const meshsync_cell missing = {.name = NULL};
+    meshsync_error inner;
+    uint32_t place = 0;
+    if (!msy_utf8_valid(name) || (name.len > 0 && memchr(name.data, 0, name.len) != NULL)) {
+        return msy_row_fail(reader, NULL, MESHSYNC_E_TYPE,
+                            "the name of a field is not text: read the collection as a map", error);
+    }
+    meshsync_status status = read_set(reader, name, &missing, &place, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    meshsync_cell *cell = &reader->cells[place];
+    const char *kept = cell->name;
+    if (value == NULL) {
+        return read_misfit(reader, cell, MESHSYNC_E_TYPE,
+                           "the field is a nested map: read the collection as a map", error);
+    }
+    status = msy_cell_from_value(value, &reader->arena, cell, &inner);
+    cell->name = kept;
+    if (status != MESHSYNC_OK) {
+        return read_misfit(reader, cell, status, inner.message, error);
+    }
+    const struct msy_slot *slot = place < catalog->slots_count ? &catalog->slots[place] : NULL;
+    if (slot != NULL && slot->types_count > 1 && value->type != MESHSYNC_VALUE_JSON) {
+        return read_clashing_field(reader, place, error);
+    }
+    if (slot != NULL && slot->old && value->type == MESHSYNC_VALUE_INT &&
+        catalog->columns[slot->first].type.kind == MESHSYNC_KIND_TIME) {
+        cell->type.kind = MESHSYNC_KIND_TIME;
+    }
+    return read_untyped(reader, place, error);
+}
+
+static meshsync_status read_field_entry(struct msy_row_reader *reader, const struct msy_view *view,
+                                        meshsync_entry *entry, meshsync_error *error)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes rest =
+        msy_bytes(entry->key.data + reader->path_len, entry->key.len - reader->path_len);
+    meshsync_bytes name;
+    if (!msy_path_next(&rest, scratch, &name)) {
+        reader->from_fields = reader->from_fields || entry->kind == 3;
+        return MESHSYNC_OK;
+    }
+    reader->from_fields = true;
+    reader->expires = reader->expires || view->expiry_ms != 0;
+    /* The result of a merge function lasts only until the next entry, and an uncommitted value
+     * until the next write. */
+    if (entry->value.bytes.len > 0 && (entry->siblings_count > 1 || view->over != NULL)) {
+        entry->value.bytes.data =
+            (const uint8_t *)msy_arena_text(&reader->arena, entry->value.bytes);
+        if (entry->value.bytes.data == NULL) {
+            return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+        }
+    }
+    return msy_row_from_field(reader, name,
+                              rest.len == 0 && entry->kind <= 1 ? &entry->value : NULL, error);
+}
+
+static meshsync_status read_fields(struct msy_row_reader *reader, struct msy_view *view,
+                                   meshsync_error *error)
+{
+    const meshsync_scan_options options = {
+        .size = sizeof options, .below = {&reader->key, 1}, .deep = 1};
+    struct msy_scanner walk;
+    meshsync_entry entry;
+    meshsync_status status =
+        msy_scanner_open(&walk, view, msy_key_name(reader->catalog->name), &options, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    while (status == MESHSYNC_OK) {
+        status = msy_scanner_next(&walk, &entry, error);
+        status = status == MESHSYNC_OK ? read_field_entry(reader, view, &entry, error) : status;
+    }
+    msy_scanner_close(&walk);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* ---- Entries ---- */
+
+static meshsync_status read_sibling(struct msy_row_reader *reader, struct msy_table_view at,
+                                    uint32_t index, meshsync_sibling *sibling,
+                                    meshsync_error *error)
+{
+    meshsync_status status = msy_view_sibling(at.view, index, sibling, error);
+    status = status == MESHSYNC_OK ? msy_row_begin(reader, reader->key, error) : status;
+    return status == MESHSYNC_OK
+               ? msy_row_from_value(reader, at, &sibling->value, sibling->lsn, error)
+               : status;
+}
+
+/* Selects the greatest or least of concurrent rows by their cells, because the bytes of a stored
+ * row start with its layout. Keeps the view's choice unless a sibling is a stored row. */
+static meshsync_status read_extreme(struct msy_row_reader *reader, struct msy_table_view at,
+                                    meshsync_entry *entry, meshsync_error *error)
+{
+    const int sign = at.view->schema.view == MESHSYNC_VIEW_MAX ? 1 : -1;
+    struct msy_row_reader rows[2];
+    meshsync_sibling siblings[2] = {{.lsn = 0}, {.lsn = 0}};
+    bool stored = false;
+    bool all_rows = true;
+    int best = 0;
+    meshsync_status status = MESHSYNC_OK;
+    for (int i = 0; i < 2; i++) {
+        msy_row_reader_init(&rows[i], reader->catalog);
+        rows[i].key = reader->key;
+        rows[i].as_written = true;
+    }
+    for (uint32_t i = 0; i < entry->siblings_count && status == MESHSYNC_OK && all_rows; i++) {
+        const int next = i == 0 ? best : 1 - best;
+        status = read_sibling(&rows[next], at, i, &siblings[next], error);
+        all_rows = rows[next].is_row;
+        stored = stored || rows[next].layout != NULL;
+        if (status == MESHSYNC_OK && all_rows &&
+            sign * msy_row_compare(rows[next].cells, rows[best].cells,
+                                   reader->catalog->recorded_count) >=
+                0) {
+            best = next; /* The later of two equal rows wins. */
+        }
+    }
+    if (status == MESHSYNC_OK && all_rows && stored) {
+        entry->value = siblings[best].value;
+    }
+    msy_row_reader_fini(&rows[0]);
+    msy_row_reader_fini(&rows[1]);
+    return status;
+}
+
+/* Finds the sibling that the view selected, and gets its change. Leaves *lsn at 0 for a value that
+ * a merge function made. */
+static meshsync_status read_selected(struct msy_view *view, const meshsync_value *value,
+                                     uint64_t *lsn)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < view->leaf.entries_count && status == MESHSYNC_OK; i++) {
+        meshsync_bytes payload;
+        meshsync_value stored;
+        status = msy_control_payload(view->txn, &view->leaf.entries[i], &payload);
+        const uint64_t due_ms =
+            status == MESHSYNC_OK ? msy_value_decode_timed(payload, &stored) : 0;
+        if (status == MESHSYNC_OK && stored.bytes.data == value->bytes.data &&
+            value->bytes.len > 0) {
+            *lsn = view->leaf.entries[i].lsn;
+            view->expiry_ms = due_ms;
+        }
+    }
+    return status;
+}
+
+static meshsync_status read_value_entry(struct msy_row_reader *reader, struct msy_table_view at,
+                                        meshsync_entry *entry, meshsync_error *error)
+{
+    struct msy_view *view = at.view;
+    if (view->leaf.entries_count == 1) {
+        return msy_row_from_value(reader, at, &entry->value, view->leaf.entries[0].lsn, error);
+    }
+    uint64_t lsn = 0;
+    meshsync_status status = MESHSYNC_OK;
+    if (entry->siblings_count > 1 &&
+        (view->schema.view == MESHSYNC_VIEW_MAX || view->schema.view == MESHSYNC_VIEW_MIN)) {
+        status = read_extreme(reader, at, entry, error);
+    }
+    if (status == MESHSYNC_OK &&
+        (status = read_selected(view, &entry->value, &lsn)) != MESHSYNC_OK) {
+        return msy_row_fail(reader, NULL, status, NULL, error);
+    }
+    return status == MESHSYNC_OK ? msy_row_from_value(reader, at, &entry->value, lsn, error)
+                                 : status;
+}
+
+meshsync_status msy_row_from_entry(struct msy_row_reader *reader, struct msy_table_view at,
+                                   meshsync_entry *entry, meshsync_error *error)
+{
+    struct msy_view *view = at.view;
+    if (entry->kind != 3 && view->schema.type != MESHSYNC_MAP) {
+        return read_value_entry(reader, at, entry, error);
+    }
+    /* If a key has both a value and fields, the storage of the collection's type takes precedence. */
+    const bool has_value = entry->kind != 3;
+    reader->path_len = entry->key.len;
+    memcpy(reader->path, entry->key.data, entry->key.len);
+    meshsync_status status = read_fields(reader, view, error);
+    if (status != MESHSYNC_OK || reader->from_fields || !has_value) {
+        *entry = (meshsync_entry){.siblings_count = 1, .kind = 3};
+        return status;
+    }
+    status = msy_view_get(view, msy_key_name(reader->catalog->name),
+                          msy_bytes(reader->path, reader->path_len), entry, error);
+    return status == MESHSYNC_OK ? read_value_entry(reader, at, entry, error) : status;
+}

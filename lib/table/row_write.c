@@ -1,0 +1,611 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Writes rows as values or as map fields.
+ *
+ * A row value includes the stored cells that the write does not set, so it is valid only while the
+ * stored row stays the same. Its intent has the condition MSY_IF_UNCHANGED, followed by a bitmap of
+ * the columns that the write set. With that bitmap, the commit can repeat the write.
+ */
+#include "table/row_write.h"
+
+#include "base/path_encoding.h"
+#include "table/cell_convert.h"
+#include "table/key_encoding.h"
+#include "table/row_encoding.h"
+
+static meshsync_status write_no_memory(meshsync_error *error)
+{
+    return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+}
+
+static struct msy_txn_rows *write_rows(const meshsync_txn *txn)
+{
+    return (struct msy_txn_rows *)(void *)txn->hooks;
+}
+
+/* ---- Layout records ---- */
+
+/* Returns true if a record's payload already provides what `wanted` would. */
+static bool record_suffices(meshsync_bytes payload, const struct msy_layout_record *wanted)
+{
+    struct msy_layout_record record;
+    return msy_layout_record_read(payload, &record) &&
+           msy_bytes_equal(record.encoding, wanted->encoding) &&
+           (wanted->rank == MSY_RANK_UNLISTED ||
+            (record.rank != MSY_RANK_UNLISTED && record.generation >= wanted->generation));
+}
+
+static meshsync_status record_exists(meshsync_txn *txn, meshsync_bytes path,
+                                     const struct msy_layout_record *wanted, bool *exists)
+{
+    const struct msy_view *view = &write_rows(txn)->view;
+    struct msy_intent pending;
+    struct msy_leaf leaf;
+    meshsync_status status = msy_txn_rows_find(txn, msy_bytes(NULL, 0), path, &pending);
+    *exists = status == MESHSYNC_OK && record_suffices(pending.payload, wanted);
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    msy_leaf_init(&leaf, view->alloc);
+    status = msy_control_leaf(view->txn, view->space, path, &leaf);
+    for (uint32_t i = 0; i < leaf.entries_count && status == MESHSYNC_OK && !*exists; i++) {
+        meshsync_bytes payload;
+        status = msy_control_payload(view->txn, &leaf.entries[i], &payload);
+        *exists = status == MESHSYNC_OK && record_suffices(payload, wanted);
+    }
+    msy_leaf_fini(&leaf);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static meshsync_status record_add(meshsync_table *table, meshsync_txn *txn, meshsync_bytes path,
+                                  const struct msy_layout_record *record, meshsync_error *error)
+{
+    struct msy_intent intent = {.type = MSY_INTENT_PUT, .path = path};
+    msy_buf_reset(&table->encoded);
+    meshsync_status status = msy_layout_record_write(record, &table->encoded);
+    if (status != MESHSYNC_OK) {
+        return write_no_memory(error);
+    }
+    const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK,
+                                  .bytes = msy_buf_bytes(&table->encoded)};
+    status = msy_txn_encode(txn, &value, &intent.payload, error);
+    return status == MESHSYNC_OK ? msy_txn_rows_add_record(txn, &intent, error) : status;
+}
+
+meshsync_status msy_row_write_record(meshsync_table *table, meshsync_txn *txn,
+                                     const struct msy_layout *layout, meshsync_error *error)
+{
+    /* Only the handle's own columns are added to the table. Any others came from stored rows. */
+    const bool listed = layout == table->known;
+    struct msy_recorded *recorded = &table->recorded[listed ? 0 : 1];
+    uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
+    bool exists = false;
+    if (recorded->txn == txn->handle && memcmp(recorded->id, layout->id, sizeof layout->id) == 0) {
+        return MESHSYNC_OK;
+    }
+    const bool empty = layout->columns_count == 0 && layout->key_count == 0;
+    const struct msy_layout_record record = {
+        .generation = table->catalog.generation,
+        .rank = listed && !empty ? table->catalog.recorded_count : MSY_RANK_UNLISTED,
+        .encoding = layout->encoding};
+    const meshsync_bytes path =
+        msy_layout_path(bytes, table->name, layout->id, table->space->node->id);
+    meshsync_status status = record_exists(txn, path, &record, &exists);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "the layouts of table \"%s\" cannot be read", table->name);
+    }
+    status = exists ? MESHSYNC_OK : record_add(table, txn, path, &record, error);
+    recorded->txn = status == MESHSYNC_OK ? txn->handle : NULL;
+    memcpy(recorded->id, layout->id, sizeof layout->id);
+    return status;
+}
+
+/* ---- Shared steps ---- */
+
+/* Encodes a value as the payload of an intent, with the expiry time that applies. */
+static meshsync_status write_payload(meshsync_txn *txn, const meshsync_value *value,
+                                     meshsync_bytes *payload, meshsync_error *error)
+{
+    meshsync_status status = msy_txn_encode(txn, value, payload, error);
+    if (status == MESHSYNC_OK && (txn->policy_ttl_ms | txn->ttl_ms | txn->due_ms) != 0) {
+        status = msy_txn_add_expiry(txn, payload, error);
+        txn->ttl_applied |=
+            txn->due_ms != 0 || (txn->ttl_ms != 0 && txn->ttl_ms != MESHSYNC_TTL_NONE);
+    }
+    return status;
+}
+
+/* Finds the place of one of the write's cells in the stored row. */
+static meshsync_status write_place(const struct msy_row_write *write, uint32_t i, uint32_t *place,
+                                   meshsync_error *error)
+{
+    struct msy_row_reader *stored = &write->table->stored;
+    const char *name = write->cells[i].name;
+    const meshsync_status status =
+        msy_row_place(stored, msy_key_name(name), write->roles[i] != MSY_CELL_UNKNOWN, place);
+    if (status == MESHSYNC_OK && *place == MSY_NAME_ABSENT) {
+        return msy_row_fail(stored, name, MESHSYNC_E_INVALID,
+                            "the table has no such column: add it to the schema", error);
+    }
+    return status == MESHSYNC_OK ? status : write_no_memory(error);
+}
+
+/* In a table with a typed key, a new row must have such a key. */
+static meshsync_status write_check_key(const struct msy_row_write *write, meshsync_error *error)
+{
+    meshsync_table *table = write->table;
+    meshsync_cell cells[MESHSYNC_KEY_COLUMNS_MAX];
+    size_t count = 0;
+    if (write->layout != table->known || write->layout->key_count == 0) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_key_decode(write->key, &table->write_arena, cells, &count);
+    if (status == MESHSYNC_OK && count != write->layout->key_count) {
+        status = MESHSYNC_E_TYPE;
+    }
+    table->stored.key = write->key;
+    return status == MESHSYNC_OK
+               ? status
+               : msy_row_fail(&table->stored, NULL, status,
+                              "the table has a typed key: give a value for each of its columns",
+                              error);
+}
+
+/* Decides what a failure to read the stored row means. A row that cannot be read, or a plain value,
+ * can be overwritten by a write that sets every column. */
+static meshsync_status write_check_stored(const struct msy_row_write *write, meshsync_status status,
+                                          meshsync_error *error)
+{
+    struct msy_row_reader *stored = &write->table->stored;
+    const bool all = write->complete && write->count >= write->table->catalog.slots_count;
+    if ((status == MESHSYNC_E_TYPE && all) ||
+        (status == MESHSYNC_OK && !stored->is_row && write->complete)) {
+        return msy_row_begin(stored, write->key, error);
+    }
+    return status == MESHSYNC_OK && !stored->is_row
+               ? msy_row_fail(stored, NULL, MESHSYNC_E_TYPE,
+                              "the key holds a value that is not a row: replace it or delete it",
+                              error)
+               : status;
+}
+
+/* ---- Rows as values ---- */
+
+/* What a write is based on. */
+struct write_base {
+    meshsync_entry entry;
+    bool exists;
+    bool pending;      /* True if the transaction has already written the key. */
+    uint64_t last_lsn; /* Of the stored leaf, unless `pending` is set. */
+};
+
+static meshsync_status value_find_base(const struct msy_row_write *write, struct write_base *base,
+                                       meshsync_error *error)
+{
+    const meshsync_bytes name = msy_key_name(write->table->name);
+    struct msy_view *view = &write->rows->view;
+    struct msy_intent earlier;
+    meshsync_status status = msy_txn_rows_find(write->txn, name, write->path, &earlier);
+    if (status == MESHSYNC_OK) {
+        base->pending = true;
+        base->exists = earlier.type == MSY_INTENT_PUT;
+        if (base->exists) {
+            /* Adding a layout record may move the request, so the cells need their own copy. */
+            const char *copy = msy_arena_text(&write->table->write_arena, earlier.payload);
+            if (copy == NULL) {
+                return write_no_memory(error);
+            }
+            (void)msy_value_decode_timed(msy_bytes(copy, earlier.payload.len), &base->entry.value);
+        }
+        return MESHSYNC_OK;
+    }
+    if (status ==
+        MESHSYNC_E_NOT_FOUND) { /* Formatting "not found" would cost more than the read. */
+        msy_leaf_reset(&view->leaf);
+        status = msy_view_get(view, name, write->path, &base->entry, NULL);
+        base->last_lsn = view->leaf.last_lsn;
+        base->exists = status == MESHSYNC_OK;
+    }
+    write->table->stored.key = write->key;
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+               ? MESHSYNC_OK
+               : msy_row_fail(&write->table->stored, NULL, status, NULL, error);
+}
+
+/* Returns true if the write can ignore the stored value without decoding it. */
+static bool value_is_plain(const struct msy_row_write *write, const struct write_base *base)
+{
+    uint8_t id[MSY_LAYOUT_ID_BYTES];
+    meshsync_bytes body;
+    return write->fits && write->count == write->layout->columns_count &&
+           (!base->exists || (write->complete && base->entry.siblings_count <= 1 &&
+                              msy_row_open(&base->entry.value, id, &body) &&
+                              memcmp(id, write->layout->id, sizeof id) == 0));
+}
+
+/* The row to store. */
+struct write_result {
+    const struct msy_layout *layout;
+    meshsync_cell *cells;
+    uint8_t *roles;
+};
+
+static bool value_is_merged_layout(const struct msy_layout *layout, const meshsync_column *columns,
+                                   uint32_t count)
+{
+    bool same = layout != NULL && layout->columns_count == count;
+    for (uint32_t i = 0; i < count && same; i++) {
+        same = msy_type_equal(&layout->columns[i].type, &columns[i].type) &&
+               strcmp(layout->columns[i].name, columns[i].name) == 0;
+    }
+    return same;
+}
+
+/* Gets the type with which a cell of the combined row is stored. Returns E_END to leave it out. */
+static meshsync_status value_merged_type(meshsync_table *table, uint32_t place, bool set,
+                                         meshsync_type *type, meshsync_error *error)
+{
+    const struct msy_catalog *catalog = &table->catalog;
+    meshsync_cell *cell = &table->stored.cells[place];
+    *type = cell->type;
+    if (strcmp(cell->name, "key") == 0 &&
+        (msy_cell_is_null(cell) || (cell->type.kind == MESHSYNC_KIND_STR &&
+                                    msy_bytes_equal(cell->bytes, table->stored.key)))) {
+        return MESHSYNC_E_END; /* An imported object may repeat its key. */
+    }
+    if (!msy_cell_is_null(cell)) {
+        if (cell->type.kind != MESHSYNC_KIND_NULL) {
+            return MESHSYNC_OK;
+        }
+        type->kind = MESHSYNC_KIND_STR; /* A list without values fits any type. */
+        return msy_cell_convert(cell, type, &table->write_arena, cell, error);
+    }
+    /* Missing cells of the table's columns are included, so that few layouts are needed. */
+    if (place < catalog->slots_count && (set || table->stored.count <= MSY_LAYOUT_COLUMNS_MAX)) {
+        *type = catalog->slots[place].type;
+        return MESHSYNC_OK;
+    }
+    *type = msy_type_of(MESHSYNC_KIND_JSON);
+    return set ? MESHSYNC_OK : MESHSYNC_E_END;
+}
+
+/* Makes a layout for all cells in table->stored, and removes the cells that it leaves out. */
+static meshsync_status value_merge_layout(meshsync_table *table, struct write_result *result,
+                                          meshsync_error *error)
+{
+    struct msy_row_reader *stored = &table->stored;
+    meshsync_column *columns =
+        (meshsync_column *)msy_arena_take(&table->write_arena, stored->count * sizeof *columns);
+    meshsync_error inner;
+    meshsync_status status = columns == NULL ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < stored->count && status == MESHSYNC_OK; i++) {
+        status = value_merged_type(table, i, result->roles[i] != MSY_CELL_KEPT,
+                                   &columns[count].type, &inner);
+        if (status == MESHSYNC_OK) {
+            columns[count].name = stored->cells[i].name;
+            result->roles[count] = result->roles[i];
+            stored->cells[count++] = stored->cells[i];
+        }
+        status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
+    if (status == MESHSYNC_OK && !value_is_merged_layout(table->merged, columns, count)) {
+        msy_layout_free(table->merged);
+        table->merged = NULL;
+        status = msy_layout_new(table->catalog.alloc, (struct msy_columns){columns, count},
+                                (struct msy_columns){NULL, 0}, &table->merged, &inner);
+    }
+    result->layout = table->merged;
+    result->cells = stored->cells;
+    return status == MESHSYNC_OK ? status
+                                 : msy_row_fail(stored, NULL, status, inner.message, error);
+}
+
+/* Sets the write's cells in table->stored, and chooses the layout of the result. */
+static meshsync_status value_merge(const struct msy_row_write *write, struct write_result *result,
+                                   meshsync_error *error)
+{
+    meshsync_table *table = write->table;
+    struct msy_row_reader *stored = &table->stored;
+    const struct msy_layout *layout = write->layout;
+    const size_t most = (size_t)stored->count + write->count;
+    uint8_t *roles = (uint8_t *)msy_arena_take(&table->write_arena, most);
+    meshsync_cell *cells =
+        (meshsync_cell *)msy_arena_take(&table->write_arena, write->count * sizeof *cells);
+    uint32_t held = 0; /* Number of values that the write's layout holds. */
+    if (roles == NULL || cells == NULL) {
+        return write_no_memory(error);
+    }
+    memset(roles, MSY_CELL_KEPT, most);
+    for (uint32_t i = 0; i < write->count; i++) {
+        uint32_t place = 0;
+        const meshsync_status status = write_place(write, i, &place, error);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if (write->roles[i] != MSY_CELL_KEPT) {
+            stored->cells[place] = write->cells[i];
+            roles[place] = MSY_CELL_SET;
+        }
+        cells[i] = stored->cells[place];
+        held +=
+            i < layout->columns_count && msy_type_equal(&cells[i].type, &layout->columns[i].type);
+    }
+    for (uint32_t i = 0; i < stored->count; i++) {
+        held -= msy_cell_is_null(&stored->cells[i]) ? 0 : 1;
+    }
+    const bool fits = held == 0 && write->count == layout->columns_count;
+    *result = (struct write_result){layout, cells, fits ? write->roles : roles};
+    return fits ? MESHSYNC_OK : value_merge_layout(table, result, error);
+}
+
+static meshsync_status value_combine(const struct msy_row_write *write, struct write_base *base,
+                                     struct write_result *result, meshsync_error *error)
+{
+    struct msy_row_reader *stored = &write->table->stored;
+    const struct msy_table_view at = {&write->rows->view, write->txn};
+    meshsync_status status = msy_row_begin(stored, write->key, error);
+    if (status == MESHSYNC_OK && base->exists) {
+        status = base->pending ? msy_row_from_value(stored, at, &base->entry.value, 0, error)
+                               : msy_row_from_entry(stored, at, &base->entry, error);
+        status = write_check_stored(write, status, error);
+    }
+    return status == MESHSYNC_OK ? value_merge(write, result, error) : status;
+}
+
+/* Sets the intent's condition to MSY_IF_UNCHANGED. No bitmap means that all columns were set. */
+static meshsync_status value_guard(const struct msy_row_write *write, const struct write_base *base,
+                                   const struct write_result *result, struct msy_intent *intent)
+{
+    const uint32_t count = result->layout->columns_count;
+    const bool all = memchr(result->roles, MSY_CELL_KEPT, count) == NULL;
+    const size_t len = MSY_UNCHANGED_BYTES + (all ? 0 : (count + 7) / 8);
+    uint8_t *context = (uint8_t *)msy_arena_take(&write->table->write_arena, len);
+    if (context == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memset(context, 0, len);
+    msy_put_be64(context, base->last_lsn);
+    context[8] = base->pending ? MSY_UNCHANGED_ALWAYS
+                 : all         ? MSY_UNCHANGED_LAYOUT
+                               : MSY_UNCHANGED_EXACTLY;
+    for (uint32_t i = 0; i < count && !all; i++) {
+        context[MSY_UNCHANGED_BYTES + i / 8] |=
+            (uint8_t)((result->roles[i] != MSY_CELL_KEPT) << i % 8);
+    }
+    intent->condition = MSY_IF_UNCHANGED;
+    intent->context = msy_bytes(context, len);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_error *error)
+{
+    meshsync_table *table = write->table;
+    struct write_base base = {.exists = false};
+    struct write_result result = {write->layout, write->cells, write->roles};
+    struct msy_intent intent = {.type = MSY_INTENT_PUT,
+                                .condition = (enum meshsync_condition_kind)write->condition.kind,
+                                .collection = msy_key_name(table->name),
+                                .path = write->path,
+                                .context = write->condition.context};
+    meshsync_value value;
+    meshsync_error inner;
+    meshsync_status status = value_find_base(write, &base, error);
+    if (status == MESHSYNC_OK && !base.exists) {
+        status = write_check_key(write, error);
+    }
+    if (status == MESHSYNC_OK && !value_is_plain(write, &base)) {
+        status = value_combine(write, &base, &result, error);
+    }
+    if (status == MESHSYNC_OK && write->layout == table->known) {
+        status = msy_row_write_record(table, write->txn, table->known, error);
+    }
+    if (status == MESHSYNC_OK && result.layout != table->known) {
+        status = msy_row_write_record(table, write->txn, result.layout, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_row_encode(result.layout, result.cells, &table->encoded, &value, &inner);
+    status =
+        status == MESHSYNC_OK ? write_payload(write->txn, &value, &intent.payload, &inner) : status;
+    if (status == MESHSYNC_OK && intent.condition == MESHSYNC_IF_ANY) {
+        status = value_guard(write, &base, &result, &intent);
+    }
+    if (status != MESHSYNC_OK) {
+        table->stored.key = write->key;
+        return msy_row_fail(&table->stored, NULL, status, inner.message, error);
+    }
+    return msy_txn_add(write->txn, &intent, error);
+}
+
+meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
+                                    const struct msy_intent *intent, meshsync_error *error)
+{
+    struct msy_row_write write = {.table = table,
+                                  .txn = txn,
+                                  .rows = write_rows(txn),
+                                  .path = intent->path,
+                                  .fits = true,
+                                  .complete = true};
+    const struct msy_table_view at = {&write.rows->view, txn};
+    struct msy_cached_layout *cached = NULL;
+    uint8_t id[MSY_LAYOUT_ID_BYTES];
+    meshsync_bytes rest = intent->path;
+    meshsync_bytes body;
+    meshsync_value value;
+    txn->due_ms = msy_value_decode_timed(intent->payload, &value);
+    txn->ttl_ms = txn->due_ms == 0 ? MESHSYNC_TTL_NONE : 0;
+    if (!msy_path_next(&rest, table->key, &write.key) || !msy_row_open(&value, id, &body)) {
+        return msy_fail(error, MESHSYNC_E_INTERNAL, "a pending row is malformed");
+    }
+    meshsync_status status = msy_catalog_refresh(&table->catalog, at, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_arena_reset(&table->write_arena);
+    status = msy_catalog_layout(&table->catalog, at, id, &cached);
+    if (status == MESHSYNC_OK) {
+        write.layout = cached->layout;
+        write.count = write.layout->columns_count;
+        write.cells =
+            (meshsync_cell *)msy_arena_take(&table->write_arena, write.count * sizeof *write.cells);
+        write.roles = (uint8_t *)msy_arena_take(&table->write_arena, write.count);
+        status = write.cells == NULL || write.roles == NULL
+                     ? MESHSYNC_E_NO_MEMORY
+                     : msy_row_decode(write.layout, body, NULL, &table->write_arena, write.cells);
+    }
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "a pending row cannot be read: %s",
+                        meshsync_strerror(status));
+    }
+    for (uint32_t i = 0; i < write.count; i++) {
+        const bool set = intent->context.len == MSY_UNCHANGED_BYTES ||
+                         (intent->context.data[MSY_UNCHANGED_BYTES + i / 8] >> i % 8 & 1) != 0;
+        write.roles[i] = set ? MSY_CELL_SET : MSY_CELL_KEPT;
+        write.cells[i] = set ? write.cells[i] : (meshsync_cell){.name = write.cells[i].name};
+        write.complete = write.complete && set;
+    }
+    return msy_row_write_value(&write, error);
+}
+
+/* ---- Rows as fields ---- */
+
+/* The intents of one row are collected first, so that a row that does not fit adds none. */
+struct fields_batch {
+    const struct msy_row_write *write;
+    struct msy_request request;
+};
+
+/* Adds a write of the row itself, or of the cell's field. */
+static meshsync_status fields_add(struct fields_batch *batch, enum msy_intent_type type,
+                                  const meshsync_cell *cell, meshsync_error *error)
+{
+    const struct msy_row_write *write = batch->write;
+    meshsync_table *table = write->table;
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    struct msy_intent intent = {
+        .type = type, .collection = msy_key_name(table->name), .path = {path, write->path.len}};
+    meshsync_error inner = {.message = "the row exceeds the size of a transaction"};
+    meshsync_value value;
+    meshsync_status status = MESHSYNC_OK;
+    memcpy(path, write->path.data, write->path.len);
+    if (cell != NULL) {
+        intent.condition = (enum meshsync_condition_kind)write->condition.kind;
+        intent.context = write->condition.context;
+        if (!msy_path_append(path, &intent.path.len, sizeof path, msy_key_name(cell->name))) {
+            status = msy_fail(&inner, MESHSYNC_E_LIMIT,
+                              "by column, a key and a column name together are limited to %d bytes",
+                              MESHSYNC_PATH_BYTES_MAX - 4);
+        }
+    }
+    if (status == MESHSYNC_OK && cell != NULL && type == MSY_INTENT_PUT) {
+        const uint32_t at = msy_name_index_find(&table->catalog.index, msy_key_name(cell->name));
+        const struct msy_slot *slot = at == MSY_NAME_ABSENT ? NULL : &table->catalog.slots[at];
+        const int32_t kind = msy_type_is_scalar(&cell->type) ? cell->type.kind : MESHSYNC_KIND_NULL;
+        /* Nodes of release 0.2 can keep reading the columns that they defined. */
+        const bool as_integer =
+            slot != NULL && slot->old && slot->types_count == 1 &&
+            (kind == MESHSYNC_KIND_TIME || (kind >= MESHSYNC_KIND_U1 && kind <= MESHSYNC_KIND_U4));
+        value = meshsync_value_int(cell->integer);
+        status = as_integer ? status : msy_field_encode(cell, &table->encoded, &value, &inner);
+        status = status == MESHSYNC_OK ? write_payload(write->txn, &value, &intent.payload, &inner)
+                                       : status;
+    }
+    status = status == MESHSYNC_OK ? msy_request_add(&batch->request, &intent) : status;
+    return status == MESHSYNC_OK ? status
+                                 : msy_row_fail(&table->stored, cell == NULL ? NULL : cell->name,
+                                                status, inner.message, error);
+}
+
+/* Collects the writes that turn the row in table->stored into the new row. */
+static meshsync_status fields_collect(struct fields_batch *batch, bool exists,
+                                      meshsync_error *error)
+{
+    const struct msy_row_write *write = batch->write;
+    const meshsync_txn *txn = write->txn;
+    struct msy_row_reader *stored = &write->table->stored;
+    const bool was_value = exists && !stored->from_fields;
+    const bool forced = write->condition.kind != MESHSYNC_IF_ANY;
+    /* If any cell expires, all cells are written, so that the whole row expires at once. */
+    const bool all = was_value || (!forced && (stored->expires || txn->due_ms != 0 ||
+                                               (txn->ttl_ms != MESHSYNC_TTL_NONE &&
+                                                (txn->ttl_ms | txn->policy_ttl_ms) != 0)));
+    bool empty = true;
+    meshsync_status status =
+        was_value ? fields_add(batch, MSY_INTENT_DELETE, NULL, error) : MESHSYNC_OK;
+    for (uint32_t i = 0; i < write->count && status == MESHSYNC_OK; i++) {
+        const meshsync_cell *cell = &write->cells[i];
+        uint32_t place = 0;
+        if (write->roles[i] == MSY_CELL_KEPT ||
+            (status = write_place(write, i, &place, error)) != MESHSYNC_OK) {
+            continue;
+        }
+        const bool changed = forced || !msy_cell_equal(&stored->cells[place], cell);
+        stored->cells[place] = *cell;
+        if (changed && msy_cell_is_null(cell) && !was_value) {
+            status = fields_add(batch, MSY_INTENT_DELETE, cell, error);
+        } else if (changed && !all) {
+            status = fields_add(batch, MSY_INTENT_PUT, cell, error);
+        }
+    }
+    for (uint32_t i = 0; i < stored->count && status == MESHSYNC_OK; i++) {
+        meshsync_cell *cell = &stored->cells[i];
+        meshsync_type type;
+        empty = empty && msy_cell_is_null(cell);
+        if (all && !msy_cell_is_null(cell)) {
+            status = value_merged_type(write->table, i, true, &type, error);
+            status =
+                status == MESHSYNC_OK ? fields_add(batch, MSY_INTENT_PUT, cell, error) : status;
+            status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+        }
+    }
+    /* A row whose cells are all missing needs a marker in order to exist. */
+    return status == MESHSYNC_OK && empty && (!exists || batch->request.intents_count > 0)
+               ? fields_add(batch, MSY_INTENT_TOUCH, NULL, error)
+               : status;
+}
+
+static meshsync_status fields_commit(struct fields_batch *batch, meshsync_error *error)
+{
+    const struct msy_row_write *write = batch->write;
+    struct msy_request *request = &write->txn->work.request;
+    struct msy_intent intent;
+    meshsync_status status = msy_row_write_record(write->table, write->txn, write->layout, error);
+    if (status == MESHSYNC_OK &&
+        (request->intents_count + batch->request.intents_count > MESHSYNC_TXN_OPS_MAX ||
+         request->bytes.len + batch->request.bytes.len > MESHSYNC_TXN_BYTES_MAX)) {
+        return msy_fail(error, MESHSYNC_E_LIMIT, "the transaction is full: write fewer rows in it");
+    }
+    for (size_t at = 0; status == MESHSYNC_OK && msy_request_next(&batch->request, &at, &intent);) {
+        status = msy_txn_add(write->txn, &intent, error);
+    }
+    return status;
+}
+
+meshsync_status msy_row_write_fields(const struct msy_row_write *write, meshsync_error *error)
+{
+    meshsync_table *table = write->table;
+    const struct msy_table_view at = {&write->txn->snapshot.view, write->txn};
+    struct fields_batch batch = {.write = write};
+    meshsync_entry entry;
+    meshsync_status status = msy_row_begin(&table->stored, write->key, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_view_get(at.view, msy_key_name(table->name), write->path, &entry, NULL);
+    const bool exists = status == MESHSYNC_OK;
+    if (exists) {
+        status = msy_row_from_entry(&table->stored, at, &entry, error);
+        status = write_check_stored(write, status, error);
+    } else {
+        status = status == MESHSYNC_E_NOT_FOUND
+                     ? write_check_key(write, error)
+                     : msy_row_fail(&table->stored, NULL, status, NULL, error);
+    }
+    msy_request_init(&batch.request, table->catalog.alloc);
+    status = status == MESHSYNC_OK ? fields_collect(&batch, exists, error) : status;
+    status = status == MESHSYNC_OK ? fields_commit(&batch, error) : status;
+    msy_request_fini(&batch.request);
+    return status;
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Combines the cells of a write with the stored row, and adds the result to a transaction. */
+#ifndef MSY_TABLE_ROW_WRITE_H
+#define MSY_TABLE_ROW_WRITE_H
+
+#include "table/handle.h"
+
+struct msy_row_write {
+    meshsync_table *table;
+    meshsync_txn *txn;
+    struct msy_txn_rows *rows;
+    const struct msy_layout *layout; /* The layout to use if it holds all cells of the result. */
+    meshsync_bytes key;
+    meshsync_bytes path; /* The encoded key. */
+    meshsync_condition condition;
+    /* The first layout->columns_count cells are in the layout's order. The others follow. */
+    meshsync_cell *cells;
+    uint8_t *roles; /* An enum msy_cell_role for each cell. */
+    uint32_t count;
+    bool fits;     /* True if all cells that are set have their column's type in `layout`. */
+    bool complete; /* True if no cell has the role MSY_CELL_KEPT. */
+};
+
+enum msy_cell_role {
+    MSY_CELL_KEPT, /* The stored value stays. */
+    MSY_CELL_SET,  /* The cell, which has its final type or is missing, replaces the stored one. */
+    MSY_CELL_UNKNOWN /* Like MSY_CELL_SET, for a name that only the stored row can have. */
+};
+
+/* The caller rolls the transaction back if these functions fail. */
+meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_error *error);
+meshsync_status msy_row_write_fields(const struct msy_row_write *write, meshsync_error *error);
+/* Adds this device's record of a layout to the transaction, unless it already has one. */
+meshsync_status msy_row_write_record(meshsync_table *table, meshsync_txn *txn,
+                                     const struct msy_layout *layout, meshsync_error *error);
+/* Repeats a write of msy_row_write_value() that is in `intent`, on top of the current row. */
+meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
+                                    const struct msy_intent *intent, meshsync_error *error);
+
+#endif

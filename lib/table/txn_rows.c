@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Manages the state that tables attach to a transaction. */
+#include "table/txn_rows.h"
+
+#include "base/dynamic_array.h"
+
+enum { ROWS_SLOTS_MIN = 16 };
+
+static struct msy_txn_rows *rows_of(const meshsync_txn *txn)
+{
+    return (struct msy_txn_rows *)(void *)txn->hooks;
+}
+
+meshsync_status msy_txn_rows_open(meshsync_txn *txn, const struct msy_txn_hooks *hooks,
+                                  struct msy_txn_rows **out, meshsync_error *error)
+{
+    meshsync_node *node = txn->work.node;
+    struct msy_store_txn *read = NULL;
+    if (txn->hooks == NULL) {
+        struct msy_txn_rows *made = (struct msy_txn_rows *)msy_new(&node->alloc, sizeof *made);
+        if (made == NULL) {
+            return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+        }
+        made->hooks = *hooks;
+        txn->hooks = &made->hooks;
+    }
+    struct msy_txn_rows *rows = rows_of(txn);
+    *out = rows;
+    if (rows->view.txn != NULL) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_node_begin_read(node, &read, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (!rows->has_view) {
+        const struct msy_merge_port merges = msy_node_merges(node);
+        status = msy_view_init(&rows->view, &node->alloc, read, NULL, txn->space->number, &merges);
+        rows->has_view = status == MESHSYNC_OK;
+    }
+    /* The view keeps its stamp and its schema, which need not be more recent than the transaction.
+     * The exception is a collection that had no number, because it had no data. */
+    rows->view.txn = read;
+    rows->view.schema_known = rows->view.schema_known && rows->view.schema.collection != 0;
+    rows->view.now_ms = msy_node_unix_ms(node);
+    rows->view.brief = true;
+    if (status != MESHSYNC_OK) {
+        msy_txn_rows_pause(txn);
+        return msy_fail(error, status, "snapshot: %s", meshsync_strerror(status));
+    }
+    return MESHSYNC_OK;
+}
+
+void msy_txn_rows_pause(meshsync_txn *txn)
+{
+    struct msy_txn_rows *rows = rows_of(txn);
+    if (rows != NULL && rows->view.txn != NULL) {
+        msy_node_end_read(rows->view.txn);
+        rows->view.txn = NULL;
+    }
+}
+
+void msy_txn_rows_release(meshsync_txn *txn)
+{
+    struct msy_txn_rows *rows = rows_of(txn);
+    struct msy_alloc *alloc = &txn->work.node->alloc;
+    msy_txn_rows_pause(txn);
+    if (rows->has_view) {
+        msy_view_fini(&rows->view);
+    }
+    msy_free(alloc, rows->slots, rows->slots_cap * sizeof *rows->slots);
+    msy_free(alloc, rows->records, rows->records_cap * sizeof *rows->records);
+    msy_free(alloc, rows, sizeof *rows);
+    txn->hooks = NULL;
+}
+
+/* ---- The index of writes ---- */
+
+/* Each entry of the hash table is two numbers: the hash of the path, and the offset plus 1. Returns
+ * the entry for a path, which is empty if the path was not written. */
+static uint32_t *rows_entry(const meshsync_txn *txn, meshsync_bytes collection, meshsync_bytes path,
+                            struct msy_intent *intent)
+{
+    const struct msy_txn_rows *rows = rows_of(txn);
+    const uint32_t hash = (uint32_t)msy_hash_short(rows->view.store_id, path);
+    const uint32_t mask = rows->slots_cap - 1;
+    for (uint32_t at = (hash * 2) & mask;; at = (at + 2) & mask) {
+        uint32_t *entry = &rows->slots[at];
+        size_t offset = entry[1] - 1;
+        if (entry[1] == 0) {
+            entry[0] = hash;
+            return entry;
+        }
+        if (entry[0] == hash && msy_request_next(&txn->work.request, &offset, intent) &&
+            msy_bytes_equal(intent->path, path) &&
+            msy_bytes_equal(intent->collection, collection)) {
+            return entry;
+        }
+    }
+}
+
+/* Keeps the hash table at most half full. */
+static bool rows_grow(const meshsync_txn *txn)
+{
+    struct msy_txn_rows *rows = rows_of(txn);
+    struct msy_alloc *alloc = &txn->work.node->alloc;
+    if ((rows->slots_count + 1) * 4 <= rows->slots_cap) {
+        return true;
+    }
+    const uint32_t cap = rows->slots_cap == 0 ? ROWS_SLOTS_MIN : rows->slots_cap * 4;
+    uint32_t *slots = (uint32_t *)msy_new_array(alloc, cap, sizeof *slots);
+    if (slots == NULL) {
+        return false;
+    }
+    for (uint32_t i = 0; i < rows->slots_cap; i += 2) {
+        uint32_t at = (rows->slots[i] * 2) & (cap - 1);
+        while (slots[at + 1] != 0) {
+            at = (at + 2) & (cap - 1);
+        }
+        memcpy(&slots[at], &rows->slots[i], 2 * sizeof *slots);
+    }
+    msy_free(alloc, rows->slots, rows->slots_cap * sizeof *slots);
+    rows->slots = slots;
+    rows->slots_cap = cap;
+    return true;
+}
+
+meshsync_status msy_txn_rows_find(meshsync_txn *txn, meshsync_bytes collection, meshsync_bytes path,
+                                  struct msy_intent *intent)
+{
+    struct msy_txn_rows *rows = rows_of(txn);
+    struct msy_intent next;
+    size_t offset = rows->indexed_bytes;
+    while (msy_request_next(&txn->work.request, &offset, &next)) {
+        if (!rows_grow(txn)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        uint32_t *entry = rows_entry(txn, next.collection, next.path, intent);
+        rows->slots_count += entry[1] == 0 ? 1 : 0;
+        entry[1] = (uint32_t)rows->indexed_bytes + 1;
+        rows->indexed_bytes = offset;
+    }
+    return rows->slots_count > 0 && rows_entry(txn, collection, path, intent)[1] != 0
+               ? MESHSYNC_OK
+               : MESHSYNC_E_NOT_FOUND;
+}
+
+/* ---- Layout records ---- */
+
+/* Makes the catalogs look at the transaction's records again. */
+static void rows_restamp(meshsync_txn *txn)
+{
+    rows_of(txn)->view.stamp = 0;
+    txn->snapshot.view.stamp = 0;
+}
+
+meshsync_status msy_txn_rows_add_record(meshsync_txn *txn, const struct msy_intent *record,
+                                        meshsync_error *error)
+{
+    struct msy_txn_rows *rows = rows_of(txn);
+    const uint32_t offset = (uint32_t)txn->work.request.bytes.len;
+    if (!msy_array_grow(&txn->work.node->alloc, &rows->records, &rows->records_cap,
+                        rows->records_count + 1, sizeof *rows->records)) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    const meshsync_status status = msy_txn_add(txn, record, error);
+    if (status == MESHSYNC_OK) {
+        rows->records[rows->records_count++] = offset;
+        rows_restamp(txn);
+    }
+    return status;
+}
+
+bool msy_txn_rows_record(const meshsync_txn *txn, uint32_t index, struct msy_intent *record)
+{
+    const struct msy_txn_rows *rows = rows_of(txn);
+    if (rows == NULL || index >= rows->records_count) {
+        return false;
+    }
+    size_t offset = rows->records[index];
+    return msy_request_next(&txn->work.request, &offset, record);
+}
+
+/* ---- Rolling back ---- */
+
+struct msy_txn_mark msy_txn_rows_mark(const meshsync_txn *txn)
+{
+    return (struct msy_txn_mark){txn->work.request.bytes.len, txn->work.request.intents_count,
+                                 txn->over_index, txn->ttl_applied};
+}
+
+void msy_txn_rows_rollback(meshsync_txn *txn, const struct msy_txn_mark *mark)
+{
+    struct msy_txn_rows *rows = rows_of(txn);
+    struct msy_intent intent;
+    bool shown = false;
+    for (size_t at = mark->bytes; msy_request_next(&txn->work.request, &at, &intent);) {
+        shown = shown || intent.collection.len > 0;
+    }
+    txn->work.request.bytes.len = mark->bytes;
+    txn->work.request.intents_count = mark->intents_count;
+    txn->ttl_applied = mark->ttl_applied;
+    /* Only a lack of memory or a damaged store gets here with data in the snapshot. The snapshot
+     * cannot take that data back, so it expires. */
+    if (txn->has_snapshot && (shown || txn->over_index != mark->over_index)) {
+        msy_snapshot_unpin(&txn->snapshot);
+    }
+    while (rows->records_count > 0 && rows->records[rows->records_count - 1] >= mark->bytes) {
+        rows->records_count -= 1;
+        rows_restamp(txn);
+    }
+    if (rows->indexed_bytes > mark->bytes) {
+        memset(rows->slots, 0, rows->slots_cap * sizeof *rows->slots);
+        rows->slots_count = 0;
+        rows->indexed_bytes = 0;
+    }
+}
