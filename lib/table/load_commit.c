@@ -5,9 +5,15 @@
 #include <meshsync/arrow.h>
 
 #include "api/check_arguments.h"
-#include "secure/crypto.h"
 #include "state/undo_note.h"
 #include "wire/change_lineage.h"
+
+void msy_load_new_id(meshsync_node *node, char *id)
+{
+    uint8_t random[MESHSYNC_LOAD_ID_BYTES / 2];
+    node->entropy.fill(node->entropy.user, random, sizeof random);
+    msy_hex_encode(id, random, sizeof random);
+}
 
 meshsync_txn *msy_load_txn(const meshsync_txn *handle, meshsync_error *error)
 {
@@ -55,10 +61,7 @@ meshsync_status meshsync_txn_set_load(meshsync_txn *txn, char *id, meshsync_erro
         return status;
     }
     if (id[0] == '\0') {
-        uint8_t random[MESHSYNC_LOAD_ID_BYTES / 2];
-        const struct msy_entropy *entropy = &txn->work.node->entropy;
-        entropy->fill(entropy->user, random, sizeof random);
-        msy_hex_encode(id, random, sizeof random);
+        msy_load_new_id(txn->work.node, id);
     }
     status = msy_check_load_id(id, error);
     if (status == MESHSYNC_OK) {

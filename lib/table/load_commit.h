@@ -14,6 +14,8 @@ struct msy_load_commit {
     struct msy_answer answer;
 };
 
+/* Writes a random id to a buffer of MESHSYNC_LOAD_ID_BYTES bytes. */
+void msy_load_new_id(meshsync_node *node, char *id);
 /* Returns the object behind the handle of an open transaction, or NULL. */
 meshsync_txn *msy_load_txn(const meshsync_txn *handle, meshsync_error *error);
 /* Starts to commit a transaction that is not empty, and ends it. The caller must have called

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Collects the cells of a column in Arrow's memory layout, and exports columns through the C data
+ * interface. The only error is E_NO_MEMORY, after which a builder can only be freed. */
+#ifndef MSY_TABLE_ARROW_BUILDER_H
+#define MSY_TABLE_ARROW_BUILDER_H
+
+#include <meshsync/arrow.h>
+
+#include "table/cell_type.h"
+
+/* The field metadata that holds a column's type. */
+#define MSY_ARROW_TYPE_KEY "meshsync.type"
+#define MSY_ARROW_EXTENSION_KEY "ARROW:extension:name"
+
+/* A growable buffer whose data is aligned to 64 bytes. */
+struct msy_arrow_buffer {
+    uint8_t *block, *data;
+    size_t len, cap;
+};
+
+struct msy_arrow_builder {
+    /* Exported arrays keep only the allocator's function, which must stay usable. */
+    struct msy_alloc *alloc;
+    meshsync_type type;
+    size_t width; /* Bytes per value, or 0 if the column has offsets. A bool takes a byte. */
+    int64_t length, nulls;
+    struct msy_arrow_buffer validity; /* Extends only to the last missing value. */
+    struct msy_arrow_buffer offsets, data;
+    struct msy_arrow_builder *items; /* Owned. The items of a list. */
+};
+
+/* Returns an empty builder for a valid type, or NULL if memory runs out. */
+struct msy_arrow_builder *msy_arrow_builder_new(struct msy_alloc *alloc, const meshsync_type *type);
+/* builder may be NULL. */
+void msy_arrow_builder_free(struct msy_arrow_builder *builder);
+/* Appends a valid cell that has exactly the builder's type. */
+meshsync_status msy_arrow_builder_add(struct msy_arrow_builder *builder, const meshsync_cell *cell);
+/* Appends missing values until the column has this length. */
+meshsync_status msy_arrow_builder_pad(struct msy_arrow_builder *builder, int64_t length);
+
+/* Makes a struct array with `count` children that are still empty. If this or a later call fails,
+ * release both results with msy_arrow_release(). */
+meshsync_status msy_arrow_export_struct(struct msy_alloc *alloc, int64_t length, size_t count,
+                                        struct ArrowSchema *schema, struct ArrowArray *array);
+/* Moves a builder's data into an empty child. The builder must still be freed. */
+meshsync_status msy_arrow_export_column(struct msy_arrow_builder *builder, const char *name,
+                                        struct ArrowSchema *schema, struct ArrowArray *array);
+/* Releases each of the two that is neither NULL nor released. */
+void msy_arrow_release(struct ArrowSchema *schema, struct ArrowArray *array);
+
+#endif

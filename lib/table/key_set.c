@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A hash set of keys, with linear probing. */
+#include "table/key_set.h"
+
+#include "base/dynamic_array.h"
+#include "secure/crypto.h"
+
+enum { SET_ID_BYTES = 16, SET_POSITION_BYTES = 7, SET_SLOTS_MIN = 1024, SET_KEYS_MAX = INT32_MAX };
+
+struct msy_key_entry {
+    uint8_t id[SET_ID_BYTES + 1]; /* The key or its hash, and then its length, at most 17. */
+    uint8_t position[SET_POSITION_BYTES];
+};
+
+void msy_key_set_fini(struct msy_key_set *set)
+{
+    msy_free(set->alloc, set->entries, set->cap * sizeof *set->entries);
+    msy_free(set->alloc, set->slots, set->slots_count * sizeof *set->slots);
+}
+
+/* Returns the slot that has this entry's key, or else the empty slot where it belongs. */
+static uint32_t *set_slot(const struct msy_key_set *set, const struct msy_key_entry *entry)
+{
+    size_t at = (size_t)msy_hash_short(set->seed, msy_bytes(entry->id, sizeof entry->id));
+    for (;; at++) {
+        uint32_t *slot = &set->slots[at & (set->slots_count - 1)];
+        if (*slot == 0 || memcmp(set->entries[*slot - 1].id, entry->id, sizeof entry->id) == 0) {
+            return slot;
+        }
+    }
+}
+
+static bool set_grow(struct msy_key_set *set)
+{
+    const size_t count = set->slots_count > 0 ? 2 * set->slots_count : SET_SLOTS_MIN;
+    uint32_t *slots = (uint32_t *)msy_new_array(set->alloc, count, sizeof *slots);
+    if (slots == NULL) {
+        return false;
+    }
+    msy_free(set->alloc, set->slots, set->slots_count * sizeof *slots);
+    set->slots = slots;
+    set->slots_count = count;
+    for (uint32_t i = 0; i < set->count; i++) {
+        *set_slot(set, &set->entries[i]) = i + 1;
+    }
+    return true;
+}
+
+meshsync_status msy_key_set_add(struct msy_key_set *set, meshsync_bytes key, uint64_t *position)
+{
+    struct msy_key_entry entry = {.id = {0}};
+    uint8_t number[sizeof *position] = {0};
+    if (set->count == SET_KEYS_MAX || (set->count >= set->slots_count / 2 && !set_grow(set)) ||
+        !msy_array_grow(set->alloc, &set->entries, &set->cap, set->count + 1, sizeof entry)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    if (key.len > SET_ID_BYTES) {
+        msy_hash(entry.id, SET_ID_BYTES, &key, 1);
+    } else if (key.len > 0) {
+        memcpy(entry.id, key.data, key.len);
+    }
+    entry.id[SET_ID_BYTES] = (uint8_t)(key.len > SET_ID_BYTES ? SET_ID_BYTES + 1 : key.len);
+    uint32_t *slot = set_slot(set, &entry);
+    if (*slot != 0) {
+        memcpy(number + 1, set->entries[*slot - 1].position, SET_POSITION_BYTES);
+        *position = msy_get_be64(number);
+        return MESHSYNC_E_EXISTS;
+    }
+    msy_put_be64(number, *position);
+    memcpy(entry.position, number + 1, SET_POSITION_BYTES);
+    set->entries[set->count] = entry;
+    *slot = ++set->count;
+    return MESHSYNC_OK;
+}

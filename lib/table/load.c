@@ -1,0 +1,504 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Loads an Arrow stream into a table: reads its batches, makes the keys and checks the values. */
+#include "table/load.h"
+
+#include <math.h>
+#include <stdio.h>
+
+#include "api/check_arguments.h"
+#include "base/callback_wrappers.h"
+#include "base/dynamic_array.h"
+#include "base/path_encoding.h"
+#include "table/cell_convert.h"
+#include "table/cell_text.h"
+#include "table/key_encoding.h"
+#include "table/table.h"
+
+enum {
+    /* A group ends at the first of these limits. Together they bound the memory of a load. */
+    LOAD_GROUP_ROWS_MAX = 1 << 21,
+    LOAD_GROUP_KEY_BYTES_MAX = 48 << 20,
+    LOAD_GROUP_BATCHES_MAX = 4096,
+    /* This limit applies only between batches, because a batch is in memory anyway. */
+    LOAD_GROUP_CELL_BYTES_MAX = 48 << 20,
+    LOAD_PROGRESS_ROWS = 16384
+};
+
+/* ---- Errors ---- */
+
+static meshsync_status load_read(struct msy_load *load, struct msy_load_place at, uint32_t input,
+                                 meshsync_cell *cell)
+{
+    const struct ArrowArray *array = &at.batch->array;
+    return msy_arrow_read(&load->reader, &load->input.children[input], array->children[input],
+                          array->offset + at.index, cell);
+}
+
+uint64_t msy_load_position(struct msy_load *load, struct msy_load_place at)
+{
+    meshsync_cell line;
+    return load->line_input != MSY_NAME_ABSENT &&
+                   load_read(load, at, load->line_input, &line) == MESHSYNC_OK
+               ? (uint64_t)line.integer
+               : at.batch->position + (uint64_t)at.index;
+}
+
+const char *msy_load_unit(const struct msy_load *load)
+{
+    return load->line_input != MSY_NAME_ABSENT ? "line" : "row";
+}
+
+meshsync_status msy_load_fail(struct msy_load *load, meshsync_status status,
+                              struct msy_load_place at, meshsync_bytes key, const char *column)
+{
+    const meshsync_error cause = load->error;
+    char key_text[MSY_KEY_DESCRIPTION_BYTES];
+    char name[40];
+    if (status == MESHSYNC_E_NO_MEMORY) {
+        return msy_fail(&load->error, status, "out of memory");
+    }
+    msy_text_escape(column != NULL ? column : "", name, sizeof name);
+    return msy_fail(&load->error, status, "%s %llu%s%s%s%s%s%s: %s", msy_load_unit(load),
+                    (unsigned long long)msy_load_position(load, at), key.len > 0 ? ", key \"" : "",
+                    key.len > 0 ? msy_key_describe(key, key_text) : "", key.len > 0 ? "\"" : "",
+                    column != NULL ? ", column \"" : "", name, column != NULL ? "\"" : "",
+                    cause.status == status ? cause.message : meshsync_strerror(status));
+}
+
+/* Reports a failure together with what was written. If both do not fit, the cause is shortened. */
+static meshsync_status load_report_failure(const struct msy_load *load, meshsync_status status,
+                                           meshsync_error *error)
+{
+    char written[96] = "; nothing was written";
+    const bool explained = load->error.status == status;
+    const char *cause = explained ? load->error.message : meshsync_strerror(status);
+    const unsigned long long rows = load->options.check_only != 0 ? 0 : load->report.rows;
+    if (rows > 0) {
+        (void)snprintf(written, sizeof written, "; %llu %s written: %s%s", rows,
+                       rows == 1 ? "row was" : "rows were",
+                       load->options.txn != NULL ? "abort the transaction" : "undo load ",
+                       load->report.id);
+    }
+    size_t len = strnlen(cause, MESHSYNC_ERROR_MESSAGE_BYTES_MAX - 1 - strlen(written));
+    while (((uint8_t)cause[len] & 0xC0) == 0x80) { /* Do not split a character. */
+        len--;
+    }
+    (void)msy_fail(error, status, "%.*s%s", (int)len, cause, written);
+    if (error != NULL && explained) {
+        error->system_errno = load->error.system_errno;
+    }
+    return status;
+}
+
+meshsync_status msy_load_progress(struct msy_load *load)
+{
+    const meshsync_load_options *options = &load->options;
+    return options->progress != NULL &&
+                   msy_call_rows(options->progress, options->user, load->report.rows) != 0
+               ? msy_fail(&load->error, MESHSYNC_E_CANCELLED, "the load was cancelled")
+               : MESHSYNC_OK;
+}
+
+/* ---- Keys ---- */
+
+static bool load_key_is_missing(const meshsync_cell *cell)
+{
+    switch (msy_type_is_scalar(&cell->type) ? cell->type.kind : -1) {
+    case MESHSYNC_KIND_NULL: return true;
+    case MESHSYNC_KIND_F2:
+    case MESHSYNC_KIND_F4:
+    case MESHSYNC_KIND_F8: return isnan(cell->real);
+    case MESHSYNC_KIND_STR:
+    case MESHSYNC_KIND_BYTES: return cell->bytes.len == 0;
+    case MESHSYNC_KIND_JSON:
+        return msy_bytes_equal(cell->bytes, msy_key_name("null")) ||
+               msy_bytes_equal(cell->bytes, msy_key_name("\"\""));
+    default: return false;
+    }
+}
+
+static meshsync_status load_key_too_long(struct msy_load *load)
+{
+    return msy_fail(&load->error, MESHSYNC_E_LIMIT,
+                    "the key is longer than %d bytes: choose other key columns",
+                    MESHSYNC_PATH_BYTES_MAX - 2);
+}
+
+static meshsync_status load_key_text(struct msy_load *load, meshsync_cell *cell, bool first)
+{
+    const meshsync_type type = cell->type;
+    if (!msy_type_is_scalar(&type)) {
+        return msy_fail(&load->error, MESHSYNC_E_TYPE, "a list cannot be a key");
+    }
+    meshsync_status status = msy_cell_convert(cell, &type, &load->reader.arena, cell, &load->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = first ? MESHSYNC_OK : msy_buf_append_u8(&load->key, '/');
+    status = status == MESHSYNC_OK ? msy_cell_text(cell, &load->key) : status;
+    if (status == MESHSYNC_E_TYPE) {
+        return msy_fail(&load->error, status, "an object or a list cannot be a key");
+    }
+    return status == MESHSYNC_E_LIMIT ? load_key_too_long(load) : status;
+}
+
+/* Makes a row's key in load->key. It is left empty if the key is missing and the row is skipped. */
+static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
+{
+    const bool typed = load->typed_key->name != NULL;
+    const meshsync_bytes none = {NULL, 0};
+    meshsync_cell cells[MESHSYNC_KEY_COLUMNS_MAX];
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t path_len = 0;
+    meshsync_status status = MESHSYNC_OK;
+    msy_buf_reset(&load->key);
+    for (uint32_t i = 0; i < load->key_count; i++) {
+        meshsync_cell *cell = &cells[typed ? i : 0];
+        status = load_read(load, at, load->key_inputs[i], cell);
+        if (status == MESHSYNC_OK && load_key_is_missing(cell)) {
+            msy_buf_reset(&load->key);
+            if (load->options.skip_missing_keys != 0) {
+                return MESHSYNC_OK;
+            }
+            status = msy_fail(&load->error, MESHSYNC_E_INVALID,
+                              "the key is missing: fill it in, or set skip_missing_keys");
+        }
+        status = status == MESHSYNC_OK && !typed ? load_key_text(load, cell, i == 0) : status;
+        if (status != MESHSYNC_OK) {
+            return msy_load_fail(load, status, at, none,
+                                 load->input.children[load->key_inputs[i]].name);
+        }
+    }
+    if (typed) {
+        status = msy_key_encode(load->typed_key, cells, load->key_count, &load->reader.arena,
+                                &load->key, &load->error);
+    } else if (load->key.len > sizeof path / 2 - 2 && /* Encoding at most doubles the length. */
+               !msy_path_append(path, &path_len, sizeof path, msy_buf_bytes(&load->key))) {
+        status = load_key_too_long(load);
+    }
+    return status == MESHSYNC_OK ? status : msy_load_fail(load, status, at, none, NULL);
+}
+
+/* ---- Checking rows ---- */
+
+meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, uint32_t i)
+{
+    meshsync_cell *cell = &load->cells[i];
+    meshsync_status status = load_read(load, at, load->sources[i].input, cell);
+    if (status == MESHSYNC_OK && !load->sources[i].safe) {
+        status =
+            msy_cell_convert(cell, &load->columns[i].type, &load->reader.arena, cell, &load->error);
+    }
+    cell->name = load->columns[i].name;
+    return status;
+}
+
+/* Returns a lower bound of the stored size of a cell. */
+static size_t load_cell_bytes(const meshsync_cell *cell)
+{
+    size_t bytes = cell->type.kind != MESHSYNC_KIND_DECIMAL ? cell->bytes.len : 0;
+    for (size_t i = 0; i < cell->items_count; i++) {
+        bytes += load_cell_bytes(&cell->items[i]);
+    }
+    return bytes;
+}
+
+static void load_close_snapshot(struct msy_load *load)
+{
+    meshsync_snapshot_close(load->snapshot); /* This ignores the snapshot of a transaction. */
+    load->snapshot = NULL;
+}
+
+/* Fails if the stored row has a value that replacing the row would remove. */
+static meshsync_status load_guard(struct msy_load *load, struct msy_load_place at)
+{
+    const meshsync_bytes key = msy_buf_bytes(&load->key);
+    meshsync_table_row row = {.size = sizeof row};
+    meshsync_status status = MESHSYNC_OK;
+    if (load->snapshot == NULL) {
+        status = load->options.txn != NULL
+                     ? meshsync_txn_snapshot(load->options.txn, &load->snapshot, &load->error)
+                     : meshsync_snapshot_open((meshsync_space *)load->space->handle,
+                                              &load->snapshot, &load->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_table_get(load->table, load->snapshot, key, &row, &load->error);
+    }
+    for (size_t i = 0; status == MESHSYNC_OK && i < row.cells_count; i++) {
+        if (!msy_cell_is_null(&row.cells[i]) &&
+            msy_name_index_find(&load->input_names, msy_key_name(row.cells[i].name)) ==
+                MSY_NAME_ABSENT) {
+            status = msy_fail(&load->error, MESHSYNC_E_INVALID,
+                              "the input lacks this column, so replacing the row would empty it: "
+                              "add the column, or set mode to update");
+            return msy_load_fail(load, status, at, key, row.cells[i].name);
+        }
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static meshsync_status load_check_row(struct msy_load *load, struct msy_load_place at)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < load->columns_count; i++) {
+        if (load->sources[i].safe) {
+            continue;
+        }
+        meshsync_status status = msy_load_cell(load, at, i);
+        const size_t cell_bytes = status == MESHSYNC_OK ? load_cell_bytes(&load->cells[i]) : 0;
+        bytes = cell_bytes + (load->by_column ? 0 : bytes);
+        load->cell_bytes += cell_bytes;
+        if (bytes > MESHSYNC_VALUE_BYTES_MAX) {
+            status =
+                msy_fail(&load->error, MESHSYNC_E_LIMIT,
+                         "the row is larger than %u bytes: split it", MESHSYNC_VALUE_BYTES_MAX);
+        }
+        if (status != MESHSYNC_OK) {
+            return msy_load_fail(load, status, at, msy_buf_bytes(&load->key),
+                                 load->columns[i].name);
+        }
+    }
+    load->cell_bytes += (load->input.children_count + load->reader.items) * sizeof(int64_t);
+    return load->guards ? load_guard(load, at) : MESHSYNC_OK;
+}
+
+static meshsync_status load_add_row(struct msy_load *load, struct msy_load_place at)
+{
+    const uint32_t row = load->rows_read++;
+    msy_arrow_reader_reset(&load->reader);
+    if (msy_arrow_is_null(&at.batch->array, at.index)) {
+        (void)msy_fail(&load->error, MESHSYNC_E_INVALID,
+                       "the key is missing: fill it in, or set skip_missing_keys");
+        load->report.skipped += 1;
+        return load->options.skip_missing_keys != 0
+                   ? MESHSYNC_OK
+                   : msy_load_fail(load, MESHSYNC_E_INVALID, at, msy_bytes(NULL, 0), NULL);
+    }
+    meshsync_status status = load_key(load, at);
+    if (status == MESHSYNC_OK && load->key.len == 0) {
+        load->report.skipped += 1;
+        return MESHSYNC_OK;
+    }
+    status = status == MESHSYNC_OK ? load_check_row(load, at) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    uint8_t *key = (uint8_t *)msy_arena_take(&load->keys, load->key.len);
+    if (key == NULL || !msy_array_grow(load->alloc, &load->rows, &load->rows_cap,
+                                       load->rows_count + 1, sizeof *load->rows)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memcpy(key, load->key.data, load->key.len);
+    load->key_bytes += load->key.len;
+    load->rows[load->rows_count++] =
+        (struct msy_load_row){.key = key, .key_len = (uint16_t)load->key.len, .row = row};
+    return MESHSYNC_OK;
+}
+
+/* ---- Groups and batches ---- */
+
+/* Writes the group, and starts the next one at this index of the newest batch. */
+static meshsync_status load_next_group(struct msy_load *load, int64_t index)
+{
+    load_close_snapshot(load);
+    const meshsync_status status = msy_load_write(load, false);
+    for (uint32_t i = 0; i + 1 < load->batches_count; i++) {
+        msy_arrow_release(NULL, &load->batches[i].array);
+    }
+    load->batches[0] = load->batches[load->batches_count - 1];
+    load->batches[0].first = index;
+    load->batches[0].row = 0;
+    load->batches_count = 1;
+    load->rows_count = 0;
+    load->rows_read = 0;
+    load->key_bytes = 0;
+    load->cell_bytes = 0;
+    msy_arena_reset(&load->keys);
+    return status;
+}
+
+/* Adds the rows of the newest batch to the group. */
+static meshsync_status load_batch(struct msy_load *load)
+{
+    const struct ArrowArray *array = &load->batches[load->batches_count - 1].array;
+    const int64_t length = array->length;
+    meshsync_status status = MESHSYNC_OK;
+    if (!msy_arrow_check(&load->input, array)) {
+        return msy_fail(&load->error, MESHSYNC_E_INVALID,
+                        "an Arrow batch of the input does not match its schema");
+    }
+    if (load->cell_bytes >= LOAD_GROUP_CELL_BYTES_MAX ||
+        load->batches_count > LOAD_GROUP_BATCHES_MAX) {
+        status = load_next_group(load, 0);
+    }
+    for (int64_t i = 0; i < length && status == MESHSYNC_OK; i++) {
+        if (load->rows_read == LOAD_GROUP_ROWS_MAX || load->key_bytes >= LOAD_GROUP_KEY_BYTES_MAX) {
+            status = load_next_group(load, i);
+        }
+        if (status == MESHSYNC_OK) {
+            status = load_add_row(
+                load, (struct msy_load_place){&load->batches[load->batches_count - 1], i});
+        }
+        if (status == MESHSYNC_OK && (i + 1) % LOAD_PROGRESS_ROWS == 0) {
+            load_close_snapshot(load);
+            status = msy_load_progress(load);
+        }
+    }
+    load_close_snapshot(load);
+    return status;
+}
+
+static meshsync_status load_stream_failed(struct msy_load *load, struct ArrowArrayStream *stream)
+{
+    const char *cause = stream->get_last_error != NULL ? stream->get_last_error(stream) : NULL;
+    char shown[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
+    msy_text_escape(cause != NULL ? cause : "the input stream failed", shown, sizeof shown);
+    return msy_fail(&load->error, MESHSYNC_E_INVALID, "%s", shown);
+}
+
+static meshsync_status load_batches(struct msy_load *load, struct ArrowArrayStream *stream)
+{
+    for (uint64_t position = 0;;) {
+        struct msy_load_batch batch = {.row = load->rows_read, .position = position};
+        if (!msy_array_grow(load->alloc, &load->batches, &load->batches_cap,
+                            load->batches_count + 1, sizeof batch)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        if (stream->get_next(stream, &batch.array) != 0) {
+            return load_stream_failed(load, stream);
+        }
+        if (batch.array.release == NULL) {
+            return msy_load_write(load, true);
+        }
+        meshsync_status status = MESHSYNC_OK;
+        if (batch.array.length == 0) {
+            msy_arrow_release(NULL, &batch.array);
+        } else {
+            load->batches[load->batches_count++] = batch;
+            position += (uint64_t)batch.array.length;
+            status = load_batch(load);
+        }
+        status = status == MESHSYNC_OK ? msy_load_progress(load) : status;
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+}
+
+/* The caller's handle is in use only at the start and the end, so the stream and the progress
+ * callback may read through it. */
+static meshsync_status load_run(struct msy_load *load, meshsync_table *handle,
+                                struct ArrowArrayStream *stream)
+{
+    meshsync_table *table = NULL;
+    if (stream->get_schema(stream, &load->schema) != 0) {
+        load->schema.release = NULL;
+        return load_stream_failed(load, stream);
+    }
+    meshsync_status status = msy_table_acquire(handle, &table, &load->error);
+    if (status == MESHSYNC_OK) {
+        status = msy_table_release(table, msy_load_plan(load, table));
+    }
+    load_close_snapshot(load);
+    status = status == MESHSYNC_OK ? load_batches(load, stream) : status;
+    if (load->report.rows > 0 && load->options.check_only == 0 &&
+        msy_table_acquire(handle, &table, NULL) == MESHSYNC_OK) {
+        const meshsync_status learned = msy_table_release(
+            table, msy_table_learn(table, status == MESHSYNC_OK ? &load->error : NULL));
+        status = status == MESHSYNC_OK ? learned : status;
+    }
+    return status;
+}
+
+static void load_init(struct msy_load *load, meshsync_space *space)
+{
+    const struct msy_entropy *entropy = &space->node->entropy;
+    load->space = space;
+    load->alloc = &space->node->alloc;
+    load->earlier.alloc = load->alloc;
+    entropy->fill(entropy->user, load->earlier.seed, sizeof load->earlier.seed);
+    msy_arena_init(&load->plan, load->alloc);
+    msy_arena_init(&load->keys, load->alloc);
+    msy_arrow_reader_init(&load->reader, load->alloc, &load->error);
+    msy_buf_init(&load->key, load->alloc, (size_t)2 * MESHSYNC_PATH_BYTES_MAX);
+    if (load->options.txn == NULL) {
+        msy_load_new_id(space->node, load->report.id);
+    }
+}
+
+static void load_fini(struct msy_load *load)
+{
+    for (uint32_t i = 0; i < load->batches_count; i++) {
+        msy_arrow_release(NULL, &load->batches[i].array);
+    }
+    meshsync_table_close(load->table);
+    msy_arrow_release(&load->schema, NULL);
+    msy_free(load->alloc, load->batches, load->batches_cap * sizeof *load->batches);
+    msy_free(load->alloc, load->rows, load->rows_cap * sizeof *load->rows);
+    msy_name_index_fini(&load->input_names, load->alloc);
+    msy_key_set_fini(&load->earlier);
+    msy_buf_fini(&load->key);
+    msy_arrow_reader_fini(&load->reader);
+    msy_arena_fini(&load->keys);
+    msy_arena_fini(&load->plan);
+}
+
+static meshsync_status load_options(const meshsync_load_options *given,
+                                    meshsync_load_options *options, meshsync_error *error)
+{
+    const meshsync_status status =
+        given != NULL ? msy_check_read_sized(given, options, sizeof *options, "options", error)
+                      : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (options->key == NULL && options->key_count > 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "options: key_count is set, but key is NULL");
+    }
+    if ((uint32_t)options->mode > MESHSYNC_ROW_UPDATE ||
+        (uint32_t)options->duplicates > MESHSYNC_DUPLICATES_LAST ||
+        (uint32_t)(options->skip_missing_keys | options->add_columns | options->check_only) > 1 ||
+        options->mass > 1 || options->ack < MESHSYNC_ACK_QUEUED) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "options: mode, duplicates, ack or a flag is outside its range");
+    }
+    return options->txn != NULL && (options->ack != 0 || options->mass != 0)
+               ? msy_fail(error, MESHSYNC_E_INVALID,
+                          "options: with txn, pass ack and mass to meshsync_txn_commit()")
+               : MESHSYNC_OK;
+}
+
+meshsync_status meshsync_table_load(meshsync_table *table, struct ArrowArrayStream *stream,
+                                    const meshsync_load_options *options,
+                                    meshsync_load_report *report, meshsync_error *error)
+{
+    struct msy_load load = {.options = {.size = sizeof load.options},
+                            .report = {.size = sizeof load.report}};
+    meshsync_table *object = NULL;
+    meshsync_status status = msy_check_result(report, "report", error);
+    if (status == MESHSYNC_OK && report != NULL) {
+        status = msy_check_write_sized(report, &load.report, sizeof load.report, "report", error);
+    }
+    if (status == MESHSYNC_OK && (stream == NULL || stream->release == NULL ||
+                                  stream->get_schema == NULL || stream->get_next == NULL)) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "the stream is NULL or was released");
+    }
+    status = status == MESHSYNC_OK ? load_options(options, &load.options, error) : status;
+    status = status == MESHSYNC_OK ? msy_table_acquire(table, &object, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    meshsync_space *space = msy_table_space(object);
+    status = msy_table_release(object, msy_check_enter(space->node, error));
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    load_init(&load, space);
+    status = load_run(&load, table, stream);
+    load_fini(&load);
+    msy_progress_leave(&space->node->progress);
+    if (report != NULL) {
+        (void)msy_check_write_sized(report, &load.report, sizeof load.report, "report", NULL);
+    }
+    return status == MESHSYNC_OK ? status : load_report_failure(&load, status, error);
+}

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The state of meshsync_table_load(). load_plan.c matches the input's columns with the table's.
+ * load.c then reads and checks a group of rows, which stay in the input's batches, and load_write.c
+ * writes the group in the order of its keys. Sorted keys make each commit touch few pages of the
+ * store, and bring repeated keys together.
+ */
+#ifndef MSY_TABLE_LOAD_H
+#define MSY_TABLE_LOAD_H
+
+#include "table/arrow_input.h"
+#include "table/key_set.h"
+#include "table/layout.h"
+#include "table/load_commit.h"
+
+/* A column that the load stores. */
+struct msy_load_column {
+    uint32_t input; /* Its position in the input. */
+    bool safe;      /* True if every value fits without a conversion. */
+};
+
+struct msy_load_batch {
+    struct ArrowArray array;
+    int64_t first;     /* Index of its first row that belongs to the group. */
+    uint32_t row;      /* Number of that row within the group. */
+    uint64_t position; /* Position in the input of the row at index 0. */
+};
+
+struct msy_load_row {
+    uint64_t order; /* The first bytes of the key that are not common to the whole group. */
+    const uint8_t *key;
+    uint32_t row; /* Number within the group. */
+    uint16_t key_len;
+    bool rewrites; /* True if an earlier group wrote this key. */
+};
+
+struct msy_load {
+    meshsync_load_options options;
+    meshsync_load_report report;
+    meshsync_space *space;
+    struct msy_alloc *alloc;
+    struct ArrowSchema schema;
+
+    /* The plan. */
+    struct msy_arena plan;
+    struct msy_arrow_field input;
+    struct msy_name_index input_names;
+    meshsync_table *table; /* A handle that knows exactly the stored columns. */
+    meshsync_column *columns;
+    struct msy_load_column *sources;
+    meshsync_cell *cells;
+    uint32_t columns_count;
+    uint32_t *key_inputs;
+    uint32_t key_count;
+    meshsync_column
+        typed_key[MESHSYNC_KEY_COLUMNS_MAX]; /* The first has no name if keys are text. */
+    uint32_t line_input;                     /* MSY_NAME_ABSENT if there is none. */
+    bool by_column;
+    bool guards; /* True if stored rows must be checked for values that the load would empty. */
+
+    /* The current group. */
+    struct msy_load_batch *batches;
+    uint32_t batches_count, batches_cap;
+    struct msy_load_row *rows;
+    uint32_t rows_count, rows_cap;
+    uint32_t rows_read; /* Includes the rows that have no key. */
+    struct msy_arena keys;
+    size_t key_bytes, cell_bytes;
+
+    struct msy_key_set earlier; /* The keys of earlier groups. */
+    struct msy_arrow_reader reader;
+    struct msy_buf key;
+    meshsync_snapshot *snapshot; /* Open only while `guards` needs it. */
+    meshsync_error error;
+};
+
+/* One row of the input. */
+struct msy_load_place {
+    const struct msy_load_batch *batch;
+    int64_t index;
+};
+
+/* Makes the plan from load->schema. The caller has acquired the table (load_plan.c). */
+meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table);
+/* Sorts the group, resolves repeated keys, and writes it (load_write.c). */
+meshsync_status msy_load_write(struct msy_load *load, bool last);
+
+/* Reads stored column i of a row into load->cells[i], converted to the column's type. */
+meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, uint32_t i);
+/* Returns a row's line, or else its position in the input. */
+uint64_t msy_load_position(struct msy_load *load, struct msy_load_place at);
+/* Returns "line" or "row", whichever msy_load_position() counts. */
+const char *msy_load_unit(const struct msy_load *load);
+/* Prefixes load->error with a row's position, its key unless that is empty, and a column unless
+ * that is NULL. Returns `status`. */
+meshsync_status msy_load_fail(struct msy_load *load, meshsync_status status,
+                              struct msy_load_place at, meshsync_bytes key, const char *column);
+/* Calls the progress callback. Returns E_CANCELLED or OK. */
+meshsync_status msy_load_progress(struct msy_load *load);
+
+#endif

@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which input columns of a load form the key, which are stored, and with which types. */
+#include <stdio.h>
+
+#include "api/check_arguments.h"
+#include "table/load.h"
+#include "table/table.h"
+
+enum { PLAN_NAME_BYTES = 48 };
+
+/* What is known about one input column. */
+struct plan_input {
+    bool in_key, stored, clashes;
+    uint32_t column; /* Its position in load->columns, if it is stored. */
+};
+
+static meshsync_status plan_find(struct msy_load *load, const char *name, uint32_t *input)
+{
+    char shown[PLAN_NAME_BYTES];
+    char list[128] = "";
+    if (name == NULL) {
+        return msy_fail(&load->error, MESHSYNC_E_INVALID, "options: a key column's name is NULL");
+    }
+    *input = msy_name_index_find(&load->input_names, msy_key_name(name));
+    if (*input != MSY_NAME_ABSENT) {
+        return MESHSYNC_OK;
+    }
+    for (size_t i = 0, len = 0; i < load->input.children_count; i++) {
+        if (i == load->line_input) {
+            continue;
+        }
+        msy_text_escape(load->input.children[i].name, shown, sizeof shown);
+        if (len + strlen(shown) + sizeof ", \"\", ..." > sizeof list) {
+            memcpy(list + len, ", ...", sizeof ", ...");
+            break;
+        }
+        len +=
+            (size_t)snprintf(list + len, sizeof list - len, "%s\"%s\"", len > 0 ? ", " : "", shown);
+    }
+    msy_text_escape(name, shown, sizeof shown);
+    return msy_fail(&load->error, MESHSYNC_E_INVALID, "the input has no column \"%s\"; it has %s",
+                    shown, list[0] != '\0' ? list : "none");
+}
+
+static meshsync_status plan_key(struct msy_load *load, const meshsync_table_info *info,
+                                struct plan_input *inputs)
+{
+    const meshsync_load_options *options = &load->options;
+    const size_t count = options->key_count > 0 ? options->key_count : info->key_count;
+    if (count == 0) {
+        return msy_fail(&load->error, MESHSYNC_E_INVALID,
+                        "the table has no typed key: set key to the columns that form the key");
+    }
+    if (info->key_count > 0 ? count != info->key_count : count > MESHSYNC_PATH_BYTES_MAX) {
+        return msy_fail(&load->error, MESHSYNC_E_INVALID,
+                        "the table's key cannot be made of %zu columns", count);
+    }
+    load->key_inputs = (uint32_t *)msy_arena_take(&load->plan, count * sizeof *load->key_inputs);
+    if (load->key_inputs == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    load->key_count = (uint32_t)count;
+    for (size_t i = 0; i < count; i++) {
+        const meshsync_status status =
+            plan_find(load, options->key_count > 0 ? options->key[i] : info->key[i].name,
+                      &load->key_inputs[i]);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        inputs[load->key_inputs[i]].in_key = true;
+    }
+    for (size_t i = 0; i < info->key_count; i++) {
+        load->typed_key[i] = (meshsync_column){
+            msy_arena_text(&load->plan, msy_key_name(info->key[i].name)), info->key[i].type};
+        if (load->typed_key[i].name == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+static void plan_store(struct msy_load *load, struct plan_input *inputs, uint32_t input,
+                       const meshsync_type *type)
+{
+    const struct msy_arrow_field *field = &load->input.children[input];
+    const meshsync_type read = msy_type_of((meshsync_kind)field->kind);
+    if (!inputs[input].stored) {
+        inputs[input].stored = true;
+        inputs[input].column = load->columns_count++;
+    }
+    const uint32_t at = inputs[input].column;
+    load->columns[at] = (meshsync_column){field->name, *type};
+    load->sources[at] = (struct msy_load_column){
+        .input = input, .safe = field->form <= MSY_ARROW_NUMBER && msy_type_equal(&read, type)};
+}
+
+/* Stores the input columns that are among these columns of the table. They keep the table's order,
+ * so that a load of all columns uses the table's layout. */
+static void plan_known(struct msy_load *load, struct plan_input *inputs, struct msy_columns known,
+                       bool overrides)
+{
+    for (size_t i = 0; i < known.count; i++) {
+        const uint32_t input =
+            msy_name_index_find(&load->input_names, msy_key_name(known.items[i].name));
+        if (input == MSY_NAME_ABSENT || input == load->line_input) {
+            load->guards = load->options.mode == MESHSYNC_ROW_REPLACE;
+        } else {
+            inputs[input].clashes = inputs[input].stored && !overrides;
+            plan_store(load, inputs, input, &known.items[i].type);
+        }
+    }
+}
+
+static meshsync_status plan_new_columns(struct msy_load *load, struct plan_input *inputs,
+                                        const char *table, bool allowed)
+{
+    for (uint32_t i = 0; i < load->input.children_count; i++) {
+        const struct msy_arrow_field *field = &load->input.children[i];
+        const bool is_new = !inputs[i].stored && !inputs[i].in_key && i != load->line_input;
+        char shown[PLAN_NAME_BYTES];
+        msy_text_escape(field->name, shown, sizeof shown);
+        if (inputs[i].clashes) {
+            return msy_fail(&load->error, MESHSYNC_E_TYPE,
+                            "column \"%s\" has several types: open the table with the one to write",
+                            shown);
+        }
+        if (is_new && !allowed) {
+            return msy_fail(&load->error, MESHSYNC_E_INVALID,
+                            "table %s has no columns for \"%s\": leave it out, or set add_columns",
+                            table, shown);
+        }
+        if (is_new && field->type.kind != MESHSYNC_KIND_NULL) {
+            plan_store(load, inputs, i, &field->type);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table,
+                                    meshsync_table_info *info, struct plan_input *inputs)
+{
+    const struct msy_layout *declared = msy_table_declared(table);
+    const struct msy_columns given = {declared != NULL ? declared->columns : NULL,
+                                      declared != NULL ? declared->columns_count : 0};
+    if (declared != NULL && declared->key_count > 0) {
+        info->key = declared->key;
+        info->key_count = declared->key_count;
+    }
+    meshsync_status status = plan_key(load, info, inputs);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    plan_known(load, inputs, (struct msy_columns){info->columns, info->columns_count}, false);
+    plan_known(load, inputs, given, true);
+    status =
+        plan_new_columns(load, inputs, msy_table_name(table),
+                         load->options.add_columns != 0 || info->columns_count + given.count == 0);
+    load->by_column = info->by_column != 0;
+    const meshsync_table_options options = {.size = sizeof options,
+                                            .columns = load->columns,
+                                            .columns_count = load->columns_count,
+                                            .key = load->typed_key,
+                                            .key_count = info->key_count,
+                                            .by_column = load->by_column ? 1 : 0,
+                                            .missing_ok = 1};
+    return status == MESHSYNC_OK
+               ? meshsync_table_open((meshsync_space *)load->space->handle, msy_table_name(table),
+                                     &options, &load->table, &load->error)
+               : status;
+}
+
+/* Gets the table's columns. Those that the caller's transaction adds count too. */
+static meshsync_status plan_info(struct msy_load *load, meshsync_table *table,
+                                 meshsync_table_info *info)
+{
+    meshsync_snapshot *handle = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_status status =
+        load->options.txn != NULL
+            ? meshsync_txn_snapshot(load->options.txn, &handle, &load->error)
+            : meshsync_snapshot_open((meshsync_space *)load->space->handle, &handle, &load->error);
+    if (status == MESHSYNC_OK) {
+        snapshot = (meshsync_snapshot *)msy_handle_get(handle, MSY_HANDLE_SNAPSHOT, &status, NULL);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_table_info(table, snapshot, info, &load->error);
+    }
+    load->snapshot = handle; /* The columns are valid only while it is open. */
+    return status;
+}
+
+meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table)
+{
+    meshsync_table_info info = {.size = sizeof info};
+    meshsync_status status =
+        msy_arrow_parse(&load->schema, &load->plan, &load->input, &load->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const size_t count = load->input.children_count;
+    struct plan_input *inputs =
+        (struct plan_input *)msy_arena_take(&load->plan, count * sizeof *inputs);
+    load->columns = (meshsync_column *)msy_arena_take(&load->plan, count * sizeof *load->columns);
+    load->sources =
+        (struct msy_load_column *)msy_arena_take(&load->plan, count * sizeof *load->sources);
+    load->cells = (meshsync_cell *)msy_arena_take(&load->plan, count * sizeof *load->cells);
+    if (inputs == NULL || load->columns == NULL || load->sources == NULL || load->cells == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        inputs[i] = (struct plan_input){.stored = false};
+        status = msy_name_index_add(&load->input_names, load->alloc,
+                                    msy_key_name(load->input.children[i].name), i);
+    }
+    load->line_input = MSY_NAME_ABSENT;
+    if (status == MESHSYNC_OK && load->options.line_column != NULL) {
+        status = plan_find(load, load->options.line_column, &load->line_input);
+        if (status == MESHSYNC_OK &&
+            (load->input.children[load->line_input].form != MSY_ARROW_NUMBER ||
+             !msy_kind_is_integer(load->input.children[load->line_input].kind))) {
+            return msy_fail(&load->error, MESHSYNC_E_INVALID, "line_column must hold integers");
+        }
+    }
+    status = status == MESHSYNC_OK ? plan_info(load, table, &info) : status;
+    return status == MESHSYNC_OK ? plan_columns(load, table, &info, inputs) : status;
+}

@@ -1,0 +1,302 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sorts a group of a load's rows by key, resolves repeated keys, and writes the rows in
+ * transactions. */
+#include <stdlib.h>
+
+#include "api/check_arguments.h"
+#include "table/key_encoding.h"
+#include "table/load.h"
+#include "table/table.h"
+
+/* A transaction is committed when it reaches either size. Larger ones are no faster, and the writer
+ * needs more memory for them. */
+enum { WRITE_TXN_OPS = 32768, WRITE_TXN_BYTES = 4 << 20 };
+
+static meshsync_bytes write_key(const struct msy_load_row *row)
+{
+    return msy_bytes(row->key, row->key_len);
+}
+
+static struct msy_load_place write_place(const struct msy_load *load, uint32_t row)
+{
+    uint32_t low = 0;
+    for (uint32_t high = load->batches_count; high - low > 1;) {
+        const uint32_t middle = low + (high - low) / 2;
+        *(load->batches[middle].row <= row ? &low : &high) = middle;
+    }
+    const struct msy_load_batch *batch = &load->batches[low];
+    return (struct msy_load_place){batch, batch->first + (row - batch->row)};
+}
+
+/* ---- Sorting and repeated keys ---- */
+
+static int write_order(const void *a, const void *b)
+{
+    const struct msy_load_row *left = (const struct msy_load_row *)a;
+    const struct msy_load_row *right = (const struct msy_load_row *)b;
+    if (left->order != right->order) {
+        return left->order < right->order ? -1 : 1;
+    }
+    const int order = msy_bytes_compare(write_key(left), write_key(right));
+    return order != 0 ? order : (left->row > right->row) - (left->row < right->row);
+}
+
+static void write_sort(struct msy_load_row *rows, uint32_t count)
+{
+    size_t common = rows->key_len;
+    bool sorted = true;
+    for (uint32_t i = 1; i < count; i++) {
+        size_t same = 0;
+        while (same < common && same < rows[i].key_len && rows[i].key[same] == rows->key[same]) {
+            same++;
+        }
+        common = same;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        uint8_t bytes[sizeof rows->order] = {0};
+        const size_t len = rows[i].key_len - common;
+        memcpy(bytes, rows[i].key + common, len < sizeof bytes ? len : sizeof bytes);
+        rows[i].order = msy_get_be64(bytes);
+        sorted = sorted && (i == 0 || write_order(&rows[i - 1], &rows[i]) < 0);
+    }
+    if (!sorted) {
+        qsort(rows, count, sizeof *rows, write_order);
+    }
+}
+
+/* The repeated key that comes first in the input. */
+struct write_repeat {
+    struct msy_load_row second; /* Its key is NULL if no key is repeated. */
+    uint64_t first;
+};
+
+/* Keeps one row of each key in load->rows. */
+static meshsync_status write_unique(struct msy_load *load, bool last, struct write_repeat *repeat)
+{
+    const struct msy_load_row *rows = load->rows;
+    const bool remember = !last || load->earlier.count > 0;
+    const bool keep_last = load->options.duplicates == MESHSYNC_DUPLICATES_LAST;
+    uint32_t kept = 0;
+    for (uint32_t from = 0, to = 1; from < load->rows_count; from = to++) {
+        while (to < load->rows_count && rows[to].order == rows[from].order &&
+               msy_bytes_equal(write_key(&rows[to]), write_key(&rows[from]))) {
+            to++;
+        }
+        uint64_t first = remember || to - from > 1
+                             ? msy_load_position(load, write_place(load, rows[from].row))
+                             : 0;
+        const meshsync_status status =
+            remember ? msy_key_set_add(&load->earlier, write_key(&rows[from]), &first)
+                     : MESHSYNC_OK;
+        if (status == MESHSYNC_E_NO_MEMORY) {
+            return status;
+        }
+        const bool earlier = status == MESHSYNC_E_EXISTS;
+        const uint32_t second = earlier ? from : from + 1;
+        if (second < to && (repeat->second.key == NULL || rows[second].row < repeat->second.row)) {
+            *repeat = (struct write_repeat){rows[second], first};
+        }
+        load->report.skipped += load->options.duplicates != 0 ? to - second : 0;
+        if (!earlier || keep_last) {
+            load->rows[kept] = rows[keep_last ? to - 1 : from];
+            load->rows[kept++].rewrites = earlier;
+        }
+    }
+    load->rows_count = kept;
+    return MESHSYNC_OK;
+}
+
+/* ---- Transactions ---- */
+
+struct write_run {
+    struct msy_load *load;
+    meshsync_table *table;
+    uint32_t next;    /* The next row to put in a transaction. */
+    uint32_t started; /* The rows before this one are committed or in the running commit. */
+    uint32_t done;    /* The rows before this one are committed. */
+    bool direct;      /* True if the next transaction must not be committed in the background. */
+    struct msy_load_commit commit;
+};
+
+static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
+{
+    struct msy_load *load = run->load;
+    const struct msy_load_row *row = &load->rows[run->next];
+    const struct msy_load_place at = write_place(load, row->row);
+    /* The handle knows only the input's columns, so replacing keeps the others. Without any, it
+     * knows all the table's columns instead. */
+    const meshsync_table_write write = {.size = sizeof write,
+                                        .key = write_key(row),
+                                        .cells = load->cells,
+                                        .cells_count = load->columns_count,
+                                        .mode = load->columns_count > 0 ? MESHSYNC_ROW_REPLACE
+                                                                        : MESHSYNC_ROW_UPDATE};
+    meshsync_status status = MESHSYNC_OK;
+    msy_arrow_reader_reset(&load->reader);
+    for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
+        status = msy_load_cell(load, at, i);
+    }
+    status = status == MESHSYNC_OK ? msy_table_put(run->table, txn, &write, &load->error) : status;
+    run->next += status == MESHSYNC_OK ? 1 : 0;
+    return status == MESHSYNC_OK ? status : msy_load_fail(load, status, at, write.key, NULL);
+}
+
+/* Adds the rows from run->done up to `to` to the report. */
+static void write_count(struct write_run *run, uint32_t to)
+{
+    for (; run->done < to; run->done++) {
+        run->load->report.rows += run->load->rows[run->done].rewrites ? 0 : 1;
+    }
+}
+
+static void write_committed(struct write_run *run, const meshsync_token *version)
+{
+    write_count(run, run->started);
+    if (version->len > 0) {
+        run->load->report.version = *version;
+        run->load->report.commits += 1;
+    }
+}
+
+static meshsync_status write_fill(struct write_run *run, meshsync_txn *txn)
+{
+    struct msy_load *load = run->load;
+    const struct msy_request *request = &msy_load_txn(txn, NULL)->work.request;
+    const uint32_t first = run->next;
+    meshsync_status status = meshsync_txn_explain(txn, load->options.lineage, &load->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_set_load(txn, load->report.id, &load->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_set_ttl(txn, load->options.ttl_ms, &load->error);
+    }
+    while (status == MESHSYNC_OK && run->next < load->rows_count &&
+           run->next - first < WRITE_TXN_OPS && request->intents_count < WRITE_TXN_OPS &&
+           request->bytes.len < WRITE_TXN_BYTES) {
+        status = write_row(run, txn);
+    }
+    msy_table_put_pause(txn);
+    /* A row that did not fit starts the next transaction. */
+    return status == MESHSYNC_E_LIMIT && run->next > first ? MESHSYNC_OK : status;
+}
+
+/* Waits for the running commit, if there is one. Its failure takes precedence over `status`. */
+static meshsync_status write_wait(struct write_run *run, meshsync_status status)
+{
+    meshsync_token version = {.len = 0};
+    if (run->commit.node == NULL) {
+        return status;
+    }
+    const meshsync_status result = msy_load_commit_wait(&run->commit, &version, &run->load->error);
+    if (result != MESHSYNC_OK) {
+        return result;
+    }
+    write_committed(run, &version);
+    return status == MESHSYNC_OK ? msy_load_progress(run->load) : status;
+}
+
+static meshsync_status write_commit(struct write_run *run, meshsync_txn *txn, bool last)
+{
+    struct msy_load *load = run->load;
+    meshsync_txn *object = msy_load_txn(txn, NULL);
+    const bool ends = run->next == load->rows_count;
+    const meshsync_commit_options options = {.size = sizeof options,
+                                             .ack = ends && last ? load->options.ack : 0,
+                                             .mass = load->options.mass};
+    meshsync_token version = {.len = 0};
+    run->started = run->next;
+    /* The first commit may create the table and record its columns, which the next one must see. */
+    if (!ends && !run->direct && load->report.commits > 0 &&
+        object->work.request.intents_count > 0) {
+        msy_load_commit_start(&run->commit, object, options.mass != 0);
+        return MESHSYNC_OK;
+    }
+    run->direct = false;
+    const meshsync_status status = meshsync_txn_commit(txn, &options, &version, &load->error);
+    if (status == MESHSYNC_OK || version.len > 0) {
+        write_committed(run, &version);
+    }
+    return status == MESHSYNC_OK ? msy_load_progress(load) : status;
+}
+
+static meshsync_status write_transactions(struct write_run *run, bool last)
+{
+    struct msy_load *load = run->load;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && run->next < load->rows_count) {
+        meshsync_txn *txn = NULL;
+        status = meshsync_txn_begin((meshsync_space *)load->space->handle, &txn, &load->error);
+        status = status == MESHSYNC_OK ? write_fill(run, txn) : status;
+        const bool waits = run->commit.node != NULL;
+        status = write_wait(run, status);
+        if (status == MESHSYNC_OK) {
+            status = write_commit(run, txn, last);
+            continue;
+        }
+        meshsync_txn_abort(txn);
+        if (status == MESHSYNC_E_CONFLICT && waits) {
+            /* Another writer changed a row. Only a direct commit combines the two writes. */
+            run->next = run->done;
+            run->direct = true;
+            status = MESHSYNC_OK;
+        }
+    }
+    return status;
+}
+
+static meshsync_status write_in_transaction(struct write_run *run)
+{
+    struct msy_load *load = run->load;
+    meshsync_txn *txn = load->options.txn;
+    meshsync_txn *object = msy_load_txn(txn, &load->error);
+    if (object == NULL) {
+        return load->error.status;
+    }
+    const uint64_t ttl_ms = object->ttl_ms;
+    const uint64_t due_ms = object->due_ms;
+    meshsync_status status = load->options.lineage != NULL
+                                 ? meshsync_txn_explain(txn, load->options.lineage, &load->error)
+                                 : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && load->options.ttl_ms != 0) {
+        status = meshsync_txn_set_ttl(txn, load->options.ttl_ms, &load->error);
+    }
+    while (status == MESHSYNC_OK && run->next < load->rows_count) {
+        status = write_row(run, txn);
+    }
+    msy_table_put_pause(txn);
+    object->ttl_ms = ttl_ms;
+    object->due_ms = due_ms;
+    write_count(run, run->next);
+    return status == MESHSYNC_OK ? msy_load_progress(load) : status;
+}
+
+meshsync_status msy_load_write(struct msy_load *load, bool last)
+{
+    struct write_run run = {.load = load};
+    struct write_repeat repeat = {.first = 0};
+    if (load->rows_count == 0) {
+        return MESHSYNC_OK;
+    }
+    write_sort(load->rows, load->rows_count);
+    meshsync_status status = write_unique(load, last, &repeat);
+    if (status == MESHSYNC_OK && repeat.second.key != NULL &&
+        load->options.duplicates == MESHSYNC_DUPLICATES_REFUSE) {
+        status =
+            msy_fail(&load->error, MESHSYNC_E_INVALID,
+                     "the key is repeated from %s %llu: choose a unique key, or set duplicates",
+                     msy_load_unit(load), (unsigned long long)repeat.first);
+        return msy_load_fail(load, status, write_place(load, repeat.second.row),
+                             write_key(&repeat.second), NULL);
+    }
+    if (status == MESHSYNC_OK && load->options.check_only != 0) {
+        write_count(&run, load->rows_count);
+        return MESHSYNC_OK;
+    }
+    status =
+        status == MESHSYNC_OK ? msy_table_acquire(load->table, &run.table, &load->error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return msy_table_release(run.table, load->options.txn != NULL ? write_in_transaction(&run)
+                                                                  : write_transactions(&run, last));
+}
