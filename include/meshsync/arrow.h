@@ -103,9 +103,9 @@ typedef struct meshsync_arrow_options {
  * missing number as 0, with its validity bit cleared.
  *
  * The table's columns are followed by the undeclared members of the rows, each with the narrowest
- * type that holds all its values. A member that has the name of a key column is omitted if it always
- * equals the key, and otherwise gets an underscore appended. The column "key" has the type "bytes"
- * if any key is not UTF-8. The snapshot does not expire during the call.
+ * type that holds all its values. A member that has the name of a key column is omitted if it
+ * always equals the key, and otherwise gets an underscore appended. The column "key" has the type
+ * "bytes" if any key is not UTF-8. The snapshot does not expire during the call.
  *
  * @param[in]  options  The options, or NULL for the whole table.
  * @param[out] schema   Receives the schema. Call its release callback.

@@ -1,0 +1,593 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tests loading hand-built Arrow arrays into tables, and reading tables as Arrow arrays. */
+#include "unit/api/api_kit.h"
+
+#include <errno.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "node/node.h"
+#include "table/arrow_builder.h"
+
+static char folder[API_PATH_BYTES_MAX];
+static meshsync_node *node;
+static meshsync_space *space;
+static meshsync_table *table;
+static meshsync_error error;
+
+static void reopen(const char *name, const meshsync_column *columns, size_t count, int by_column)
+{
+    const meshsync_table_options options = {.size = sizeof options,
+                                            .columns = columns,
+                                            .columns_count = count,
+                                            .create = 1,
+                                            .by_column = by_column};
+    meshsync_table_close(table);
+    API_OK(meshsync_table_open(space, name, &options, &table, &error));
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    api_folder(folder);
+    node = api_open(folder);
+    space = api_space(node);
+    table = NULL;
+    reopen("rows", NULL, 0, 0);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
+    api_remove(folder);
+    return 0;
+}
+
+/* ---- Input ---- */
+
+/* An array that borrows its buffers. */
+struct column {
+    struct ArrowSchema schema, *schemas[8];
+    struct ArrowArray array, *arrays[8];
+    const void *buffers[4];
+};
+
+static struct column *column(const char *name, const char *format, int64_t length,
+                             const void *first, const void *second)
+{
+    static struct column pool[64];
+    static size_t next;
+    struct column *made = &pool[next++ % 64];
+    *made = (struct column){.schema = {.format = format, .name = name, .children = made->schemas},
+                            .array = {.length = length,
+                                      .n_buffers = 1 + (first != NULL) + (second != NULL),
+                                      .buffers = made->buffers,
+                                      .children = made->arrays},
+                            .buffers = {NULL, first, second}};
+    return made;
+}
+
+static struct column *with(struct column *parent, struct column *child)
+{
+    parent->schemas[parent->schema.n_children++] = &child->schema;
+    parent->arrays[parent->array.n_children++] = &child->array;
+    return parent;
+}
+
+/* A frame with the columns "id" and `other`. */
+static struct column *frame(const int64_t *ids, int64_t length, struct column *other)
+{
+    return with(with(column("", "+s", length, NULL, NULL), column("id", "l", length, ids, NULL)),
+                other);
+}
+
+/* A stream that slices a frame into batches. */
+static struct source {
+    struct column *frame;
+    int64_t batch_rows, next, fail_at;
+    int held; /* Number of batches and schemas that were not released yet. */
+} source;
+
+static void release_schema(struct ArrowSchema *schema)
+{
+    source.held -= 1;
+    schema->release = NULL;
+}
+
+static void release_array(struct ArrowArray *array)
+{
+    source.held -= 1;
+    array->release = NULL;
+}
+
+static int get_schema(struct ArrowArrayStream *stream, struct ArrowSchema *out)
+{
+    (void)stream;
+    *out = source.frame->schema;
+    out->release = release_schema;
+    source.held += 1;
+    return 0;
+}
+
+static int get_next(struct ArrowArrayStream *stream, struct ArrowArray *out)
+{
+    const int64_t left = source.frame->array.length - source.next;
+    (void)stream;
+    if (source.fail_at > 0 && source.next >= source.fail_at) {
+        return EIO;
+    }
+    *out = source.frame->array;
+    out->offset += source.next;
+    out->length = source.batch_rows > 0 && source.batch_rows < left ? source.batch_rows : left;
+    out->release = left > 0 ? release_array : NULL;
+    source.held += left > 0;
+    source.next += out->length;
+    return 0;
+}
+
+static const char *get_last_error(struct ArrowArrayStream *stream)
+{
+    (void)stream;
+    return "the cable was cut";
+}
+
+static void release_stream(struct ArrowArrayStream *stream)
+{
+    (void)stream;
+    fail_msg("the load released its stream");
+}
+
+static meshsync_load_report report;
+
+static meshsync_status load(struct column *input, meshsync_load_options options)
+{
+    static const char *const id[] = {"id"};
+    struct ArrowArrayStream stream = {get_schema, get_next, get_last_error, release_stream, NULL};
+    source.frame = input;
+    options.size = sizeof options;
+    if (options.key == NULL) {
+        options.key = id;
+        options.key_count = 1;
+    }
+    report.size = sizeof report;
+    const meshsync_status status = meshsync_table_load(table, &stream, &options, &report, &error);
+    assert_int_equal(source.held, 0);
+    source = (struct source){.frame = NULL};
+    return status;
+}
+
+#define LOAD(input, ...) load((input), (meshsync_load_options){.size = 0, __VA_ARGS__})
+
+static void refused(meshsync_status got, meshsync_status expected, const char *words)
+{
+    if (got != expected || strstr(error.message, words) == NULL) {
+        fail_msg("status %d, \"%s\"; expected %d, \"%s\"", got, error.message, expected, words);
+    }
+}
+
+/* ---- Output ---- */
+
+static struct ArrowSchema schema;
+static struct ArrowArray array;
+
+static meshsync_status export_rows(meshsync_arrow_options options)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_status status = meshsync_snapshot_open(space, &snapshot, &error);
+    options.size = sizeof options;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_table_to_arrow(table, snapshot, &options, &schema, &array, &error);
+    }
+    meshsync_snapshot_close(snapshot);
+    return status;
+}
+
+#define EXPORT(...) export_rows((meshsync_arrow_options){.size = 0, __VA_ARGS__})
+
+static int64_t count_rows(void)
+{
+    API_OK(EXPORT());
+    const int64_t rows = array.length;
+    msy_arrow_release(&schema, &array);
+    return rows;
+}
+
+/* Compares a row with text of the form name:type=json, for each cell. */
+static void expect_row(const char *key, const char *expected)
+{
+    char text[512] = "";
+    char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_table_row row = {.size = sizeof row};
+    API_OK(meshsync_snapshot_open(space, &snapshot, &error));
+    API_OK(meshsync_table_get(table, snapshot, meshsync_bytes_of(key), &row, &error));
+    for (size_t i = 0, at = 0; i < row.cells_count; i++) {
+        at += (size_t)sprintf(text + at, "%s%s:%s=", i > 0 ? " " : "", row.cells[i].name,
+                              meshsync_type_format(&row.cells[i].type, type));
+        size_t len = sizeof text - 1 - at;
+        API_OK(meshsync_cell_json(&row.cells[i], text + at, &len, &error));
+        at += len;
+    }
+    meshsync_snapshot_close(snapshot);
+    assert_string_equal(text, expected);
+}
+
+static void put_json(const char *key, const char *json)
+{
+    meshsync_txn *txn = NULL;
+    meshsync_bytes part;
+    const meshsync_path path = api_path(&part, key, NULL);
+    const meshsync_value value = {.type = MESHSYNC_VALUE_JSON, .bytes = meshsync_bytes_of(json)};
+    API_OK(meshsync_txn_begin(space, &txn, &error));
+    API_OK(meshsync_txn_put(txn, "rows", &path, &value, NULL, &error));
+    API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
+}
+
+static const int64_t ids[] = {0, 1, 2, 3};
+
+/* ---- Loading ---- */
+
+/* Loads the second value of a column into a new table. */
+static void expect_value(struct column *values, const char *expected)
+{
+    static int tables;
+    char name[16];
+    struct column *input = frame(ids, 2, values);
+    input->array.offset = 1;
+    input->array.length = 1;
+    snprintf(name, sizeof name, "t%d", tables++);
+    reopen(name, NULL, 0, tables % 2);
+    API_OK(LOAD(input));
+    expect_row("1", expected);
+}
+
+static struct column *sliced(struct column *values, int64_t offset)
+{
+    values->array.offset = offset;
+    return values;
+}
+
+static void test_reads_sliced_arrays_of_each_layout(void **state)
+{
+    static const int32_t ends[] = {0, 1, 3, 6};
+    static const int32_t sizes[] = {9, 9, 2};
+    static const int64_t numbers[] = {5, 6, -7, 8, 9, 10, 11};
+    static const int32_t views[] = {1, 'a', 0, 0, 13, 0, 0, 2};
+    static const int64_t view_sizes[] = {15};
+    static const uint8_t bits[] = {0x00, 0x02};
+    (void)state;
+    expect_value(sliced(column("x", "b", 2, bits, NULL), 8), "x:bool=true");
+    expect_value(sliced(column("x", "u", 2, ends, "abcdef"), 1), "x:str=\"def\"");
+    expect_value(sliced(column("x", "d:5,2,64", 2, numbers, NULL), 1), "x:decimal(5,2)=\"-0.07\"");
+    expect_value(column("x", "d:5,-2,64", 2, numbers, NULL), "x:decimal(7,0)=\"600\"");
+    expect_value(column("x", "tdD", 2, ends, NULL), "x:date=\"1970-01-02\"");
+    expect_value(with(sliced(column("x", "+l", 2, ends, NULL), 1),
+                      sliced(column("", "l", 6, numbers, NULL), 1)),
+                 "x:list[i8]=[9,10,11]");
+    expect_value(
+        with(sliced(column("x", "+vl", 2, ends, sizes), 1), column("", "l", 7, numbers, NULL)),
+        "x:list[i8]=[8,9]");
+    expect_value(with(sliced(column("x", "+w:2", 2, NULL, NULL), 1),
+                      sliced(column("", "l", 6, numbers, NULL), 1)),
+                 "x:i8[2]=[10,11]");
+    expect_value(with(sliced(column("x", "+s", 2, NULL, NULL), 1),
+                      sliced(column("a", "l", 3, numbers, NULL), 2)),
+                 "x:json={\"a\":9}");
+
+    struct column *values = column("x", "vu", 2, views, "..thirteen char");
+    values->buffers[3] = view_sizes;
+    values->array.n_buffers = 4;
+    expect_value(values, "x:str=\"thirteen char\"");
+    values = column("x", "i", 2, ends, NULL);
+    struct column *words = sliced(column("", "u", 2, ends, "abcdef"), 1);
+    values->schema.dictionary = &words->schema;
+    values->array.dictionary = &words->array;
+    expect_value(values, "x:str=\"def\"");
+    values = sliced(column("x", "+r", 2, NULL, NULL), 2);
+    values->array.n_buffers = 0;
+    with(with(values, sliced(column("ends", "i", 3, ends, NULL), 1)),
+         column("values", "l", 3, numbers, NULL));
+    expect_value(values, "x:i8=-7");
+}
+
+static void test_refuses_bad_input_and_writes_nothing(void **state)
+{
+    static const int64_t ticks[] = {1000, 1001};
+    static const int32_t backwards[] = {0, 2, 1};
+    static const int32_t ends[] = {0, 1, 2};
+    static const char *const other[] = {"other"};
+    (void)state;
+    refused(LOAD(frame(ids, 2, column("x", "tsn:", 2, ticks, NULL))), MESHSYNC_E_TYPE,
+            "row 1, key \"1\", column \"x\": ");
+    assert_non_null(strstr(error.message, "; nothing was written"));
+    refused(LOAD(frame(ids, 2, column("x", "+ud:0", 2, ticks, NULL))), MESHSYNC_E_TYPE,
+            "column \"x\"");
+    refused(LOAD(frame(ids, 2, column("x", "u", 2, backwards, "ab"))), MESHSYNC_E_INVALID,
+            "out of range");
+    refused(LOAD(frame(ids, 2, column("x", "u", 2, ends, "a\xff"))), MESHSYNC_E_INVALID, "UTF-8");
+    refused(LOAD(frame(ids, 2, column("x", "l", 1, ticks, NULL))), MESHSYNC_E_INVALID,
+            "does not match its schema");
+    refused(LOAD(frame(ids, 2, column("id", "l", 2, ticks, NULL))), MESHSYNC_E_INVALID, "repeated");
+    refused(LOAD(frame(ids, 2, column("x", "l", 2, ticks, NULL)), .key = other, .key_count = 1),
+            MESHSYNC_E_INVALID, "no column \"other\"; it has \"id\", \"x\"");
+    source = (struct source){.batch_rows = 1, .fail_at = 1};
+    refused(LOAD(frame(ids, 2, column("x", "l", 2, ticks, NULL))), MESHSYNC_E_INVALID,
+            "the cable was cut");
+    API_OK(LOAD(frame(ids, 2, column("x", "l", 2, ticks, NULL)), .check_only = 1));
+    assert_int_equal(report.rows, 2);
+    assert_int_equal(count_rows(), 0);
+
+    /* Neither the failures nor a column of the null type have fixed the type of x. */
+    API_OK(LOAD(frame(ids, 2, column("x", "n", 2, NULL, NULL))));
+    API_OK(LOAD(frame(ids, 2, column("x", "u", 2, ends, "ab"))));
+    expect_row("1", "x:str=\"b\"");
+}
+
+static void test_missing_and_repeated_keys(void **state)
+{
+    static const int32_t ends[] = {0, 3, 4, 4};
+    static const int32_t other_ends[] = {0, 1, 4, 5};
+    static const int64_t lines[] = {2, 5, 9};
+    static const char *const both[] = {"a", "b"};
+    static const double reals[] = {7.0, NAN};
+    (void)state;
+    struct column *input = frame(ids, 3, column("a", "u", 3, ends, "p/qp"));
+    with(with(input, column("b", "u", 3, other_ends, "rq/rs")),
+         column("line", "l", 3, lines, NULL));
+    meshsync_load_options options = {.key = both, .key_count = 2, .line_column = "line"};
+    refused(load(input, options), MESHSYNC_E_INVALID, "line 9, column \"a\": the key is missing");
+    options.skip_missing_keys = 1;
+    refused(load(input, options), MESHSYNC_E_INVALID,
+            "line 5, key \"p/q/r\": the key is repeated from line 2");
+    options.duplicates = MESHSYNC_DUPLICATES_FIRST;
+    API_OK(load(input, options));
+    assert_true(report.rows == 1 && report.skipped == 2);
+    expect_row("p/q/r", "id:i8=0");
+    options.duplicates = MESHSYNC_DUPLICATES_LAST;
+    API_OK(load(input, options));
+    expect_row("p/q/r", "id:i8=1");
+
+    input = frame(ids, 2, column("a", "g", 2, reals, NULL));
+    API_OK(LOAD(input, .key = both, .key_count = 1, .skip_missing_keys = 1));
+    assert_true(report.rows == 1 && report.skipped == 1);
+    expect_row("7", "id:i8=0");
+}
+
+static void test_keeps_the_columns_that_the_input_lacks(void **state)
+{
+    (void)state;
+    for (int by_column = 0; by_column < 2; by_column++) {
+        reopen(by_column ? "fields" : "rows", NULL, 0, by_column);
+        API_OK(LOAD(frame(ids, 2, column("x", "l", 2, ids + 1, NULL))));
+        struct column *input = frame(ids, 2, column("y", "l", 2, ids + 2, NULL));
+        refused(LOAD(input), MESHSYNC_E_INVALID, "has no columns for \"y\"");
+        refused(LOAD(input, .add_columns = 1), MESHSYNC_E_INVALID, "key \"0\", column \"x\"");
+        API_OK(LOAD(input, .add_columns = 1, .mode = MESHSYNC_ROW_UPDATE));
+        expect_row("1", "x:i8=2 y:i8=3");
+        const meshsync_undo_selection selection = {.size = sizeof selection, .load = report.id};
+        API_OK(meshsync_undo(space, &selection, NULL, &error));
+        expect_row("1", "x:i8=2 y:null=null");
+    }
+}
+
+static void test_writes_in_the_callers_transaction(void **state)
+{
+    meshsync_txn *txn = NULL;
+    (void)state;
+    API_OK(meshsync_txn_begin(space, &txn, &error));
+    API_OK(LOAD(frame(ids, 3, column("x", "l", 3, ids, NULL)), .txn = txn));
+    assert_true(report.rows == 3 && report.commits == 0 && report.id[0] == '\0');
+    assert_int_equal(count_rows(), 0);
+    API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
+    assert_int_equal(count_rows(), 3);
+}
+
+enum { MANY = 4100 }; /* In batches of one row, this is more than one group. */
+static int64_t many[MANY];
+
+static void test_finds_a_repeated_key_in_a_later_group(void **state)
+{
+    static int64_t positions[MANY];
+    (void)state;
+    for (int64_t i = 0; i < MANY; i++) {
+        many[i] = INT64_MAX - (i < MANY - 1 ? i : 5); /* Long enough to be hashed. */
+        positions[i] = i;
+    }
+    struct column *input = frame(many, MANY, column("x", "l", MANY, positions, NULL));
+    source.batch_rows = 1;
+    refused(LOAD(input), MESHSYNC_E_INVALID, "repeated from row 5");
+    assert_non_null(strstr(error.message, "4096 rows were written: undo load"));
+    assert_non_null(strstr(error.message, report.id));
+    const meshsync_undo_selection selection = {.size = sizeof selection, .load = report.id};
+    API_OK(meshsync_undo(space, &selection, NULL, &error));
+    assert_int_equal(count_rows(), 0);
+    for (int32_t keep = MESHSYNC_DUPLICATES_FIRST; keep <= MESHSYNC_DUPLICATES_LAST; keep++) {
+        source.batch_rows = 1;
+        API_OK(LOAD(input, .duplicates = keep));
+        assert_true(report.rows == MANY - 1 && report.skipped == 1);
+        expect_row("9223372036854775802", keep == 1 ? "x:i8=5" : "x:i8=4099");
+    }
+}
+
+/* Rows of a megabyte each, so that a load of them takes several commits. */
+enum { LARGE_ROWS = 20, LARGE_BYTES = 1 << 20 };
+
+static struct column *large_frame(void)
+{
+    static uint8_t bytes[LARGE_ROWS * LARGE_BYTES];
+    for (int64_t i = 0; i < LARGE_ROWS; i++) {
+        many[i] = 10 + i;
+    }
+    return frame(many, LARGE_ROWS, column("x", "w:1048576", LARGE_ROWS, bytes, NULL));
+}
+
+static int32_t cancel_midway(void *user, uint64_t rows)
+{
+    (void)user;
+    return rows > 4;
+}
+
+static void test_a_cancelled_load_reports_what_it_wrote(void **state)
+{
+    (void)state;
+    refused(LOAD(large_frame(), .progress = cancel_midway), MESHSYNC_E_CANCELLED, report.id);
+    assert_in_range(report.rows, 5, LARGE_ROWS - 1);
+    assert_int_equal(count_rows(), report.rows);
+}
+
+/* Gives each row another column, while the next transaction of the load is already filled. */
+static int32_t write_meanwhile(void *user, uint64_t rows)
+{
+    if (rows == 8 && (*(int *)user)++ == 0) {
+        put_json("18", "{\"other\": 1}");
+    }
+    return 0;
+}
+
+static void test_keeps_a_concurrent_write_to_another_column(void **state)
+{
+    static const char *const other[] = {"other"};
+    const meshsync_bytes key = meshsync_bytes_of("18");
+    int calls = 0;
+    (void)state;
+    API_OK(LOAD(large_frame(), .progress = write_meanwhile, .user = &calls));
+    assert_true(calls > 0 && report.rows == LARGE_ROWS);
+    API_OK(EXPORT(.keys = &key, .keys_count = 1, .columns = other, .columns_count = 1));
+    assert_int_equal(array.children[1]->null_count, 0);
+    msy_arrow_release(&schema, &array);
+    API_OK(EXPORT());
+    assert_true(array.length == LARGE_ROWS && array.children[1]->null_count == 0);
+    msy_arrow_release(&schema, &array);
+}
+
+/* ---- Reading ---- */
+
+static void test_children_outlive_their_parent_and_the_node(void **state)
+{
+    static const float elements[] = {1, 2, 3, 4};
+    const meshsync_bytes keys[] = {meshsync_bytes_of("1"), meshsync_bytes_of("\xff")};
+    API_OK(LOAD(frame(
+        ids, 2, with(column("x", "+w:2", 2, NULL, NULL), column("", "f", 4, elements, NULL)))));
+    API_OK(EXPORT(.keys = keys, .keys_count = 2));
+    assert_string_equal(schema.children[0]->format, "Z");
+    assert_string_equal(schema.children[1]->format, "+w:2");
+    assert_int_equal(array.children[1]->null_count, 1);
+    struct ArrowArray moved = *array.children[1]->children[0];
+    array.children[1]->children[0]->release = NULL;
+    msy_arrow_release(&schema, &array);
+    (void)teardown(state);
+    const float *values = moved.buffers[1];
+    assert_int_equal((uintptr_t)values % 64, 0);
+    assert_true(moved.length == 4 && values[0] == 3 && values[1] == 4 && isnan(values[3]));
+    moved.release(&moved);
+    assert_null(moved.release);
+}
+
+static void test_discovers_and_widens_columns(void **state)
+{
+    static const char *const names[] = {"none", "typo"};
+    (void)state;
+    put_json("a", "{\"key\": \"a\", \"n\": 1, \"none\": null, \"list\": []}");
+    put_json("b", "{\"list\": [2], \"n\": 1.5, \"late\": true}");
+    API_OK(EXPORT());
+    char found[128] = "";
+    for (int64_t i = 0, at = 0; i < schema.n_children; i++) {
+        at += sprintf(found + at, "%s:%s ", schema.children[i]->name, schema.children[i]->format);
+        assert_int_equal(array.children[i]->length, 2);
+    }
+    assert_string_equal(found, "key:U n:g none:U list:+L late:b ");
+    assert_memory_equal(array.children[1]->buffers[1], ((double[]){1, 1.5}), 2 * sizeof(double));
+    msy_arrow_release(&schema, &array);
+
+    put_json("c", "{\"key\": \"other\"}");
+    API_OK(EXPORT());
+    assert_string_equal(schema.children[1]->name, "key_");
+    msy_arrow_release(&schema, &array);
+    put_json("d", "{\"n\": 9007199254740993}");
+    refused(EXPORT(), MESHSYNC_E_TYPE, "key \"d\", column \"n\"");
+    put_json("d", "{\"n\": \"text\"}");
+    refused(EXPORT(), MESHSYNC_E_TYPE, "key \"d\", column \"n\"");
+    refused(EXPORT(.columns = names, .columns_count = 2), MESHSYNC_E_INVALID, "\"typo\"");
+    API_OK(EXPORT(.columns = names, .columns_count = 1));
+    assert_true(array.n_children == 2 && array.children[1]->null_count == 4);
+    msy_arrow_release(&schema, &array);
+    put_json("d", "5");
+    refused(EXPORT(), MESHSYNC_E_TYPE, "key \"d\"");
+}
+
+/* ---- Lack of memory ---- */
+
+static void test_survives_every_failed_allocation(void **state)
+{
+    static const int32_t ends[] = {0, 1, 2};
+    struct msy_alloc *alloc = &api_own(node)->alloc;
+    struct column *item = with(column("", "+s", 2, NULL, NULL), column("a", "u", 2, ends, "ab"));
+    struct column *input = frame(ids, 2, with(column("x", "+l", 2, ends, NULL), item));
+    (void)state;
+    for (int step = 0; step < 2; step++) {
+        bool failed = true;
+        for (uint64_t n = 1; failed; n++) {
+            __atomic_store_n(&alloc->fail_at, n, __ATOMIC_RELAXED);
+            const meshsync_status status = step == 0 ? LOAD(input) : EXPORT();
+            failed = __atomic_exchange_n(&alloc->fail_at, 0, __ATOMIC_RELAXED) == 0;
+            if (status != MESHSYNC_OK) {
+                assert_true(failed);
+                refused(status, MESHSYNC_E_NO_MEMORY, "memory");
+            }
+            msy_arrow_release(&schema, &array);
+        }
+    }
+    expect_row("1", "x:list[json]=[{\"a\":\"b\"}]");
+}
+
+static void test_the_builder_survives_every_failed_allocation(void **state)
+{
+    static const uint8_t bits[200] = {1};
+    const meshsync_cell item = meshsync_cell_vector(NULL, MESHSYNC_KIND_BOOL, bits, sizeof bits);
+    meshsync_cell list = {.type = item.type, .items = &item, .items_count = 1};
+    meshsync_status status = MESHSYNC_E_NO_MEMORY;
+    list.type.lists = 1;
+    (void)state;
+    for (uint64_t n = 1; status != MESHSYNC_OK; n++) {
+        struct msy_alloc alloc;
+        assert_int_equal(status, MESHSYNC_E_NO_MEMORY);
+        msy_alloc_init(&alloc, NULL, NULL, 0);
+        alloc.fail_at = n;
+        struct msy_arrow_builder *builder = msy_arrow_builder_new(&alloc, &list.type);
+        status = builder != NULL ? msy_arrow_builder_pad(builder, 20) : status;
+        status = status == MESHSYNC_OK ? msy_arrow_builder_add(builder, &list) : status;
+        if (status == MESHSYNC_OK) {
+            status = msy_arrow_export_struct(&alloc, 21, 1, &schema, &array);
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_arrow_export_column(builder, "x", schema.children[0], array.children[0]);
+        }
+        assert_true((status == MESHSYNC_OK) == (alloc.fail_at > 0));
+        msy_arrow_builder_free(builder);
+        msy_arrow_release(&schema, &array);
+    }
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_reads_sliced_arrays_of_each_layout),
+        TEST(test_refuses_bad_input_and_writes_nothing),
+        TEST(test_missing_and_repeated_keys),
+        TEST(test_keeps_the_columns_that_the_input_lacks),
+        TEST(test_writes_in_the_callers_transaction),
+        TEST(test_finds_a_repeated_key_in_a_later_group),
+        TEST(test_a_cancelled_load_reports_what_it_wrote),
+        TEST(test_keeps_a_concurrent_write_to_another_column),
+        cmocka_unit_test_setup(test_children_outlive_their_parent_and_the_node, setup),
+        TEST(test_discovers_and_widens_columns),
+        TEST(test_survives_every_failed_allocation),
+        cmocka_unit_test(test_the_builder_survives_every_failed_allocation),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
