@@ -159,7 +159,7 @@ static meshsync_status load(struct column *input, meshsync_load_options options)
     return status;
 }
 
-#define LOAD(input, ...) load((input), (meshsync_load_options){.size = 0, __VA_ARGS__})
+#define LOAD(input, ...) load((input), (meshsync_load_options){__VA_ARGS__})
 
 static void refused(meshsync_status got, meshsync_status expected, const char *words)
 {
@@ -185,11 +185,11 @@ static meshsync_status export_rows(meshsync_arrow_options options)
     return status;
 }
 
-#define EXPORT(...) export_rows((meshsync_arrow_options){.size = 0, __VA_ARGS__})
+#define EXPORT(...) export_rows((meshsync_arrow_options){__VA_ARGS__})
 
 static int64_t count_rows(void)
 {
-    API_OK(EXPORT());
+    API_OK(EXPORT(0));
     const int64_t rows = array.length;
     msy_arrow_release(&schema, &array);
     return rows;
@@ -231,7 +231,7 @@ static const int64_t ids[] = {0, 1, 2, 3};
 /* ---- Loading ---- */
 
 /* Loads the second value of a column into a new table. */
-static void expect_value(struct column *values, const char *expected)
+static void expect_loaded(struct column *values, const char *expected)
 {
     static int tables;
     char name[16];
@@ -240,7 +240,7 @@ static void expect_value(struct column *values, const char *expected)
     input->array.length = 1;
     snprintf(name, sizeof name, "t%d", tables++);
     reopen(name, NULL, 0, tables % 2);
-    API_OK(LOAD(input));
+    API_OK(LOAD(input, 0));
     expect_row("1", expected);
 }
 
@@ -259,38 +259,38 @@ static void test_reads_sliced_arrays_of_each_layout(void **state)
     static const int64_t view_sizes[] = {15};
     static const uint8_t bits[] = {0x00, 0x02};
     (void)state;
-    expect_value(sliced(column("x", "b", 2, bits, NULL), 8), "x:bool=true");
-    expect_value(sliced(column("x", "u", 2, ends, "abcdef"), 1), "x:str=\"def\"");
-    expect_value(sliced(column("x", "d:5,2,64", 2, numbers, NULL), 1), "x:decimal(5,2)=\"-0.07\"");
-    expect_value(column("x", "d:5,-2,64", 2, numbers, NULL), "x:decimal(7,0)=\"600\"");
-    expect_value(column("x", "tdD", 2, ends, NULL), "x:date=\"1970-01-02\"");
-    expect_value(with(sliced(column("x", "+l", 2, ends, NULL), 1),
-                      sliced(column("", "l", 6, numbers, NULL), 1)),
-                 "x:list[i8]=[9,10,11]");
-    expect_value(
+    expect_loaded(sliced(column("x", "b", 2, bits, NULL), 8), "x:bool=true");
+    expect_loaded(sliced(column("x", "u", 2, ends, "abcdef"), 1), "x:str=\"def\"");
+    expect_loaded(sliced(column("x", "d:5,2,64", 2, numbers, NULL), 1), "x:decimal(5,2)=\"-0.07\"");
+    expect_loaded(column("x", "d:5,-2,64", 2, numbers, NULL), "x:decimal(7,0)=\"600\"");
+    expect_loaded(column("x", "tdD", 2, ends, NULL), "x:date=\"1970-01-02\"");
+    expect_loaded(with(sliced(column("x", "+l", 2, ends, NULL), 1),
+                       sliced(column("", "l", 6, numbers, NULL), 1)),
+                  "x:list[i8]=[9,10,11]");
+    expect_loaded(
         with(sliced(column("x", "+vl", 2, ends, sizes), 1), column("", "l", 7, numbers, NULL)),
         "x:list[i8]=[8,9]");
-    expect_value(with(sliced(column("x", "+w:2", 2, NULL, NULL), 1),
-                      sliced(column("", "l", 6, numbers, NULL), 1)),
-                 "x:i8[2]=[10,11]");
-    expect_value(with(sliced(column("x", "+s", 2, NULL, NULL), 1),
-                      sliced(column("a", "l", 3, numbers, NULL), 2)),
-                 "x:json={\"a\":9}");
+    expect_loaded(with(sliced(column("x", "+w:2", 2, NULL, NULL), 1),
+                       sliced(column("", "l", 6, numbers, NULL), 1)),
+                  "x:i8[2]=[10,11]");
+    expect_loaded(with(sliced(column("x", "+s", 2, NULL, NULL), 1),
+                       sliced(column("a", "l", 3, numbers, NULL), 2)),
+                  "x:json={\"a\":9}");
 
     struct column *values = column("x", "vu", 2, views, "..thirteen char");
     values->buffers[3] = view_sizes;
     values->array.n_buffers = 4;
-    expect_value(values, "x:str=\"thirteen char\"");
+    expect_loaded(values, "x:str=\"thirteen char\"");
     values = column("x", "i", 2, ends, NULL);
     struct column *words = sliced(column("", "u", 2, ends, "abcdef"), 1);
     values->schema.dictionary = &words->schema;
     values->array.dictionary = &words->array;
-    expect_value(values, "x:str=\"def\"");
+    expect_loaded(values, "x:str=\"def\"");
     values = sliced(column("x", "+r", 2, NULL, NULL), 2);
     values->array.n_buffers = 0;
     with(with(values, sliced(column("ends", "i", 3, ends, NULL), 1)),
          column("values", "l", 3, numbers, NULL));
-    expect_value(values, "x:i8=-7");
+    expect_loaded(values, "x:i8=-7");
 }
 
 static void test_refuses_bad_input_and_writes_nothing(void **state)
@@ -300,29 +300,31 @@ static void test_refuses_bad_input_and_writes_nothing(void **state)
     static const int32_t ends[] = {0, 1, 2};
     static const char *const other[] = {"other"};
     (void)state;
-    refused(LOAD(frame(ids, 2, column("x", "tsn:", 2, ticks, NULL))), MESHSYNC_E_TYPE,
+    refused(LOAD(frame(ids, 2, column("x", "tsn:", 2, ticks, NULL)), 0), MESHSYNC_E_TYPE,
             "row 1, key \"1\", column \"x\": ");
     assert_non_null(strstr(error.message, "; nothing was written"));
-    refused(LOAD(frame(ids, 2, column("x", "+ud:0", 2, ticks, NULL))), MESHSYNC_E_TYPE,
+    refused(LOAD(frame(ids, 2, column("x", "+ud:0", 2, ticks, NULL)), 0), MESHSYNC_E_TYPE,
             "column \"x\"");
-    refused(LOAD(frame(ids, 2, column("x", "u", 2, backwards, "ab"))), MESHSYNC_E_INVALID,
+    refused(LOAD(frame(ids, 2, column("x", "u", 2, backwards, "ab")), 0), MESHSYNC_E_INVALID,
             "out of range");
-    refused(LOAD(frame(ids, 2, column("x", "u", 2, ends, "a\xff"))), MESHSYNC_E_INVALID, "UTF-8");
-    refused(LOAD(frame(ids, 2, column("x", "l", 1, ticks, NULL))), MESHSYNC_E_INVALID,
+    refused(LOAD(frame(ids, 2, column("x", "u", 2, ends, "a\xff")), 0), MESHSYNC_E_INVALID,
+            "UTF-8");
+    refused(LOAD(frame(ids, 2, column("x", "l", 1, ticks, NULL)), 0), MESHSYNC_E_INVALID,
             "does not match its schema");
-    refused(LOAD(frame(ids, 2, column("id", "l", 2, ticks, NULL))), MESHSYNC_E_INVALID, "repeated");
+    refused(LOAD(frame(ids, 2, column("id", "l", 2, ticks, NULL)), 0), MESHSYNC_E_INVALID,
+            "repeated");
     refused(LOAD(frame(ids, 2, column("x", "l", 2, ticks, NULL)), .key = other, .key_count = 1),
             MESHSYNC_E_INVALID, "no column \"other\"; it has \"id\", \"x\"");
     source = (struct source){.batch_rows = 1, .fail_at = 1};
-    refused(LOAD(frame(ids, 2, column("x", "l", 2, ticks, NULL))), MESHSYNC_E_INVALID,
+    refused(LOAD(frame(ids, 2, column("x", "l", 2, ticks, NULL)), 0), MESHSYNC_E_INVALID,
             "the cable was cut");
     API_OK(LOAD(frame(ids, 2, column("x", "l", 2, ticks, NULL)), .check_only = 1));
     assert_int_equal(report.rows, 2);
     assert_int_equal(count_rows(), 0);
 
     /* Neither the failures nor a column of the null type have fixed the type of x. */
-    API_OK(LOAD(frame(ids, 2, column("x", "n", 2, NULL, NULL))));
-    API_OK(LOAD(frame(ids, 2, column("x", "u", 2, ends, "ab"))));
+    API_OK(LOAD(frame(ids, 2, column("x", "n", 2, NULL, NULL)), 0));
+    API_OK(LOAD(frame(ids, 2, column("x", "u", 2, ends, "ab")), 0));
     expect_row("1", "x:str=\"b\"");
 }
 
@@ -361,9 +363,9 @@ static void test_keeps_the_columns_that_the_input_lacks(void **state)
     (void)state;
     for (int by_column = 0; by_column < 2; by_column++) {
         reopen(by_column ? "fields" : "rows", NULL, 0, by_column);
-        API_OK(LOAD(frame(ids, 2, column("x", "l", 2, ids + 1, NULL))));
+        API_OK(LOAD(frame(ids, 2, column("x", "l", 2, ids + 1, NULL)), 0));
         struct column *input = frame(ids, 2, column("y", "l", 2, ids + 2, NULL));
-        refused(LOAD(input), MESHSYNC_E_INVALID, "has no columns for \"y\"");
+        refused(LOAD(input, 0), MESHSYNC_E_INVALID, "has no columns for \"y\"");
         refused(LOAD(input, .add_columns = 1), MESHSYNC_E_INVALID, "key \"0\", column \"x\"");
         API_OK(LOAD(input, .add_columns = 1, .mode = MESHSYNC_ROW_UPDATE));
         expect_row("1", "x:i8=2 y:i8=3");
@@ -398,7 +400,7 @@ static void test_finds_a_repeated_key_in_a_later_group(void **state)
     }
     struct column *input = frame(many, MANY, column("x", "l", MANY, positions, NULL));
     source.batch_rows = 1;
-    refused(LOAD(input), MESHSYNC_E_INVALID, "repeated from row 5");
+    refused(LOAD(input, 0), MESHSYNC_E_INVALID, "repeated from row 5");
     assert_non_null(strstr(error.message, "4096 rows were written: undo load"));
     assert_non_null(strstr(error.message, report.id));
     const meshsync_undo_selection selection = {.size = sizeof selection, .load = report.id};
@@ -458,7 +460,7 @@ static void test_keeps_a_concurrent_write_to_another_column(void **state)
     API_OK(EXPORT(.keys = &key, .keys_count = 1, .columns = other, .columns_count = 1));
     assert_int_equal(array.children[1]->null_count, 0);
     msy_arrow_release(&schema, &array);
-    API_OK(EXPORT());
+    API_OK(EXPORT(0));
     assert_true(array.length == LARGE_ROWS && array.children[1]->null_count == 0);
     msy_arrow_release(&schema, &array);
 }
@@ -469,8 +471,9 @@ static void test_children_outlive_their_parent_and_the_node(void **state)
 {
     static const float elements[] = {1, 2, 3, 4};
     const meshsync_bytes keys[] = {meshsync_bytes_of("1"), meshsync_bytes_of("\xff")};
-    API_OK(LOAD(frame(
-        ids, 2, with(column("x", "+w:2", 2, NULL, NULL), column("", "f", 4, elements, NULL)))));
+    API_OK(LOAD(
+        frame(ids, 2, with(column("x", "+w:2", 2, NULL, NULL), column("", "f", 4, elements, NULL))),
+        0));
     API_OK(EXPORT(.keys = keys, .keys_count = 2));
     assert_string_equal(schema.children[0]->format, "Z");
     assert_string_equal(schema.children[1]->format, "+w:2");
@@ -492,7 +495,7 @@ static void test_discovers_and_widens_columns(void **state)
     (void)state;
     put_json("a", "{\"key\": \"a\", \"n\": 1, \"none\": null, \"list\": []}");
     put_json("b", "{\"list\": [2], \"n\": 1.5, \"late\": true}");
-    API_OK(EXPORT());
+    API_OK(EXPORT(0));
     char found[128] = "";
     for (int64_t i = 0, at = 0; i < schema.n_children; i++) {
         at += sprintf(found + at, "%s:%s ", schema.children[i]->name, schema.children[i]->format);
@@ -503,19 +506,19 @@ static void test_discovers_and_widens_columns(void **state)
     msy_arrow_release(&schema, &array);
 
     put_json("c", "{\"key\": \"other\"}");
-    API_OK(EXPORT());
+    API_OK(EXPORT(0));
     assert_string_equal(schema.children[1]->name, "key_");
     msy_arrow_release(&schema, &array);
     put_json("d", "{\"n\": 9007199254740993}");
-    refused(EXPORT(), MESHSYNC_E_TYPE, "key \"d\", column \"n\"");
+    refused(EXPORT(0), MESHSYNC_E_TYPE, "key \"d\", column \"n\"");
     put_json("d", "{\"n\": \"text\"}");
-    refused(EXPORT(), MESHSYNC_E_TYPE, "key \"d\", column \"n\"");
+    refused(EXPORT(0), MESHSYNC_E_TYPE, "key \"d\", column \"n\"");
     refused(EXPORT(.columns = names, .columns_count = 2), MESHSYNC_E_INVALID, "\"typo\"");
     API_OK(EXPORT(.columns = names, .columns_count = 1));
     assert_true(array.n_children == 2 && array.children[1]->null_count == 4);
     msy_arrow_release(&schema, &array);
     put_json("d", "5");
-    refused(EXPORT(), MESHSYNC_E_TYPE, "key \"d\"");
+    refused(EXPORT(0), MESHSYNC_E_TYPE, "key \"d\"");
 }
 
 /* ---- Lack of memory ---- */
@@ -531,7 +534,7 @@ static void test_survives_every_failed_allocation(void **state)
         bool failed = true;
         for (uint64_t n = 1; failed; n++) {
             __atomic_store_n(&alloc->fail_at, n, __ATOMIC_RELAXED);
-            const meshsync_status status = step == 0 ? LOAD(input) : EXPORT();
+            const meshsync_status status = step == 0 ? LOAD(input, 0) : EXPORT(0);
             failed = __atomic_exchange_n(&alloc->fail_at, 0, __ATOMIC_RELAXED) == 0;
             if (status != MESHSYNC_OK) {
                 assert_true(failed);
