@@ -70,7 +70,7 @@ static meshsync_status load_report_failure(const struct msy_load *load, meshsync
                                            meshsync_error *error)
 {
     char written[96] = "; nothing was written";
-    const bool explained = load->error.status == status;
+    const bool explained = load->error.status == status && status != MESHSYNC_E_NO_MEMORY;
     const char *cause = explained ? load->error.message : meshsync_strerror(status);
     const unsigned long long rows = load->options.check_only != 0 ? 0 : load->report.rows;
     if (rows > 0) {

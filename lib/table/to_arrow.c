@@ -580,7 +580,9 @@ meshsync_status meshsync_table_to_arrow(meshsync_table *table, meshsync_snapshot
     if (status == MESHSYNC_OK) {
         status = msy_snapshot_check(at.snapshot, &at.error);
         status = status == MESHSYNC_OK ? export_run(&at, schema, array) : status;
-        status = msy_check_forward(status, &at.error, "reading columns", error);
+        status = status == MESHSYNC_E_NO_MEMORY
+                     ? msy_fail(error, status, "out of memory")
+                     : msy_check_forward(status, &at.error, "reading columns", error);
         msy_exclusive_release(at.snapshot->user);
     }
     return msy_table_release(at.table, status);
