@@ -11,7 +11,6 @@ from __future__ import annotations
 import bisect
 import contextlib
 import heapq
-import secrets
 import tempfile
 import threading
 from collections.abc import Callable, Iterable, Iterator
@@ -19,14 +18,12 @@ from datetime import UTC, datetime
 from errno import EEXIST, EIO
 from typing import Any, NamedTuple
 
-from ._errors import (Conflict, Error, Forgotten, Invalid, Limit, NotFound, Refused, Unsupported,
-                      WrongType)
+from ._errors import Conflict, Error, Forgotten, Limit, NotFound, Unsupported, WrongType
+from ._file_uploads import PARTS_PREFIX, Upload, discard_stale, unreferenced_parts
 from ._node import Space, Table
 
 VALUE_BYTES_MAX = 4 << 20
 PART_BYTES = 1 << 20
-# No listing shows keys that start with "/".
-PARTS_PREFIX = "/parts/"
 # A commit has at most 8 MiB and 65,536 ops. The rest is left for deleting the replaced parts.
 _COMMIT_BYTES_MAX = 7 << 20
 _COMMIT_FILES_MAX = 16384
@@ -131,6 +128,16 @@ def stored(table: Table, path: Path) -> Content | None:
     return _of_parts(table, path, value["meshsync.parts"], value["size"])
 
 
+def parts_ever(table: Table, key: str) -> list[str]:
+    """Return the keys of the parts of all versions of a file, whether they are deleted or not."""
+    found = set(unreferenced_parts(table, key))
+    for change in table.history(key):
+        for manifest in filter(_is_manifest, (op.value for op in change.ops)):
+            found.update(f"{PARTS_PREFIX}{manifest['meshsync.parts']}/{index}"
+                         for index in range(-(-manifest["size"] // PART_BYTES)))
+    return sorted(found)
+
+
 def exists_error(path: Path) -> FileExistsError:
     return FileExistsError(EEXIST, "file exists", str(path))
 
@@ -158,7 +165,7 @@ class _Commit:
     def __init__(self, space: Space, changes: dict[Path, Change]) -> None:
         self.space, self._changes = space, changes
         self._tables = {name: space.table(name) for name in {path.table for path in changes}}
-        self._parts: list[tuple[Table, str]] = []
+        self._uploads: dict[str, Upload] = {}
         self._writes: list[tuple[Path, Any, dict[str, Any]]] = []
 
     def prepare(self) -> None:
@@ -189,30 +196,31 @@ class _Commit:
                         prefix = f"{PARTS_PREFIX}{manifest['meshsync.parts']}/"
                         self._writes += [(path._replace(key=key), None, {})
                                          for key in table.keys(prefix=prefix)]
+        for name in with_parts:
+            discard_stale(self._tables[name])
+        split: dict[str, list[tuple[str, Iterable[bytes]]]] = {}
         total = (sum(_cost(path, 0) for path, _, _ in self._writes)
                  + sum(_cost(path, content.size) for path, content in contents.items()))
         for path, content in sorted(contents.items(), key=lambda item: -item[1].size):
             value: Any
             if content.size > VALUE_BYTES_MAX or (total > _COMMIT_BYTES_MAX
                                                   and content.size > _MANIFEST_BYTES):
-                value = {"meshsync.parts": secrets.token_hex(16), "size": content.size}
+                if path.table not in self._uploads:
+                    self._uploads[path.table] = Upload(self._tables[path.table])
+                split.setdefault(path.table, []).append((path.key, content.chunks()))
+                value = {"meshsync.parts": self._uploads[path.table].parts_id(path.key),
+                         "size": content.size}
                 total -= content.size - _MANIFEST_BYTES
             else:
                 value = content.read(0, content.size)
             self._writes.append((path, value, conditions.get(path, {})))
-        for name, table in self._tables.items():
-            table.update(self._new_parts(name, contents))
-
-    def _new_parts(self, table: str, contents: dict[Path, Content]) -> Iterator[tuple[str, bytes]]:
-        for path, value, _ in self._writes:
-            if path.table == table and isinstance(value, dict):
-                for index, data in enumerate(contents[path].chunks()):
-                    key = f"{PARTS_PREFIX}{value['meshsync.parts']}/{index}"
-                    self._parts.append((self._tables[table], key))
-                    yield key, data
+        for name, files in split.items():
+            self._uploads[name].write(files)
 
     def write(self) -> None:
         """Add the writes to the current transaction."""
+        for upload in self._uploads.values():
+            upload.finish()
         for path, value, condition in self._writes:
             table = self._tables[path.table]
             try:
@@ -227,13 +235,10 @@ class _Commit:
                             ) from None
 
     def abandon(self) -> None:
-        """Delete the parts, to which nothing refers. The original error is the one to report."""
+        """Delete the parts unless they were committed. The original error is the one to report."""
         with contextlib.suppress(Error):
-            for start in range(0, len(self._parts), _COMMIT_FILES_MAX):
-                with self.space.txn(mass=not self.space._in_txn()):
-                    for table, key in self._parts[start:start + _COMMIT_FILES_MAX]:
-                        with contextlib.suppress(NotFound):
-                            del table[key]
+            for upload in self._uploads.values():
+                upload.discard()
 
 
 def _commit(space_of: Callable[[str], Space], changes: dict[Path, Change]) -> None:
@@ -246,7 +251,6 @@ def _commit(space_of: Callable[[str], Space], changes: dict[Path, Change]) -> No
         names = sorted(left, key=lambda name: any(one.mode != "d" for one in left[name].values()))
         commits = [_Commit(space_of(name), left[name]) for name in names]
         txns = [commit.space.txn() for commit in commits]
-        sent = False
         try:
             for commit in commits:
                 commit.prepare()
@@ -254,15 +258,12 @@ def _commit(space_of: Callable[[str], Space], changes: dict[Path, Change]) -> No
                 for commit, txn in zip(commits, txns):
                     stack.enter_context(txn)
                     commit.write()
-                sent = True
             return
         except BaseException as error:
-            # After other failures of a commit, it may have taken effect and need its parts.
-            refused = not sent or isinstance(error, (Conflict, Invalid, Limit, Refused))
             for name, commit, txn in zip(names, commits, txns):
                 if txn.version is not None:
                     del left[name]
-                elif refused:
+                else:
                     commit.abandon()
             if not isinstance(error, Conflict) or any(one.space._in_txn() for one in commits):
                 raise

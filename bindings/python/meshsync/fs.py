@@ -22,7 +22,9 @@ from fsspec.transaction import Transaction
 
 from . import _files, _open, _options
 from ._arguments import DEFAULT, flag, integer, warn
+from ._erasure import Erased
 from ._errors import Invalid, Limit, NotFound, ReadOnly, WrongState, WrongType
+from ._file_uploads import PARTS_PREFIX
 from ._files import Batch, Content, Path
 from ._node import Node, Snapshot, Space, Table
 from ._values import from_us
@@ -608,7 +610,7 @@ class MeshFileSystem(AbstractFileSystem):
         self._check_writable(path)
         if not path.key or not path.table:
             raise Invalid(f"{path} has no key: write to meshsync://space/table/key")
-        if path.key.startswith(_files.PARTS_PREFIX):
+        if path.key.startswith(PARTS_PREFIX):
             raise Invalid(f"{path} is reserved for the parts of large files: remove the double "
                           "slash")
         self._space(path.space)
@@ -747,6 +749,30 @@ class MeshFileSystem(AbstractFileSystem):
             if not recursive and "**" not in str(path):
                 warn("maxdepth has no effect without recursive=True")
         self._delete(self._files_of(path, recursive, maxdepth))
+
+    def erase(self, path: str, why: str | None = None) -> Erased:
+        """Delete a file and irreversibly destroy all its versions and their parts, on all nodes.
+
+        The file may already be deleted. See Space.erase() for `why` and the result.
+        """
+        at = self._path(path)
+        self._check_writable(at)
+        if self._intrans:
+            raise WrongState("an erasure cannot be part of a transaction: erase the file after it")
+        if self.isdir(path):
+            raise IsADirectoryError(EISDIR, "is a folder: erase each of its files", str(at))
+        if not at.key or not _fits(at.key):
+            raise _missing(at)
+        with self._reading(at):
+            space = self._space(at.space)
+        table = space.table(at.table)
+        parts = _files.parts_ever(table, at.key)
+        if not parts and next(table.history(at.key), None) is None:
+            raise _missing(at)
+        # The manifests go last, because repeating an interrupted call needs them.
+        values = space.erase(at.table, *parts, why=why).values if parts else 0
+        erased = space.erase(at.table, at.key, why=why)
+        return erased._replace(values=erased.values + values)
 
     def _rm(self, path: str) -> None:
         if self._type(path) in (None, "directory"):

@@ -4,6 +4,7 @@
 import pickle
 import random
 import threading
+import time
 import zipfile
 from datetime import UTC, datetime, timedelta
 
@@ -223,6 +224,100 @@ def test_a_refused_commit_leaves_no_parts(files, space):
         files.rm("lab/t", recursive=True)
         files.pipe("lab/t/big", noise(5 * MIB))
     assert list(space.table("t")) == ["0", "1", "2"]
+
+
+def interrupted_write(files, monkeypatch, path, data, action):
+    """Write a file, and call `action` after its parts are stored."""
+    prepare = ms._files._Commit.prepare
+
+    def prepare_once(commit):
+        monkeypatch.setattr(ms._files._Commit, "prepare", prepare)
+        prepare(commit)
+        action()
+
+    monkeypatch.setattr(ms._files._Commit, "prepare", prepare_once)
+    files.pipe(path, data)
+
+
+KILLED_WRITER = """
+    import os, sys
+    from meshsync import _files, fs
+    _files._Commit.write = lambda commit: os._exit(9)
+    fs.MeshFileSystem(sys.argv[1], network=False).pipe("lab/t/big", b"secret" * (1 << 20))
+    """
+
+
+def a_day_later(monkeypatch):
+    later = time.time() + 25 * 3600
+    monkeypatch.setattr(time, "time", lambda: later)
+
+
+def test_the_parts_of_a_killed_writer_are_deleted(tmp_path, run, monkeypatch):
+    def keys_after_a_write(name):
+        with ms.open(tmp_path / name, network=False) as node:
+            fsspec.filesystem("meshsync", node=node.path, network=False).touch("lab/t/a")
+            return list(node.space("lab").table("t"))
+
+    with ms.open(tmp_path / "node", network=False) as node:
+        node.space("lab")
+    run(KILLED_WRITER, tmp_path / "node", code=9)
+    assert len(keys_after_a_write("node")) == 8  # The writer might still be at work.
+    with ms.open(tmp_path / "node", network=False) as node:
+        node.backup(tmp_path / "backup")
+    ms.restore(tmp_path / "backup", tmp_path / "restored")
+    a_day_later(monkeypatch)
+    assert len(keys_after_a_write("restored")) == 8  # The original might have finished the file.
+    assert keys_after_a_write("node") == ["a"]
+
+
+def test_a_writer_that_was_presumed_dead_fails(files, space, monkeypatch):
+    files.pipe("lab/t/big", b"old")
+    with pytest.raises(OSError, match="write the files again"):
+        interrupted_write(files, monkeypatch, "lab/t/big", noise(5 * MIB),
+                          lambda: (a_day_later(monkeypatch), files.touch("lab/t/a")))
+    assert dict(space.table("t")) == {"a": b"", "big": b"old"}
+
+
+def test_a_large_file_in_a_transaction_of_the_space(files, space):
+    files.touch("lab/t/big")
+    with space.txn():
+        files.pipe("lab/t/big", noise(5 * MIB))
+    assert files.cat("lab/t/big") == noise(5 * MIB) and len(space.table("t")) == 6
+
+
+@pytest.mark.parametrize("compact", [False, True])
+def test_erasing_a_file_destroys_all_its_parts(tmp_path, run, monkeypatch, compact):
+    folder, secret = tmp_path / "node", b"secret" * MIB
+    files = fsspec.filesystem("meshsync", node=folder, network=False)
+    with ms.open(folder, network=False) as node:
+        files.mkdir("lab")
+        files.pipe({"lab/t/big": secret, "lab/t/other": noise(5 * MIB), "lab/t/d/a": b""})
+        node.space("lab").tag("first")
+        files.pipe("lab/t/big", b"secret" * 2)
+        with pytest.raises(ZeroDivisionError):
+            interrupted_write(files, monkeypatch, "lab/t/big", secret, lambda: 1 / 0)
+    run(KILLED_WRITER, folder, code=9)
+    with ms.open(folder, network=False) as node:
+        if compact:
+            files.rm("lab/t/big")
+            node.space("lab").compact(keep=timedelta(0))
+        for error, path in ((FileNotFoundError, "lab/t/typo"), (FileNotFoundError, "lab/u/big"),
+                            (IsADirectoryError, "lab/t/d"), (IsADirectoryError, "lab/t")):
+            with pytest.raises(error):
+                files.erase(path)
+        with pytest.raises(ms.WrongState), files.transaction:
+            files.erase("lab/t/big")
+        assert files.erase("lab/t/big", why="request").waits_for is None
+        assert everything(files) == {"lab/t/other": noise(5 * MIB), "lab/t/d/a": b""}
+        assert len(node.space("lab").table("t")) == 7
+    ms.shrink(folder)
+    assert (folder / "data.mdb").read_bytes().count(b"secretsecret") == 0
+
+
+def test_parts_are_erased_after_their_reference(files, space):
+    files.pipe("lab/t/big", noise(5 * MIB))
+    space.erase("t", "big")
+    assert files.erase("lab/t/big").values == 5 and len(space.table("t")) == 0
 
 
 def test_a_peer_never_sees_part_of_a_transaction_of_several_commits(pair):
