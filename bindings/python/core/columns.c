@@ -1,327 +1,358 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads a table, a key range or a list of keys into a frame (a column-major copy of the rows).
- * Python sees the frame as the Columns type. Scans run without the GIL. */
+/* Reads a table, a key range or a list of keys into an Arrow batch, which Python sees as the
+ * Columns type. */
 #include "core.h"
 
-enum {
-    COLUMNS_CHECK_ROWS = 1 << 18, /* Number of rows between checks for Ctrl-C. */
-    COLUMNS_BATCH = 64            /* Number of entries read from the store per call. */
-};
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+/* A gather of fewer keys keeps the GIL, because getting it back can take longer than the read. */
+enum { COLUMNS_BRIEF_KEYS = 4096 };
 
 struct core_columns {
-    PyObject_HEAD struct core_frame *frame;
+    PyObject_HEAD struct core_batch *batch;
 };
-/* Exposes one buffer of a frame to numpy. */
+/* Exposes one buffer of a batch to numpy. */
 struct core_memory {
-    PyObject_HEAD struct core_frame *frame;
-    struct core_buf *buf;
+    PyObject_HEAD PyObject *owner;
+    const void *data;
+    Py_ssize_t len;
 };
 
-/* Appends one row of a table that stores each column as a map field. If the row does not exist, all
- * its cells are marked as missing. */
-static meshsync_status frame_put_fields(struct core_frame *frame, const struct core_table *table,
-                                        const struct core_snapshot *source, meshsync_bytes key,
-                                        meshsync_error *error)
+struct columns_read {
+    struct core_table *table;
+    struct core_snapshot *source;
+    meshsync_arrow_options options;
+    struct core_range range;
+    PyObject *keys, *kept; /* Own the bytes of the keys. */
+    struct core_cells merged;
+    PyThreadState *state; /* NULL if the thread keeps the GIL. */
+    int64_t checked_ms;   /* When the read last checked for Ctrl-C. */
+};
+
+static int64_t columns_now_ms(void)
 {
-    struct core_buf row = {NULL, 0, 0};
-    meshsync_status status = core_fields_read(table, source->handle, key, &row, error);
-    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
-        const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = {row.data, row.len}};
-        status = core_frame_put(frame, key, &value, error);
-    }
-    core_buf_free(&row);
-    return status;
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-/* Appends a row after a Python merge function has combined its siblings. Needs the GIL. */
-static meshsync_status frame_put_merged(struct core_frame *frame, struct core_table *table,
-                                        struct core_snapshot *source, const meshsync_entry *entry,
-                                        meshsync_bytes key)
+static int32_t columns_progress(void *user, uint64_t rows)
 {
-    struct core_value value;
-    meshsync_error error = {.status = 0};
-    PyObject *row = core_table_value(table, source, key, entry);
-    if (row == NULL || core_row_from(table, row, &value) != 0) {
-        Py_XDECREF(row);
-        return MESHSYNC_E_INVALID; /* The caller raises the pending Python exception. */
+    struct columns_read *read = user;
+    (void)rows;
+    if (read->state == NULL || columns_now_ms() - read->checked_ms < CORE_SLICE_MS) {
+        return 0;
     }
-    const meshsync_status status = core_frame_put(frame, key, &value.value, &error);
-    core_value_release(&value);
-    Py_DECREF(row);
-    return status;
-}
-
-/* Briefly takes the GIL to check for Ctrl-C. */
-static meshsync_status frame_pause(PyThreadState **state)
-{
-    PyEval_RestoreThread(*state);
+    PyEval_RestoreThread(read->state);
     const int interrupted = PyErr_CheckSignals();
-    *state = PyEval_SaveThread();
-    return interrupted ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
+    read->state = PyEval_SaveThread();
+    read->checked_ms = columns_now_ms();
+    return interrupted;
 }
 
-static meshsync_status frame_entry(struct core_frame *frame, struct core_table *table,
-                                   struct core_snapshot *source, const meshsync_entry *entry,
-                                   PyThreadState **state, meshsync_error *error)
+/* Replaces a row by the result of the table's Python merge function. */
+static meshsync_status columns_merge(void *user, meshsync_table_row *row)
 {
-    uint8_t part[MESHSYNC_PATH_BYTES_MAX];
-    meshsync_bytes key = {part, 0};
-    meshsync_status status = meshsync_entry_part(entry->key, 0, part, &key.len);
-    if (status != MESHSYNC_OK) {
-        return status;
+    struct columns_read *read = user;
+    meshsync_table_write cells = {.mode = MESHSYNC_ROW_UPDATE};
+    if (read->state != NULL) {
+        PyEval_RestoreThread(read->state);
     }
-    if (table->merge == NULL || entry->siblings_count < 2) {
-        status = core_frame_put(frame, key, &entry->value, error);
-    } else {
-        PyEval_RestoreThread(*state);
-        status = frame_put_merged(frame, table, source, entry, key);
-        *state = PyEval_SaveThread();
+    core_cells_release(&read->merged);
+    PyObject *key = core_path_unpack(read->table, &(meshsync_path){&row->key, 1});
+    PyObject *merged = key == NULL ? NULL : core_table_merged(read->table, read->source, row->key);
+    const int failed =
+        merged == NULL ? -1 : core_row_from(read->table, key, merged, &read->merged, &cells);
+    Py_XDECREF(merged);
+    Py_XDECREF(key);
+    if (read->state != NULL) {
+        read->state = PyEval_SaveThread();
     }
-    return status == MESHSYNC_OK && frame->rows % COLUMNS_CHECK_ROWS == 0 ? frame_pause(state)
-                                                                          : status;
+    row->cells = cells.cells;
+    row->cells_count = cells.cells_count;
+    return failed != 0 ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
 }
 
-/* Scans a table that has a merge function. Reads one entry at a time, because the library provides
- * the siblings of the most recent entry only. */
-static meshsync_status frame_scan_each(struct core_frame *frame, struct core_scan *scan,
-                                       PyThreadState **state, meshsync_error *error)
+static int columns_keys(struct columns_read *read, PyObject *given)
 {
-    meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK) {
-        meshsync_entry entry;
-        status = meshsync_scan_next(scan->handle, &entry, error);
-        if (status == MESHSYNC_OK) {
-            status = frame_entry(frame, scan->table, scan->snapshot, &entry, state, error);
+    read->keys = PySequence_List(given); /* Copied, because the keys are replaced. */
+    const Py_ssize_t count = read->keys == NULL ? 0 : PyList_Size(read->keys);
+    meshsync_bytes *keys = PyMem_Calloc((size_t)count + 1, sizeof *keys);
+    read->options.keys = keys;
+    read->options.keys_count = (size_t)count;
+    if (read->keys == NULL || keys == NULL) {
+        (void)(keys == NULL ? PyErr_NoMemory() : NULL);
+        return -1;
+    }
+    for (Py_ssize_t i = 0; i < count; i++) {
+        PyObject *key = core_key_pack(read->table, PyList_GetItem(read->keys, i), true);
+        if (key == NULL || PyList_SetItem(read->keys, i, key) != 0 ||
+            core_bytes_from(key, &keys[i], &read->kept) != 0 || PyErr_CheckSignals() != 0) {
+            return -1;
         }
     }
-    return status;
+    return 0;
 }
 
-/* Callback state for reading all rows in one scan, from a table that stores each column as a map
- * field. */
-struct frame_fields {
-    struct core_frame *frame;
-    PyThreadState **state;
-};
-static meshsync_status frame_take_fields(void *user, meshsync_bytes key, meshsync_bytes row,
-                                         meshsync_error *error)
+static int columns_names(struct columns_read *read, PyObject *given)
 {
-    const struct frame_fields *fields = user;
-    const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = row};
-    const meshsync_status status = core_frame_put(fields->frame, key, &value, error);
-    return status == MESHSYNC_OK && fields->frame->rows % COLUMNS_CHECK_ROWS == 0
-               ? frame_pause(fields->state)
-               : status;
-}
-
-static meshsync_status frame_scan(struct core_frame *frame, struct core_scan *scan,
-                                  PyThreadState **state, meshsync_error *error)
-{
-    meshsync_entry entries[COLUMNS_BATCH];
-    meshsync_status status = MESHSYNC_OK;
-    if (scan->deep) {
-        struct frame_fields fields = {frame, state};
-        return core_fields_each(scan->table, scan->handle, frame_take_fields, &fields, error);
+    const Py_ssize_t count = PyTuple_Size(given);
+    const char **names = count < 0 ? NULL : PyMem_Calloc((size_t)count + 1, sizeof *names);
+    read->options.columns = names;
+    read->options.columns_count = (size_t)count;
+    if (names == NULL) {
+        (void)(count < 0 ? NULL : PyErr_NoMemory());
+        return -1;
     }
-    while (status == MESHSYNC_OK) {
-        size_t count = 0;
-        status = meshsync_scan_take(scan->handle, entries, COLUMNS_BATCH, &count, error);
-        for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-            status =
-                scan->table->fields != NULL
-                    ? frame_put_fields(frame, scan->table, scan->snapshot, entries[i].key, error)
-                    : core_frame_put(frame, entries[i].key, &entries[i].value, error);
-        }
-        if (status == MESHSYNC_OK && frame->rows / COLUMNS_CHECK_ROWS !=
-                                         (frame->rows - (int64_t)count) / COLUMNS_CHECK_ROWS) {
-            status = frame_pause(state);
+    for (Py_ssize_t i = 0; i < count; i++) {
+        names[i] = PyUnicode_AsUTF8AndSize(PyTuple_GetItem(given, i), NULL);
+        if (names[i] == NULL) {
+            return -1;
         }
     }
-    return status;
+    return 0;
 }
 
-static meshsync_status frame_get(struct core_frame *frame, struct core_table *table,
-                                 struct core_snapshot *source, meshsync_bytes key,
-                                 meshsync_error *error)
+/* Moves the columns that the table object knows to the front, in its order, after the key. */
+static int columns_arrange(const struct core_table *table, struct core_batch *batch)
 {
-    const meshsync_path path = {&key, 1};
-    meshsync_entry entry;
-    if (table->fields != NULL) {
-        return frame_put_fields(frame, table, source, key, error);
+    PyObject *names = PyTuple_GetItem(table->described, CORE_DESCRIBED_NAMES);
+    const int64_t count = batch->schema.n_children;
+    int64_t next = table->key_count > 0 ? (int64_t)table->key_count : 1;
+    PyObject *places = PyDict_New();
+    struct ArrowSchema **schemas = PyMem_Calloc((size_t)count + 1, sizeof *schemas);
+    struct ArrowArray **arrays = PyMem_Calloc((size_t)count + 1, sizeof *arrays);
+    int failed = places == NULL || schemas == NULL || arrays == NULL ? -1 : 0;
+    for (int64_t i = next; failed == 0 && i < count; i++) {
+        PyObject *place = PyLong_FromLongLong(i);
+        schemas[i] = batch->schema.children[i];
+        arrays[i] = batch->array.children[i];
+        failed = place == NULL ? -1 : PyDict_SetItemString(places, schemas[i]->name, place);
+        Py_XDECREF(place);
     }
-    const meshsync_status status = meshsync_get(source->handle, table->name, &path, &entry, error);
-    if (status == MESHSYNC_E_NOT_FOUND) {
-        return core_frame_put(frame, key, &(meshsync_value){.type = MESHSYNC_VALUE_NIL}, error);
+    for (int64_t i = -PyTuple_Size(names); failed == 0 && i < count; i++) {
+        PyObject *place =
+            i < 0 ? PyDict_GetItem(places, PyTuple_GetItem(names, PyTuple_Size(names) + i)) : NULL;
+        const int64_t from = i >= 0 ? i : place == NULL ? 0 : PyLong_AsLongLong(place);
+        if (schemas[from] != NULL) {
+            batch->schema.children[next] = schemas[from];
+            batch->array.children[next++] = arrays[from];
+            schemas[from] = NULL;
+        }
     }
-    if (status == MESHSYNC_OK && table->merge != NULL && entry.siblings_count > 1) {
-        return frame_put_merged(frame, table, source, &entry, key);
-    }
-    return status == MESHSYNC_OK ? core_frame_put(frame, key, &entry.value, error) : status;
+    PyMem_Free(schemas);
+    PyMem_Free(arrays);
+    Py_XDECREF(places);
+    return failed != 0 && !PyErr_Occurred() && PyErr_NoMemory() == NULL ? -1 : failed;
 }
 
-static meshsync_status frame_gather(struct core_frame *frame, struct core_table *table,
-                                    struct core_snapshot *source, PyObject *wanted,
-                                    meshsync_error *error)
+/* Fills the batch. The snapshot is locked. */
+static int columns_fill(struct columns_read *read, PyObject *wanted, struct core_batch *batch)
 {
-    PyObject *keys = PyList_AsTuple(wanted); /* Copied, because other code may modify the list. */
-    const Py_ssize_t count = keys == NULL ? 0 : PyTuple_Size(keys);
-    meshsync_status status = MESHSYNC_OK;
-    for (Py_ssize_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        meshsync_bytes key;
-        PyObject *kept = NULL;
-        status = core_bytes_from(PyTuple_GetItem(keys, i), &key, &kept) != 0
-                     ? MESHSYNC_E_INVALID /* The caller raises the pending Python exception. */
-                     : frame_get(frame, table, source, key, error);
-        Py_XDECREF(kept);
+    struct core_table *table = read->table;
+    meshsync_error error = {.status = 0};
+    const bool gather = PyList_Check(wanted);
+    if (core_table_refresh(table, read->source) < 0 ||
+        (gather ? columns_keys(read, wanted) : core_range_from(wanted, &read->range)) != 0) {
+        return -1;
     }
-    Py_XDECREF(keys);
-    return status;
+    meshsync_table *handle = core_table_borrow(table);
+    if (handle == NULL) {
+        return -1;
+    }
+    read->options.range = gather ? NULL : &read->range.options;
+    read->options.merge = table->merge == NULL ? NULL : columns_merge;
+    read->checked_ms = columns_now_ms();
+    if (!gather || read->options.keys_count >= COLUMNS_BRIEF_KEYS) {
+        read->state = PyEval_SaveThread();
+    }
+    const meshsync_status status = meshsync_table_to_arrow(
+        handle, read->source->handle, &read->options, &batch->schema, &batch->array, &error);
+    if (read->state != NULL) {
+        PyEval_RestoreThread(read->state);
+    }
+    core_table_return(table, handle);
+    if (status != MESHSYNC_OK && !PyErr_Occurred()) {
+        (void)core_raise(status, &error);
+    }
+    return PyErr_Occurred()                ? -1
+           : read->options.columns == NULL ? columns_arrange(table, batch)
+                                           : 0;
 }
 
-static PyObject *columns_wrap(struct core_frame *frame, meshsync_status status,
-                              const meshsync_error *error)
+/* columns(table, part, names): `part` is a range tuple or a list of keys, and `names` is a tuple or
+ * None. */
+static PyObject *columns_read(PyObject *module, PyObject *args)
 {
-    if (status != MESHSYNC_OK || PyErr_Occurred()) {
-        core_frame_release(frame);
-        return PyErr_Occurred() ? NULL : core_raise(status, error);
+    struct columns_read read = {
+        .options = {.size = sizeof read.options, .progress = columns_progress, .user = &read}};
+    PyObject *wanted = NULL, *names = NULL;
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!OO", core.table, &read.table, &wanted, &names)) {
+        return NULL;
     }
     allocfunc allocate = (allocfunc)PyType_GetSlot(core.columns, Py_tp_alloc);
     struct core_columns *self = (struct core_columns *)allocate(core.columns, 0);
-    if (self == NULL) {
-        core_frame_release(frame);
-        return NULL;
+    int failed = -1;
+    if (self != NULL && (self->batch = calloc(1, sizeof *self->batch)) == NULL) {
+        (void)PyErr_NoMemory();
+    } else if (self != NULL) {
+        self->batch->refs = 1;
+        failed = names == Py_None ? 0 : columns_names(&read, names);
     }
-    self->frame = frame;
+    read.source = failed != 0 ? NULL : core_table_source(read.table, false);
+    failed = read.source == NULL ? -1 : core_snapshot_lock_long(read.source);
+    if (failed == 0) {
+        failed = columns_fill(&read, wanted, self->batch);
+        core_snapshot_unlock(read.source);
+    }
+    Py_XDECREF((PyObject *)read.source);
+    Py_XDECREF(read.keys);
+    Py_XDECREF(read.kept);
+    core_range_release(&read.range);
+    core_cells_release(&read.merged);
+    PyMem_Free((void *)read.options.keys);
+    PyMem_Free((void *)read.options.columns);
+    if (failed != 0) {
+        Py_CLEAR(self);
+    }
     return (PyObject *)self;
-}
-
-/* columns(table, part): `part` is a range tuple or a list of keys. */
-static PyObject *columns_read(PyObject *module, PyObject *args)
-{
-    struct core_table *table = NULL;
-    PyObject *wanted = NULL;
-    meshsync_error error = {.status = 0};
-    (void)module;
-    if (!PyArg_ParseTuple(args, "O!O", core.table, &table, &wanted)) {
-        return NULL;
-    }
-    if (table->columns == NULL) {
-        return core_raise_message(MESHSYNC_E_TYPE,
-                                  "the table has no columns: open it with a schema, "
-                                  "as in space.table(name, {\"x\": float})");
-    }
-    struct core_snapshot *source = core_table_source(table);
-    const bool keys = PyList_Check(wanted);
-    struct core_scan *scan =
-        source == NULL || keys
-            ? NULL
-            : (struct core_scan *)core_scan_new(table, source, wanted,
-                                                table->fields != NULL ? CORE_FIELDS : CORE_ITEMS);
-    struct core_frame *frame = source == NULL ? NULL : core_frame_new(table);
-    PyObject *columns = NULL;
-    if (frame == NULL || (scan == NULL && !keys) || core_snapshot_lock(source) != 0) {
-        core_frame_release(frame);
-    } else {
-        PyThreadState *state = keys ? NULL : PyEval_SaveThread();
-        meshsync_status status = keys ? frame_gather(frame, table, source, wanted, &error)
-                                 : table->merge != NULL
-                                     ? frame_scan_each(frame, scan, &state, &error)
-                                     : frame_scan(frame, scan, &state, &error);
-        status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
-        if (!keys) {
-            PyEval_RestoreThread(state);
-        }
-        core_snapshot_unlock(source);
-        columns = columns_wrap(frame, status, &error);
-    }
-    Py_XDECREF((PyObject *)scan);
-    Py_XDECREF((PyObject *)source);
-    return columns == NULL && !PyErr_Occurred() ? PyErr_NoMemory() : columns;
 }
 
 static void columns_dealloc(PyObject *self)
 {
-    core_frame_release(((struct core_columns *)self)->frame);
+    core_batch_release(((struct core_columns *)self)->batch);
     core_free(self);
-}
-
-static PyObject *memory_new(struct core_frame *frame, struct core_buf *buf)
-{
-    allocfunc allocate = (allocfunc)PyType_GetSlot(core.memory, Py_tp_alloc);
-    struct core_memory *self = (struct core_memory *)allocate(core.memory, 0);
-    if (self != NULL) {
-        core_frame_retain(frame);
-        self->frame = frame;
-        self->buf = buf;
-    }
-    PyObject *view = self == NULL ? NULL : PyMemoryView_FromObject((PyObject *)self);
-    Py_XDECREF((PyObject *)self); /* The memoryview holds a reference. */
-    return view;
 }
 
 static void memory_dealloc(PyObject *self)
 {
-    core_frame_release(((struct core_memory *)self)->frame);
+    Py_CLEAR(((struct core_memory *)self)->owner);
     core_free(self);
 }
 
 static int memory_buffer(PyObject *object, Py_buffer *view, int flags)
 {
     const struct core_memory *self = (struct core_memory *)object;
-    static uint8_t nothing[1];
-    return PyBuffer_FillInfo(view, object, self->buf->data == NULL ? nothing : self->buf->data,
-                             (Py_ssize_t)self->buf->len, 0, flags);
+    static _Alignas(16) uint8_t nothing[16];
+    return PyBuffer_FillInfo(view, object, self->len == 0 ? nothing : (void *)self->data, self->len,
+                             0, flags);
 }
 
-/* column(index): returns (kind, missing, data, offsets, present). */
-static PyObject *columns_column(struct core_columns *self, PyObject *args)
+/* Returns the array of a column, or its descendant at this depth. */
+static const struct ArrowArray *columns_array(const struct core_columns *self, int column,
+                                              int depth)
 {
-    int index = 0;
-    if (!PyArg_ParseTuple(args, "i", &index)) {
+    const struct ArrowArray *array = &self->batch->array;
+    for (int i = -1; i < depth; i++) {
+        const int child = i < 0 ? column : 0;
+        if (child < 0 || child >= array->n_children) {
+            PyErr_Format(PyExc_IndexError, "there is no column %d of depth %d", column, depth);
+            return NULL;
+        }
+        array = array->children[child];
+    }
+    return array;
+}
+
+/* node(column, depth): returns (length, number of missing values, number of children). */
+static PyObject *columns_node(struct core_columns *self, PyObject *args)
+{
+    int column = 0, depth = 0;
+    const struct ArrowArray *array =
+        PyArg_ParseTuple(args, "ii", &column, &depth) ? columns_array(self, column, depth) : NULL;
+    return array == NULL
+               ? NULL
+               : Py_BuildValue("LLL", (long long)array->length, (long long)array->null_count,
+                               (long long)array->n_children);
+}
+
+/* buffer(column, depth, index, size): returns an object with the buffer protocol. Arrow does not
+ * record the sizes of buffers, so the caller derives the size from the type. */
+static PyObject *columns_buffer(struct core_columns *self, PyObject *args)
+{
+    int column = 0, depth = 0, index = 0;
+    Py_ssize_t len = 0;
+    const struct ArrowArray *array = PyArg_ParseTuple(args, "iiin", &column, &depth, &index, &len)
+                                         ? columns_array(self, column, depth)
+                                         : NULL;
+    if (array == NULL) {
         return NULL;
     }
-    if (index < 0 || (size_t)index >= self->frame->columns_count) {
-        return PyErr_Format(PyExc_IndexError, "there is no column %d", index);
+    if (index < 0 || index >= array->n_buffers || len < 0 ||
+        (len > 0 && array->buffers[index] == NULL)) {
+        return PyErr_Format(PyExc_IndexError, "column %d has no buffer %d", column, index);
     }
-    struct core_column *column = &self->frame->columns[index];
-    return Py_BuildValue("sKNNN", core_kind_name(column->kind), (unsigned long long)column->missing,
-                         memory_new(self->frame, &column->data),
-                         memory_new(self->frame, &column->offsets),
-                         memory_new(self->frame, &column->present));
+    allocfunc allocate = (allocfunc)PyType_GetSlot(core.memory, Py_tp_alloc);
+    struct core_memory *memory = (struct core_memory *)allocate(core.memory, 0);
+    if (memory != NULL) {
+        memory->owner = Py_NewRef((PyObject *)self);
+        memory->data = array->buffers[index];
+        memory->len = len;
+    }
+    return (PyObject *)memory;
 }
 
-static PyObject *columns_names(PyObject *object, void *unused)
+/* Returns the value of "meshsync.type" in Arrow metadata, or None. */
+static PyObject *columns_type(const char *metadata)
 {
-    const struct core_frame *frame = ((struct core_columns *)object)->frame;
-    PyObject *names = PyTuple_New((Py_ssize_t)frame->columns_count);
-    (void)unused;
-    for (size_t i = 0; names != NULL && i < frame->columns_count; i++) {
-        PyObject *name = PyUnicode_FromString(frame->columns[i].name);
-        if (name == NULL || PyTuple_SetItem(names, (Py_ssize_t)i, name) != 0) {
-            Py_CLEAR(names);
+    static const char wanted[] = "meshsync.type";
+    int32_t pairs = 0, len[2];
+    const char *text[2];
+    if (metadata != NULL) {
+        memcpy(&pairs, metadata, sizeof pairs);
+        metadata += sizeof pairs;
+    }
+    for (; pairs > 0; pairs--) {
+        for (int i = 0; i < 2; i++) {
+            memcpy(&len[i], metadata, sizeof len[i]);
+            text[i] = metadata + sizeof len[i];
+            metadata = text[i] + len[i];
+        }
+        if (len[0] == sizeof wanted - 1 && memcmp(text[0], wanted, sizeof wanted - 1) == 0) {
+            return PyUnicode_FromStringAndSize(text[1], len[1]);
         }
     }
-    return names;
+    Py_RETURN_NONE;
+}
+
+/* kinds: a tuple of (name, type) pairs. */
+static PyObject *columns_kinds(PyObject *object, void *unused)
+{
+    const struct ArrowSchema *schema = &((struct core_columns *)object)->batch->schema;
+    PyObject *kinds = PyTuple_New((Py_ssize_t)schema->n_children);
+    (void)unused;
+    for (Py_ssize_t i = 0; kinds != NULL && i < schema->n_children; i++) {
+        const struct ArrowSchema *child = schema->children[i];
+        PyObject *pair = Py_BuildValue("sN", child->name, columns_type(child->metadata));
+        if (pair == NULL || PyTuple_SetItem(kinds, i, pair) != 0) {
+            Py_CLEAR(kinds);
+        }
+    }
+    return kinds;
 }
 
 static Py_ssize_t columns_length(PyObject *self)
 {
-    return (Py_ssize_t)((struct core_columns *)self)->frame->rows;
+    return (Py_ssize_t)((struct core_columns *)self)->batch->array.length;
 }
 
 static PyObject *columns_stream(struct core_columns *self, PyObject *args)
 {
     (void)args;
-    return core_arrow_stream(self->frame);
+    return core_batch_stream(self->batch);
 }
 
 static PyMethodDef columns_methods[] = {
-    {"column", (PyCFunction)columns_column, METH_VARARGS, NULL},
+    {"node", (PyCFunction)columns_node, METH_VARARGS, NULL},
+    {"buffer", (PyCFunction)columns_buffer, METH_VARARGS, NULL},
     {"stream", (PyCFunction)columns_stream, METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 static PyGetSetDef columns_members[] = {
-    {"names", columns_names, NULL, NULL, NULL},
+    {"kinds", columns_kinds, NULL, NULL, NULL},
     {NULL, NULL, NULL, NULL, NULL},
 };
 static PyType_Slot columns_slots[] = {

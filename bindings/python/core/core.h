@@ -11,8 +11,7 @@
  * thread that holds the lock gets an error if it uses the object again. That can happen when the
  * garbage collector runs a finalizer during a conversion.
  *
- * A packed row is a msgpack array with one element per column. A by-column table instead stores
- * each row as a map with one field per column. Siblings are the concurrent values of a key.
+ * Siblings are the concurrent values of a key.
  */
 #ifndef CORE_H
 #define CORE_H
@@ -22,12 +21,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include <meshsync/arrow.h>
 #include <meshsync/meshsync.h>
 
 /* CORE_SLICE_MS limits a single wait without the GIL, so that Ctrl-C is handled promptly. */
-enum { CORE_SLICE_MS = 100, CORE_DEPTH_MAX = 31, CORE_COLUMNS_MAX = 4096 };
-/* Maximum number of entries that a scan reads ahead and converts to Python objects. */
-enum { CORE_READY_MAX = 16 };
+enum { CORE_SLICE_MS = 100, CORE_DEPTH_MAX = 31 };
 
 struct core_lock {
     unsigned long owner; /* ID of the thread that holds the lock, or 0 if it is free. */
@@ -50,6 +48,7 @@ struct core_space {
     int autocommits;   /* Number of recent writes outside a transaction. Too many cause a
                           warning. */
     int64_t autocommits_since_s;
+    struct core_snapshot *latest; /* Borrowed. See core_snapshot_latest(). */
 };
 
 struct core_txn {
@@ -57,11 +56,10 @@ struct core_txn {
     meshsync_txn *handle;
     struct core_lock lock;
     uint64_t writes;
-    uint64_t ttl_ms;     /* The last value passed to meshsync_txn_set_ttl(). */
-    uint64_t pairs;      /* Number of key-value pairs written by table._fill(). */
-    size_t fields_bytes; /* Upper bound on the bytes written in this transaction to tables that
-                            store each column as a map field. */
-    bool has_read;       /* True if the transaction has read data. It cannot see tables created
+    uint64_t ttl_ms; /* The last value passed to meshsync_txn_set_ttl(). */
+    uint64_t pairs;  /* Number of key-value pairs written by table._fill(). */
+    uint64_t serial; /* Identifies the transaction to tables, or is 0 until one asks. */
+    bool has_read;   /* True if the transaction has read data. It cannot see tables created
                             after its first read. */
 };
 
@@ -72,65 +70,62 @@ struct core_snapshot {
     int views;                   /* Number of zero-copy views in use. */
     struct core_txn *txn;        /* The transaction that owns and closes the handle, or NULL. */
     struct core_lock lock;
+    struct core_snapshot *next, **link; /* Links in the list of snapshots to sweep. */
+    bool lasting;                       /* True if the snapshot is resumed when it has expired. */
+    bool held;                          /* True if core_snapshot_keep() has held the handle. */
 };
 
-struct core_scan {
-    PyObject_HEAD struct core_snapshot *snapshot;
-    struct core_table *table;
-    meshsync_scan *handle;
-    uint32_t below; /* Number of leading path parts that all entries share. */
-    int what;       /* enum core_what. */
-    /* Entries read ahead for next(). They are converted to Python objects immediately, because
-     * their memory becomes invalid when the snapshot expires. */
-    PyObject *ready[CORE_READY_MAX];
-    uint32_t ready_at, ready_count;
-    uint32_t failed; /* Bit i is set if ready[i] is an exception to raise. */
-    uint32_t wanted; /* Size of the next batch. 0 disables reading ahead. */
-    bool deep;       /* True if the scan returns each map field separately, with the path (row key,
-                        column name). */
-};
-
-/* Column types of a table with a schema. */
-enum core_kind {
-    CORE_F4,
-    CORE_F8,
-    CORE_I1,
-    CORE_I2,
-    CORE_I4,
-    CORE_I8,
-    CORE_U1,
-    CORE_U2,
-    CORE_U4,
-    CORE_BOOL,
-    CORE_TIME, /* Microseconds since 1970, UTC. */
-    CORE_STR,
-    CORE_BYTES,
-    CORE_KINDS
-};
+/* The positions of the members of _cells.Described. */
+enum { CORE_DESCRIBED_NAMES, CORE_DESCRIBED_KNOWN, CORE_DESCRIBED_TYPES, CORE_DESCRIBED_KEY };
 
 struct core_table {
     PyObject_HEAD struct core_space *space;
     struct core_snapshot *snapshot; /* The snapshot to read, or NULL for the latest state. */
+    struct core_snapshot *latest;   /* Keeps space->latest alive. */
     PyObject *merge;                /* Python merge function, or NULL if the library merges. */
-    PyObject *columns;              /* Tuple of column names, or NULL without a schema. */
-    uint8_t *kinds;                 /* enum core_kind of each column. */
-    struct core_field *fields;      /* Columns sorted by name, or NULL if the table does not store
-                                       each column as a map field. */
-    Py_ssize_t columns_count;
+    meshsync_table *handle;         /* NULL for counters, sets and maps. */
+    bool lent;                      /* True while a call is using `handle`. */
+    meshsync_table_options options; /* Opens further handles. Points into the next two members. */
+    meshsync_column *parsed;
+    PyObject *given;
+    /* The table's columns and key, as of the last core_table_refresh(). */
+    PyObject *described; /* A _cells.Described. */
+    bool has_columns, by_column;
+    size_t key_count;
+    meshsync_type key_types[MESHSYNC_KEY_COLUMNS_MAX];
+    uint64_t revision; /* The revision that `handle` reported, if revision_known. */
+    bool revision_known;
+    uint64_t txn_serial; /* The transaction in which a write last refreshed the table, or 0. */
+    /* For rows of `handle` with this revision: the names of the cells, and a dict of Nones. */
+    uint64_t row_revision;
+    PyObject *row_names, *row_template;
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
 
 /* Global state of the module: the fork count, the hooks passed to setup(), and the types. */
 struct core_module {
     uint64_t forks;
-    PyObject *raise;   /* (status, name, errno, message) -> exception */
-    PyObject *encode;  /* object -> (ext type, bytes) or (None, simpler object) */
-    PyObject *decode;  /* (ext type, "json", "row" or "opaque"; bytes) -> object */
-    PyObject *to_us;   /* time -> microseconds since 1970, UTC */
-    PyObject *from_us; /* microseconds since 1970, UTC -> datetime */
+    PyObject *raise;  /* (status, name, errno, message) -> exception */
+    PyObject *encode; /* object -> (ext type, bytes) or (None, simpler object) */
+    PyObject *decode; /* (ext type, "json", "row" or "opaque"; bytes) -> object */
+    PyObject *cells;  /* The module meshsync._cells. */
     PyTypeObject *node, *space, *txn, *snapshot, *table, *scan, *queue, *columns, *memory, *view;
 };
 extern struct core_module core;
+
+/* Clears the current exception and returns it. */
+static inline PyObject *core_take_exception(void)
+{
+    PyObject *type = NULL, *error = NULL, *trace = NULL;
+    PyErr_Fetch(&type, &error, &trace);
+    PyErr_NormalizeException(&type, &error, &trace);
+    if (trace != NULL) {
+        (void)PyException_SetTraceback(error, trace);
+    }
+    Py_XDECREF(type);
+    Py_XDECREF(trace);
+    return error;
+}
 
 /* ---- msgpack.c: these functions need no GIL and set no exception ---- */
 
@@ -232,17 +227,30 @@ PyObject *core_key(meshsync_bytes encoded, uint32_t index);
 int core_value_from(PyObject *object, struct core_value *out);
 void core_value_release(struct core_value *value);
 PyObject *core_value_to(const meshsync_value *value);
+/* Returns an aligned, read-only numpy array with a copy of the elements. */
+PyObject *core_array_to(int dtype, meshsync_bytes elements, const uint64_t *shape, uint32_t dims);
 int core_pack(struct core_buf *out, PyObject *object, int depth);
 PyObject *core_unpack(meshsync_bytes bytes);
 
-/* ---- row.c ---- */
+/* ---- cell.c ---- */
 
-int core_row_from(const struct core_table *table, PyObject *row, struct core_value *out);
-PyObject *core_row_to(const struct core_table *table, const meshsync_value *value);
-int core_row_kinds(struct core_table *table, PyObject *columns);
-
-const char *core_kind_name(int kind);
-bool core_kind_fits(int kind, int64_t number);
+/* Owns the memory that cells point to. Initialize it with zeros. */
+struct core_cells {
+    PyObject *kept;
+};
+void core_cells_release(struct core_cells *arena);
+int core_cells_keep(struct core_cells *arena, PyObject *object);
+/* Returns an uninitialized array. */
+meshsync_cell *core_cells_new(struct core_cells *arena, size_t count);
+/* Converts an object to a cell of its natural type. `hint` is the type of the column, or NULL. It
+ * only selects among exact representations, and the library converts the cell. */
+int core_cell_from(PyObject *object, const meshsync_type *hint, struct core_cells *arena,
+                   meshsync_cell *cell);
+/* Raises TypeError or OverflowError, in Python's terms, for the commonest cells that do not fit. */
+int core_cell_check(PyObject *object, const meshsync_cell *cell, const meshsync_type *type);
+PyObject *core_cell_to(const meshsync_cell *cell);
+/* Adds the table, key and column to the current exception. `column` is NULL for a bad key. */
+void core_cell_blame(const char *table, PyObject *key, const char *column);
 
 /* ---- txn.c ---- */
 
@@ -281,79 +289,121 @@ int core_snapshot_check(const struct core_snapshot *snapshot);
  * lock. */
 int core_snapshot_lock(struct core_snapshot *snapshot);
 void core_snapshot_unlock(struct core_snapshot *snapshot);
-/* Returns the siblings of the entry read last, as a list of (value, device, hlc). */
-PyObject *core_siblings(struct core_snapshot *snapshot, uint32_t count);
+/* Resumes a locked snapshot if it has expired, and prevents it from expiring until it is unlocked.
+ * Does nothing for the snapshot of a transaction. Sets no exception. */
+meshsync_status core_snapshot_keep(struct core_snapshot *snapshot, meshsync_error *error);
+/* Locks and keeps a snapshot, for a call that may take long. */
+int core_snapshot_lock_long(struct core_snapshot *snapshot);
+/* Makes a locked snapshot, whose scans are closed, show the latest state. */
+int core_snapshot_replace(struct core_snapshot *snapshot);
+/* Returns a snapshot of the latest state, which must be locked at once and used for one lookup.
+ * Lookups share one snapshot per space, because renewing it is much faster than opening one. The
+ * reference in *owner keeps it alive. */
+struct core_snapshot *core_snapshot_latest(struct core_space *space, struct core_snapshot **owner);
+/* Releases the pages of that snapshot until the next lookup. */
+void core_snapshot_release_latest(struct core_space *space);
 /* Closes a snapshot whose close was deferred, if no zero-copy view still uses it. */
 void core_snapshot_close_deferred(struct core_snapshot *snapshot);
 
-/* ---- by_column.c ---- */
+/* ---- table_handle.c ---- */
 
-int core_fields_make(struct core_table *table);
-/* Appends a row to `out` in packed form, or returns MESHSYNC_E_NOT_FOUND. Needs no GIL. */
-meshsync_status core_fields_read(const struct core_table *table, meshsync_snapshot *snapshot,
-                                 meshsync_bytes key, struct core_buf *out, meshsync_error *error);
-/* Callback for core_fields_each(), which assembles rows from a scan of map fields. The callback
- * receives the key and the msgpack encoding of each row. core_fields_each() needs no GIL. */
-typedef meshsync_status (*core_fields_fn)(void *user, meshsync_bytes key, meshsync_bytes row,
-                                          meshsync_error *error);
-meshsync_status core_fields_each(const struct core_table *table, meshsync_scan *scan,
-                                 core_fields_fn put, void *user, meshsync_error *error);
-/* Returns a row as a dict, or NULL without an exception if the row does not exist. */
-PyObject *core_fields_get(struct core_table *table, struct core_snapshot *snapshot,
-                          meshsync_bytes key);
-/* Writes the columns of a packed row that differ from the stored row. Has the same return values as
- * core_write_in_txn(). */
-int core_fields_put(const struct core_table *table, struct core_txn *txn, const meshsync_path *path,
-                    const struct core_value *row);
+/* Opens the handle. `options` is (columns, key, by_column, create), with (name, type) pairs. */
+int core_table_init(struct core_table *table, PyObject *options);
+void core_table_fini(struct core_table *table);
+/* Returns a handle that the caller may use, also without the GIL, until core_table_return(). If the
+ * table's own handle is in use, opens another. */
+meshsync_table *core_table_borrow(struct core_table *table);
+void core_table_return(struct core_table *table, meshsync_table *handle);
+/* Fails if the table belongs to a snapshot. */
+int core_table_writable(const struct core_table *table);
+/* Updates the table's columns and key from a locked snapshot. Returns 1 if they changed. */
+int core_table_refresh(struct core_table *table, struct core_snapshot *snapshot);
+/* Does the same with the table's own snapshot or the latest state. */
+int core_table_refresh_now(struct core_table *table);
 
-/* ---- read.c ---- */
+/* ---- table_key.c: without a typed key, these functions return keys unchanged ---- */
+
+/* Encodes a key as bytes. If `whole` is false, the key may lack columns at its end. */
+PyObject *core_key_pack(struct core_table *table, PyObject *key, bool whole);
+/* Encodes a key or a (key, column) pair, for core_path_from(). */
+PyObject *core_path_pack(struct core_table *table, PyObject *key);
+/* `handle` is borrowed from the table. It may be NULL if the table has no typed key. */
+PyObject *core_key_unpack(struct core_table *table, meshsync_table *handle, meshsync_bytes key);
+PyObject *core_path_unpack(struct core_table *table, const meshsync_path *path);
+
+/* ---- table_row.c ---- */
+
+/* Sets the cells of a write, whose mode is set, from a dict or tuple. `key` is for messages. */
+int core_row_from(struct core_table *table, PyObject *key, PyObject *object,
+                  struct core_cells *arena, meshsync_table_write *write);
+/* Returns a dict, or the plain value if `row` is not a row. */
+PyObject *core_row_to(struct core_table *table, meshsync_table *handle,
+                      const meshsync_table_row *row);
+PyObject *core_row_cell(struct core_table *table, meshsync_table *handle,
+                        const meshsync_table_row *row, size_t index);
+/* Returns whether the row has the same columns as the last one that core_row_to() converted. */
+bool core_row_is_familiar(const struct core_table *table, const meshsync_table *handle,
+                          const meshsync_table_row *row);
+
+/* ---- read.c: a snapshot argument must be locked ---- */
 
 /* Returns a new reference to the snapshot that a read should use. In order of preference, this is
- * the table's own snapshot, the current transaction's snapshot, or a snapshot of the latest
- * state. */
-struct core_snapshot *core_table_source(struct core_table *self);
-/* Returns the Python value of the entry that was just read from the snapshot, after applying the
- * table's schema and merge function. `key` is the decoded key, not an encoded path. */
-PyObject *core_table_value(struct core_table *table, struct core_snapshot *snapshot,
-                           meshsync_bytes key, const meshsync_entry *entry);
+ * the table's own snapshot, the current transaction's snapshot, or a snapshot of the latest state.
+ * With `brief`, the last is that of core_snapshot_latest(). */
+struct core_snapshot *core_table_source(struct core_table *self, bool brief);
+/* Looks up a key. Returns its value if `value_wanted` is true, and Python's True otherwise. Returns
+ * NULL without an exception if the key is absent. */
+PyObject *core_table_find(struct core_table *table, struct core_snapshot *snapshot, PyObject *key,
+                          bool value_wanted);
+/* Returns a list of the siblings of the entry read last: values, or (value, device, hlc). */
+PyObject *core_siblings(struct core_table *table, struct core_snapshot *snapshot,
+                        const meshsync_path *path, uint32_t count, bool with_authors);
+/* Returns whether a Python merge function applies to a key with this many siblings. */
+bool core_table_merges(const struct core_table *table, uint32_t siblings_count);
+/* Looks up a key, and returns the result of the merge function. */
+PyObject *core_table_merged(struct core_table *table, struct core_snapshot *snapshot,
+                            meshsync_bytes key);
+/* Returns (key, value) for an event, an op or a difference in a _core.Table. */
+PyObject *core_change(PyObject *table, meshsync_bytes encoded, const meshsync_sibling *written,
+                      bool is_put);
 
 /* ---- scan.c ---- */
 
-enum core_what { CORE_KEYS, CORE_VALUES, CORE_ITEMS, CORE_CONFLICTS, CORE_FIELDS };
-/* Opens a scan. `range` is (below, prefix, start, stop, reverse, limit), or NULL for all keys. */
-PyObject *core_scan_new(struct core_table *table, struct core_snapshot *snapshot, PyObject *range,
-                        int what);
-
-/* ---- frame.c ---- */
-
-struct core_column {
-    uint8_t kind;            /* enum core_kind. */
-    uint64_t missing;        /* Number of missing cells. A missing cell is stored as 0, NaN or
-                                "". */
-    struct core_buf data;    /* Numbers, one byte per BOOL, or concatenated strings. */
-    struct core_buf offsets; /* int64_t start offset of each string, then the end offset. */
-    struct core_buf present; /* Validity bitmap, least significant bit first. */
-    char *name;
+struct core_range {
+    meshsync_scan_options options;
+    struct core_path below;
+    PyObject *kept;
 };
-struct core_frame {
-    int refs; /* Reference count, updated atomically. */
-    size_t columns_count;
-    int64_t rows;
-    struct core_column columns[]; /* Column 0 holds the keys. */
-};
-/* Creates an empty frame with the table's columns, or returns NULL on failure. Needs the GIL. */
-struct core_frame *core_frame_new(const struct core_table *table);
-/* Appends a msgpack-encoded row to the frame. A value that is not a msgpack array was written
- * without the schema; its cells are all marked as missing. */
-meshsync_status core_frame_put(struct core_frame *frame, meshsync_bytes key,
-                               const meshsync_value *value, meshsync_error *error);
-void core_frame_retain(struct core_frame *frame);
-void core_frame_release(struct core_frame *frame);
+/* `range` is (below, prefix, start, stop, reverse, limit) with stored keys, or NULL for all. */
+int core_range_from(PyObject *range, struct core_range *out);
+void core_range_release(struct core_range *range);
+enum core_what { CORE_KEYS, CORE_VALUES, CORE_ITEMS };
+PyObject *core_scan_new(struct core_table *table, PyObject *range, int what);
+Py_ssize_t core_scan_count(struct core_table *table, PyObject *range);
+
+/* ---- table_write.c: methods of _core.Table ---- */
+
+/* _put(key, value, condition, context, mode): returns the version, or None in a transaction. */
+PyObject *core_table_put(PyObject *self, PyObject *args);
+/* _fill(txn, pairs, pair): writes `pair` unless it is None, then the items of the iterator `pairs`.
+ * Returns the first pair that did not fit in the transaction, or None when done. */
+PyObject *core_table_fill(PyObject *self, PyObject *args);
+/* _write(kind, key, element or number): performs any write other than a put. */
+PyObject *core_table_write(PyObject *self, PyObject *args);
+/* _drop(why, mass): drops the table, and returns the version. */
+PyObject *core_table_drop(PyObject *self, PyObject *args);
 
 /* ---- arrow.c ---- */
 
-/* Returns an "arrow_array_stream" capsule that yields the frame as a single batch. */
-PyObject *core_arrow_stream(struct core_frame *frame);
+/* The result of meshsync_table_to_arrow(), shared by Python objects and Arrow consumers. */
+struct core_batch {
+    int refs; /* Updated atomically. */
+    struct ArrowSchema schema;
+    struct ArrowArray array;
+};
+void core_batch_release(struct core_batch *batch);
+/* Returns an "arrow_array_stream" capsule that yields the batch. Each call shares its buffers. */
+PyObject *core_batch_stream(struct core_batch *batch);
 
 /* ---- Registration: module.c calls these to add each file's types and functions ---- */
 

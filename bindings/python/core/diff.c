@@ -32,16 +32,27 @@ static PyObject *diff_open(PyObject *module, PyObject *args)
                                  : PyCapsule_New(diff, DIFF_NAME, diff_free);
 }
 
-/* diff_next(space, capsule): returns (type, table, key, before, after), or None at the end. Holds
- * the GIL throughout, so that no other thread can close the node. */
+static PyObject *diff_side(PyObject *tables, const meshsync_difference *found, bool after)
+{
+    const meshsync_sibling written = {.value = after ? found->after : found->before};
+    PyObject *table = PyObject_CallFunction(tables, "si", found->collection, (int)after);
+    PyObject *side = table == NULL ? NULL
+                                   : core_change(table, found->key, &written,
+                                                 written.value.type != MESHSYNC_VALUE_NIL);
+    Py_XDECREF(table);
+    return side;
+}
+
+/* diff_next(space, capsule, tables): returns (type, table, (key, before), (key, after)), or None at
+ * the end. tables(name, after) returns the _core.Table that converts one side. */
 static PyObject *diff_next(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
-    PyObject *capsule = NULL;
+    PyObject *capsule = NULL, *tables = NULL;
     meshsync_difference found = {.size = sizeof found};
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!O", core.space, &space, &capsule) ||
+    if (!PyArg_ParseTuple(args, "O!OO", core.space, &space, &capsule, &tables) ||
         core_check(space->node) != 0) {
         return NULL;
     }
@@ -50,13 +61,16 @@ static PyObject *diff_next(PyObject *module, PyObject *args)
         return NULL;
     }
     const meshsync_status status = meshsync_diff_next(diff, &found, &error);
-    if (status == MESHSYNC_E_END) {
-        Py_RETURN_NONE;
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_END ? Py_BuildValue("") : core_raise(status, &error);
     }
-    return status != MESHSYNC_OK
-               ? core_raise(status, &error)
-               : Py_BuildValue("isNNN", (int)found.type, found.collection, core_key(found.key, 0),
-                               core_value_to(&found.before), core_value_to(&found.after));
+    space->node->active += 1; /* The conversion lets other threads run. */
+    PyObject *before = diff_side(tables, &found, false);
+    PyObject *step = before == NULL ? NULL
+                                    : Py_BuildValue("isNN", (int)found.type, found.collection,
+                                                    before, diff_side(tables, &found, true));
+    space->node->active -= 1;
+    return step;
 }
 
 static PyMethodDef diff_methods[] = {

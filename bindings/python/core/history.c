@@ -3,6 +3,8 @@
  * the history of a key. */
 #include "core.h"
 
+#include <string.h>
+
 #define HISTORY_NAME "meshsync.history"
 
 /* ---- Commit metadata ---- */
@@ -123,13 +125,18 @@ static PyObject *history_notes(const meshsync_lineage *lineage)
     return notes;
 }
 
-static PyObject *history_ops(const meshsync_history_change *change)
+static PyObject *history_ops(PyObject *table, const meshsync_history_change *change)
 {
+    meshsync_sibling written = {.hlc = change->hlc, .lsn = change->lsn};
+    memcpy(written.actor, change->actor, sizeof written.actor);
+    memcpy(written.device, change->device, sizeof written.device);
     PyObject *ops = PyList_New(0);
     for (size_t i = 0; ops != NULL && i < change->ops_count; i++) {
         const meshsync_history_op *op = &change->ops[i];
+        written.value = op->value;
         PyObject *one =
-            Py_BuildValue("iNN", (int)op->type, core_key(op->key, 0), core_value_to(&op->value));
+            Py_BuildValue("iN", (int)op->type,
+                          core_change(table, op->key, &written, op->type == MESHSYNC_EVENT_PUT));
         if (one == NULL || PyList_Append(ops, one) != 0) {
             Py_CLEAR(ops);
         }
@@ -138,18 +145,17 @@ static PyObject *history_ops(const meshsync_history_change *change)
     return ops;
 }
 
-/* history_next(space, capsule): returns the next change as a tuple, or None at the end. Holds the
- * GIL throughout, so that no other thread can close the node. */
+/* history_next(table, capsule): returns the next change as a tuple, or None at the end. */
 static PyObject *history_next(PyObject *module, PyObject *args)
 {
-    struct core_space *space = NULL;
+    struct core_table *table = NULL;
     PyObject *capsule = NULL;
     meshsync_error error = {.status = 0};
     meshsync_history_change change = {.size = sizeof change};
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!O", core.space, &space, &capsule) ||
-        core_check(space->node) != 0) {
+    if (!PyArg_ParseTuple(args, "O!O", core.table, &table, &capsule) ||
+        core_check(table->space->node) != 0) {
         return NULL;
     }
     meshsync_history *history = PyCapsule_GetPointer(capsule, HISTORY_NAME);
@@ -165,10 +171,14 @@ static PyObject *history_next(PyObject *module, PyObject *args)
     }
     meshsync_token_format(&change.version, version);
     const meshsync_lineage *lineage = change.lineage;
-    return Py_BuildValue("sKNszzzNNN", version, (unsigned long long)change.hlc,
-                         core_hex(change.device, sizeof change.device), change.device_name,
-                         lineage->why, lineage->job, lineage->run, history_inputs(lineage),
-                         history_notes(lineage), history_ops(&change));
+    table->space->node->active += 1; /* The conversion lets other threads run. */
+    PyObject *found =
+        Py_BuildValue("sKNszzzNNN", version, (unsigned long long)change.hlc,
+                      core_hex(change.device, sizeof change.device), change.device_name,
+                      lineage->why, lineage->job, lineage->run, history_inputs(lineage),
+                      history_notes(lineage), history_ops((PyObject *)table, &change));
+    table->space->node->active -= 1;
+    return found;
 }
 
 static PyMethodDef history_methods[] = {

@@ -5,16 +5,21 @@
 
 static PyObject *module_setup(PyObject *self, PyObject *args)
 {
-    PyObject **const hooks[] = {&core.raise, &core.encode, &core.decode, &core.to_us,
-                                &core.from_us};
+    static int64_t owner = -1; /* The interpreter to which the hooks belong. */
+    PyObject **const hooks[] = {&core.raise, &core.encode, &core.decode, &core.cells};
+    const int64_t interpreter = PyInterpreterState_GetID(PyInterpreterState_Get());
     (void)self;
-    if (!PyArg_ParseTuple(args, "OOOOO", &core.raise, &core.encode, &core.decode, &core.to_us,
-                          &core.from_us)) {
+    if (owner >= 0 && owner != interpreter) {
+        return PyErr_Format(PyExc_ImportError, "meshsync is already in use by another interpreter "
+                                               "of this process: use a separate process");
+    }
+    if (!PyArg_ParseTuple(args, "OOOO", &core.raise, &core.encode, &core.decode, &core.cells)) {
         return NULL;
     }
     for (size_t i = 0; i < sizeof hooks / sizeof *hooks; i++) {
         Py_INCREF(*hooks[i]); /* The hooks are never released. */
     }
+    owner = interpreter;
     Py_RETURN_NONE;
 }
 
@@ -119,6 +124,22 @@ static PyObject *module_duration_ms(PyObject *self, PyObject *args)
     return status == MESHSYNC_OK ? PyLong_FromUnsignedLongLong(ms) : core_raise(status, &error);
 }
 
+/* column_type(text): returns the canonical name of a column type. */
+static PyObject *module_column_type(PyObject *self, PyObject *args)
+{
+    char name[MESHSYNC_TYPE_TEXT_BYTES_MAX];
+    const char *text = NULL;
+    meshsync_type type;
+    meshsync_error error = {.status = 0};
+    (void)self;
+    if (!PyArg_ParseTuple(args, "s", &text)) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_type_parse(text, &type, &error);
+    return status == MESHSYNC_OK ? PyUnicode_FromString(meshsync_type_format(&type, name))
+                                 : core_raise(status, &error);
+}
+
 static PyObject *module_statuses(PyObject *self, PyObject *args)
 {
     (void)self;
@@ -150,6 +171,7 @@ static PyMethodDef module_methods[] = {
     {"known_peers", module_known_peers, METH_VARARGS, NULL},
     {"time_ms", module_time_ms, METH_VARARGS, NULL},
     {"duration_ms", module_duration_ms, METH_VARARGS, NULL},
+    {"column_type", module_column_type, METH_VARARGS, NULL},
     {"statuses", module_statuses, METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

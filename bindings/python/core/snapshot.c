@@ -2,6 +2,18 @@
 /* Implements _core.Snapshot: opening, locking and closing a snapshot, and point lookups in it. */
 #include "core.h"
 
+/* A snapshot with a very short maximum age can expire again before it is held. */
+enum { SNAPSHOT_RESUMES_MAX = 100 };
+
+/* The snapshots that do not belong to a transaction. */
+static struct core_snapshot *snapshots;
+
+static bool snapshot_is_usable(const struct core_snapshot *self)
+{
+    return self->handle != NULL && !self->space->node->closed &&
+           self->space->node->forks == core.forks;
+}
+
 static struct core_lock *snapshot_lock_of(struct core_snapshot *snapshot)
 {
     return snapshot->txn != NULL ? &snapshot->txn->lock : &snapshot->lock;
@@ -17,6 +29,32 @@ int core_snapshot_check(const struct core_snapshot *self)
     return 0;
 }
 
+meshsync_status core_snapshot_keep(struct core_snapshot *self, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (int i = 0; status == MESHSYNC_OK && !self->held && self->txn == NULL; i++) {
+        status = meshsync_snapshot_hold(self->handle, error);
+        self->held = status == MESHSYNC_OK;
+        if (status == MESHSYNC_E_EXPIRED && i < SNAPSHOT_RESUMES_MAX) {
+            status = meshsync_snapshot_resume(self->handle, error);
+        }
+    }
+    return status;
+}
+
+static int snapshot_keep_or_unlock(struct core_snapshot *self)
+{
+    meshsync_error error;
+    error.status = MESHSYNC_OK;
+    const meshsync_status status = core_snapshot_keep(self, &error);
+    if (status != MESHSYNC_OK) {
+        core_snapshot_unlock(self);
+        (void)core_raise(status, &error);
+        return -1;
+    }
+    return 0;
+}
+
 int core_snapshot_lock(struct core_snapshot *self)
 {
     if (core_lock_object(self->space->node, snapshot_lock_of(self)) != 0) {
@@ -27,11 +65,20 @@ int core_snapshot_lock(struct core_snapshot *self)
         core_snapshot_unlock(self);
         return -1;
     }
-    return 0;
+    return self->lasting ? snapshot_keep_or_unlock(self) : 0;
+}
+
+int core_snapshot_lock_long(struct core_snapshot *self)
+{
+    return core_snapshot_lock(self) != 0 ? -1 : snapshot_keep_or_unlock(self);
 }
 
 void core_snapshot_unlock(struct core_snapshot *self)
 {
+    if (self->held) {
+        meshsync_snapshot_let_go(self->handle);
+        self->held = false;
+    }
     core_unlock_object(self->space->node, snapshot_lock_of(self));
 }
 
@@ -69,6 +116,15 @@ static struct core_snapshot *snapshot_make(PyTypeObject *type, struct core_space
         Py_DECREF((PyObject *)self);
         return (struct core_snapshot *)core_raise(status, &error);
     }
+    self->lasting = version != NULL;
+    if (txn == NULL) {
+        self->next = snapshots;
+        self->link = &snapshots;
+        if (snapshots != NULL) {
+            snapshots->link = &self->next;
+        }
+        snapshots = self;
+    }
     return self;
 }
 
@@ -77,15 +133,82 @@ struct core_snapshot *core_snapshot_new(struct core_space *space, struct core_tx
     return snapshot_make(core.snapshot, space, txn, NULL);
 }
 
-/* Snapshot(space, version=None) */
+int core_snapshot_replace(struct core_snapshot *self)
+{
+    meshsync_error error = {.status = 0};
+    meshsync_snapshot_close(self->handle);
+    self->held = false;
+    meshsync_status status = meshsync_snapshot_open(self->space->handle, &self->handle, &error);
+    if (status == MESHSYNC_OK) {
+        status = core_snapshot_keep(self, &error);
+    }
+    return status != MESHSYNC_OK && core_raise(status, &error) == NULL ? -1 : 0;
+}
+
+struct core_snapshot *core_snapshot_latest(struct core_space *space, struct core_snapshot **owner)
+{
+    struct core_snapshot *latest = space->latest;
+    if (core_check(space->node) != 0) {
+        return NULL;
+    }
+    if (latest == NULL) {
+        latest = core_snapshot_new(space, NULL);
+        if (latest == NULL || space->latest != NULL) { /* A finalizer may have made one too. */
+            return latest;
+        }
+        space->latest = *owner = latest;
+    } else if (latest->lock.owner != 0 ||
+               (latest->handle == NULL
+                    ? meshsync_snapshot_open(space->handle, &latest->handle, NULL)
+                    : meshsync_snapshot_renew(latest->handle, NULL)) != MESHSYNC_OK) {
+        return core_snapshot_new(space, NULL); /* This also reports the error. */
+    } else if (*owner == NULL) {
+        *owner = (struct core_snapshot *)Py_NewRef((PyObject *)latest);
+    }
+    return (struct core_snapshot *)Py_NewRef((PyObject *)latest);
+}
+
+void core_snapshot_release_latest(struct core_space *space)
+{
+    struct core_snapshot *latest = space->latest;
+    if (latest != NULL && latest->lock.owner == 0 && snapshot_is_usable(latest)) {
+        meshsync_snapshot_close(latest->handle);
+        latest->handle = NULL;
+    }
+}
+
+/* sweep(): releases the pages of idle lookup snapshots and of expired snapshots. The library
+ * releases those only when they are used, which an abandoned iterator never is. */
+static PyObject *snapshot_sweep(PyObject *module, PyObject *args)
+{
+    (void)module;
+    (void)args;
+    for (struct core_snapshot *at = snapshots; at != NULL; at = at->next) {
+        uint64_t due_ms = 0;
+        if (at == at->space->latest) {
+            core_snapshot_release_latest(at->space);
+        } else if (at->lock.owner == 0 && snapshot_is_usable(at)) {
+            (void)!meshsync_entry_due(at->handle, &due_ms, NULL); /* Any read checks the age. */
+        }
+    }
+    Py_RETURN_NONE;
+}
+
+/* Snapshot(space, version=None, lasting=False) */
 static PyObject *snapshot_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
     struct core_space *space = NULL;
     const char *version = NULL;
+    int lasting = 0;
     (void)keywords;
-    return !PyArg_ParseTuple(args, "O!|z", core.space, &space, &version)
-               ? NULL
-               : (PyObject *)snapshot_make(type, space, NULL, version);
+    struct core_snapshot *self =
+        PyArg_ParseTuple(args, "O!|zp", core.space, &space, &version, &lasting)
+            ? snapshot_make(type, space, NULL, version)
+            : NULL;
+    if (self != NULL && lasting) {
+        self->lasting = true;
+    }
+    return (PyObject *)self;
 }
 
 void core_snapshot_close_deferred(struct core_snapshot *snapshot)
@@ -101,8 +224,7 @@ void core_snapshot_close_deferred(struct core_snapshot *snapshot)
 
 static void snapshot_release(struct core_snapshot *self)
 {
-    const struct core_node *node = self->space->node;
-    if (self->handle != NULL && self->txn == NULL && !node->closed && node->forks == core.forks) {
+    if (self->txn == NULL && snapshot_is_usable(self)) {
         self->deferred = self->handle;
     }
     self->handle = NULL;
@@ -113,6 +235,15 @@ static void snapshot_dealloc(PyObject *object)
 {
     struct core_snapshot *self = (struct core_snapshot *)object;
     snapshot_release(self);
+    if (self->link != NULL) {
+        *self->link = self->next;
+        if (self->next != NULL) {
+            self->next->link = self->link;
+        }
+    }
+    if (self->space->latest == self) {
+        self->space->latest = NULL;
+    }
     Py_CLEAR(self->txn);
     Py_CLEAR(self->space);
     core_free(object);
@@ -122,7 +253,7 @@ static PyObject *snapshot_close(struct core_snapshot *self, PyObject *args)
 {
     struct core_node *node = self->space->node;
     (void)args;
-    if (self->handle != NULL && !node->closed && node->forks == core.forks) {
+    if (snapshot_is_usable(self)) {
         if (core_lock_object(node, snapshot_lock_of(self)) != 0) {
             return NULL;
         }
@@ -132,31 +263,36 @@ static PyObject *snapshot_close(struct core_snapshot *self, PyObject *args)
     Py_RETURN_NONE;
 }
 
-PyObject *core_siblings(struct core_snapshot *snapshot, uint32_t count)
+/* _conflicts(): returns a list of the (collection, stored key) pairs that have siblings. */
+static PyObject *snapshot_conflicts(struct core_snapshot *self, PyObject *args)
 {
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    meshsync_error error = {.status = 0};
+    (void)args;
+    if (core_snapshot_lock_long(self) != 0) {
+        return NULL;
+    }
     PyObject *all = PyList_New(0);
-    for (uint32_t i = 0; all != NULL && i < count; i++) {
-        meshsync_sibling sibling;
-        meshsync_error error = {.status = 0};
-        const meshsync_status status = meshsync_sibling_at(snapshot->handle, i, &sibling, &error);
-        if (status == MESHSYNC_E_END) {
-            break;
-        }
-        PyObject *one = status != MESHSYNC_OK
-                            ? core_raise(status, &error)
-                            : Py_BuildValue("NNK", core_value_to(&sibling.value),
-                                            core_hex(sibling.device, sizeof sibling.device),
-                                            (unsigned long long)sibling.hlc);
-        if (one == NULL || PyList_Append(all, one) != 0) {
+    meshsync_status status = meshsync_conflicts_open(self->handle, &scan, &error);
+    while (all != NULL && status == MESHSYNC_OK &&
+           (status = meshsync_scan_next(scan, &entry, &error)) == MESHSYNC_OK) {
+        PyObject *one = Py_BuildValue("sN", meshsync_scan_collection(scan), core_key(entry.key, 0));
+        if (one == NULL || PyList_Append(all, one) != 0 || PyErr_CheckSignals() != 0) {
             Py_CLEAR(all);
         }
         Py_XDECREF(one);
     }
+    meshsync_scan_close(scan);
+    core_snapshot_unlock(self);
+    if (all != NULL && status != MESHSYNC_E_END) {
+        Py_DECREF(all);
+        return core_raise(status, &error);
+    }
     return all;
 }
 
-/* _entry(table, key): returns (value, context, siblings, kind). Each sibling is (value, device,
- * hlc). For an absent key, the value is None, the list is empty and kind is -1. */
+/* _entry(table, key): returns (value, kind). For an absent key, kind is -1. */
 static PyObject *snapshot_entry(struct core_snapshot *self, PyObject *args)
 {
     const char *collection = NULL;
@@ -172,11 +308,7 @@ static PyObject *snapshot_entry(struct core_snapshot *self, PyObject *args)
             meshsync_get(self->handle, collection, &path.path, &entry, &error);
         if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
             const bool some = status == MESHSYNC_OK;
-            PyObject *context = PyBytes_FromStringAndSize((const char *)entry.context.data,
-                                                          (Py_ssize_t)entry.context.len);
-            PyObject *value = some ? core_value_to(&entry.value) : Py_BuildValue("");
-            found = Py_BuildValue("NNNi", value, context,
-                                  core_siblings(self, some ? entry.siblings_count : 0),
+            found = Py_BuildValue("Ni", some ? core_value_to(&entry.value) : Py_BuildValue(""),
                                   some ? (int)entry.kind : -1);
         } else {
             (void)core_raise(status, &error);
@@ -325,7 +457,12 @@ static PyMethodDef snapshot_methods[] = {
     {"_info", (PyCFunction)snapshot_info, METH_NOARGS, NULL},
     {"_erased", (PyCFunction)snapshot_erased, METH_NOARGS, NULL},
     {"_collection", (PyCFunction)snapshot_collection, METH_VARARGS, NULL},
+    {"_conflicts", (PyCFunction)snapshot_conflicts, METH_NOARGS, NULL},
     {"_contains", (PyCFunction)snapshot_contains, METH_VARARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+static PyMethodDef snapshot_functions[] = {
+    {"sweep", snapshot_sweep, METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 static PyType_Slot snapshot_slots[] = {
@@ -343,5 +480,7 @@ static PyType_Spec snapshot_spec = {
 
 int core_add_snapshot(PyObject *module)
 {
-    return core_add_type(module, &snapshot_spec, &core.snapshot);
+    return core_add_type(module, &snapshot_spec, &core.snapshot) != 0
+               ? -1
+               : core_add_functions(module, snapshot_functions);
 }

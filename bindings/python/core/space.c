@@ -257,20 +257,22 @@ static PyObject *space_collections(struct core_space *self, PyObject *args)
     return all;
 }
 
+/* _create(name, type, view, merge, merge_version, only_if_missing) */
 static PyObject *space_create(struct core_space *self, PyObject *args)
 {
     const char *name = NULL, *merge = NULL;
-    int type = 0, view = 0;
+    int type = 0, view = 0, ensure = 0;
     unsigned int version = 0;
     meshsync_error error = {.status = 0};
-    if (!PyArg_ParseTuple(args, "siizI", &name, &type, &view, &merge, &version) ||
+    if (!PyArg_ParseTuple(args, "siizIp", &name, &type, &view, &merge, &version, &ensure) ||
         core_check(self->node) != 0) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(self->node);
     const meshsync_status status =
-        meshsync_collection_create(self->handle, name, (meshsync_collection_type)type,
-                                   (meshsync_view)view, merge, version, &error);
+        (ensure ? meshsync_collection_ensure
+                : meshsync_collection_create)(self->handle, name, (meshsync_collection_type)type,
+                                              (meshsync_view)view, merge, version, &error);
     core_acquire_gil(self->node, state);
     if (status != MESHSYNC_OK) {
         return core_raise(status, &error);

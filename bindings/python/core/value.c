@@ -317,6 +317,48 @@ static PyObject *other_to(PyObject *kind, meshsync_bytes bytes)
     return object;
 }
 
+PyObject *core_array_to(int dtype, meshsync_bytes elements, const uint64_t *shape, uint32_t dims)
+{
+    static PyObject *numpy; /* (frombuffer, dtypes), fetched when the first array is read. */
+    if (numpy == NULL && (numpy = PyObject_CallMethod(core.cells, "array_tools", NULL)) == NULL) {
+        return NULL;
+    }
+    /* The content of a bytes object is aligned for every element type. */
+    PyObject *data =
+        PyBytes_FromStringAndSize((const char *)elements.data, (Py_ssize_t)elements.len);
+    PyObject *type = data == NULL ? NULL : PyTuple_GetItem(PyTuple_GetItem(numpy, 1), dtype);
+    PyObject *flat =
+        type == NULL ? NULL
+                     : PyObject_CallFunctionObjArgs(PyTuple_GetItem(numpy, 0), data, type, NULL);
+    Py_XDECREF(data);
+    if (flat == NULL || dims == 1) {
+        return flat;
+    }
+    PyObject *lengths = PyTuple_New(dims);
+    for (uint32_t i = 0; lengths != NULL && i < dims; i++) {
+        PyObject *length = PyLong_FromUnsignedLongLong(shape[i]);
+        if (length == NULL || PyTuple_SetItem(lengths, i, length) != 0) {
+            Py_CLEAR(lengths);
+        }
+    }
+    PyObject *array = lengths == NULL ? NULL : PyObject_CallMethod(flat, "reshape", "(O)", lengths);
+    Py_XDECREF(lengths);
+    Py_DECREF(flat);
+    return array;
+}
+
+/* Leaves bfloat16, the legacy encoding and malformed arrays to the decode hook. */
+static PyObject *array_to(meshsync_bytes encoded)
+{
+    const meshsync_value value = {.type = MESHSYNC_VALUE_ARRAY, .bytes = encoded};
+    meshsync_array array;
+    array.size = sizeof array;
+    return meshsync_array_read(&value, &array, NULL) == MESHSYNC_OK && array.data.len > 0 &&
+                   array.dtype <= MESHSYNC_KIND_F8
+               ? core_array_to(array.dtype, array.data, array.shape, array.dims_count)
+               : other_to(PyLong_FromLong(CORE_EXT_ARRAY), encoded);
+}
+
 static PyObject *unpack(meshsync_bytes *left, int depth);
 
 static PyObject *unpack_array(meshsync_bytes *left, int64_t count, int depth)
@@ -362,7 +404,9 @@ static PyObject *unpack(meshsync_bytes *left, int depth)
     case CORE_MP_STR: return core_text(head.data);
     case CORE_MP_BIN:
         return PyBytes_FromStringAndSize((const char *)head.data.data, (Py_ssize_t)head.data.len);
-    case CORE_MP_EXT: return other_to(PyLong_FromLong(head.ext), head.data);
+    case CORE_MP_EXT:
+        return head.ext == CORE_EXT_ARRAY ? array_to(head.data)
+                                          : other_to(PyLong_FromLong(head.ext), head.data);
     case CORE_MP_ARRAY: return unpack_array(left, head.number, depth);
     case CORE_MP_MAP: return unpack_map(left, head.number, depth);
     }
@@ -387,7 +431,7 @@ PyObject *core_value_to(const meshsync_value *value)
     case MESHSYNC_VALUE_BOOL: return PyBool_FromLong(value->integer != 0);
     case MESHSYNC_VALUE_MSGPACK: return core_unpack(value->bytes);
     case MESHSYNC_VALUE_JSON: return other_to(PyUnicode_FromString("json"), value->bytes);
-    case MESHSYNC_VALUE_ARRAY: return other_to(PyLong_FromLong(CORE_EXT_ARRAY), value->bytes);
+    case MESHSYNC_VALUE_ARRAY: return array_to(value->bytes);
     case MESHSYNC_VALUE_ROW: return other_to(PyUnicode_FromString("row"), value->bytes);
     default: return other_to(PyUnicode_FromString("opaque"), value->bytes);
     }

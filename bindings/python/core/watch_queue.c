@@ -2,6 +2,8 @@
 /* Implements _core.Queue, from which a Watch fetches the events of a space and its node. */
 #include "core.h"
 
+#include <string.h>
+
 struct core_queue {
     PyObject_HEAD struct core_space *space;
     meshsync_queue *handle;
@@ -103,7 +105,23 @@ static PyObject *queue_fileno(struct core_queue *self, PyObject *args)
     return PyLong_FromLong(fd);
 }
 
-static PyObject *event_tuple(const meshsync_event *event)
+static PyObject *event_change(const meshsync_event *event, PyObject *tables)
+{
+    meshsync_sibling written = {.value = event->value, .hlc = event->hlc, .lsn = event->lsn};
+    if (event->key.len == 0 || event->collection == NULL) {
+        return Py_BuildValue("NN", core_key(event->key, 0), core_value_to(&event->value));
+    }
+    memcpy(written.actor, event->actor, sizeof written.actor);
+    memcpy(written.device, event->device, sizeof written.device);
+    PyObject *table = PyObject_CallFunction(tables, "s", event->collection);
+    PyObject *change =
+        table == NULL ? NULL
+                      : core_change(table, event->key, &written, event->type == MESHSYNC_EVENT_PUT);
+    Py_XDECREF(table);
+    return change;
+}
+
+static PyObject *event_tuple(const meshsync_event *event, PyObject *tables)
 {
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX] = "";
     char cursor[2 * MESHSYNC_CURSOR_BYTES_MAX] = "";
@@ -111,24 +129,26 @@ static PyObject *event_tuple(const meshsync_event *event)
     if (event->version.len > 0) {
         meshsync_token_format(&event->version, version);
     }
-    const bool keyed = event->key.len > 0;
-    PyObject *key = keyed ? core_key(event->key, 0) : Py_BuildValue("");
-    PyObject *value = core_value_to(&event->value);
-    return Py_BuildValue("izNNNKssNII", (int)event->type, event->collection, key, value,
+    PyObject *change = event_change(event, tables);
+    if (change == NULL) {
+        return NULL;
+    }
+    return Py_BuildValue("izNNKssNII", (int)event->type, event->collection, change,
                          core_hex(event->device, sizeof event->device),
                          (unsigned long long)event->hlc, version, cursor,
                          PyBool_FromLong(event->local), (unsigned int)event->op_index,
                          (unsigned int)event->ops_count);
 }
 
-/* next(wait_ms): returns the next event as a tuple, or None on timeout. */
+/* next(wait_ms, tables): returns the next event as a tuple, or None on timeout. tables(name)
+ * returns the _core.Table that converts the key and the value. */
 static PyObject *queue_next(struct core_queue *self, PyObject *args)
 {
     unsigned long long wait_ms = 0;
     meshsync_event event;
     meshsync_error error = {.status = 0};
-    PyObject *found = NULL;
-    if (!PyArg_ParseTuple(args, "K", &wait_ms) || queue_lock(self) != 0) {
+    PyObject *found = NULL, *tables = NULL;
+    if (!PyArg_ParseTuple(args, "KO", &wait_ms, &tables) || queue_lock(self) != 0) {
         return NULL;
     }
     meshsync_status status = meshsync_queue_next(self->handle, 0, &event, &error);
@@ -138,7 +158,7 @@ static PyObject *queue_next(struct core_queue *self, PyObject *args)
         PyEval_RestoreThread(state);
     }
     if (status == MESHSYNC_OK) {
-        found = event_tuple(&event);
+        found = event_tuple(&event, tables);
     } else if (status == MESHSYNC_E_TIMEOUT) {
         found = Py_BuildValue("");
     } else {

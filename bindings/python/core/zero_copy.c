@@ -59,7 +59,7 @@ static PyObject *view_new(struct core_snapshot *snapshot, meshsync_bytes bytes)
     return view;
 }
 
-/* view(table, key): returns a memoryview of a bytes or str value. */
+/* view(table, stored key): returns a memoryview of a bytes or str value. */
 static PyObject *view_open(PyObject *module, PyObject *args)
 {
     struct core_table *table = NULL;
@@ -72,7 +72,7 @@ static PyObject *view_open(PyObject *module, PyObject *args)
         core_path_from(key, &path) != 0) {
         return NULL;
     }
-    struct core_snapshot *source = core_table_source(table);
+    struct core_snapshot *source = core_table_source(table, false);
     if (source != NULL && core_snapshot_lock(source) == 0) {
         const meshsync_status status =
             meshsync_get(source->handle, table->name, &path.path, &entry, &error);

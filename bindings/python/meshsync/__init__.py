@@ -9,7 +9,7 @@ Each node reads and writes its own copy of the data, and the copies converge wit
     notes["a"] = {"any": ["value"]}
 """
 
-from . import _core, _errors, _node, _old_pickles, _values  # noqa: F401
+from . import _cells, _core, _errors, _node, _old_pickles, _values  # noqa: F401
 from ._access import Access, Decision, Invitation, RecoveryKey, Revoked
 from ._arguments import ArgumentWarning
 from ._columns import Columns
@@ -33,7 +33,7 @@ from ._undo import Undone
 from ._values import Extension
 from ._watch import Event, Watch
 
-_core.setup(_errors.of_status, _values.encode, _values.decode, _values.to_us, _values.from_us)
+_core.setup(_errors.of_status, _values.encode, _values.decode, _cells)
 
 __version__ = _core.version
 

@@ -11,6 +11,7 @@ from typing import Any
 from . import _core
 from ._arguments import flag
 from ._errors import Invalid, NotFound, Refused
+from ._history import converter
 from ._log import logger
 from ._space_base import SpaceBase
 from ._table import Key
@@ -203,6 +204,8 @@ def explain(space: _core.Space, device: str | Access, action: str, table: str | 
     if action not in _ACTIONS:
         raise Invalid(f"invalid action {action!r}: expected one of {', '.join(_ACTIONS)}")
     device = device_of(space, device)
+    if table and key is not None:
+        key = converter(space, table)._pack(key, True)
     return _access(_core.access_explain(space, device, _ACTIONS[action], table, key))
 
 

@@ -3,12 +3,17 @@
 
 from __future__ import annotations
 
+import contextlib
+import math
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from datetime import UTC
+from typing import TYPE_CHECKING, Any, cast
 
-from . import _core
+from . import _cells, _core
 from ._arguments import warn
-from ._errors import Invalid
+from ._buffers import DTYPES as DTYPES
+from ._buffers import Buffers, buffers_of, split_kind
+from ._errors import Invalid, NotFound
 from ._escape import escaped
 from ._messages import counted
 
@@ -17,16 +22,21 @@ if TYPE_CHECKING:
     import pandas
     import polars
 
-DTYPES = {"f4": "<f4", "f8": "<f8", "i1": "i1", "i2": "<i2", "i4": "<i4", "i8": "<i8", "u1": "u1",
-          "u2": "<u2", "u4": "<u4", "bool": "?", "time": "<M8[us]"}
-
 
 def _fits(values: np.ndarray[Any, Any], dtype: np.dtype[Any]) -> bool:
     """Return whether a cast to `dtype` preserves the values. Float rounding is accepted."""
     import numpy as np
 
-    if values.dtype == dtype or (dtype.kind == "f" and values.dtype.kind != "O"):
+    if values.dtype == dtype:
         return True
+    if dtype.kind == "f" and values.dtype.kind in "biuf":
+        with np.errstate(over="ignore", invalid="ignore"):
+            rounded = values.astype(dtype)
+            return bool((np.isinf(rounded) == np.isinf(values)).all() if values.dtype.kind == "f"
+                        else np.isfinite(rounded).all()
+                        and (rounded.astype(values.dtype) == values).all())
+    if dtype.kind in "biuf" and values.dtype.kind in "MmO":
+        return False
     try:
         with np.errstate(invalid="ignore"):
             converted = values.astype(dtype)
@@ -34,19 +44,31 @@ def _fits(values: np.ndarray[Any, Any], dtype: np.dtype[Any]) -> bool:
         return False
     if dtype.kind in "iub" and values.dtype.kind in "iubf" or dtype.kind in "SU":
         return bool(converted.tolist() == values.tolist())
+    if dtype.kind in "Mm" and values.dtype.kind in "Mm":
+        return bool(((converted == values) | np.isnat(values)).all())
     return True
 
 
+def _object_array(values: list[Any]) -> np.ndarray[Any, Any]:
+    import numpy as np
+
+    return np.fromiter(values, object, len(values))
+
+
 class Columns:
-    """Table rows in columnar form. The first column, "key", holds the keys.
+    """Table rows in columnar form. The key comes first, as "key" or as the columns of a typed key.
 
     `columns["delay"]` returns a numpy array. polars, pandas, pyarrow and duckdb can read the whole
     object through the Arrow C stream interface, without copying.
     """
 
-    def __init__(self, core: _core.Columns) -> None:
+    def __init__(self, core: _core.Columns, table: str, key: _cells.Schema) -> None:
         self._core = core
-        self._at = {name: index for index, name in enumerate(core.names)}
+        self._table = table
+        self._at = {name: (index, kind) for index, (name, kind) in enumerate(core.kinds)}
+        self._typed_key = bool(key)
+        self.key_names = tuple(name for name, _ in key) or ("key",)
+        """The names of the columns that hold the key."""
 
     @property
     def rows(self) -> int:
@@ -60,65 +82,94 @@ class Columns:
         """Return the column names."""
         return list(self._at)
 
-    def __getitem__(self, name: str) -> np.ndarray[Any, Any]:
-        import numpy as np
+    def kind(self, name: str) -> str:
+        """Return the type of a column, such as "f4[384]"."""
+        if name not in self._at:
+            raise NotFound(f"there is no column {name!r}: the columns are {self.keys()}")
+        return self._at[name][1]
 
-        kind, missing, data, offsets, _ = self._core.column(self._at[name])
-        if kind in ("str", "bytes"):
-            texts = np.empty(self.rows, dtype=object)
-            texts[:] = self._texts(name, kind, bytes(data), np.frombuffer(offsets, "<i8"))
-            return texts
-        if missing and kind not in ("f4", "f8"):
+    def _buffers(self, name: str) -> Buffers:
+        kind = self.kind(name)
+        return buffers_of(self._core, self._at[name][0], kind)
+
+    def _objects(self, name: str) -> np.ndarray[Any, Any]:
+        column = self._buffers(name)
+        if name == "key" and not self._typed_key:  # As in keys(), even if they are not UTF-8.
+            column = column._replace(kind="str")
+        try:
+            return _object_array(column.objects())
+        except OverflowError:
+            for row in range(self.rows):
+                try:
+                    column.objects([row])
+                except OverflowError as error:
+                    key = [self._buffers(part).objects([row])[0] for part in self.key_names]
+                    raise _cells.blame(error, self._table, key[0] if len(key) == 1 else tuple(key),
+                                       name) from None
+            raise
+
+    def __getitem__(self, name: str) -> np.ndarray[Any, Any]:
+        """Return a column. Vectors give an array of shape (rows, *shape).
+
+        Types that numpy lacks give arrays of objects, in which missing values are None. Missing
+        floats are NaN, and other missing values raise ValueError.
+        """
+        base = split_kind(self.kind(name))[0]
+        if base not in DTYPES or base == "time_of_day":
+            return self._objects(name)
+        kind, missing, _, values, _, _ = self._buffers(name)
+        if missing and base[0] != "f":
             raise ValueError(f"column {escaped(name)} has {counted(missing, 'missing value')}, "
                              f"which a numpy array of {kind} cannot represent: use "
                              f"columns.filled({name!r}, value) or to_polars()")
-        return np.frombuffer(data, DTYPES[kind])
-
-    def _texts(self, name: str, kind: str, data: bytes, offsets: Any) -> list[Any]:
-        ends = offsets.tolist()
-        parts: list[Any] = [data[start:end] for start, end in zip(ends, ends[1:])]
-        if kind == "str":
-            parts = [part.decode("utf-8", "surrogateescape") for part in parts]
-        present = self.present(name)
-        if not present.all():
-            parts = [part if there else None for part, there in zip(parts, present)]
-        return parts
+        return cast("np.ndarray[Any, Any]", values)
 
     def present(self, name: str) -> np.ndarray[Any, Any]:
         """Return a boolean array that is true for the rows that have a value in a column."""
-        import numpy as np
-
-        bits = np.frombuffer(self._core.column(self._at[name])[4], "u1")
-        return np.unpackbits(bits, count=self.rows, bitorder="little").astype(bool)
+        return self._buffers(name).present
 
     def filled(self, name: str, value: Any) -> np.ndarray[Any, Any]:
-        """Return a numeric column with its missing values replaced by `value`."""
+        """Return a column with its missing values replaced by `value`."""
         import numpy as np
 
-        kind, missing, data, _, _ = self._core.column(self._at[name])
-        if not _fits(np.asarray(value), np.dtype(DTYPES[kind])):
+        kind, missing, present, values, _, _ = self._buffers(name)
+        base, shape = split_kind(kind)
+        if values is None or base not in DTYPES or base == "time_of_day":
+            return _object_array([one if there else value
+                                  for one, there in zip(self[name], present.tolist())])
+        given = np.asarray(value)
+        if values.dtype.kind in "Mm" and given.dtype.kind == "O" and value is not None:
+            given = np.asarray(value.astimezone(UTC).replace(tzinfo=None)
+                               if getattr(value, "tzinfo", None) else value, values.dtype)
+        if given.shape not in ((), shape) or not _fits(given, values.dtype):
             message = f"value={value!r} does not fit column {name!r}, whose type is {kind}"
             if missing:
                 raise Invalid(f"{message}: choose another value")
             warn(message)
-            value = 0
-        return np.where(self.present(name), np.frombuffer(data, DTYPES[kind]),
-                        np.asarray(value, DTYPES[kind]))
+            return values.copy()
+        return np.where(present.reshape(-1, *(1,) * len(shape)), values, given.astype(values.dtype))
 
     def _copy_into(self, out: Any) -> Any:
-        """Copy all columns except the keys into `out`. On error, `out` is unchanged."""
-        columns = {name: self[name] for name in list(self)[1:]}
-        shape = (self.rows, len(columns))
-        if out.ndim != 2 or out.shape[0] != shape[0] or out.shape[1] < shape[1]:
+        """Copy all columns except the key into `out`, side by side. On error, it is unchanged."""
+        columns = {name: self[name] for name in list(self)[len(self.key_names):]}
+        widths = [math.prod(values.shape[1:]) for values in columns.values()]
+        shape = (self.rows, sum(widths))
+        whole = [values.shape for values in columns.values()] == [out.shape] and out.ndim > 2
+        if not whole and (out.ndim != 2 or out.shape[0] != shape[0] or out.shape[1] < shape[1]):
             raise Invalid(f"out has the shape {out.shape}, but the result needs {shape}")
         for name, values in columns.items():
             if not _fits(values, out.dtype):
                 raise Invalid(f"out has the dtype {out.dtype}, which cannot hold the values of "
                               f"column {name!r}: pass an array of a wider type")
+        if whole:
+            out[...], = columns.values()
+            return out
         if out.shape[1] > shape[1]:
             warn(f"out has {out.shape[1]} columns, but the table fills only the first {shape[1]}")
-        for at, values in enumerate(columns.values()):
-            out[:, at] = values
+        at = 0
+        for values, width in zip(columns.values(), widths):
+            out[:, at:at + width] = values.reshape(self.rows, width)
+            at += width
         return out
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
@@ -130,24 +181,36 @@ class Columns:
 
         return polars.DataFrame(self)
 
-    def to_pandas(self) -> pandas.DataFrame:
-        """Convert to a pandas DataFrame, indexed by key."""
+    def _series(self, name: str) -> Any:
+        import numpy as np
         import pandas
 
-        columns = {}
-        for name in self:
-            kind, missing = self._core.column(self._at[name])[:2]
-            if missing and kind not in ("f4", "f8", "str", "bytes"):
-                columns[name] = pandas.Series(self.filled(name, 0)).astype(
-                    {"bool": "boolean", "time": "datetime64[us]"}.get(
-                        kind, {"i": "Int", "u": "UInt"}.get(kind[0], "") + str(
-                            int(kind[1]) * 8 if kind[1].isdigit() else "")))
-                columns[name][~self.present(name)] = None
-            else:
-                columns[name] = pandas.Series(self[name])
-            if kind == "time":
-                columns[name] = columns[name].dt.tz_localize("UTC")
-        return pandas.DataFrame(columns).set_index("key")
+        base, shape = split_kind(self.kind(name))
+        if shape or base not in DTYPES or base in ("date", "time_of_day"):
+            objects = self._objects(name)
+            with contextlib.suppress(UnicodeEncodeError):  # pandas 3 keeps text in UTF-8.
+                if base == "str":
+                    return pandas.Series(objects)
+            return pandas.Series(objects, dtype=object)
+        _, missing, present, found, _, _ = self._buffers(name)
+        values = cast("np.ndarray[Any, Any]", found)
+        if values.dtype.kind in "Mm":
+            series = pandas.Series(np.where(present, values, np.array("NaT", values.dtype)))
+            return series.dt.tz_localize("UTC") if values.dtype.kind == "M" else series
+        if not missing or base[0] == "f":
+            return pandas.Series(values)
+        nullable = pandas.arrays.BooleanArray if base == "bool" else pandas.arrays.IntegerArray
+        return pandas.Series(nullable(values, ~present))
+
+    def to_pandas(self) -> pandas.DataFrame:
+        """Convert to a pandas DataFrame, indexed by key.
+
+        Integer and boolean columns with missing values get pandas' nullable types.
+        """
+        import pandas
+
+        frame = pandas.DataFrame({name: self._series(name) for name in self})
+        return frame.set_index(list(self.key_names))
 
     def __repr__(self) -> str:
         return f"<meshsync columns {escaped(', '.join(self))}, {counted(self.rows, 'row')}>"

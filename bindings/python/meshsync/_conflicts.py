@@ -6,11 +6,10 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from . import _core, _schema
 from ._escape import escaped
+from ._history import converter
 from ._space_base import SpaceBase
-from ._table import _REGISTER, _REPLACING_SEEN, Key
-from ._values import to_us
+from ._table import _REPLACING_SEEN, _UPDATE, Key
 
 
 class Written(NamedTuple):
@@ -48,12 +47,11 @@ class Contested:
 
         A value that arrived after this object was created is kept, and conflicts with `value`.
         """
-        info = self._space._collection(self.table)
-        columns = _schema.stored(self._space, self.table)
-        plain = _core.Table(self._space, self.table, None, None,
-                            columns if info is not None and info["type"] == _REGISTER else None)
-        plain._put(self.key, _schema.cell(columns, self.key, to_us, value), _REPLACING_SEEN,
-                   self._seen)
+        table = converter(self._space, self.table)
+        if isinstance(table._pack(self.key, True), tuple) and table._describe()[0].names:
+            table._put(self.key[0], {self.key[1]: value}, _REPLACING_SEEN, self._seen, _UPDATE)
+        else:
+            table._put(self.key, value, _REPLACING_SEEN, self._seen)
 
     def __repr__(self) -> str:
         return f"<meshsync conflict at {escaped(self.table)}[{self.key!r}]: {self.values!r}>"

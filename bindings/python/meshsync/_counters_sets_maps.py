@@ -100,7 +100,7 @@ class Fields(MutableMapping[str, Any]):
         self._path = path
 
     def __getitem__(self, field: str) -> Any:
-        value, _, _, kind = self._maps._source()._entry(self._maps.name, (*self._path, field))
+        value, kind = self._maps._source()._entry(self._maps.name, (*self._path, field))
         if kind < 0:
             raise KeyError(field)
         return Fields(self._maps, (*self._path, field)) if kind == 3 else value

@@ -3,12 +3,13 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterator
 from datetime import datetime
 from typing import Any, NamedTuple
 
 from . import _core, _schema
-from ._history import version_or_none
+from ._history import converter, stored_prefix, version_or_none
 
 _KINDS = {1: "added", 2: "changed", 3: "removed"}
 
@@ -26,10 +27,26 @@ class Difference(NamedTuple):
 
 
 def diff(space: _core.Space, before: str | datetime | None, after: str | datetime | None,
-         table: str | None, prefix: str) -> Iterator[Difference]:
-    """Yield the differences between two versions, with values not yet converted to rows."""
-    found = _core.diff(space, version_or_none(before), version_or_none(after), table, prefix)
-    while (step := _core.diff_next(space, found)) is not None:
-        kind, name, key, old, new = step
+         table: str | None, prefix: Any) -> Iterator[Difference]:
+    """Yield the differences between two versions."""
+    versions = version_or_none(before), version_or_none(after)
+
+    @functools.cache
+    def tables(name: str, side: int) -> _core.Table:
+        # Both sides get the current columns, unless the table has been dropped or has changed.
+        now, then = converter(space, name), converter(space, name, snapshots(side))
+        try:
+            current, past = now._describe()[0], then._describe()[0]
+        except TypeError:  # Counters and sets have no columns.
+            return then
+        return now if current.key == past.key and {*past.kinds} <= {*current.kinds} else then
+
+    snapshots = functools.cache(lambda side: _core.Snapshot(space, versions[side], True))
+    if table is not None and not (isinstance(prefix, str) and not prefix):
+        prefix = stored_prefix(converter(space, table), prefix)
+    found = _core.diff(space, *versions, table, prefix)
+    while (step := _core.diff_next(space, found, tables)) is not None:
+        kind, name, (old_key, old), (key, new) = step
         if name != _schema.TABLE:
-            yield Difference(_KINDS[kind], name, key, old, new)
+            yield Difference(_KINDS[kind], name, old_key if _KINDS[kind] == "removed" else key, old,
+                             new)

@@ -3,11 +3,12 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from . import _core
 from ._arguments import warn
 from ._errors import Invalid
+from ._history import converter
 
 
 class Erased(NamedTuple):
@@ -26,8 +27,7 @@ class Erased(NamedTuple):
 class ErasureMixin(_core.Space):
     """Adds erase() to Space."""
 
-    def erase(self, table: str | None = None, *keys: str | bytes | tuple[str | bytes, ...],
-              why: str | None = None) -> Erased:
+    def erase(self, table: str | None = None, *keys: Any, why: str | None = None) -> Erased:
         """Delete keys and irreversibly destroy all their past values, on all nodes.
 
         The values also disappear from histories and tags. Without arguments, the call only reports
@@ -44,5 +44,9 @@ class ErasureMixin(_core.Space):
             warn("why has no effect without keys to erase")
         if table is not None and not keys:
             raise ValueError(f"no keys were given: name the keys of {table!r} to erase")
+        if table:
+            of = converter(self, table)
+            keys = tuple(of._pack(key, True) for key in keys)
+        _core.sweep()  # An open snapshot would keep the erased pages.
         values, version, held_by, device, name = _core.erase(self, table, keys, why)
         return Erased(values, version, device if held_by else None, name)

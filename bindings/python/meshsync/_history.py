@@ -3,11 +3,13 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from datetime import datetime
 from typing import Any, NamedTuple
 
 from . import _core
+from ._errors import WrongType
 from ._space_base import SpaceBase
 from ._values import from_us, to_us
 
@@ -15,7 +17,6 @@ from ._values import from_us, to_us
 OP_KINDS = {1: "put", 2: "delete", 3: "add", 4: "reset", 5: "set_add", 6: "touch", 7: "clear",
             8: "other"}
 _OPS = {**OP_KINDS, 37: "erased"}
-_PUT = 1
 
 
 class Op(NamedTuple):
@@ -59,25 +60,38 @@ def version_or_none(version: str | datetime | None) -> str | None:
     return None if version is None else version_of(version)
 
 
+def converter(space: _core.Space, name: str, snapshot: _core.Snapshot | None = None) -> _core.Table:
+    """Open a collection of any type, to convert its stored keys and values. Writes nothing."""
+    try:
+        return _core.Table(space, name, snapshot, None, ((), (), False, False))
+    except WrongType:
+        return _core.Table(space, name, snapshot, None, None)
+
+
+def stored_prefix(table: _core.Table, prefix: Any) -> Any:
+    """Convert a prefix of keys to its stored form.
+
+    With a typed key, a tuple gives whole columns, and a str or bytes the start of the first column.
+    """
+    packed = None if prefix is None else table._pack(prefix, False)
+    if packed is prefix or not isinstance(prefix, (str, bytes)):
+        return packed
+    ends: Any = "ab" if isinstance(prefix, str) else (b"a", b"b")
+    return os.path.commonprefix([table._pack(prefix + end, False) for end in ends])
+
+
 class HistoryMixin(_core.Table):
     """Adds history() to tables, counters, sets and maps."""
 
     space: SpaceBase
-
-    def _convert(self, key: Any, value: Any) -> Any:
-        """Convert a raw value from an event, history or diff to the form that reads return."""
-        del key
-        return value
 
     def history(self, key: Any) -> Iterator[Change]:
         """Iterate over the changes to a key, newest first, even if the key has been deleted.
 
         A tuple key selects an element of a set or a field of a map.
         """
-        found = _core.history(self.space, self.name, key)
-        while (step := _core.history_next(self.space, found)) is not None:
+        found = _core.history(self.space, self.name, self._pack(key, True))
+        while (step := _core.history_next(self, found)) is not None:
             version, hlc, device, name, why, job, run, inputs, notes, ops = step
             yield Change(version, from_us((hlc >> 16) * 1000), device, name, why, job, run, inputs,
-                         notes, [Op(_OPS.get(kind, "other"), at,
-                                    self._convert(at, value) if kind == _PUT else value)
-                                 for kind, at, value in ops])
+                         notes, [Op(_OPS.get(kind, "other"), *change) for kind, change in ops])

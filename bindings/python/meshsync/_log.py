@@ -3,18 +3,21 @@
 
 The extension queues the messages, and a Python thread fetches them. A library thread must not wait
 for the GIL, because the thread that holds the GIL may be waiting for the library.
+The same thread regularly releases the snapshots that are idle or have expired.
 """
 
 from __future__ import annotations
 
 import logging
 import threading
+import time
 
 from . import _core
 from ._messages import for_python
 
 logger = logging.getLogger("meshsync")
 _LEVELS = {1: logging.ERROR, 2: logging.WARNING, 3: logging.INFO, 4: logging.DEBUG}
+_SWEEP_MS = 1000
 _thread: threading.Thread | None = None
 
 
@@ -24,8 +27,12 @@ def _forward(line: tuple[int, str, str]) -> None:
 
 
 def _run() -> None:
+    swept = time.monotonic()
     while True:
-        line = _core.Node._log(60_000)
+        line = _core.Node._log(_SWEEP_MS)
+        if time.monotonic() - swept > _SWEEP_MS / 2000:
+            _core.sweep()
+            swept = time.monotonic()
         if line is not None:
             _forward(line)
 

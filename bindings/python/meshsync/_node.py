@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import functools
 import os
 import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -27,7 +28,7 @@ from ._errors import (Exists, Invalid, MergeMissing, NotFound, ReadOnly, Refused
                       WrongType)
 from ._escape import escaped
 from ._frozen import Frozen, freeze
-from ._history import version_of
+from ._history import converter, version_of
 from ._messages import counted
 from ._node_base import VIEWS, Merge, NodeBase
 from ._policy import PolicyMixin
@@ -207,11 +208,8 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
             if merge is None or self._view_of(merge) == (
                     existing["view"], existing["merge"] or None, existing["merge_version"]):
                 return False
-            if merge == "last":
-                if existing["view"] == VIEWS["last"]:
-                    return False
-                raise Invalid(f"table {name!r} has another merge rule, and merge='last' does not "
-                              "reset it: omit merge")
+            if merge == "last" and existing["view"] == VIEWS["last"]:
+                return False
             if self.node.read_only:
                 raise ReadOnly(f"table {name!r} has a merge rule other than {merge!r}, and a "
                                "read-only node cannot change it: omit merge")
@@ -235,17 +233,10 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
                                f"one of {', '.join(VIEWS)}")
         return _CUSTOM, merge, self.node._merges[merge][0]
 
-    def _ensure(self, name: str, kind: int, merge: str | None = None) -> dict[str, Any] | None:
-        """Create a collection if it is missing, and return its properties.
-
-        An existing collection keeps its merge rule unless `merge` selects a different one.
-        """
-        view = self._view_of(merge)
-        existing = self._collection(name)
-        if not self._must_write(name, existing, kind, merge):
-            return existing
-        self._create(name, kind, *view)
-        return self._collection(name)
+    def _ensure(self, name: str, kind: int) -> None:
+        """Create a collection of counters, sets or maps if it is missing."""
+        if self._must_write(name, self._collection(name), kind):
+            self._create(name, kind, *self._view_of(None), True)
 
     def _merge_of(self, name: str, info: dict[str, Any] | None) -> Merge | None:
         if info is None or info["view"] not in (VIEWS["all"], _CUSTOM):
@@ -264,63 +255,94 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         return missing
 
     def table(self, name: str, schema: Mapping[str, Any] | None = None, *,
-              merge: str | None = None, by_column: bool = DEFAULT) -> Table:
+              key: Mapping[str, Any] | None = None, merge: str | None = None,
+              by_column: bool = DEFAULT) -> Table:
         """Open a table, creating it if necessary.
 
         Args:
             name: The name of the table.
             schema: A mapping from column names to types, such as {"delay": "f4"}. With a schema,
-                each value is a row. New columns can only be appended.
-            merge: How reads combine concurrent values: "last" (the default), "max", "min", "all",
-                or the name of a function registered with Node.merge().
+                each value is a row. Columns are matched by name, and new ones are added.
+            key: The columns of a typed key, such as {"id": "i8"}. By default, keys are strings.
+            merge: How reads combine concurrent values: "last", "max", "min", "all", or the name of
+                a function registered with Node.merge(). None keeps the table's rule, which is
+                "last" for a new table.
             by_column: Store each column separately, so that nodes can change different columns of a
                 row concurrently. The last writer of each column wins. Reads and writes cost several
-                times as much, and the layout cannot be changed later.
+                times as much, and the choice cannot be changed later.
 
         Raises:
-            WrongType: The name belongs to another collection type, or the schema conflicts with the
-                stored schema.
+            WrongType: The name belongs to another collection type, or a column or the key has
+                another type in the table.
             MergeMissing: `merge` names a function that is not registered.
         """
+        columns = () if schema is None else _schema.columns_of(schema)
+        parts = () if key is None else _schema.key_of(key)
+        if shared := dict(columns).keys() & dict(parts):
+            raise Invalid(f"{sorted(shared)} is in both key and schema: remove it from the schema")
+        view = self._view_of(merge)
         existing = self._collection(name)
-        wanted = None if schema is None else _schema.columns_of(schema)
-        asked = None if by_column is DEFAULT else flag("by_column", by_column)
-        if asked or self._is_by_column(existing):
-            if asked is False:
-                warn(f"by_column=False has no effect: table {name!r} is stored by column")
-            return self._table_by_column(name, wanted, merge, existing)
-        return self._table(name, wanted, merge, None)
-
-    def _is_by_column(self, info: dict[str, Any] | None) -> bool:
-        """Return whether a collection is a by-column table, that is, a map with a schema."""
-        return (info is not None and info["type"] == _MAP
-                and _schema.stored(self, info["name"]) is not None)
-
-    def _table_by_column(self, name: str, wanted: _schema.Schema | None, merge: str | None,
-                         existing: dict[str, Any] | None) -> Table:
-        if merge not in (None, "last"):
+        kind = self._table_class(name, existing, by_column, bool(columns))
+        if kind is ByColumn and merge not in (None, "last"):
             raise Invalid(f"table {name} is stored by column, where the last writer of a column "
                           f"wins: it cannot have merge={merge!r}")
-        if existing is not None and not self._is_by_column(existing):
+        rule = None if kind is ByColumn or existing is None and merge == "last" else merge
+        writes = self._must_write(name, existing, existing["type"] if existing else _REGISTER, rule)
+        txn = self._txn()
+        # Columns that cannot be recorded now are recorded with the first row that uses them.
+        records = bool(columns or parts) and not self.node.read_only and not (txn and txn.has_read)
+        if writes and rule is not None:
+            kind._make(self, name, None, None, columns, parts)  # Fail before changing the rule.
+            self._create(name, _REGISTER, *view, existing is None)
+            existing = self._collection(name)
+        function = self._merge_of(name, existing)
+        try:
+            return kind._make(self, name, None, function, columns, parts,
+                              records or writes and existing is None)
+        except Refused:  # A device that may only read can still open a table.
+            if existing is None:
+                raise
+            return kind._make(self, name, None, function, columns, parts)
+
+    def _table_class(self, name: str, existing: dict[str, Any] | None, by_column: bool,
+                     has_schema: bool) -> type[Table]:
+        """Return the class of a table, and check it against the `by_column` argument."""
+        asked = None if by_column is DEFAULT else flag("by_column", by_column)
+        if existing is None:
+            if asked and not has_schema:
+                raise Invalid(f"table {name} needs a schema to be stored by column")
+            return ByColumn if asked else Table
+        described, stored = (converter(self, name)._describe()
+                             if existing["type"] in (_REGISTER, _MAP) else (None, False))
+        if stored and described is not None and described.names:
+            if asked is False:
+                warn(f"by_column=False has no effect: table {name!r} is stored by column")
+            return ByColumn
+        if asked and existing["clash"] and existing["type"] == _REGISTER:
+            warn(f"by_column=True has no effect: another node concurrently created table {name!r} "
+                 "with packed rows")
+        elif asked:
             raise WrongType(f"{name!r} already exists and is not stored by column (space.tables() "
                             f"lists it as {_TYPES[existing['type']]}): choose another name")
-        if existing is None and wanted is None:
-            raise Invalid(f"table {name} needs a schema to be stored by column")
-        self._must_write(name, existing, _MAP)
-        # Store the schema first. Without it, other nodes would treat the table as plain maps.
-        columns = _schema.reconcile(self, name, wanted)
-        self._ensure(name, _MAP)
-        return ByColumn._make(self, name, None, None, columns)
+        if described is None or not described.names:
+            self._must_write(name, existing, _REGISTER)  # Raises for another collection type.
+        return Table
 
-    def _table(self, name: str, wanted: _schema.Schema | None, merge: str | None,
-               snapshot: Snapshot | None) -> Table:
-        if wanted is not None and self._collection(name) is not None and merge is not None:
-            # Check before changing the merge rule.
-            _schema.extends(name, _schema.stored(self, name), wanted)
-        info = self._ensure(name, _REGISTER, merge)
-        columns = (_schema.reconcile(self, name, wanted) if snapshot is None
-                   else _schema.stored(self, name, snapshot))
-        return Table._make(self, name, snapshot, self._merge_of(name, info), columns)
+    def drop(self, name: str, *, why: str | None = None, mass: bool = False) -> str:
+        """Delete a table with its rows and columns, and return the version after that.
+
+        Tags and earlier versions still have the table. Rows that another node writes concurrently
+        survive, and the table then exists again. If Ctrl-C interrupts the call, repeat it.
+
+        Args:
+            name: The name of the table.
+            why: The reason, stored with the commits.
+            mass: Allow deleting more keys than the table's delete guard permits.
+        """
+        if self._in_txn():
+            raise WrongState("drop() commits by itself: call it outside `with space.txn()`")
+        table = _core.Table(self, _arguments.text("name", name), None, None, None)
+        return table._drop(why, flag("mass", mass))
 
     def counters(self, name: str) -> Counters:
         """Open a collection of counters, creating it if necessary."""
@@ -374,7 +396,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         return snapshot
 
     def diff(self, before: str | datetime | None, after: str | datetime | None = None, *,
-             table: str | None = None, prefix: str = "") -> Iterator[_diff.Difference]:
+             table: str | None = None, prefix: Any = "") -> Iterator[_diff.Difference]:
         """Iterate over the differences between two versions, ordered by table and key.
 
         Args:
@@ -383,14 +405,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
             table: Compare only this table.
             prefix: Compare only keys with this prefix.
         """
-        now = self.snapshot()
-        converters: dict[str, Callable[[Any, Any], Any]] = {}
-        for found in _diff.diff(self, before, after, table, prefix):
-            if found.table not in converters:
-                converters[found.table] = now[found.table]._convert
-            old, new = (None if value is None else converters[found.table](found.key, value)
-                        for value in (found.before, found.after))
-            yield found._replace(before=old, after=new)
+        return _diff.diff(self, before, after, table, prefix)
 
     def watch(self, *, since: str | None = None, node_events: bool = False) -> Watch:
         """Watch the writes to all tables of the space.
@@ -438,14 +453,20 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
                       for row in rows]
             return "<table>" + "".join(f"<tr>{line}</tr>" for line in lines) + "</table>"
 
+        def columns(info: dict[str, Any]) -> str:
+            if info["type"] not in (_REGISTER, _MAP):
+                return ""
+            kinds = converter(self, info["name"])._describe()[0].kinds
+            return ", ".join(f"{name}: {kind}" for name, kind in kinds)
+
         tables = [(info["name"], _TYPES.get(info["type"], "other"), info["entries"],
-                   info["digest"][:12]) for info in self._collections()
+                   info["digest"][:12], columns(info)) for info in self._collections()
                   if info["name"] != _schema.TABLE]
         peers = [(peer["address"], peer["state"], "unknown" if peer["lag"] is None else peer["lag"])
                  for peer in self.node.peers()]
         return (f"<b>{escape(escaped(self.name))}</b>, digest {self.digest[:12]}, "
                 + counted(sum(1 for _ in self.conflicts()), "conflict")
-                + table(("table", "kind", "values", "digest"), tables)
+                + table(("table", "kind", "values", "digest", "columns"), tables)
                 + table(("peer", "state", "changes it lacks"), peers))
 
 
@@ -459,11 +480,12 @@ class Table(TableBase):
     space: Space
     _snapshot: Snapshot | None
 
-    def __reduce__(self) -> tuple[Callable[..., Any], tuple[str, str, str]]:
+    def __reduce__(self) -> tuple[Callable[..., Any], tuple[Any, ...]]:
         if self._snapshot is not None:
             raise TypeError("cannot pickle a table of a snapshot: use snapshot.freeze()")
         node = self.space.node
-        return node._reopen_table, (node.path, self.space.name, self.name)
+        return node._reopen_table, (node.path, self.space.name, self.name,
+                                    dict(self._given) or None)
 
 
 class ByColumn(ByColumnBase, Table):
@@ -502,14 +524,18 @@ class Snapshot(SnapshotBase):
 
     def __getitem__(self, name: str) -> Any:
         info = self.space._collection(name)
+        if info is None or info["type"] in (_REGISTER, _MAP):
+            table = Table._make(self.space, name, self, self.space._merge_of(name, info))
+            described, by_column = table._describe()
+            if by_column and described.names:
+                return ByColumn._make(self.space, name, self, None)
+            if described.names or info is not None and info["type"] == _REGISTER:
+                return table
+            if info is None and table:  # The table has been dropped since.
+                return self.space._open_collection(Maps, name, self) if by_column else table
         if info is None:
             raise NotFound(f"space {self.space.name} has no table {name!r}: it has "
                            f"{', '.join(self.space.tables()) or 'none'}")
-        if info["type"] == _REGISTER:
-            return self.space._table(name, None, None, self)
-        if self.space._is_by_column(info):
-            return ByColumn._make(self.space, name, self, None,
-                                  _schema.stored(self.space, name, self))
         if info["type"] == _COUNTER:
             return self.space._open_collection(Counters, name, self)
         if info["type"] == _SET:
@@ -518,14 +544,13 @@ class Snapshot(SnapshotBase):
 
     def conflicts(self) -> Iterator[Contested]:
         """Iterate over the keys that have unresolved concurrent values."""
-        for name, key in list(_core.conflicts(self)):
-            _, seen, siblings, _ = self._entry(name, key)
-            columns = _schema.stored(self.space, name)
-            rows = _core.Table(self.space, name, self, list, columns).get(key, [])
-            written = [Written(_schema.cell(columns, key, from_us, value), device,
-                               from_us((hlc >> 16) * 1000))
-                       for value, (_, device, hlc) in zip(rows, siblings)]
-            yield Contested(self.space, name, key, written, seen)
+        tables = functools.cache(lambda name: converter(self.space, name, self))
+        for name, stored in self._conflicts():
+            key = tables(name)._unpack(stored)
+            _, (seen, siblings) = tables(name)._entry(key, False)
+            yield Contested(self.space, name, key,
+                            [Written(value, device, from_us((hlc >> 16) * 1000))
+                             for value, device, hlc in siblings], seen)
 
     def freeze(self, table: str, folder: str | os.PathLike[str] | None = None) -> Frozen:
         """Export a table to memory-mapped files for model training.

@@ -3,7 +3,7 @@
 
 import sys
 
-from . import _node, _open, _table
+from . import _open, _table
 from ._compaction import Compacted
 from ._diff import Difference
 from ._erasure import Erased
@@ -15,4 +15,3 @@ __all__ = ["Compacted", "Difference", "Erased", "Tag", "Undone"]
 # Release 0.2 defined these classes in meshsync._versions, and this function in meshsync._table.
 sys.modules[f"{__package__}._versions"] = sys.modules[__name__]
 vars(_table)["_reopened"] = _open._reopen_table
-vars(_node)["open"] = _open.open

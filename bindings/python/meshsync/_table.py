@@ -8,18 +8,19 @@ from collections.abc import (Callable, ItemsView, Iterable, Iterator, KeysView, 
                              MutableMapping, ValuesView)
 from datetime import datetime
 from itertools import chain
-from typing import TYPE_CHECKING, Any, NamedTuple, Self, Unpack, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, Self, cast
 
 from . import _arguments, _core
 from ._arguments import flag, warn
+from ._buffers import split_kind
 from ._columns import Columns
-from ._errors import Invalid, Limit, NotFound, Unsupported
-from ._history import HistoryMixin
+from ._errors import Conflict, Error, Invalid, Limit, NotFound, Unsupported, WrongType
+from ._history import HistoryMixin, stored_prefix
 from ._policy import Span
-from ._schema import Schema, cell
+from ._schema import Schema
 from ._space_base import SnapshotBase
 from ._table_load import LoadMixin
-from ._txn import LineageArgs, TxnMixin
+from ._txn import TxnMixin
 from ._values import from_us
 from ._watch import Watch
 
@@ -27,12 +28,13 @@ if TYPE_CHECKING:
     import pandas
     import polars
 
-Key = str | bytes | tuple[str | bytes, ...]
+Key = Any  # A str or bytes, a value of a typed key, or a tuple of them.
 # These values match the enums of the library and the extension.
 _REGISTER, _COUNTER, _SET, _MAP = 1, 2, 3, 4
 _KEYS, _VALUES, _ITEMS = 0, 1, 2
 _DELETE, _ADD, _SET_ADD, _SET_REMOVE, _TOUCH = 1, 2, 3, 4, 5
 _IF_ANY, _IF_ABSENT, _IF_SEEN, _REPLACING_SEEN = 0, 1, 2, 3
+_UPDATE = 1
 _LAST_MS = 253402300799999  # The end of the year 9999, the limit of datetime.
 _WRITE_OPTIONS = {"inputs", "job", "mass", "notes", "peers", "run", "ttl", "why"}
 _Range = tuple[Any, Any, Any, Any, bool, int]
@@ -48,16 +50,16 @@ class Entry(NamedTuple):
     """All concurrent values. More than one value means a conflict."""
 
 
-class _Keys(KeysView[str]):
+class _Keys(KeysView[Any]):
     def __init__(self, of: _core.Table, part: _Range) -> None:
         super().__init__(cast("TableBase", of))
         self._of, self._part = of, part
 
-    def __iter__(self) -> Iterator[str]:
+    def __iter__(self) -> Iterator[Any]:
         return self._of._scan(_KEYS, self._part)
 
     def __len__(self) -> int:
-        return sum(1 for _ in iter(self))
+        return self._of._count(self._part)
 
     def __contains__(self, key: object) -> bool:
         return key in self._of and (self._part == _EVERYTHING or any(key == one for one in self))
@@ -78,12 +80,12 @@ class _Values(ValuesView[Any]):
         return any(value == one for one in self)
 
 
-class _Items(ItemsView[str, Any]):
+class _Items(ItemsView[Any, Any]):
     def __init__(self, of: _core.Table, part: _Range) -> None:
         super().__init__(cast("TableBase", of))
         self._of, self._part = of, part
 
-    def __iter__(self) -> Iterator[tuple[str, Any]]:
+    def __iter__(self) -> Iterator[tuple[Any, Any]]:
         return self._of._scan(_ITEMS, self._part)
 
     def __len__(self) -> int:
@@ -93,102 +95,132 @@ class _Items(ItemsView[str, Any]):
         return any(item == one for one in self)
 
 
-def _range(prefix: str | None, start: str | None, stop: str | None, reverse: bool,
+def _range(table: _core.Table, prefix: Key, start: Key, stop: Key, reverse: bool,
            limit: int | None) -> _Range:
     """Build the range tuple that the extension's scans take."""
+    start, stop = (None if bound is None else table._pack(bound, False) for bound in (start, stop))
     if stop in ("", b""):
         warn(f"stop={stop!r} is treated as None, no bound")
     count = 0 if limit is None else _arguments.integer("limit", limit, -math.inf)
     if limit is not None and count <= 0:
         warn(f"limit={count} is treated as None, no limit")
-    return (None, prefix, start, stop, flag("reverse", reverse),
+    return (None, stored_prefix(table, prefix), start, stop, flag("reverse", reverse),
             min(max(count, 0), _arguments.U64_MAX))
 
 
 def _due(table: _core.Table, key: Key) -> datetime | None:
-    due_ms = table._source()._due(table.name, key)
+    due_ms = table._source()._due(table.name, table._pack(key, True))
     if due_ms is None:
         raise NotFound(repr(key))
     return from_us(min(due_ms, _LAST_MS) * 1000) if due_ms else None
 
 
-class TableBase(HistoryMixin, LoadMixin, MutableMapping[str, Any]):
+class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
     """Base class of Table."""
 
     space: TxnMixin
-    columns_kinds: Schema | None = None
     _merge: Callable[[list[Any]], Any] | None = None
     _snapshot: SnapshotBase | None = None
+    _given: Schema = ()
 
     @classmethod
     def _make(cls, space: TxnMixin, name: str, snapshot: SnapshotBase | None,
-              merge: Callable[[list[Any]], Any] | None, columns: Schema | None) -> Self:
-        table = cls(space, name, snapshot, merge, columns, issubclass(cls, ByColumnBase))
+              merge: Callable[[list[Any]], Any] | None, columns: Schema = (), key: Schema = (),
+              create: bool = False) -> Self:
+        table = cls(space, name, snapshot, merge,
+                    (columns, key, issubclass(cls, ByColumnBase), create))
         table.space = space
-        table.columns_kinds = columns
         table._merge = merge
         table._snapshot = snapshot
+        table._given = columns
         return table
 
-    def __repr__(self) -> str:
-        columns = "" if self.columns_kinds is None else f", columns {dict(self.columns_kinds)}"
-        return f"<meshsync table {self.name!r}{columns}>"
+    @property
+    def columns_kinds(self) -> Schema | None:
+        """The (name, type) pairs of the table's columns, or None if it has none.
 
-    def _convert(self, key: Any, value: Any) -> Any:
-        """Convert a row from its stored form, a list in column order, to a dict."""
-        if self.columns_kinds is None or not isinstance(value, list):
-            return value
-        padded = value + [None] * (len(self.columns_kinds) - len(value))
-        return {name: from_us(item) if kind == "time" and item is not None else item
-                for (name, kind), item in zip(self.columns_kinds, padded)}
+        The columns of the schema that the table was opened with come first, in that order.
+        """
+        return cast(Schema, self._describe()[0].kinds) or None
+
+    @property
+    def key_kinds(self) -> Schema | None:
+        """The (name, type) pairs of the typed key, or None if the keys are strings."""
+        return cast(Schema, self._describe()[0].key) or None
+
+    @property
+    def clashes(self) -> dict[str, tuple[str, ...]]:
+        """The columns to which nodes concurrently gave different types, with those types."""
+        return dict(self._describe()[0].clashes)
+
+    def _columns_added(self) -> None:
+        """Let assignments replace the columns that this object has just added."""
+        self._describe(True)
+
+    def __repr__(self) -> str:
+        try:
+            parts = (("key", self.key_kinds), ("columns", self.columns_kinds))
+        except Error:  # For example, the node is closed.
+            return f"<meshsync table {self.name!r}>"
+        return (f"<meshsync table {self.name!r}"
+                + "".join(f", {what} {dict(kinds)}" for what, kinds in parts if kinds) + ">")
 
     # Reading.
 
-    def keys(self, *, prefix: str | None = None, start: str | None = None,
-             stop: str | None = None, reverse: bool = False,
-             limit: int | None = None) -> KeysView[str]:
+    def keys(self, *, prefix: Key = None, start: Key = None,
+             stop: Key = None, reverse: bool = False,
+             limit: int | None = None) -> KeysView[Any]:
         """Return a view of the keys, in order.
 
         Args:
-            prefix: Include only keys with this prefix.
+            prefix: Include only keys with this prefix. For a typed key, a tuple gives the values of
+                its first columns, as it may for `start` and `stop`.
             start: The inclusive lower bound.
             stop: The exclusive upper bound.
             reverse: Iterate in descending order.
             limit: The maximum number of keys.
         """
-        return _Keys(self, _range(prefix, start, stop, reverse, limit))
+        return _Keys(self, _range(self, prefix, start, stop, reverse, limit))
 
-    def values(self, *, prefix: str | None = None, start: str | None = None,
-               stop: str | None = None, reverse: bool = False,
+    def values(self, *, prefix: Key = None, start: Key = None,
+               stop: Key = None, reverse: bool = False,
                limit: int | None = None) -> ValuesView[Any]:
         """Return a view of the values, in key order. The arguments are those of keys()."""
-        return _Values(self, _range(prefix, start, stop, reverse, limit))
+        return _Values(self, _range(self, prefix, start, stop, reverse, limit))
 
-    def items(self, *, prefix: str | None = None, start: str | None = None,
-              stop: str | None = None, reverse: bool = False,
-              limit: int | None = None) -> ItemsView[str, Any]:
+    def items(self, *, prefix: Key = None, start: Key = None,
+              stop: Key = None, reverse: bool = False,
+              limit: int | None = None) -> ItemsView[Any, Any]:
         """Return a view of the (key, value) pairs, in key order. See keys() for the arguments."""
-        return _Items(self, _range(prefix, start, stop, reverse, limit))
+        return _Items(self, _range(self, prefix, start, stop, reverse, limit))
 
     def entry(self, key: Key) -> Entry:
         """Return a key's value and its concurrent values, for use with put(if_seen=...)."""
-        source = self._source()
-        shown, every = (_core.Table(self.space, self.name, source, merge, self.columns_kinds)
-                        for merge in (self._merge, list))
-        return Entry(shown.get(key), source._entry(self.name, key)[1], every.get(key, []))
+        if self._describe()[1]:
+            raise Unsupported(f"table {self.name} is stored by column and does not support "
+                              "entry(): use space.conflicts() to find conflicting columns")
+        value, (seen, siblings) = self._entry(key, True)
+        return Entry(value, seen, [sibling[0] for sibling in siblings])
 
     def due(self, key: Key) -> datetime | None:
-        """Return when the value at a key expires, or None if it has no TTL."""
-        return _due(self, key)
+        """Return when the value at a key expires, or None if it has no TTL.
+
+        A row that is stored by column expires with its last column. Pass (row, column) to get the
+        expiry time of one column.
+        """
+        if not self._describe()[1] or isinstance(self._pack(key, True), tuple):
+            return _due(self, key)
+        ends = [_due(self, (key, name)) for name, value in self[key].items() if value is not None]
+        return None if None in ends else max(filter(None, ends), default=None)
 
     def view(self, key: Key) -> memoryview:
         """Return a zero-copy memoryview of a bytes or str value.
 
         The view keeps its snapshot open. Call release() on it before closing the node.
         """
-        return _core.view(self, key)
+        return _core.view(self, self._pack(key, True))
 
-    def watch(self, *, prefix: str | None = None, since: str | None = None) -> Watch:
+    def watch(self, *, prefix: Key = None, since: str | None = None) -> Watch:
         """Watch the writes to this table, from any node.
 
         Args:
@@ -219,6 +251,10 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[str, Any]):
         """
         if if_absent is not False:
             if_absent = flag("if_absent", if_absent)
+        if (if_absent or if_seen is not None) and self._describe()[1]:
+            raise Unsupported(f"table {self.name} is stored by column and does not support "
+                              "if_absent or if_seen: use a table with packed rows, which is the "
+                              "default (by_column=False)")
         if if_seen is not None and not hasattr(if_seen, "seen"):
             raise TypeError(f"if_seen must be the result of table.entry(key), not {if_seen!r}")
         if if_absent and if_seen is not None and if_seen.values:
@@ -229,7 +265,35 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[str, Any]):
             return txn.version
         if if_seen is not None:
             return self._put(key, value, _IF_SEEN, if_seen.seen)
-        return self._put(key, value, _IF_ABSENT if if_absent else _IF_ANY)
+        version = self._put(key, value, _IF_ABSENT if if_absent else _IF_ANY)
+        return self.space.version if version == "" else version  # No column may have changed.
+
+    def patch(self, key: Key, columns: Mapping[str, Any], *, ttl: Span | None = None) -> str | None:
+        """Change only the given columns of a row, creating the row if necessary.
+
+        Concurrent calls on this node do not lose each other's columns. The arguments and the result
+        are those of put().
+        """
+        if not isinstance(columns, Mapping):
+            raise TypeError(f"columns must be a dict from column names to values, not {columns!r}")
+        while True:
+            try:
+                with self.space.txn(ttl=ttl) as txn:
+                    self._patch(key, dict(columns))
+                return txn.version
+            except Conflict:
+                if self.space._in_txn():
+                    raise
+
+    def _patch(self, key: Key, columns: dict[str, Any]) -> None:
+        if self.columns_kinds is not None and self._merge in (None, list):
+            self._put(key, columns, _IF_ANY, b"", _UPDATE)
+            return
+        # The library knows neither a Python merge function nor how Python stores a dict.
+        row, (seen, siblings) = self._entry(key, True)
+        if siblings and not isinstance(row, dict):
+            raise WrongType(f"the value at {key!r} is not a row: replace it with put()")
+        self._put(key, {**(row or {}), **columns}, _IF_SEEN, seen, _UPDATE)
 
     def _bulk(self, write: Callable[[Any], object], items: Iterable[Any],
               done: Callable[[int], object] | None = None) -> None:
@@ -260,26 +324,19 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[str, Any]):
         if done is not None:
             done(count)
 
-    def _fill_all(self, pairs: Iterable[Any], done: Callable[[int], object] | None = None,
-                  ttl: Span | None = None, **said: Unpack[LineageArgs]) -> int:
-        """Write (key, value) pairs as _bulk() would, but in C. Returns the number of pairs."""
+    def _fill_all(self, pairs: Iterable[Any]) -> None:
+        """Write (key, value) pairs as _bulk() would, but in C."""
         outer = self.space._txn()
         rest = iter(pairs)
-        count, pair = 0, None
+        pair = None
         while outer is None:
-            with self.space.txn(ttl=ttl, **said) as txn:
-                core = cast(_core.Txn, txn._core)
-                pair = self._fill(core, rest, pair)
-            count += core.pairs
-            if done is not None:
-                done(count)
+            with self.space.txn() as txn:
+                pair = self._fill(cast(_core.Txn, txn._core), rest, pair)
             if pair is None:
-                return count
-        before = outer.pairs
-        with self.space.txn(ttl=ttl, **said):  # Raises WrongState if lineage was given.
+                return
+        with self.space.txn():
             while (pair := self._fill(outer, rest, None)) is not None:
                 self._put(pair[0], pair[1])  # Raises Limit: the caller's transaction is full.
-        return outer.pairs - before
 
     def update(self, other: Any = (), /, **more: Any) -> None:
         """Write many keys, like dict.update().
@@ -296,24 +353,45 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[str, Any]):
 
     # Columnar access.
 
-    def columns(self, *, prefix: str | None = None, start: str | None = None,
-                stop: str | None = None, limit: int | None = None) -> Columns:
-        """Read rows in columnar form, for numpy and Arrow. The arguments are those of keys()."""
-        return Columns(_core.columns(self, _range(prefix, start, stop, False, limit)))
+    def _columns(self, part: _Range | list[Key], names: Iterable[str] | None) -> Columns:
+        wanted = None if names is None else _arguments.texts("names", names)
+        try:
+            found = _core.columns(self, part, wanted)
+        except WrongType as error:
+            if self.columns_kinds is None:
+                error.args = (f"{error.args[0]} (the table has no schema)",)
+            raise
+        return Columns(found, self.name, self._describe()[0].key)
 
-    def gather(self, keys: Iterable[str], out: Any = None) -> Any:
+    def columns(self, *, names: Iterable[str] | None = None, prefix: Key = None, start: Key = None,
+                stop: Key = None, limit: int | None = None) -> Columns:
+        """Read rows in columnar form, for numpy and Arrow.
+
+        `names` selects the columns to read besides the key. See keys() for the other arguments.
+        """
+        return self._columns(_range(self, prefix, start, stop, False, limit), names)
+
+    def gather(self, keys: Iterable[Key], out: Any = None, *,
+               names: Iterable[str] | None = None) -> Any:
         """Read the rows of the given keys in columnar form, in the order given.
 
         An absent key yields a row of missing values.
 
         Args:
             keys: The keys to read.
-            out: A numpy array of shape (keys, columns) to copy the rows into.
+            out: A numpy array with one row for each key, to copy the columns into side by side. A
+                vector takes one place for each element.
+            names: The columns to read. The default is all, or with `out` the columns that the table
+                was opened with, unless `out` has room for all.
 
         Returns:
             `out` if it was given, and a Columns object otherwise.
         """
-        found = Columns(_core.columns(self, _arguments.items("keys", keys)))
+        if out is not None and names is None:
+            described = self._describe()[0]
+            width = sum(math.prod(split_kind(kind)[1]) for _, kind in described.kinds)
+            names = described.known if math.prod(out.shape[1:]) < width else None
+        found = self._columns(_arguments.items("keys", keys), names)
         return found if out is None else found._copy_into(out)
 
     def to_polars(self) -> polars.DataFrame:
@@ -335,47 +413,12 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[str, Any]):
 
     def clear(self) -> None:
         """Delete all keys that currently exist."""
-        self._bulk(lambda key: self._write(_DELETE, key), list(self))
+        stored = _core.Table(self.space, self.name, self._snapshot, None, None)
+        self._bulk(lambda key: stored._write(_DELETE, key), list(stored) if self else ())
+
+    def __bool__(self) -> bool:
+        return self._count((None, None, None, None, False, 1)) > 0
 
 
 class ByColumnBase(TableBase):
-    """Base class of ByColumn."""
-
-    def _convert(self, key: Any, value: Any) -> Any:
-        """Convert a single cell. Events of a by-column table have (row, column) keys."""
-        return cell(self.columns_kinds, key, from_us, value)
-
-    def __setitem__(self, key: str, value: Any) -> None:
-        self.put(key, value)
-
-    def put(self, key: Key, value: Any, *, if_absent: bool = False,
-            if_seen: Entry | None = None, ttl: Span | None = None) -> str | None:
-        """Write the columns of a row that differ from the stored row.
-
-        If the stored row or the new row has a TTL, all columns are written. Returns the version of
-        the commit, or None inside a transaction. `if_absent` and `if_seen` raise Unsupported.
-        """
-        if flag("if_absent", if_absent) or if_seen is not None:
-            raise Unsupported(f"table {self.name} is stored by column and does not support "
-                              "if_absent or if_seen: use a table with packed rows, which is the "
-                              "default (by_column=False)")
-        with self.space.txn(ttl=ttl) as txn:
-            self._put(key, value)
-        return txn.version
-
-    def due(self, key: Key) -> datetime | None:
-        """Return when the last column of a row expires, or None if the row never expires.
-
-        Pass (row, column) to get the expiry time of one column.
-        """
-        if isinstance(key, tuple):
-            return _due(self, key)
-        row = self[key]
-        ends = [_due(self, (key, name)) for name, _ in self.columns_kinds or ()
-                if row[name] is not None]
-        return None if None in ends else max(filter(None, ends), default=None)
-
-    def entry(self, key: Key) -> Entry:
-        """Raise Unsupported, because each column of a row has its own concurrent values."""
-        raise Unsupported(f"table {self.name} is stored by column and does not support entry(): "
-                          "use space.conflicts() to find columns with concurrent values")
+    """Base class of ByColumn. The library decides how each row is stored."""

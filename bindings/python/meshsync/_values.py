@@ -18,7 +18,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _TIME = -1  # msgpack's standard timestamp extension.
 _ARRAY = 5
 # Element types, indexed by the first byte of an encoded array (meshsync/array.h).
-_DTYPES = ("", "?", "i1", "i2", "i4", "i8", "u1", "u2", "u4", "u8", "f2", "f4", "f8")
+ARRAY_DTYPES = ("", "?", "i1", "i2", "i4", "i8", "u1", "u2", "u4", "u8", "f2", "f4", "f8")
 _BFLOAT16 = 13
 # First byte of the legacy array encoding, the msgpack array [dtype, shape, bytes].
 _PACKED = b"\x93"
@@ -89,13 +89,18 @@ def _array_of(data: bytes) -> Any:
     if dtype == _BFLOAT16:  # numpy lacks bfloat16, which is the upper half of a float32.
         halves = np.frombuffer(data, dtype="<u2", offset=start).astype("u4")
         return (halves << 16).view("f4").reshape(shape)
-    return np.frombuffer(data, dtype=np.dtype(_DTYPES[dtype]).newbyteorder("<"),
-                         offset=start).reshape(shape)
+    elements = data[start:]  # The copy is aligned.
+    return np.frombuffer(elements, np.dtype(ARRAY_DTYPES[dtype]).newbyteorder("<")).reshape(shape)
 
 
 def encode(value: Any) -> tuple[int | None, Any]:
     """Return (extension type, bytes), or (None, an equivalent value that the extension handles)."""
     if isinstance(value, datetime):
+        if value != value:
+            raise ValueError("NaT cannot be stored: pass None")
+        if getattr(value, "nanosecond", 0):
+            raise ValueError(f"{value!r} has nanoseconds, which a stored datetime lacks: round it, "
+                             "or use a column of type time_ns")
         return _TIME, _time_bytes(value)
     if isinstance(value, (bytearray, memoryview)):
         return None, bytes(value)
@@ -109,14 +114,20 @@ def encode(value: Any) -> tuple[int | None, Any]:
     if hasattr(value, "__array__") and hasattr(value, "dtype"):
         import numpy as np
 
+        if type(value) is not np.ndarray and (
+                isinstance(value, np.ma.MaskedArray) and np.any(value.mask)
+                or not isinstance(value.dtype, np.dtype)
+                and hasattr(value, "isna") and value.isna().any()):
+            raise ValueError("an array with masked or missing elements cannot be stored: fill "
+                             "them, or store the mask as a second array")
         array = np.asarray(value)
         if array.ndim == 0 and array.dtype.kind in "biuf" and known is None:
             return None, array.item()
         name = array.dtype.str.lstrip("<>|=").replace("b1", "?")
-        if known is None and name not in _DTYPES:
+        if known is None and name not in ARRAY_DTYPES:
             raise TypeError(f"arrays of {array.dtype} cannot be stored: convert to a bool, int, "
                             "uint or float dtype with array.astype() or array.view()")
-        return _ARRAY, _array_bytes(array, known or _DTYPES.index(name))
+        return _ARRAY, _array_bytes(array, known or ARRAY_DTYPES.index(name))
     raise TypeError(f"{type(value).__name__} cannot be stored: use None, bool, int, float, str, "
                     "bytes, datetime, arrays, lists, or dicts with str keys")
 

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import functools
 import math
 import time
 from collections.abc import AsyncIterator, Iterator
@@ -10,7 +11,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from . import _arguments, _core
-from ._history import OP_KINDS, HistoryMixin
+from ._history import OP_KINDS, converter, stored_prefix
 from ._space_base import SpaceBase
 from ._values import from_us
 
@@ -41,11 +42,13 @@ class Watch(Iterator[Event], AsyncIterator[Event]):
     To stop, break out of the loop or call close() from another thread.
     """
 
-    def __init__(self, space: SpaceBase, table: HistoryMixin | None, prefix: str | None,
+    def __init__(self, space: SpaceBase, table: _core.Table | None, prefix: Any,
                  since: str | None, node_events: bool) -> None:
-        self._queue = _core.Queue(space, table.name if table is not None else None, prefix or "",
-                                  since, since is None)
-        self._table = table
+        name = None if table is None else table.name
+        stored = None if table is None else stored_prefix(table, prefix)
+        self._queue = _core.Queue(space, name, stored or "", since, since is None)
+        self._tables = functools.cache(
+            lambda name: converter(space, name) if table is None else table)
         self._pause = 0.02 if space.node.read_only else 1
         self._node_events = node_events
         self.cursor = since
@@ -53,15 +56,13 @@ class Watch(Iterator[Event], AsyncIterator[Event]):
 
     def _take(self, wait_ms: int) -> Event | None:
         """Return the next event that passes the filter, or None after `wait_ms`."""
-        while (found := self._queue.next(wait_ms)) is not None:
-            number, table, key, value, device, hlc, version, cursor, local, _, _ = found
+        while (found := self._queue.next(wait_ms, self._tables)) is not None:
+            number, table, (key, value), device, hlc, version, cursor, local, _, _ = found
             if number >= _FIRST_NODE_EVENT:
                 if not self._node_events:
                     continue
             else:
                 self.cursor = cursor
-            if self._table is not None and number == 1:
-                value = self._table._convert(key, value)
             return Event(_KINDS.get(number, "other"), table, key, value, device,
                          from_us((hlc >> 16) * 1000), version, cursor, local)
         return None

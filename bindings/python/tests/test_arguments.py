@@ -163,10 +163,8 @@ def test_an_empty_id_selects_nothing(space):
 def test_arguments_for_a_table_that_exists(node, space):
     space.table("t", {"n": int}, merge="max")
     space.table("c", {"n": int}, by_column=True)
-    with refused(space, ms.Invalid, "another merge rule"):
-        space.table("t", merge="last")
-    with refused(space, ms.WrongType, "has the columns"):
-        space.table("t", {"other": str}, merge="min")
+    with refused(space, ms.WrongType, "i8"):
+        space.table("t", {"n": str}, merge="min")
     with warns("stored by column"):
         assert isinstance(space.table("c", by_column=False), ms.ByColumn)
     with ms.open(node.path, read_only=True) as reader:

@@ -51,11 +51,6 @@ def test_a_transaction_that_times_out_says_that_it_was_committed(tmp_path):
         assert hits["a"] == 1 and late.value.version == txn.version
 
 
-def test_an_unsigned_64_bit_column_warns(space):
-    with pytest.warns(ms.ArgumentWarning, match="'u8' is treated as 'i8'"):
-        assert space.table("t", {"x": "u8"}).columns_kinds == (("x", "i8"),)
-
-
 def test_a_secret_passed_as_an_id_is_not_echoed(node):
     space, key = node.create_administered("fleet")
     for secret in (space.invite(), str(key)):

@@ -176,18 +176,18 @@ def test_views_past_the_age_of_a_snapshot(tmp_path):
         table["a"] = b"x" * 10000
         table.update((f"k{i:03}", i) for i in range(100))
         kept, left = space.snapshot(), space.snapshot()
-        view, scan = kept["notes"].view("a"), iter(left["notes"].items())
+        view, left_notes = kept["notes"].view("a"), left["notes"]
+        scan = iter(space.snapshot()["notes"].items())
         begun = [next(scan) for _ in range(3)]
         until = time.monotonic() + 0.6
         while time.monotonic() < until:
             table.update({"a": b"y" * 10000, **{f"k{i:03}": -i for i in range(100)}})
         assert view == b"x" * 10000 and kept["notes"]["k005"] == 5
         with pytest.raises(ms.Expired, match="take another"):
-            left["notes"]["a"]
-        with pytest.raises(ms.Expired):
-            begun.extend(scan)
+            left_notes["a"]
+        begun.extend(scan)
         assert begun[0] == ("a", b"x" * 10000)
-        assert begun[1:] == [(f"k{i:03}", i) for i in range(len(begun) - 1)]
+        assert begun[1:] == [(f"k{i:03}", i) for i in range(100)]
         view.release()
 
 

@@ -190,12 +190,12 @@ def test_rows(space):
         with pytest.raises(error, match=words):
             rows["x"] = row
     assert _core.unpack(_core.pack([1, "a"])) == [1, "a"]
-    # Opening without a schema uses the stored one, and new columns are appended.
+    # Opening without a schema uses the stored one, and new columns are added.
     assert space.table("rows")["a"] == rows["a"]
     more = space.table("rows", {**dict(rows.columns_kinds), "new": "u2"})
     assert more["a"]["new"] is None
-    with pytest.raises(ms.WrongType, match="added"):
-        space.table("rows", {"other": int})
+    with pytest.raises(ms.WrongType, match="count"):
+        space.table("rows", {"count": str})
 
 
 def test_merge_functions(node):
