@@ -21,7 +21,8 @@ from ._erasure import Erased
 from ._errors import (Busy, ClockWrong, Closed, Conflict, Corrupt, DiskFull, Error,
                       Exists, Expired, Forgotten, Forked, Invalid, Limit, Locked, MergeMissing,
                       NotFound, ReadOnly, Refused, Timeout, Unsupported, WrongState, WrongType)
-from ._frozen import Frozen, clean
+from ._frozen import Frozen
+from ._frozen_folders import clean
 from ._history import Change, Op
 from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket
 from ._open import open, restore, shrink

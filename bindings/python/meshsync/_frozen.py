@@ -3,138 +3,83 @@
 
 Training does not read from a snapshot, because a long-lived snapshot prevents the store from
 reusing disk space, and because a forked worker cannot use it. Plain files have neither problem.
-Each export's folder is named after its content, so all processes on a machine share one copy.
+docs/guides/training.md describes the files.
 """
 
 from __future__ import annotations
 
-import hashlib
-import json
 import os
-import shutil
-import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
-from urllib.parse import quote
 
-from ._arguments import integer
-from ._columns import DTYPES, Columns
-from ._errors import Invalid, NotFound
+from ._buffers import DTYPES, Buffers, split_kind
+from ._columns import _fits
+from ._errors import Error, Invalid
+from ._frozen_folders import Folder
 from ._messages import counted
-from ._space_base import SnapshotBase
-from ._table import TableBase
 
 if TYPE_CHECKING:
     import numpy as np
 
-_FORMAT = 1
-_TEXT = ("str", "bytes")
+TEXTS = ("str", "bytes", "json")
 
 
 class _Column(NamedTuple):
     kind: str
     place: int
-    """A numeric column's index in the matrix of its type, or the number in a text column's file
-    names.
-    """
+    """A scalar column's index in the matrix of its type."""
     missing: int
+    stem: str
+    """How the names of the column's own files begin."""
 
 
-def _name_of(table: str, digest: str, columns: object) -> str:
-    """Return the folder name. It depends on the schema, because added columns change the files."""
-    of_schema = hashlib.sha256(json.dumps([digest, columns]).encode())
-    return f"{quote(table, safe='')}-{of_schema.hexdigest()[:32]}"
+def is_numeric(kind: str) -> bool:
+    """Return whether a column of this type reads as an array of numbers or times."""
+    return split_kind(kind)[0] in DTYPES and kind != "time_of_day"
 
 
-def _write(folder: str, columns: Columns) -> dict[str, _Column]:
-    """Write the column files. Each numeric type gets one row-major matrix, for fast batch reads."""
-    import numpy as np
-
-    kinds: dict[str, list[str]] = {}
-    found = {}
-    for at, name in enumerate(columns):
-        kind, missing, data, offsets, _ = columns._core.column(at)
-        if kind in _TEXT:
-            np.save(f"{folder}/{at}.bytes.npy", np.frombuffer(data, "u1"))
-            np.save(f"{folder}/{at}.ends.npy", np.frombuffer(offsets, "<i8"))
-            found[name] = _Column(kind, at, missing)
-        else:
-            found[name] = _Column(kind, len(kinds.setdefault(kind, [])), missing)
-            kinds[kind].append(name)
-        if missing:
-            np.save(f"{folder}/{at}.present.npy", columns.present(name))
-    for kind, names in kinds.items():
-        matrix = np.empty((columns.rows, len(names)), DTYPES[kind])
-        for place, name in enumerate(names):
-            matrix[:, place] = np.frombuffer(columns._core.column(list(columns).index(name))[2],
-                                             DTYPES[kind])
-        np.save(f"{folder}/{kind}.npy", matrix)
-    return found
-
-
-def freeze(snapshot: SnapshotBase, wanted: TableBase, folder: str | None) -> Frozen:
-    """Export a table that was opened from `snapshot`, or reuse an existing export."""
-    table = wanted.name
-    # A tag has the same digest on all nodes. Any other past version is identified by its position
-    # in this node's log.
-    digest = (snapshot._collection(table) if snapshot.tag is None else snapshot.digest
-              or hashlib.sha256(snapshot.cursor.encode()).hexdigest())
-    kinds = getattr(wanted, "columns_kinds", None)  # Maps, sets and counters have no schema.
-    if digest is None or kinds is None:
-        raise Invalid(f"{table} has no columns: only a table with a schema can be frozen")
-    if snapshot.tag is not None:
-        digest += snapshot._erased()  # An erasure also removes rows from past versions.
-    base = folder or os.path.join(snapshot.space.node.path, "frozen")
-    path = os.path.join(base, _name_of(table, digest, kinds))
-    if os.path.exists(path):
-        os.utime(path)
-        return Frozen(path)
-    os.makedirs(base, exist_ok=True)
-    staging = tempfile.mkdtemp(prefix=".", dir=base)
-    try:
-        columns = wanted.columns()
-        found = _write(staging, columns)
-        with open(f"{staging}/meta.json", "w", encoding="utf-8") as file:
-            json.dump({"format": _FORMAT, "table": table, "digest": path.rsplit("-", 1)[1],
-                       "space_digest": snapshot.digest, "version": snapshot.version,
-                       "rows": columns.rows, "columns": found}, file, indent=1)
-        os.chmod(staging, 0o755)
-        try:
-            os.rename(staging, path)
-        except OSError:
-            if not os.path.exists(path):  # If it exists, another process wrote the same export.
-                raise
-    finally:
-        shutil.rmtree(staging, ignore_errors=True)
-    return Frozen(path)
+def is_float(kind: str) -> bool:
+    """Return whether a column of this type has NaN for its missing values."""
+    return split_kind(kind)[0] in ("f2", "f4", "f8")
 
 
 class Frozen(Mapping[str, Any]):
     """A table exported by Snapshot.freeze(), as a mapping from column names to numpy arrays.
 
-    Numeric columns, such as `frozen["delay"]`, are memory-mapped rather than read into memory.
+    Numeric columns, such as `frozen["delay"]`, are memory-mapped rather than read into memory. A
+    vector column has the shape (rows, *shape). Text, JSON, decimals and lists are objects.
+
+    A missing float is NaN, and a missing object is None. Any other column that has missing values
+    is a masked array.
     """
 
     def __init__(self, path: str | os.PathLike[str]) -> None:
-        self.path = os.path.abspath(os.fspath(path))
-        try:
-            with open(f"{self.path}/meta.json", encoding="utf-8") as file:
-                meta = json.load(file)
-        except FileNotFoundError:
-            raise NotFound(f"{self.path} is not a frozen table") from None
-        if meta["format"] != _FORMAT:
-            raise Invalid(f"{self.path} was written by a newer release: upgrade pymeshsync")
+        self.path = os.path.abspath(os.path.expanduser(os.fspath(path)))
+        self._folder = Folder(self.path)
+        meta = self._folder.meta
         self.table: str = meta["table"]
         self.digest: str = meta["digest"]
         """Identifies the content. Equal rows have the same digest on every node."""
+        self.space: str = meta.get("space", "")
+        """The name of the space that was frozen, or "" if release 0.2 froze it."""
         self.version: str = meta["version"]
         """The version of the data that was frozen."""
         self.rows: int = meta["rows"]
-        self._columns = {name: _Column(*info) for name, info in meta["columns"].items()}
-        self._files: dict[str, Any] = {}
+        self.key_names: tuple[str, ...] = tuple(meta.get("key", ["key"]))
+        """The names of the columns that hold the key."""
+        self._columns = {name: _Column._make([*info, str(at)])
+                         for at, (name, info) in enumerate(meta["columns"].items())}
+        self._old_digests: list[str] = []  # What release 0.2 would have called these rows.
 
-    def __reduce__(self) -> tuple[type[Frozen], tuple[str]]:
-        return Frozen, (self.path,)  # Each worker process maps the files itself.
+    def __reduce__(self) -> tuple[Callable[..., Frozen], tuple[str], dict[str, Any]]:
+        # Each worker process maps the files itself.
+        return Frozen, (self.path,), {"lease": self._folder.lease(), "space": self.space,
+                                      "version": self.version, "old": self._old_digests}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        self.space, self.version, self._old_digests = state["space"], state["version"], state["old"]
+        self._folder.end_lease(state["lease"])
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._columns)
@@ -142,72 +87,144 @@ class Frozen(Mapping[str, Any]):
     def __len__(self) -> int:
         return len(self._columns)
 
+    def __contains__(self, name: object) -> bool:
+        return name in self._columns
+
     def kind(self, name: str) -> str:
         """Return the type of a column, such as "f4"."""
         return self._columns[name].kind
 
-    def _file(self, name: str) -> np.ndarray[Any, Any]:
+    def _buffers(self, name: str) -> Buffers:
+        column = self._columns[name]
+        return self._load(column, self.rows)
+
+    def _load(self, column: _Column, rows: int) -> Buffers:
         import numpy as np
 
-        if name not in self._files:
-            # Map copy-on-write, because torch warns about read-only arrays.
-            mode: Any = "c" if self.rows else None
-            self._files[name] = np.asarray(np.load(f"{self.path}/{name}.npy", mmap_mode=mode))
-        found: np.ndarray[Any, Any] = self._files[name]
-        return found
+        kind, place, missing, stem = column
+        array = self._folder.array
+        present = array(f"{stem}.present") if missing else np.broadcast_to(True, rows)
+        if kind in DTYPES and place >= 0:
+            return Buffers(kind, missing, present, array(kind)[:, place], None, None)
+        if kind in TEXTS:
+            return Buffers(kind, missing, present, array(f"{stem}.bytes"), array(f"{stem}.ends"),
+                           None)
+        if split_kind(kind)[0] != "list":
+            return Buffers(kind, missing, present, array(f"{stem}.values"), None, None)
+        ends = array(f"{stem}.ends")
+        gaps = f"{stem}.items.present" in self._folder.names
+        items = _Column(kind[len("list["):-1], -1, gaps, f"{stem}.items")
+        return Buffers(kind, missing, present, None, ends, self._load(items, int(ends[-1])))
 
     def matrix(self, kind: str) -> np.ndarray[Any, Any]:
         """Return all columns of one numeric type as an array of shape (rows, columns)."""
-        return self._file(kind)
+        import numpy as np
+
+        values: np.ndarray[Any, Any] = self._folder.array(kind)
+        names = [name for name, column in self._columns.items()
+                 if column.kind == kind and column.place >= 0]
+        if is_float(kind) or not any(self._columns[name].missing for name in names):
+            return values
+        return _masked(values, np.stack([self.present(name) for name in names], axis=1))
 
     def __getitem__(self, name: str) -> np.ndarray[Any, Any]:
-        column = self._columns[name]
-        if column.kind in _TEXT:
-            return self.texts(name, range(self.rows))
-        return self._file(column.kind)[:, column.place]
+        import numpy as np
+
+        column = self._buffers(name)
+        if column.values is None or not is_numeric(column.kind):
+            return np.fromiter(column.objects(), object, self.rows)
+        if column.missing and not is_float(column.kind):
+            return _masked(column.values, column.present)
+        return column.values
 
     def present(self, name: str) -> np.ndarray[Any, Any]:
-        """Return a boolean array that is true for the rows that have a value in a column.
+        """Return a boolean array that is true for the rows that have a value in a column."""
+        column = self._buffers(name)
+        return column.present if column.missing else column.present.copy()
 
-        Missing numbers read as NaN or 0.
-        """
+    def _fill_value(self, name: str, value: Any) -> Any:
+        """Convert the replacement for a column's missing values to the column's type."""
         import numpy as np
 
-        at = list(self._columns).index(name)
-        return (self._file(f"{at}.present") if self._columns[name].missing
-                else np.ones(self.rows, bool))
+        kind = self.kind(name)
+        base, shape = split_kind(kind)
+        if is_numeric(kind):
+            dtype = np.dtype(DTYPES[base])
+            aware = isinstance(value, datetime) and value.tzinfo is not None
+            given = np.asarray(value.astimezone(UTC).replace(tzinfo=None) if aware else value)
+            if (value is not None and given.shape in ((), shape) and _fits(given, dtype)
+                    and (given.dtype.kind not in "SU" or dtype.kind == "M")):
+                return given.astype(dtype)
+        elif isinstance(value, {"str": str, "bytes": bytes, "list": list}.get(base, object)):
+            return value
+        raise Invalid(f"the fill value {value!r} does not fit column {name!r}, whose type is "
+                      f"{kind}: choose another value")
+
+    def filled(self, name: str, value: Any) -> np.ndarray[Any, Any]:
+        """Return a copy of a column with its missing values replaced by `value`."""
+        import numpy as np
+
+        found = self._take(name, np.arange(self.rows), self._fill_value(name, value))
+        return found if isinstance(found, np.ndarray) else np.fromiter(found, object, self.rows)
+
+    def _take(self, name: str, rows: np.ndarray[Any, Any], fill: Any) -> Any:
+        """Copy some rows of a column to an array or a list. `fill` is a _fill_value() or None."""
+        column = self._buffers(name)
+        fills = column.missing and fill is not None
+        if column.values is None or not is_numeric(column.kind):
+            found = column.objects(rows)
+            return [one if there else fill
+                    for one, there in zip(found, column.present[rows])] if fills else found
+        values = column.values[rows]
+        if fills:
+            values[~column.present[rows]] = fill
+        return values
 
     def texts(self, name: str, rows: Any) -> np.ndarray[Any, Any]:
-        """Return the values of a str or bytes column at the given row indexes."""
+        """Return the values of a column of objects, such as str, at the given row indexes."""
         import numpy as np
 
-        column = self._columns[name]
-        if column.kind not in _TEXT:
-            raise Invalid(f"column {name!r} has the type {column.kind}, not text: use "
+        if is_numeric(self.kind(name)):
+            raise Invalid(f"column {name!r} has the type {self.kind(name)}, not text: use "
                           f"frozen[{name!r}]")
-        ends, data = self._file(f"{column.place}.ends"), self._file(f"{column.place}.bytes")
-        found = np.empty(len(rows), dtype=object)
-        for at, row in enumerate(rows):
-            row = range(self.rows)[row]  # A negative index counts from the end.
-            part = data[ends[row]:ends[row + 1]].tobytes()
-            found[at] = part.decode("utf-8", "surrogateescape") if column.kind == "str" else part
-        return found
+        every = range(self.rows)  # A negative index counts from the end.
+        found = self._buffers(name).objects(every[row] for row in rows)
+        return np.fromiter(found, object, len(found))
+
+    def _answers_to(self, digest: str) -> bool:
+        """Return whether a digest names these rows. Release 0.2 derived it from their history."""
+        if digest == self.digest or digest in self._old_digests:
+            return True
+        if os.path.exists(f"{self.path}/sources/0.2-{digest}"):
+            return True
+        base, name = os.path.split(self.path)
+        try:
+            other = Frozen(f"{base}/{name.rpartition(self.digest)[0]}{digest}")
+        except Error:
+            return False
+        return (other.rows == self.rows and list(other) == list(self)
+                and all(_same(self._buffers(name), other._buffers(name)) for name in self))
 
     def __repr__(self) -> str:
         return (f"<meshsync frozen table {self.table!r}, {counted(self.rows, 'row')}, "
                 f"digest {self.digest}>")
 
 
-def clean(folder: str | os.PathLike[str], keep: int = 3) -> int:
-    """Delete all but the `keep` most recently used frozen tables in a folder.
+def _masked(values: np.ndarray[Any, Any], present: np.ndarray[Any, Any]) -> np.ndarray[Any, Any]:
+    import numpy as np
 
-    Processes can still read the files that they have already mapped. Returns the number of tables
-    deleted.
-    """
-    keep = integer("keep", keep, 0)
-    found = [entry for entry in os.scandir(folder)
-             if os.path.exists(os.path.join(entry.path, "meta.json"))]
-    found.sort(key=lambda entry: entry.stat().st_mtime, reverse=True)
-    for entry in found[keep:]:
-        shutil.rmtree(entry.path)
-    return len(found[keep:])
+    mask = np.zeros(values.shape, bool)
+    mask[~present] = True
+    masked: Any = np.ma.MaskedArray
+    found: np.ndarray[Any, Any] = masked(values, mask)
+    return found
+
+
+def _same(one: Buffers, other: Buffers) -> bool:
+    """Compare two columns of the types that release 0.2 has."""
+    import numpy as np
+
+    pairs: Any = zip((one.present, one.values, one.offsets),
+                     (other.present, other.values, other.offsets))
+    return one.kind == other.kind and one.items is None and all(
+        a is None or np.array_equal(a, b, equal_nan=a.dtype.kind == "f") for a, b in pairs)

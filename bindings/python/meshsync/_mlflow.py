@@ -1,24 +1,35 @@
 # SPDX-License-Identifier: Apache-2.0
-"""An MLflow plugin, loaded through an entry point, that records frozen tables as data sources."""
+"""An MLflow plugin, loaded through an entry point, that records tables as data sources."""
 
 from __future__ import annotations
 
+import os
 from typing import Any
 
 from mlflow.data.dataset_source import DatasetSource
 
+from . import _open
 from ._errors import Invalid, NotFound
+from ._freeze import content_digest
 from ._frozen import Frozen
+from ._node import Table
+
+_REQUIRED = ("path", "table", "digest", "version")
 
 
 class MeshDatasetSource(DatasetSource):
-    """Identifies the frozen table that an MLflow run used."""
+    """Identifies the rows that an MLflow run used.
 
-    def __init__(self, path: str, table: str, digest: str, version: str) -> None:
+    `path` is the folder of a frozen table or, if `space` is set, the folder of a node.
+    """
+
+    def __init__(self, path: str, table: str, digest: str, version: str,
+                 space: str | None = None) -> None:
         self.path = path
         self.table = table
         self.digest = digest
         self.version = version
+        self.space = space
 
     @staticmethod
     def _get_source_type() -> str:
@@ -26,34 +37,49 @@ class MeshDatasetSource(DatasetSource):
 
     @staticmethod
     def _can_resolve(raw_source: Any) -> bool:
-        return isinstance(raw_source, Frozen)
+        return isinstance(raw_source, (Frozen, Table))
 
     @classmethod
-    def _resolve(cls, raw_source: Frozen) -> MeshDatasetSource:
-        return cls(raw_source.path, raw_source.table, raw_source.digest, raw_source.version)
+    def _resolve(cls, raw_source: Frozen | Table) -> MeshDatasetSource:
+        if isinstance(raw_source, Frozen):
+            return cls(raw_source.path, raw_source.table, raw_source.digest, raw_source.version)
+        space, snapshot = raw_source.space, raw_source._snapshot
+        if snapshot is None:
+            with space.snapshot() as now:
+                return cls._resolve(now[raw_source.name])
+        # Record the tag itself, because an alias can move.
+        return cls(space.node.path, raw_source.name, content_digest(raw_source),
+                   snapshot.tag or snapshot.version, space.name)
 
-    def load(self) -> Frozen:
-        """Open the frozen table, and verify that it has the recorded digest."""
+    def _frozen(self) -> Frozen:
+        path = os.path.expanduser(self.path)
+        if self.space is not None:
+            with _open.open(path, read_only=True).space(self.space).at(self.version) as then:
+                return then.freeze(self.table)
         try:
-            found = Frozen(self.path)
+            return Frozen(path)
         except NotFound:
             raise NotFound(f"{self.path} does not exist: copy the folder from the machine of the "
                            f"run, or freeze table {self.table} again from data with digest "
-                           f"{self.digest}"
-                           ) from None
-        if found.digest != self.digest:
-            raise Invalid(f"{self.path} has digest {found.digest}, but the run used {self.digest}")
+                           f"{self.digest}") from None
+
+    def load(self) -> Frozen:
+        """Return the rows as a frozen table, and verify that it has the recorded digest."""
+        found = self._frozen()
+        if self.digest not in (found.digest, content_digest(found)):
+            raise Invalid(f"{found.path} has digest {found.digest}, but the run used {self.digest}")
         return found
 
     def to_dict(self) -> dict[str, Any]:
         """Return the fields that MLflow stores with the run."""
-        return {"path": self.path, "table": self.table, "digest": self.digest,
-                "version": self.version}
+        fields = {name: getattr(self, name) for name in _REQUIRED}
+        return fields if self.space is None else {**fields, "space": self.space}
 
     @classmethod
     def from_dict(cls, source_dict: dict[Any, Any]) -> MeshDatasetSource:
         """Recreate a source from the result of to_dict()."""
-        missing = {"path", "table", "digest", "version"} - set(source_dict)
+        missing = set(_REQUIRED) - set(source_dict)
         if missing:
             raise Invalid(f"invalid meshsync dataset source: it lacks {', '.join(sorted(missing))}")
-        return cls(*(str(source_dict[name]) for name in ("path", "table", "digest", "version")))
+        path, table, digest, version = (str(source_dict[name]) for name in _REQUIRED)
+        return cls(path, table, digest, version, source_dict.get("space"))

@@ -27,7 +27,8 @@ from ._erasure import ErasureMixin
 from ._errors import (Exists, Invalid, MergeMissing, NotFound, ReadOnly, Refused, WrongState,
                       WrongType)
 from ._escape import escaped
-from ._frozen import Frozen, freeze
+from ._freeze import freeze
+from ._frozen import Frozen
 from ._history import converter, version_of
 from ._messages import counted
 from ._node_base import VIEWS, Merge, NodeBase
@@ -558,7 +559,7 @@ class Snapshot(SnapshotBase):
         Processes that freeze the same rows share the same files.
 
         Args:
-            table: The name of a table that has a schema.
+            table: The name of a table whose values are rows.
             folder: Where to store the export. The default is "frozen" in the node's folder.
         """
         if folder == "":

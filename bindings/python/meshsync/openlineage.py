@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any
 
@@ -14,49 +14,48 @@ from openlineage.client.uuid import generate_new_uuid
 
 from . import _core
 from ._arguments import text, warn
-from ._errors import Invalid, NotFound
-from ._frozen import Frozen, _name_of
+from ._errors import Invalid
+from ._freeze import content_digest
+from ._frozen import Frozen
 from ._node import Space, Table
 
 PRODUCER = f"urn:meshsync:python:{_core.version}"
 
 
 def digest(of: Frozen | Table) -> str:
-    """Return the digest of a table's rows, as Snapshot.freeze() would compute it."""
-    if isinstance(of, Frozen):
-        return of.digest
-    if of._snapshot is None:
-        with of.space.snapshot() as now:
-            return digest(now[of.name])
-    content = of._snapshot._collection(of.name)
-    if content is None:
-        raise NotFound(f"the snapshot has no table {of.name}")
-    return _name_of(of.name, content, of.columns_kinds).rsplit("-", 1)[1]
+    """Return the digest of a table's rows, which is the same live, at a tag and frozen."""
+    return content_digest(of)
 
 
 def facets(of: Frozen | Table) -> dict[str, Any]:
     """Return the version and schema facets of a table, for use in a custom event."""
+    if not isinstance(of, Frozen) and of._snapshot is None:
+        with of.space.snapshot() as now:  # Both facets must describe the same state.
+            return facets(now[of.name])
     found: dict[str, Any] = {"version": dataset_version_dataset.DatasetVersionDatasetFacet(
         datasetVersion=digest(of), producer=PRODUCER)}
-    columns: Mapping[str, str] = (
-        {name: of.kind(name) for name in of if name != "key"} if isinstance(of, Frozen)
-        else dict(of.columns_kinds or ()))
+    columns = ([(name, of.kind(name)) for name in of if name != "key"] if isinstance(of, Frozen)
+               else [*(of.key_kinds or ()), *(of.columns_kinds or ())])
     if columns:
         found["schema"] = schema_dataset.SchemaDatasetFacet(producer=PRODUCER, fields=[
             schema_dataset.SchemaDatasetFacetFields(name=name, type=kind)
-            for name, kind in columns.items()])
+            for name, kind in columns])
     return found
 
 
-def _datasets(name: str, given: Iterable[Frozen | Table], space: Space) -> list[Frozen | Table]:
+def _datasets(name: str, given: Iterable[Frozen | Table], space: Space) -> list[dict[str, Any]]:
+    """Return the arguments with which to construct the dataset of each table."""
     if isinstance(given, (str, Frozen, Table)):
         raise TypeError(f"{name} must be a list of tables: pass [{given!r}]")
-    found = list(given)
-    for one in found:
-        if isinstance(one, Table) and one.space.id != space.id:
-            raise Invalid(f"{name} has table {one.name!r} of space {one.space.name!r}, which the "
-                          f"event would attribute to {space.name!r}: use facets() in an event of "
-                          "your own")
+    found = []
+    for one in given:
+        if isinstance(one, Frozen):
+            home, table = one.space or space.name, one.table
+        elif isinstance(one, Table):
+            home, table = one.space.name, one.name
+        else:
+            raise TypeError(f"each item of {name} must be a table or a frozen table, not {one!r}")
+        found.append({"namespace": f"meshsync://{home}", "name": table, "facets": facets(one)})
     return found
 
 
@@ -65,10 +64,10 @@ def emit(space: Space, job: str, inputs: Iterable[Frozen | Table] = (),
          run: str | None = None, client: OpenLineageClient | None = None) -> str:
     """Send a run event.
 
-    Datasets get the namespace "meshsync://space" and the name of their table.
+    Datasets get the name of their table, and the namespace "meshsync://space" of its own space.
 
     Args:
-        space: The space that the tables belong to.
+        space: The space that gives the job its namespace.
         job: The name of the job.
         inputs: The tables that the job read.
         outputs: The tables that the job wrote.
@@ -81,22 +80,16 @@ def emit(space: Space, job: str, inputs: Iterable[Frozen | Table] = (),
     """
     if state not in RunState.__members__:
         raise Invalid(f"invalid state {state!r}: expected one of {', '.join(RunState.__members__)}")
-    inputs, outputs = _datasets("inputs", inputs, space), _datasets("outputs", outputs, space)
+    read, written = _datasets("inputs", inputs, space), _datasets("outputs", outputs, space)
     text("job", job)
     if run is not None and not text("run", run):
         warn('run="" is treated as None, a new run')
     run = run or str(generate_new_uuid())
-    place = f"meshsync://{space.name}"
-
-    def name(of: Frozen | Table) -> str:
-        return of.table if isinstance(of, Frozen) else of.name
-
     event = RunEvent(
         eventTime=datetime.now(UTC).isoformat(), producer=PRODUCER, eventType=RunState[state],
-        run=Run(runId=run), job=Job(namespace=place, name=job),
-        inputs=[InputDataset(namespace=place, name=name(of), facets=facets(of)) for of in inputs],
-        outputs=[OutputDataset(namespace=place, name=name(of), facets=facets(of))
-                 for of in outputs])
+        run=Run(runId=run), job=Job(namespace=f"meshsync://{space.name}", name=job),
+        inputs=[InputDataset(**one) for one in read],
+        outputs=[OutputDataset(**one) for one in written])
     if client is not None:
         client.emit(event)
         return run

@@ -4,16 +4,55 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator, Sequence
-from typing import Any
+import os
+import pickle
+import weakref
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
 
 import numpy as np
 import torch
 from torch.utils.data import IterableDataset, get_worker_info
 
 from ._arguments import flag, integer, items, warn
+from ._buffers import DTYPES, split_kind
 from ._errors import Invalid, NotFound
-from ._frozen import Frozen
+from ._frozen import Frozen, is_float, is_numeric
+from ._messages import counted
+
+_SHARED_BYTES = 4096  # One page, which holds any reasonable seed.
+_datasets: weakref.WeakSet[Batches] = weakref.WeakSet()
+
+
+class _Position(NamedTuple):
+    """Where the next iteration starts."""
+
+    digest: str
+    """The digest that the shuffle depends on. A checkpoint of release 0.2 brings its own."""
+    seed: Any
+    epoch: Any
+    step: int
+
+
+class _SharedPosition:
+    """A position in shared memory. Persistent workers get no new copy of the dataset.
+
+    Byte 0 says whether an iteration has started from the position, and its pickle follows.
+    """
+
+    def __init__(self, position: _Position) -> None:
+        self.pid = os.getpid()
+        self.memory = torch.zeros(_SHARED_BYTES, dtype=torch.uint8, device="cpu").share_memory_()
+        self.write(position)
+
+    def write(self, position: _Position) -> None:
+        data = b"\0" + pickle.dumps(tuple(position))
+        if len(data) > _SHARED_BYTES:
+            raise Invalid("the seed or the epoch is too large: use an integer")
+        self.memory.numpy()[:len(data)] = np.frombuffer(data, "u1")
+
+    def read(self) -> _Position:
+        return _Position(*pickle.loads(self.memory.numpy()[1:].tobytes()))
 
 
 class Batches(IterableDataset):
@@ -22,8 +61,9 @@ class Batches(IterableDataset):
     Use it as `DataLoader(Batches(frozen, batch=256), batch_size=None, num_workers=8)`. The order
     depends only on the table's digest, the seed and the epoch, not on the number of workers.
 
-    If all columns have the same numeric type, a batch is a tensor of shape (rows, columns).
-    Otherwise it is a dict of tensors and lists.
+    If all columns are scalars of the same numeric type, a batch is a tensor of shape
+    (rows, columns). Otherwise it is a dict of tensors and lists, in which a vector column has the
+    shape (rows, *shape).
 
     In a distributed run, every rank gets the same number of batches, and leftover rows are dropped.
     A single process gets the leftover rows as a shorter last batch.
@@ -34,12 +74,20 @@ class Batches(IterableDataset):
         seed: The seed of the shuffle.
         rank: The index of this process in a distributed run.
         world: The number of processes in the run.
-        columns: The columns to include. The default is all columns except "key".
+        columns: The columns to include. The default is all columns except the key.
         shuffle: Pass False to keep the rows in key order.
+        fill: The value that replaces missing values, or a dict with one value for each column.
+        mask: Yield pairs (batch, present). `present` has the structure of the batch, and holds a
+            boolean for each row of each column.
+
+    Raises:
+        Invalid: A column has missing values, and neither `fill` nor `mask` covers them. Missing
+            floats only cause a warning, because they are NaN.
     """
 
     def __init__(self, frozen: Frozen, batch: int, *, seed: int = 0, rank: int = 0, world: int = 1,
-                 columns: Sequence[str] | None = None, shuffle: bool = True) -> None:
+                 columns: Sequence[str] | None = None, shuffle: bool = True, fill: Any = None,
+                 mask: bool = False) -> None:
         super().__init__()
         if batch < 1 or not 0 <= rank < world:
             raise Invalid(f"invalid batch={batch}, rank={rank} or world={world}: batch must be 1 "
@@ -52,47 +100,154 @@ class Batches(IterableDataset):
             warn("seed has no effect with shuffle=False")
         self.frozen = frozen
         self.batch = batch
-        self.seed = seed
         self.rank = rank
         self.world = world
         self.shuffle = shuffle
-        self.epoch = 0
-        self.columns = ([name for name in frozen if name != "key"] if columns is None
-                        else items("columns", columns))
-        if unknown := set(self.columns) - set(frozen):
+        self.mask = flag("mask", mask)
+        self.columns = ([name for name in frozen if name not in frozen.key_names]
+                        if columns is None else items("columns", columns))
+        named = set(self.columns) | set(fill if isinstance(fill, Mapping) else ())
+        if unknown := named - set(frozen):
             raise NotFound(f"unknown columns {sorted(unknown)}: the table has {list(frozen)}")
-        self._first = 0  # The step at which the next iteration starts.
+        self._fills = {name: self._fill_of(name, fill) for name in self.columns}
+        for name in self.columns:
+            self._check_range(name)
+        if world > 1 and frozen.rows < batch * world:
+            warn(f"there are no batches: the table has {counted(frozen.rows, 'row')}, fewer than "
+                 f"batch * world = {batch * world}")
+        self._local = _Position(frozen.digest, seed, 0, 0)
+        self._shared = _SharedPosition(self._local)
+        self._iterated = False  # Whether this copy has been iterated in a worker.
+        self._selected: Any = None  # The epoch of the last set_epoch().
+        frozen._folder.pinned = True
+        _datasets.add(self)
+
+    def _fill_of(self, name: str, fill: Any) -> Any:
+        kind, _, missing, _ = self.frozen._columns[name]
+        value = fill.get(name) if isinstance(fill, Mapping) else fill if missing else None
+        if value is not None:
+            return self.frozen._fill_value(name, value)
+        if missing and not self.mask:
+            problem = (f"column {name!r} has {counted(missing, 'missing value')}"
+                       f"{', which read as NaN' if is_float(kind) else ''}: pass "
+                       f"fill={{{name!r}: value}} or mask=True")
+            if not is_float(kind):
+                raise Invalid(problem)
+            warn(problem)
+        return None
+
+    def _check_range(self, name: str) -> None:
+        if split_kind(self.frozen.kind(name))[0] == "u8":
+            values: Any = self.frozen._buffers(name).values
+            if max(int(values.max(initial=0)), int(np.max(
+                    0 if self._fills[name] is None else self._fills[name]))) >= 1 << 63:
+                raise Invalid(f"column {name!r} has values that do not fit in int64, the widest "
+                              "integer that torch computes with: leave it out of columns")
+
+    # The position, which the process that owns the loader shares with its workers.
+
+    def _own(self) -> None:
+        """Give a copy in another rank, or one made by pickle, its own shared memory."""
+        if get_worker_info() is None and (self._shared.pid != os.getpid()
+                                          or not self._shared.memory.is_shared()):
+            self._shared = _SharedPosition(self._local)
+
+    @property
+    def _position(self) -> _Position:
+        if get_worker_info() is None:
+            self._own()
+            self._local = self._shared.read()
+        return self._local
+
+    def _move(self, position: _Position) -> None:
+        self._own()
+        worker = get_worker_info()
+        if worker is None or worker.id == 0:  # StatefulDataLoader restores only in the workers.
+            self._shared.write(position)
+        self._local = position
+
+    def __getstate__(self) -> dict[str, Any]:
+        self._local = self._position
+        return self.__dict__
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        if "_local" not in state:  # Release 0.2 made the pickle.
+            Batches.__init__(self, **{name: state[name] for name in (
+                "frozen", "batch", "seed", "rank", "world", "columns", "shuffle")})
+            self._move(self._local._replace(epoch=state["epoch"], step=state["_first"]))
+            state = {name: value for name, value in state.items() if name not in ("seed", "epoch")}
+        self.__dict__.update(state)
+        self.frozen._folder.pinned = True
+        _datasets.add(self)
+
+    def __copy__(self) -> Batches:
+        made = type(self).__new__(type(self))
+        made.__setstate__({**self.__getstate__(), "_shared": _SharedPosition(self._position)})
+        return made
+
+    @property
+    def seed(self) -> Any:
+        """The seed of the shuffle."""
+        return self._position.seed
+
+    @seed.setter
+    def seed(self, seed: int) -> None:
+        self._move(self._position._replace(seed=seed))
+
+    @property
+    def epoch(self) -> Any:
+        """The epoch of the next iteration."""
+        return self._position.epoch
+
+    @epoch.setter
+    def epoch(self, epoch: int) -> None:
+        self._move(self._position._replace(epoch=epoch))
+
+    def _steps(self) -> int:
+        rows = self.frozen.rows
+        return rows // (self.batch * self.world) if self.world > 1 else -(-rows // self.batch)
 
     def __len__(self) -> int:
-        rows = self.frozen.rows
-        whole = rows // (self.batch * self.world)
-        return (whole if self.world > 1 else -(-rows // self.batch)) - self._first
+        return max(self._steps() - self._position.step, 0)
 
     def set_epoch(self, epoch: int) -> None:
-        """Select the order of an epoch, and start the next iteration from the first batch."""
-        self.epoch = epoch
-        self._first = 0
+        """Select the order of an epoch, and start the next iteration from its first batch.
+
+        Selecting the epoch of a checkpoint that has just been loaded keeps the checkpoint's place.
+        """
+        self._selected = epoch
+        if epoch != self._position.epoch or self._shared.memory[0]:
+            self._move(self._position._replace(epoch=epoch, step=0))
 
     # Resuming.
 
+    def _state(self, position: _Position) -> dict[str, Any]:
+        return {**position._asdict(), "content": self.frozen.digest, "batch": self.batch,
+                "world": self.world, "shuffle": self.shuffle, "columns": list(self.columns)}
+
     def state(self, steps: int) -> dict[str, Any]:
         """Return the state to checkpoint after `steps` batches of the current iteration."""
-        return {"digest": self.frozen.digest, "seed": self.seed, "epoch": self.epoch,
-                "step": self._first + integer("steps", steps, 0), "batch": self.batch,
-                "world": self.world, "shuffle": self.shuffle}
+        position = self._position
+        return self._state(position._replace(step=position.step + integer("steps", steps, 0)))
 
-    def _check(self, state: dict[str, Any]) -> None:
+    def _checked(self, state: dict[str, Any]) -> _Position:
         """Reject a checkpoint that was made for a different sequence of batches."""
         for name, here in (("digest", self.frozen.digest), ("batch", self.batch),
                            ("world", self.world), ("shuffle", self.shuffle)):
-            if state[name] != here:
+            if not (state.get("content") == here or self.frozen._answers_to(state[name])
+                    if name == "digest" else state[name] == here):
                 raise Invalid(f"the checkpoint has {name} {state[name]}, but this dataset has "
                               f"{here}: resume with the same data and settings")
+        columns = list(state.get("columns", self.columns))
+        if columns != self.columns and set(columns) == set(self.columns) and self._matrix_kind():
+            raise Invalid("the checkpoint has the columns in another order, which would swap the "
+                          f"features: pass columns={columns}")
+        return _Position(state["digest"], state["seed"], state["epoch"],
+                         integer("step", state["step"], 0))
 
     def load_state(self, state: dict[str, Any]) -> None:
         """Make the next iteration resume from a checkpoint, with any number of workers."""
-        self._check(state)
-        self.seed, self.epoch, self._first = state["seed"], state["epoch"], state["step"]
+        self._move(self._checked(state))
 
     def state_dict(self) -> dict[str, Any]:
         """Return the position at which the next iteration starts.
@@ -108,36 +263,50 @@ class Batches(IterableDataset):
 
     # Reading.
 
-    def _order(self) -> np.ndarray[Any, Any]:
+    def _order(self, position: _Position) -> np.ndarray[Any, Any]:
         if not self.shuffle:
             return np.arange(self.frozen.rows)
-        text = f"{self.frozen.digest} {self.seed} {self.epoch}"
+        text = f"{position.digest} {position.seed} {position.epoch}"
         words = np.frombuffer(hashlib.sha256(text.encode()).digest()[:16], "<u8")
         return np.random.Generator(np.random.Philox(key=words)).permutation(self.frozen.rows)
 
-    def _rows(self, rows: np.ndarray[Any, Any]) -> Any:
+    def _matrix_kind(self) -> str | None:
+        """Return the type of all columns if a batch is a single tensor."""
+        kinds = {self.frozen.kind(name) for name in self.columns}
+        kind = kinds.pop() if len(kinds) == 1 else ""
+        return kind if kind in DTYPES and np.dtype(DTYPES[kind]).kind in "biuf" else None
+
+    def _matrix(self, kind: str, rows: np.ndarray[Any, Any]) -> np.ndarray[Any, Any]:
         frozen = self.frozen
-        kinds = {frozen.kind(name) for name in self.columns}
-        if len(kinds) == 1 and not kinds & {"str", "bytes", "time"}:
-            kind = kinds.pop()
-            taken = frozen.matrix(kind)[rows]
-            places = [frozen._columns[name].place for name in self.columns]
-            every = places == list(range(taken.shape[1]))
-            return torch.from_numpy(_widen_unsigned(taken if every else taken[:, places]))
-        found: dict[str, Any] = {}
+        places = [frozen._columns[name].place for name in self.columns]
+        if -1 in places or any(fill is not None for fill in self._fills.values()):
+            return np.stack([frozen._take(name, rows, self._fills.get(name))
+                             for name in self.columns], axis=1)
+        taken: np.ndarray[Any, Any] = frozen._folder.array(kind)[rows]
+        return taken if places == list(range(taken.shape[1])) else taken[:, places]
+
+    def _rows(self, rows: np.ndarray[Any, Any]) -> Any:
+        frozen, kind = self.frozen, self._matrix_kind()
+        present = {name: torch.from_numpy(frozen._buffers(name).present[rows])
+                   for name in (self.columns if self.mask else ())}
+        if kind is not None:
+            matrix = _tensor(self._matrix(kind, rows))
+            return (matrix, torch.stack(list(present.values()), dim=1)) if self.mask else matrix
+        found = {}
         for name in self.columns:
-            if frozen.kind(name) in ("str", "bytes"):
-                found[name] = frozen.texts(name, rows).tolist()
-            else:
-                values = frozen[name][rows]
-                found[name] = torch.from_numpy(
-                    _widen_unsigned(values.view("<i8") if values.dtype.kind == "M" else values))
-        return found
+            values = frozen._take(name, rows, self._fills.get(name))
+            found[name] = _tensor(values) if is_numeric(frozen.kind(name)) else values
+        return (found, present) if self.mask else found
 
     def __iter__(self) -> Iterator[Any]:
         worker = get_worker_info()
+        if worker is not None and self._iterated:
+            self._local = self._shared.read()
+        self._iterated = worker is not None
+        position = self._position
+        self._shared.memory[0] = 1
         turn, workers = (0, 1) if worker is None else (worker.id, worker.num_workers)
-        return _BatchIterator(self, turn, workers)
+        return _BatchIterator(self, position, turn, workers)
 
 
 class _BatchIterator(Iterator[Any]):
@@ -146,39 +315,57 @@ class _BatchIterator(Iterator[Any]):
     DataLoader takes one batch from each worker in turn, which restores the overall order.
     """
 
-    def __init__(self, data: Batches, turn: int, workers: int) -> None:
+    def __init__(self, data: Batches, position: _Position, turn: int, workers: int) -> None:
         self._data = data
         self._workers = workers
-        self._step = data._first + turn
-        self._end = data._first + len(data)
-        self._order = data._order()
+        self._position = position._replace(step=position.step + turn)
+        self._order: np.ndarray[Any, Any] | None = None
 
     def __next__(self) -> Any:
-        if self._step >= self._end:
+        data, step = self._data, self._position.step
+        if step >= data._steps():
             raise StopIteration
-        data = self._data
-        begin = (self._step * data.world + data.rank) * data.batch
-        self._step += self._workers
+        if self._order is None:
+            self._order = data._order(self._position)
+        begin = (step * data.world + data.rank) * data.batch
+        self._position = self._position._replace(step=step + self._workers)
         return data._rows(self._order[begin:begin + data.batch])
 
     def state_dict(self) -> dict[str, Any]:
         """Return this worker's position."""
-        return {**self._data.state(0), "step": self._step, "workers": self._workers}
+        return {**self._data._state(self._position), "workers": self._workers}
 
     def load_state_dict(self, state: dict[str, Any]) -> None:
         """Restore this worker's position. The number of workers must be unchanged."""
+        data = self._data
         if state["workers"] != self._workers:
             raise Invalid(f"the checkpoint has {state['workers']} workers, but this loader has "
                           f"{self._workers}: use Batches.state() and load_state() to change the "
                           "number")
-        self._data._check(state)
-        if (state["seed"], state["epoch"]) != (self._data.seed, self._data.epoch):
+        position = data._checked(state)
+        if position[:3] != data._position[:3]:
             raise Invalid("the checkpoint has a different seed or epoch: call "
                           "Batches.load_state_dict() first")
-        self._step = state["step"]
+        self._position, self._order = position, None
+        # StatefulDataLoader restores after the program has called set_epoch(). If the checkpoint's
+        # epoch was over, the loader goes on with the selected one.
+        if position.step >= data._steps():
+            epoch = position.epoch if data._selected is None else data._selected
+            data._move(position._replace(epoch=epoch, step=0))
 
 
-def _widen_unsigned(values: np.ndarray[Any, Any]) -> np.ndarray[Any, Any]:
-    """Convert uint16 and uint32 to wider signed types, because torch supports only uint8."""
-    wider = {"uint16": "int32", "uint32": "int64"}.get(values.dtype.name)
-    return values if wider is None else values.astype(wider)
+def _tensor(values: np.ndarray[Any, Any]) -> torch.Tensor:
+    """Convert times to integers, and unsigned types except uint8 to signed ones, as torch needs."""
+    if values.dtype.kind in "Mm":
+        return torch.from_numpy(values.view("<i8"))
+    wider = {"uint16": "int32", "uint32": "int64", "uint64": "int64"}.get(values.dtype.name)
+    return torch.from_numpy(values if wider is None else values.astype(wider))
+
+
+def _before_fork() -> None:
+    """Let workers inherit the current position, and this process's own shared memory."""
+    for data in list(_datasets):
+        data._local = data._position
+
+
+os.register_at_fork(before=_before_fork)
