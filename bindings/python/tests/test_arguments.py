@@ -337,10 +337,12 @@ def test_options_of_the_file_system(tmp_path):
             files.makedirs("lab/t")
 
 
-def test_lineage_names_only_tables_of_its_space(node, space):
+def test_lineage_names_the_space_of_each_table(node, space):
     emit = pytest.importorskip("meshsync.openlineage").emit
-    with pytest.raises(ms.Invalid, match="of space 'other'"):
-        emit(space, "job", inputs=[node.space("other").table("t")], client=object())
+    events = []
+    emit(space, "job", inputs=[node.space("other").table("t")],
+         client=type("Client", (), {"emit": events.append})())
+    assert events[0].inputs[0].namespace == "meshsync://other"
     with pytest.raises(TypeError, match="list of tables"):
         emit(space, "job", outputs=space.table("t"), client=object())
 
