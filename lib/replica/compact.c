@@ -440,7 +440,9 @@ static meshsync_status compact_ops(struct compact_step *at, bool *keeps)
         if (status != MESHSYNC_OK || !owns) {
             continue;
         }
-        status = compact_leaf(at, collection->number, op, &kept);
+        /* Old rows may need any version of their schema in order to be read. */
+        kept = msy_bytes_equal(name, msy_key_name(MSY_OLD_SCHEMAS_TABLE));
+        status = kept ? MESHSYNC_OK : compact_leaf(at, collection->number, op, &kept);
         struct msy_liveness_op target = {.collection = collection->number, .path = op->path};
         for (uint32_t k = 0; k < op->kills_count && !kept && status == MESHSYNC_OK; k++) {
             status = compact_kill(at, &change->kills[op->kills_first + k], &target, keeps);

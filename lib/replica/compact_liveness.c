@@ -172,11 +172,15 @@ static meshsync_status liveness_read(struct msy_liveness *cache, struct msy_live
         entry->collections_count = 0;
         return MESHSYNC_E_NO_MEMORY;
     }
+    bool only_layouts = true;
     entry->ops = change->ops_count;
     for (uint32_t i = 0; i < change->ops_count; i++) {
         const uint32_t kind = change->ops[i].kind;
         const bool kept = kind == MSY_OP_ADD || kind == MSY_OP_RESET || kind == MSY_OP_CLEAR;
         entry->stays = entry->stays || kept;
+        if (change->collections[change->ops[i].collection].len == 0) {
+            only_layouts = only_layouts && msy_control_is(change->ops[i].path, "layout");
+        }
         const bool whole = change->ops[i].form == MSY_OP_INTACT;
         entry->values += kept || (kind == MSY_OP_ERASE && whole) ? 0 : 1;
         entry->dropped += change->ops[i].form == MSY_OP_DROPPED ? 1 : 0;
@@ -187,9 +191,10 @@ static meshsync_status liveness_read(struct msy_liveness *cache, struct msy_live
     meshsync_bytes note;
     meshsync_status status = liveness_numbers(cache, entry);
     /* A change that contains a control record is normally never trimmed. An undo may be trimmed,
-     * however, because otherwise its restored values would stay in the log forever. */
-    entry->stays =
-        entry->stays || (entry->has_control && !msy_undo_note(change->header.meta, &note));
+     * however, because otherwise its restored values would stay in the log forever. The same
+     * holds for the first rows of a layout. */
+    entry->stays = entry->stays || (entry->has_control && !only_layouts &&
+                                    !msy_undo_note(change->header.meta, &note));
     return status;
 }
 

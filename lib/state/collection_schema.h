@@ -15,6 +15,9 @@
 #define MSY_BORN_PROVISIONAL_REGISTER (UINT64_MAX - 1) /* The default type is the weakest. */
 #define MSY_BORN_DROPPED UINT64_MAX
 
+/* The collection in which the Python package of release 0.2 stores the columns of its tables. */
+#define MSY_OLD_SCHEMAS_TABLE "meshsync.schemas"
+
 enum msy_schema_flag {
     MSY_SCHEMA_IMPLICIT = 1,  /* The settings yield to those of a concurrent explicit record. */
     MSY_SCHEMA_WAS_MAP = 2,   /* Some node has had the collection as a map. */

@@ -11,8 +11,6 @@
 #include "table/layout.h"
 #include "table/value_cells.h"
 
-#define MSY_OLD_SCHEMAS_TABLE "meshsync.schemas"
-
 /* The author and time of a change. */
 struct msy_old_author {
     uint64_t lsn;
