@@ -57,7 +57,7 @@ static meshsync_status validate_exact(struct validation *check, const struct msy
 static meshsync_status validate_intent(struct validation *check, const struct msy_intent *intent)
 {
     if (intent->type < MSY_INTENT_PUT || intent->type > MSY_INTENT_CLEAR ||
-        intent->condition > MESHSYNC_WITH_CONTEXT || !validate_name(intent->collection) ||
+        intent->condition > MSY_IF_UNCHANGED || !validate_name(intent->collection) ||
         !msy_path_valid(intent->path) ||
         (intent->type == MSY_INTENT_PUT && !validate_payload(MSY_OP_VALUE, intent->payload)) ||
         (intent->type == MSY_INTENT_ADD && !validate_payload(MSY_OP_ADD, intent->payload))) {

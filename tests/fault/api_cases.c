@@ -185,6 +185,22 @@ static meshsync_status case_known_peers(struct api_world *world)
     return meshsync_known_peers(world->folder, &count, &world->error);
 }
 
+static meshsync_status case_share(struct api_world *world)
+{
+    meshsync_options options = case_options(world, world->files[0]);
+    meshsync_owner_info info = {.size = sizeof info};
+    meshsync_node *node = NULL;
+    meshsync_status status = meshsync_node_open(&options, &node, &world->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_node_share(node, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_node_owner(node, &info, &world->error);
+    }
+    assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
+    return status;
+}
+
 static void case_write(const char *path, const char *text)
 {
     FILE *file = fopen(path, "w");
@@ -797,6 +813,7 @@ const struct api_case api_cases[] = {
     {"meshsync_node_backup", case_backup},
     {"meshsync_restore", case_restore},
     {"meshsync_known_peers", case_known_peers},
+    {"meshsync_node_share meshsync_node_owner", case_share},
     {"meshsync_shrink", case_shrink},
     {"meshsync_set_aside", case_set_aside},
     {"meshsync_node_stats", case_stats},
