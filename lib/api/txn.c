@@ -458,7 +458,7 @@ static meshsync_status txn_options(const meshsync_txn *txn, const meshsync_commi
         return msy_node_not_simulated(node, "MESHSYNC_ACK_DURABLE, then meshsync_sim_run_for()",
                                       error);
     }
-    if (full->ack >= 1 && !msy_network_started(node->network)) {
+    if (full->ack >= 1 && !msy_network_started(node->network) && !atomic_load(&node->polls)) {
         return msy_fail(error, MESHSYNC_E_UNREACHABLE,
                         "cannot wait for peers: the node is not started");
     }

@@ -90,6 +90,9 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
         txn->owned.release = txn_free;
         msy_node_own(node, &txn->owned);
     }
+    if (node->client != NULL) { /* A client is not told when a schema changes. */
+        memset(txn->types, 0, sizeof txn->types);
+    }
     txn->space = space;
     txn->handle = msy_handle_new(MSY_HANDLE_TXN, txn);
     if (txn->handle == NULL) {
