@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -13,6 +14,7 @@ import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 
@@ -270,6 +272,53 @@ def test_paths_expand_the_home_folder(tmp_path, monkeypatch):
     ms.restore("~/backup", "~/b")
     ms.shrink("~/b")
     assert {"a", "b", "backup"} <= set(os.listdir(tmp_path))
+
+
+def test_the_examples_of_the_guide(start, tmp_path):
+    guide = Path(__file__).parents[3] / "docs" / "guides" / "processes.md"
+    script, web = re.findall(r"```python\n(.*?)```", guide.read_text(), re.DOTALL)
+    start(sys.executable, "-c", OWNER, tmp_path / "lab")
+    calls = 'print(app({"PATH_INFO": "/"}, lambda *_: None))'
+    printed = subprocess.check_output([sys.executable, "-c", script + web + calls], text=True,
+                                      env={**os.environ, "HOME": str(tmp_path)}, timeout=120)
+    assert printed == "calibrated\n[b'1']\n"
+
+
+def test_a_client_gets_the_events_of_the_node(folder, tmp_path):
+    with ms.open(folder, listen="127.0.0.1:0") as owner, ms.open(folder, client=True) as node:
+        ticket = owner.space("lab").invite()
+        watch = node.space("lab").watch(node_events=True)
+
+        def hears_of_a_peer():  # The subscription begins shortly after the watch.
+            with ms.open(tmp_path / "b") as other:
+                other.join(ticket, wait=60)
+            return any(event.kind == "peer_up" for event in iter(lambda: watch.next(0.1), None))
+        until(hears_of_a_peer)
+
+
+def test_a_client_follows_a_store_that_outgrows_its_map(folder):
+    with ms.open(folder) as owner, ms.open(folder, client=True, store_map_bytes="4MiB") as node:
+        owner.space("lab").table("t")
+        table = node.space("lab").table("t")
+        for number in range(20):
+            table[str(number)] = bytes([number]) * 500_000
+        assert all(table[str(number)] == bytes([number]) * 500_000 for number in range(20))
+
+
+def test_guards_erasure_and_recovery_keys_work_in_a_client(folder):
+    with ms.open(folder), ms.open(folder, client=True) as node:
+        space, key = node.create_administered("lab", strict=False)
+        assert str(key)
+        table = space.table("t")
+        with space.txn(why="first"):
+            table.update({str(number): number for number in range(200)})
+        assert next(iter(table.history("1"))).why == "first"
+        space.set_policy("t", guard_keys=10)
+        with pytest.raises(ms.Refused, match="guard"), space.txn():
+            for number in range(200):
+                del table[str(number)]
+        space.erase("t", "1", why="asked")
+        assert len(table) == 199
 
 
 APPLICATION = "import os, meshsync as ms" + INCREMENT + """
