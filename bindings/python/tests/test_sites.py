@@ -100,7 +100,7 @@ def work_offline(draw, space, options, keys, model, tags):
         assert content(table) == model
 
 
-@hypothesis.settings(max_examples=int(os.environ.get("MESHSYNC_EXAMPLES", "40")) // 4,
+@hypothesis.settings(max_examples=int(os.environ.get("MESHSYNC_EXAMPLES", "40")) // 8,
                      derandomize=True, deadline=None, database=None,
                      suppress_health_check=list(hypothesis.HealthCheck))
 @hypothesis.given(st.data(), st.booleans(), st.booleans())

@@ -3,6 +3,8 @@
 
 import json
 import os
+import shutil
+import subprocess
 from datetime import datetime
 
 import pytest
@@ -103,10 +105,23 @@ def test_packed(vector):
 @pytest.mark.parametrize("vector", VECTORS["rows"], ids=("full", "empty"))
 def test_rows(space, vector):
     """A row has the same encoding, whichever language writes it."""
+    if shutil.which("meshnode") is None:
+        pytest.skip("meshnode is not in PATH")
     rows = space.table("rows", dict(vector["columns"]))
     row = [value_of(value) for value in vector["row"]]
     rows["a"] = tuple(row)
-    stored = _core.Table(space, "rows", None, None, None)["a"]
-    assert _core.pack(stored) == bytes.fromhex(vector["msgpack"])
     assert list(rows["a"].values()) == pytest.approx(row, rel=1e-6)
-    assert space.table("meshsync.schemas")["rows"] == {"columns": vector["columns"]}
+    stored = subprocess.check_output(["meshnode", "-d", space.node.path, "get", "lab", "rows", "a"],
+                                     timeout=60)
+    assert stored.hex() == vector["msgpack"]
+
+
+@pytest.mark.parametrize("vector", VECTORS["rows"], ids=("full", "empty"))
+def test_rows_of_release_0_2(space, vector):
+    """Release 0.2 stored a row as an array, and the schema as a value of a reserved table."""
+    space.table("rows")
+    space.table("meshsync.schemas")["rows"] = {"columns": vector["columns"]}
+    _core.Table(space, "rows", None, None, None)["a"] = _core.unpack(bytes.fromhex(vector["0.2"]))
+    assert space.table("rows")["a"] == pytest.approx(
+        {name: value_of(value) for (name, _), value in zip(vector["columns"], vector["row"])},
+        rel=1e-6)
