@@ -102,6 +102,7 @@ TESTS := \
     tests/unit/api/test_folder_check.c \
     tests/unit/api/test_guard.c \
     tests/unit/api/test_history.c \
+    tests/unit/api/test_interrupt.c \
     tests/unit/api/test_many_spaces.c \
     tests/unit/api/test_merge.c \
     tests/unit/api/test_metered.c \
@@ -115,11 +116,13 @@ TESTS := \
     tests/unit/api/test_relay.c \
     tests/unit/api/test_retention.c \
     tests/unit/api/test_schema_conflict.c \
+    tests/unit/api/test_share.c \
     tests/unit/api/test_snapshot.c \
     tests/unit/api/test_store_full.c \
     tests/unit/api/test_tags.c \
     tests/unit/api/test_thread_ownership.c \
     tests/unit/api/test_undo.c \
+    tests/unit/api/test_undo_load.c \
     tests/unit/api/test_values.c \
     tests/unit/api/test_vectors.c \
     tests/unit/api/test_write.c \
@@ -177,8 +180,8 @@ TESTS := \
     tests/unit/sync/test_compact_random.c \
     tests/unit/sync/test_compare_since.c \
     tests/unit/sync/test_compare_sketch.c \
-    tests/unit/sync/test_compare_transitions.c \
     tests/unit/sync/test_compare_start.c \
+    tests/unit/sync/test_compare_transitions.c \
     tests/unit/sync/test_digest_mismatch.c \
     tests/unit/sync/test_fetch_parallel.c \
     tests/unit/sync/test_fetch_repair.c \
@@ -190,6 +193,11 @@ TESTS := \
     tests/unit/sync/test_serve_compress.c \
     tests/unit/sync/test_stubs.c \
     tests/unit/sync/test_trimmed.c \
+    tests/unit/table/test_arrow.c \
+    tests/unit/table/test_cells.c \
+    tests/unit/table/test_handles.c \
+    tests/unit/table/test_old_rows.c \
+    tests/unit/table/test_table_model.c \
     tests/unit/wire/test_compress.c \
     tests/unit/wire/test_msgpack.c \
     tests/unit/wire/test_trim.c \
