@@ -113,7 +113,7 @@ class _Folder:
         if change is not None or self.table is None:
             modified = change and change.at
         else:
-            siblings = self.table._source()._entry(path.table, path.key)[2]
+            siblings = self.table._entry(path.key, False)[1][1]
             modified = from_us((max(hlc for _, _, hlc in siblings) >> 16) * 1000)
         return {"name": _name(path), "size": content.size, "type": "file", "mtime": modified}
 
