@@ -4,13 +4,13 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from . import _core
 from ._access import Access, device_of
 from ._arguments import flag
 from ._errors import Invalid
-from ._history import version_or_none
+from ._history import converter, stored_prefix, version_or_none
 
 
 class Undone(NamedTuple):
@@ -47,7 +47,7 @@ class UndoMixin(_core.Space):
 
     def undo(self, commit: str | None = None, *, to: str | datetime | None = None,
              device: str | Access | None = None, since: str | datetime | None = None,
-             until: str | datetime | None = None, table: str | None = None, prefix: str = "",
+             until: str | datetime | None = None, table: str | None = None, prefix: Any = "",
              why: str | None = None, dry_run: bool = False,
              mass: bool = False, load: LoadResult | str | None = None) -> Undone:
         """Revert changes on all nodes. Newer writes are kept.
@@ -84,5 +84,7 @@ class UndoMixin(_core.Space):
             if not load.id or not load.version:
                 return Undone(0, 0, 0, 0, 0, 0, 0, "")
             load = load.id
+        if table and not (isinstance(prefix, str) and not prefix):
+            prefix = stored_prefix(converter(self, table), prefix)
         return Undone(*_core.undo(
             self, (commit, to, author, since, until, table, prefix, why, dry_run), mass, load))

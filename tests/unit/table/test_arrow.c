@@ -205,8 +205,8 @@ static void expect_row(const char *key, const char *expected)
     API_OK(meshsync_snapshot_open(space, &snapshot, &error));
     API_OK(meshsync_table_get(table, snapshot, meshsync_bytes_of(key), &row, &error));
     for (size_t i = 0, at = 0; i < row.cells_count; i++) {
-        at += (size_t)sprintf(text + at, "%s%s:%s=", i > 0 ? " " : "", row.cells[i].name,
-                              meshsync_type_format(&row.cells[i].type, type));
+        at += (size_t)snprintf(text + at, sizeof text - at, "%s%s:%s=", i > 0 ? " " : "",
+                               row.cells[i].name, meshsync_type_format(&row.cells[i].type, type));
         size_t len = sizeof text - 1 - at;
         API_OK(meshsync_cell_json(&row.cells[i], text + at, &len, &error));
         at += len;
@@ -498,7 +498,8 @@ static void test_discovers_and_widens_columns(void **state)
     API_OK(EXPORT(0));
     char found[128] = "";
     for (int64_t i = 0, at = 0; i < schema.n_children; i++) {
-        at += sprintf(found + at, "%s:%s ", schema.children[i]->name, schema.children[i]->format);
+        at += snprintf(found + at, sizeof found - (size_t)at, "%s:%s ", schema.children[i]->name,
+                       schema.children[i]->format);
         assert_int_equal(array.children[i]->length, 2);
     }
     assert_string_equal(found, "key:U n:g none:U list:+L late:b ");
