@@ -5,7 +5,10 @@ LIB_DIRS := base clock wire secure store log leaf access state undo verify repli
     presence sync mesh couple system net node api table
 LIB_SOURCES := $(sort $(wildcard $(addprefix lib/,$(addsuffix /*.c,$(LIB_DIRS)))))
 SIM_SOURCES := $(sort $(wildcard lib/sim/*.c))
-MESHNODE_SOURCES := $(sort $(wildcard examples/meshnode/*.c examples/meshnode/*/*.c))
+# The file reader is part of both meshnode and the Python extension.
+READER_SOURCES := $(sort $(wildcard examples/reader/*.c))
+MESHNODE_SOURCES := $(sort $(wildcard examples/meshnode/*.c examples/meshnode/*/*.c)) \
+    $(READER_SOURCES)
 EXAMPLE_SOURCES := $(sort $(wildcard examples/*.c))
 BENCH_SOURCES := $(sort $(wildcard bench/bench_*.c))
 BENCH_SUPPORT_SOURCES := $(sort $(filter-out $(BENCH_SOURCES),$(wildcard bench/*.c)))
@@ -91,8 +94,8 @@ $(O)/obj/lib/%.o: lib/%.c $(O)/flags
 
 $(O)/obj/examples/%.o: examples/%.c $(O)/flags
 	@mkdir -p $(@D)
-	$(call say,CC)$(COMPILE) -Iinclude -Iexamples/meshnode $(DEP_CFLAGS) $(JANSSON_CFLAGS) \
-	    $(DEPFLAGS) -c $< -o $@
+	$(call say,CC)$(COMPILE) -Iinclude -Iexamples -Iexamples/meshnode $(DEP_CFLAGS) \
+	    $(JANSSON_CFLAGS) $(DEPFLAGS) -c $< -o $@
 
 $(O)/obj/bench/%.o: bench/%.c $(O)/flags
 	@mkdir -p $(@D)

@@ -103,11 +103,12 @@ python-git: python meshnode
 $(O)/obj/bindings/python/core/%.o: bindings/python/core/%.c $(O)/flags
 	@mkdir -p $(@D)
 	$(call say,CC)$(COMPILE) $(PYTHON_WARNINGS) -Iinclude -isystem $(PYTHON_INCLUDE) \
-	    -DPy_LIMITED_API=0x030B0000 $(DEPFLAGS) -c $< -o $@
+	    -Iexamples $(JANSSON_CFLAGS) -DPy_LIMITED_API=0x030B0000 $(DEPFLAGS) -c $< -o $@
 
-$(PYTHON_CORE): $(call objects,$(PYTHON_CORE_SOURCES)) $(STATIC)
+$(PYTHON_CORE): $(call objects,$(PYTHON_CORE_SOURCES) $(READER_SOURCES)) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -shared -Wl,--exclude-libs,ALL -Wl,--as-needed -o $@ $^ $(DEP_LIBS)
+	$(call say,LD)$(LINK) -shared -Wl,--exclude-libs,ALL -Wl,--as-needed -o $@ $^ \
+	    $(JANSSON_LIBS) $(DEP_LIBS) -lm
 
 $(PYTHON_FOLDER)/%: bindings/python/meshsync/%
 	@mkdir -p $(@D)

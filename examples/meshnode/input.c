@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "transfer/encoding.h"
+#include "reader/encoding.h"
 
 int read_input(struct cli_context *ctx, size_t max, uint8_t **data, size_t *len)
 {
@@ -63,11 +63,9 @@ static ssize_t text_of_memory(void *self, void *data, size_t len)
 static int text_convert(struct cli_context *ctx, meshsync_bytes bytes, char *text, size_t capacity,
                         size_t *len)
 {
-    const struct io_ops ops = {.read = text_of_memory};
-    struct io io = {.ops = &ops, .self = &bytes};
     struct source source;
     ssize_t n = 0;
-    source_init(&source, &io, NULL);
+    source_init(&source, (struct reader_input){.read = text_of_memory, .self = &bytes}, NULL);
     *len = 0;
     while ((n = source_read(&source, text + *len, capacity - *len)) > 0) {
         *len += (size_t)n;

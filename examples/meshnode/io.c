@@ -175,6 +175,11 @@ ssize_t io_read(struct io *io, void *data, size_t len)
     return io->ops->read(io->self, data, len);
 }
 
+struct reader_input io_input(struct io *io)
+{
+    return (struct reader_input){.read = io->ops->read, .self = io->self};
+}
+
 bool io_alive(struct io *io)
 {
     return !io->broken && io->ops->alive(io->self);

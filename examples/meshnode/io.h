@@ -14,6 +14,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "reader/input.h"
+
 enum io_stream { IO_OUT = 0, IO_ERR = 1, IO_DATA = 2 /* A backup or bundle; see streams.h. */ };
 
 enum { IO_BUFFER_BYTES = 64 * 1024 };
@@ -63,6 +65,8 @@ void io_discard(struct io *io);
  * escaped. */
 void io_err(struct io *io, const char *text);
 ssize_t io_read(struct io *io, void *data, size_t len);
+/* Returns the input in the form that the file reader takes. */
+struct reader_input io_input(struct io *io);
 bool io_alive(struct io *io);
 
 /* State for io_process_ops, which writes to this process's standard output and error, and reads

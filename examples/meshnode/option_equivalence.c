@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "cli.h"
-#include "transfer/encoding.h"
+#include "reader/encoding.h"
 
 bool cli_same_file(const char *a, const char *b)
 {

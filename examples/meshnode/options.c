@@ -21,7 +21,7 @@ enum { PARSE_NUMBER_MARK = '\001' };
 #define PARSE_EVERY_USE (CLI_BIT(CLI_OPT_LISTEN) | CLI_BIT(CLI_OPT_INPUT))
 #define PARSE_EVERY_VALUE                                                                          \
     (CLI_BIT(CLI_OPT_PEER) | CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_FIELD) |                    \
-     CLI_BIT(CLI_OPT_COMMENT))
+     CLI_BIT(CLI_OPT_COMMENT) | CLI_BIT(CLI_OPT_MISSING))
 
 struct parse_option {
     const char *name;
@@ -125,6 +125,15 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_SPREADSHEET] = {"spreadsheet", NULL,
                              "use CSV that keeps spreadsheets from reinterpreting text", 0},
     [CLI_OPT_REPLACE] = {"replace", NULL, "if a key occurs in several rows, keep the last row", 0},
+    [CLI_OPT_INFER_TYPES] = {"infer-types", NULL,
+                             "store typed rows, and infer the column types from the file", 0},
+    [CLI_OPT_UPDATE] = {"update", NULL, "change only the columns that the file has", 0},
+    [CLI_OPT_DUPLICATES] = {"duplicates", "HOW",
+                            "for a repeated key: error (default), first or last", 0},
+    [CLI_OPT_SKIP_MISSING_KEYS] = {"skip-missing-keys", NULL, "skip the rows that have no key", 0},
+    [CLI_OPT_ADD_COLUMNS] = {"add-columns", NULL, "add the file's new columns to the table", 0},
+    [CLI_OPT_MISSING] = {"missing", "TEXT", "read TEXT as a missing value", 0},
+    [CLI_OPT_DATE_ORDER] = {"date-order", "ORDER", "dmy or mdy, for dates such as 01/02/2024", 0},
     [CLI_OPT_COLLECTION] = {"collection", "C", "only this collection", 0},
     [CLI_OPT_VERSION] = {"version", "TOKEN", "version to wait for (default: the current version)",
                          0},

@@ -13,9 +13,10 @@
 #include "fuzz/kit.h"
 #include "fuzz/node_fixture.h"
 #include "meshnode/escape.h"
-#include "meshnode/transfer/cells.h"
-#include "meshnode/transfer/readers.h"
+#include "meshnode/transfer/csv_write.h"
 #include "meshnode/transfer/rows.h"
+#include "reader/cells.h"
+#include "reader/records.h"
 
 enum { AGAIN_BYTES_MAX = 8 << 20, ROWS_MAX = 2000 };
 
@@ -80,7 +81,7 @@ static int csv_copy(struct io *io, struct io *to)
     struct csv_reader reader;
     const char *wrong = NULL;
     int records = 0;
-    kit_must(byte_reader_init(&bytes, io, NULL));
+    kit_must(byte_reader_init(&bytes, io_input(io), NULL));
     csv_reader_init(&reader, &bytes, ',');
     int result = csv_reader_next(&reader, &wrong);
     while (result > 0) {
@@ -152,7 +153,7 @@ static void header(struct memory_io *memory, uint32_t options)
     struct csv_reader reader;
     struct io io;
     const char *wrong = NULL;
-    kit_must(io_init(&io, &memory_ops, memory) && byte_reader_init(&bytes, &io, NULL));
+    kit_must(io_init(&io, &memory_ops, memory) && byte_reader_init(&bytes, io_input(&io), NULL));
     const struct csv_layout layout = csv_layout_find(&bytes, &wanted);
     kit_must(bytes.bytes == 0);
     kit_must(layout.header != CSV_HEADER_AMBIGUOUS || layout.other_line < layout.line);
@@ -253,7 +254,7 @@ static void items(struct memory_io *memory, bool inner)
     const char *wrong = NULL;
     json_t *item = NULL;
     uint32_t rows = 0;
-    kit_must(io_init(&io, &memory_ops, memory) && byte_reader_init(&bytes, &io, NULL));
+    kit_must(io_init(&io, &memory_ops, memory) && byte_reader_init(&bytes, io_input(&io), NULL));
     item_reader_init(&reader, &bytes, inner, NULL);
     int result = item_reader_next(&reader, &item, &wrong);
     while (result > 0 && rows < ROWS_MAX) {

@@ -9,7 +9,7 @@
 #include "commit.h"
 #include "input.h"
 #include "lookup.h"
-#include "transfer/lines.h"
+#include "reader/lines.h"
 #include "transfer/rows.h"
 #include "values/values.h"
 
@@ -133,7 +133,7 @@ static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_spac
     int code = read_ttl(ctx, &ttl_ms);
     int got = 0;
     struct txn_tally tally = {.space = space};
-    line_reader_init(&reader, &ctx->io, encoding);
+    line_reader_init(&reader, io_input(&ctx->io), encoding);
     while (code == CLI_EXIT_DONE && (got = line_reader_next(&reader, &line, &len, &problem)) > 0) {
         if (strspn(line, " \t") == len) {
             continue;

@@ -8,7 +8,7 @@
 #include "commands.h"
 #include "commands/read_snapshot.h"
 #include "lookup.h"
-#include "transfer/readers.h"
+#include "transfer/csv_write.h"
 #include "values/values.h"
 
 enum { EXPORT_DIGITS_MAX = 15 }; /* Spreadsheets round longer numbers. */

@@ -12,8 +12,8 @@
 #include "commit.h"
 #include "input.h"
 #include "lookup.h"
+#include "reader/lines.h"
 #include "transfer/import.h"
-#include "transfer/lines.h"
 #include "values/values.h"
 
 enum {
@@ -48,6 +48,8 @@ static void import_progress(struct import *import, bool last)
 int import_fail(struct import *import, meshsync_status status, const char *message)
 {
     char rows[32];
+    char spelled[MESHSYNC_PATH_BYTES_MAX + 1024];
+    message = spell_options(message, SPELLING_FLAGS, spelled, sizeof spelled);
     if (import->target.txn != NULL) {
         meshsync_txn_abort(import->target.txn);
         import->target.txn = NULL;
@@ -169,7 +171,7 @@ static int import_jsonl(struct import *import)
     const char *problem = NULL;
     int code = CLI_EXIT_DONE;
     int got = 0;
-    line_reader_init(&reader, &import->ctx->io, import->encoding);
+    line_reader_init(&reader, io_input(&import->ctx->io), import->encoding);
     while (code == CLI_EXIT_DONE && (got = line_reader_next(&reader, &line, &len, &problem)) > 0) {
         if (strspn(line, " \t") == len) {
             continue;
@@ -215,7 +217,7 @@ static int import_json(struct import *import)
     const char *problem = NULL;
     int code = CLI_EXIT_DONE;
     int got = 0;
-    if (!byte_reader_init(&bytes, &import->ctx->io, import->encoding)) {
+    if (!byte_reader_init(&bytes, io_input(&import->ctx->io), import->encoding)) {
         return no_memory(import->ctx);
     }
     item_reader_init(&items, &bytes, import->key != NULL,

@@ -5,7 +5,7 @@
 #define MESHNODE_TRANSFER_IMPORT_H
 
 #include "commit.h"
-#include "transfer/readers.h"
+#include "reader/records.h"
 #include "transfer/rows.h"
 #include "values/values.h"
 

@@ -6,8 +6,9 @@
 #include <string.h>
 #include <strings.h>
 
+#include "reader/input_budget.h"
+#include "transfer/csv_write.h"
 #include "transfer/import.h"
-#include "transfer/input_budget.h"
 
 /* The columns that 'export' writes. */
 enum table_role { TABLE_KEY, TABLE_VALUE, TABLE_TYPE, TABLE_FIELD, TABLE_ROLES };
@@ -578,7 +579,7 @@ int import_csv(struct import *import)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    if (!byte_reader_init(&bytes, &import->ctx->io, import->encoding)) {
+    if (!byte_reader_init(&bytes, io_input(&import->ctx->io), import->encoding)) {
         return no_memory(import->ctx);
     }
     const char *problem = table_begin(&table, &bytes);

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "transfer/cells.h"
+#include "reader/cells.h"
 
 /* Size limit of a list of member names in an error message. */
 enum { ROW_MEMBERS_BYTES = 160 };

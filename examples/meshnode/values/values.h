@@ -7,7 +7,8 @@
 #include <jansson.h>
 
 #include "cli.h"
-#include "values/json_text.h"
+#include "reader/json_text.h"
+#include "reader/utf8.h"
 
 /* 2^53, the limit up to which every JSON parser represents integers exactly. */
 #define VALUES_EXACT_MAX 9007199254740992
@@ -70,9 +71,6 @@ const char *value_of_array(const json_t *json, struct owned_value *out);
 const char *value_of_row(const json_t *json, struct owned_value *out);
 const char *bytes_from_json(const json_t *json, struct owned_bytes *out);
 
-bool utf8_valid(const void *data, size_t len);
-/* Returns the length of the longest prefix that consists of complete, valid UTF-8 characters. */
-size_t utf8_prefix(const void *data, size_t len);
 /* Returns a STRING value if text is valid UTF-8, or a BYTES value otherwise. The value borrows
  * text. */
 meshsync_value value_from_text(const char *text, size_t len);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses the text of CSV cells into booleans and numbers, and formats cells for error messages. */
-#ifndef MESHNODE_TRANSFER_CELLS_H
-#define MESHNODE_TRANSFER_CELLS_H
+#ifndef READER_CELLS_H
+#define READER_CELLS_H
 
 #include <stdbool.h>
 #include <stddef.h>

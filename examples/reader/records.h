@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Streaming readers for the formats that 'import' accepts, and the CSV writers. The readers handle
+/* Streaming readers for the formats that can be imported. The readers handle
  * inputs of any length, one row at a time. */
-#ifndef MESHNODE_TRANSFER_READERS_H
-#define MESHNODE_TRANSFER_READERS_H
+#ifndef READER_RECORDS_H
+#define READER_RECORDS_H
 
-#include "transfer/cells.h"
-#include "transfer/encoding.h"
-#include "values/values.h"
+#include "reader/cells.h"
+#include "reader/encoding.h"
+#include "reader/json_text.h"
 
 /* Reads decoded text byte by byte and tracks the line number. */
 struct byte_reader {
@@ -20,7 +20,7 @@ struct byte_reader {
 };
 enum { BYTES_END = -1, BYTES_CHUNK = 64 * 1024 };
 /* See source_init() for the meaning of encoding. Returns false if out of memory. */
-bool byte_reader_init(struct byte_reader *reader, struct io *io, const char *encoding);
+bool byte_reader_init(struct byte_reader *reader, struct reader_input input, const char *encoding);
 void byte_reader_fini(struct byte_reader *reader);
 /* Returns the next byte without consuming it, or BYTES_END. */
 int byte_peek(struct byte_reader *reader);
@@ -79,26 +79,8 @@ bool csv_at_comment(const struct csv_reader *reader);
 bool csv_blank(const struct csv_reader *reader, size_t from);
 /* Appends empty fields until the record has `count` fields. Returns false if out of memory. */
 bool csv_pad(struct csv_reader *reader, size_t count);
-/* Writes one field in quotes. */
-void csv_write_quoted(struct io *io, const char *data, size_t len);
-/* Writes one field, and quotes it if necessary. */
-void csv_write_field(struct io *io, const char *data, size_t len, char separator);
-
-/* ---- CSV for spreadsheets (spreadsheet.c) ---- */
-/* Returns true if a spreadsheet would evaluate the text as a formula. */
-bool sheet_runs(const char *text, size_t len);
-/* State of the row being written. */
-struct sheet_row {
-    char separator;
-    bool first;   /* True if the next field is the first of its line. */
-    bool formula; /* True if the first field was written as a formula. */
-};
-/* Writes a UTF-8 field, escaped so that a spreadsheet displays exactly this text. No part of the
- * text is evaluated as a formula, even if the spreadsheet uses the wrong separator. Returns false,
- * without writing, if the text is too long to escape. */
-bool sheet_write_field(struct io *io, struct sheet_row *row, const char *text, size_t len);
-/* Reverses the escaping of sheet_write_field() in place. A field that was not escaped as a formula
- * is left unchanged. */
+/* Replaces a formula that only spells a text, such as ="007", with that text (formula.c). Any other
+ * field is left unchanged. */
 void sheet_read_field(struct text *field);
 
 /* Input for the detection of the header and separator (csv_layout.c). */
@@ -144,8 +126,6 @@ enum { CSV_TITLES_BYTES_MAX = 16 << 20 };
 struct csv_layout csv_layout_find(struct byte_reader *in, const struct csv_wanted *wanted);
 /* Returns the comment marker, such as "#", at the start of the text, or NULL if there is none. */
 const char *csv_comment_mark(const char *text, size_t len);
-/* Parses --separator and --decimal. Returns an exit code. */
-int csv_style_read(struct cli_context *ctx, struct cell_style *style);
 /* Returns the index of the named column, or -1. An exact match is preferred; otherwise case and
  * surrounding spaces are ignored. */
 int csv_column(const struct text *names, size_t count, const char *name);

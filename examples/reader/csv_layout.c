@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "transfer/readers.h"
+#include "reader/records.h"
 
 enum {
     LAYOUT_NEAR_ROWS = 8,    /* Within this many records after the header, even weak signs of a
@@ -573,24 +573,4 @@ struct csv_layout csv_layout_find(struct byte_reader *in, const struct csv_wante
             return layout;
         }
     }
-}
-
-int csv_style_read(struct cli_context *ctx, struct cell_style *style)
-{
-    const char *separator = cli_text(&ctx->args, CLI_OPT_SEPARATOR);
-    const char *decimal = cli_text(&ctx->args, CLI_OPT_DECIMAL);
-    if (separator != NULL) {
-        bool tab = strcmp(separator, "tab") == 0 || strcmp(separator, "\\t") == 0;
-        if (!tab && (strlen(separator) != 1 || strchr("\"\r\n", separator[0]) != NULL)) {
-            return cli_usage(ctx, "--separator takes one character, or 'tab', not '%s'", separator);
-        }
-        style->separator = tab ? '\t' : separator[0];
-    }
-    if (decimal != NULL) {
-        if (strcmp(decimal, ".") != 0 && strcmp(decimal, ",") != 0) {
-            return cli_usage(ctx, "--decimal takes '.' or ',', not '%s'", decimal);
-        }
-        style->decimal = decimal[0];
-    }
-    return CLI_EXIT_DONE;
 }

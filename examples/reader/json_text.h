@@ -5,8 +5,8 @@
  * first byte is invalid in UTF-8. Only the functions in this header create, recognize and write
  * such strings.
  */
-#ifndef MESHNODE_VALUES_JSON_TEXT_H
-#define MESHNODE_VALUES_JSON_TEXT_H
+#ifndef READER_JSON_TEXT_H
+#define READER_JSON_TEXT_H
 
 #include <jansson.h>
 #include <stdbool.h>

@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decodes all text input. The output is UTF-8 without a byte order mark; input that cannot be
  * decoded produces an error message. */
-#ifndef MESHNODE_TRANSFER_ENCODING_H
-#define MESHNODE_TRANSFER_ENCODING_H
+#ifndef READER_ENCODING_H
+#define READER_ENCODING_H
 
 #include <iconv.h>
+#include <stdbool.h>
+#include <stdint.h>
 
-#include "io.h"
+#include "reader/input.h"
 
 enum { SOURCE_RAW_BYTES = 16 * 1024, SOURCE_MESSAGE_BYTES = 192 };
 
 struct source {
-    struct io *io;
+    struct reader_input input;
     const char *encoding; /* Input encoding, or NULL for UTF-8; borrowed. */
     iconv_t converter;    /* Valid only if the `converts` flag is true. */
     uint8_t *raw;         /* Undecoded input; owned. */
@@ -22,7 +24,7 @@ struct source {
 };
 
 /* `encoding` is an iconv name, or NULL for UTF-8. A byte order mark in the input overrides it. */
-void source_init(struct source *source, struct io *io, const char *encoding);
+void source_init(struct source *source, struct reader_input input, const char *encoding);
 void source_fini(struct source *source);
 /* Reads up to len bytes of UTF-8; len must be at least 8. Returns 0 at the end of the input, or -1
  * with a message in source->problem. */

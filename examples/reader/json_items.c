@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Splits a large JSON array or object into items, so that only one item is in memory at a time.
  * json_read() parses and validates each item. */
-#include "transfer/readers.h"
+#include "reader/records.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "transfer/cells.h"
+#include "reader/cells.h"
 
 void item_reader_init(struct item_reader *reader, struct byte_reader *in, bool inner,
                       const char *list)
@@ -141,7 +141,7 @@ static int items_list(struct item_reader *reader, const char *name, const char *
     }
     if (rows && reader->list == NULL && reader->lists_count > 1) {
         (void)snprintf(reader->message, sizeof reader->message,
-                       "the file has several lists, %s: choose one with --list NAME",
+                       "the file has several lists, %s: choose one with " OPTION("list NAME"),
                        reader->lists);
         *problem = reader->message;
         return -1;
@@ -183,8 +183,8 @@ static int items_member(struct item_reader *reader, json_t **item, const char **
                                              are ignored. */
     }
     *item = json_object();
-    bool good = json_put(*item, "key", name);
-    good = json_put(*item, "value", value) && good;
+    bool good = json_object_set_new(*item, "key", name) == 0;
+    good = json_object_set_new(*item, "value", value) == 0 && good;
     *problem = good ? NULL : "out of memory";
     return good ? 1 : -1;
 }
@@ -197,7 +197,8 @@ static const char *items_missed(struct item_reader *reader)
         return NULL;
     }
     if (reader->list == NULL) {
-        return "the object has no member that is an array of rows (JSON lines need --format jsonl)";
+        return "the object has no member that is an array of rows (JSON lines need " OPTION(
+            "format jsonl") ")";
     }
     (void)snprintf(reader->message, sizeof reader->message,
                    "there is no list '%.48s'; the lists are %s", reader->list,
@@ -221,7 +222,8 @@ static int items_close(struct item_reader *reader, const char **problem)
     reader->place = ITEMS_DONE;
     if (items_skip(reader) != BYTES_END) {
         reader->line = reader->in->line;
-        *problem = "more text follows the end of the JSON (JSON lines need --format jsonl)";
+        *problem =
+            "more text follows the end of the JSON (JSON lines need " OPTION("format jsonl") ")";
         return -1;
     }
     return 0;

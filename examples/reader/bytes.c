@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A buffered byte reader with lookahead and line counting, and a growable string, for the import
  * parsers. */
-#include "transfer/readers.h"
+#include "reader/records.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "transfer/input_budget.h"
+#include "reader/input_budget.h"
 
 enum { INPUTS_FREE_BYTES_MIN = 16 }; /* A smaller buffer might not hold one character. */
 
-bool byte_reader_init(struct byte_reader *reader, struct io *io, const char *encoding)
+bool byte_reader_init(struct byte_reader *reader, struct reader_input input, const char *encoding)
 {
     *reader = (struct byte_reader){.line = 1, .cap = BYTES_CHUNK};
-    source_init(&reader->source, io, encoding);
+    source_init(&reader->source, input, encoding);
     reader->chunk = budget_resize(NULL, 0, reader->cap);
     return reader->chunk != NULL;
 }

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Detects the encoding of a text input and converts it to UTF-8 with iconv. */
-#include "transfer/encoding.h"
+#include "reader/encoding.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "values/values.h"
+#include "reader/utf8.h"
 
 /* Maximum length of a character in any encoding, including shift sequences. */
 enum { SOURCE_CHARACTER_BYTES_MAX = 8 };
@@ -38,9 +38,9 @@ static const struct {
     {{0x28, 0xb5, 0x2f, 0xfd}, 4, "the input is compressed with zstd: unpack it with 'zstd -dc'"},
 };
 
-void source_init(struct source *source, struct io *io, const char *encoding)
+void source_init(struct source *source, struct reader_input input, const char *encoding)
 {
-    *source = (struct source){.io = io, .encoding = encoding};
+    *source = (struct source){.input = input, .encoding = encoding};
 }
 
 void source_fini(struct source *source)
@@ -78,7 +78,7 @@ static void source_fill(struct source *source)
 {
     size_t left = source->raw_len - source->raw_at;
     memmove(source->raw, source->raw + source->raw_at, left);
-    ssize_t n = io_read(source->io, source->raw + left, SOURCE_RAW_BYTES - left);
+    ssize_t n = source->input.read(source->input.self, source->raw + left, SOURCE_RAW_BYTES - left);
     source->raw_at = 0;
     source->raw_len = left + (n > 0 ? (size_t)n : 0);
     source->ended = n <= 0;
@@ -148,12 +148,14 @@ static void source_begin(struct source *source)
 static ssize_t source_refuse(struct source *source)
 {
     const char *encoding = source->converts ? source->encoding : "UTF-8";
-    (void)snprintf(source->problem, sizeof source->problem, "the byte 0x%02X is not valid %.32s%s",
+    char message[SOURCE_MESSAGE_BYTES];
+    (void)snprintf(message, sizeof message, "the byte 0x%02X is not valid %.32s%s",
                    source->raw[source->raw_at], encoding,
                    source->marked
                        ? ", the file's detected encoding: the file is damaged or mixes encodings"
-                       : ": give the file's encoding with --encoding NAME, such as 'windows-1252' "
-                         "for Western Europe");
+                       : ": give the file's encoding with " OPTION(
+                             "encoding NAME") ", such as 'windows-1252' for Western Europe");
+    (void)spell_options(message, source->input.spelling, source->problem, sizeof source->problem);
     return -1;
 }
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Splits a text input into lines of bounded length. A line may end in LF, CR or CRLF. */
-#ifndef MESHNODE_LINES_H
-#define MESHNODE_LINES_H
+#ifndef READER_LINES_H
+#define READER_LINES_H
 
-#include "transfer/encoding.h"
+#include "reader/encoding.h"
 
 struct line_reader {
     struct source source;
@@ -18,7 +18,7 @@ struct line_reader {
 enum { LINE_BYTES_MAX = 32 << 20 };
 
 /* See source_init() for the meaning of encoding. */
-void line_reader_init(struct line_reader *reader, struct io *io, const char *encoding);
+void line_reader_init(struct line_reader *reader, struct reader_input input, const char *encoding);
 void line_reader_fini(struct line_reader *reader);
 /* Returns 1 for a line, 0 at the end of the input, or -1 with a message in *problem. The line
  * excludes its terminator and is valid until the next call. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Accounts for large input buffers against a process-wide memory limit. */
-#include "transfer/input_budget.h"
+#include "reader/input_budget.h"
 
 #include <stdatomic.h>
 #include <stdlib.h>

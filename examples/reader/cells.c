@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses booleans and numbers in CSV cells, in the locale-specific forms that people and
  * spreadsheets write. */
-#include "transfer/cells.h"
+#include "reader/cells.h"
 
 #include <math.h>
 #include <stdint.h>

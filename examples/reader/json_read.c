@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A JSON parser that builds jansson trees but preserves the text of numbers. See json_text.h. */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli.h"
-#include "values/json_text.h"
+#include "reader/json_text.h"
 
 /* Marker byte at the start of a jansson string that stores a number as text. This byte never occurs
  * in UTF-8. */
@@ -122,12 +122,13 @@ static json_t *read_number(struct json_in *in)
         }
     }
     size_t len = (size_t)(at - in->at);
-    int64_t number = 0;
     char small[24];
     if (integer && len < sizeof small) {
         memcpy(small, in->at, len);
         small[len] = '\0';
-        if (parse_i64(small, &number)) {
+        errno = 0;
+        const long long number = strtoll(small, NULL, 10);
+        if (errno == 0) {
             in->at = at;
             return json_integer(number);
         }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads and writes CSV records. The reader accepts RFC 4180 and common deviations from it. */
+/* Reads CSV records. The reader accepts RFC 4180 and common deviations from it. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "transfer/input_budget.h"
-#include "transfer/readers.h"
+#include "reader/input_budget.h"
+#include "reader/records.h"
 
 const char csv_too_wide[] = "the record has more than 524,288 fields, which is the limit";
 static const char csv_too_long[] = "the field is longer than 32 MiB, or memory ran out";
@@ -69,8 +69,8 @@ static const char *csv_quoted(struct csv_reader *reader, struct text *field, boo
     do {
         const int byte = byte_take(reader->in);
         if (byte == BYTES_END) {
-            return "the file ends inside a quoted field; if quotes are ordinary text, add --quote "
-                   "none";
+            return "the file ends inside a quoted field; if quotes are ordinary text, add " OPTION(
+                "quote none");
         }
         if (!text_push(field, (char)byte)) {
             return csv_too_long;
@@ -122,7 +122,7 @@ static const char *csv_read_field(struct csv_reader *reader, struct text *field)
     return plain && (reader->separator == '\t' || field->data[field->len - 1] != '"')
                ? NULL
                : "text follows a closing quote; write a quote inside a quoted field as \"\", or "
-                 "add --quote none if quotes are ordinary text";
+                 "add " OPTION("quote none") " if quotes are ordinary text";
 }
 
 static int csv_record(struct csv_reader *reader, const char **problem)
@@ -203,31 +203,4 @@ bool csv_pad(struct csv_reader *reader, size_t count)
         }
     }
     return true;
-}
-
-void csv_write_quoted(struct io *io, const char *data, size_t len)
-{
-    size_t from = 0;
-    io_text(io, "\"");
-    for (size_t i = 0; i < len; i++) {
-        if (data[i] == '"') {
-            io_out(io, data + from, i + 1 - from);
-            from = i; /* Write the quote twice. */
-        }
-    }
-    io_out(io, data + from, len - from);
-    io_text(io, "\"");
-}
-
-void csv_write_field(struct io *io, const char *data, size_t len, char separator)
-{
-    bool quoted = len == 0 || data[0] == ' ' || data[len - 1] == ' ';
-    for (size_t i = 0; i < len && !quoted; i++) {
-        quoted = data[i] == separator || data[i] == '"' || data[i] == '\n' || data[i] == '\r';
-    }
-    if (quoted) {
-        csv_write_quoted(io, data, len);
-    } else {
-        io_out(io, data, len);
-    }
 }

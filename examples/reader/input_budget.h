@@ -2,8 +2,8 @@
 /* Memory budget for the buffers that hold incomplete lines and fields. A running node reads the
  * input of many commands at once, so their large buffers share one limit. A command that would
  * exceed the limit fails, which frees its memory for the others. */
-#ifndef MESHNODE_TRANSFER_INPUT_BUDGET_H
-#define MESHNODE_TRANSFER_INPUT_BUDGET_H
+#ifndef READER_INPUT_BUDGET_H
+#define READER_INPUT_BUDGET_H
 
 #include <stddef.h>
 

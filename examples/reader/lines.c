@@ -3,15 +3,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "transfer/input_budget.h"
-#include "transfer/lines.h"
+#include "reader/input_budget.h"
+#include "reader/lines.h"
 
 enum { LINES_READ_BYTES = 64 * 1024 };
 
-void line_reader_init(struct line_reader *reader, struct io *io, const char *encoding)
+void line_reader_init(struct line_reader *reader, struct reader_input input, const char *encoding)
 {
     *reader = (struct line_reader){.at = 0};
-    source_init(&reader->source, io, encoding);
+    source_init(&reader->source, input, encoding);
 }
 
 void line_reader_fini(struct line_reader *reader)

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "values/json_text.h"
+#include "reader/json_text.h"
 
 struct json_out {
     json_sink_fn sink;
