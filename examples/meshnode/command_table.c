@@ -35,6 +35,8 @@ static const char import_details[] =
     "    json   an array of objects, or one object whose members become the rows; with\n"
     "           --key, the rows may also be in an array inside an object\n"
     "    csv    a table with a header line\n"
+    "A table with columns, or --infer-types, gives typed rows; --key may then list\n"
+    "several columns, as in --key site,day.\n"
     "Byte order marks, UTF-16 and the CSV separator are detected automatically.\n"
     "Ambiguous input is rejected, and the error names the option that resolves it.\n"
     "Rows are committed in transactions of 1,000; after an error, the rows that were\n"
@@ -260,7 +262,10 @@ static const struct cli_command commands[] = {
          CLI_BIT(CLI_OPT_ENCODING) | CLI_BIT(CLI_OPT_SEPARATOR) | CLI_BIT(CLI_OPT_DECIMAL) |
          CLI_BIT(CLI_OPT_SKIP_LINES) | CLI_BIT(CLI_OPT_COMMENT) | CLI_BIT(CLI_OPT_QUOTE) |
          CLI_BIT(CLI_OPT_SHORT_ROWS) | CLI_BIT(CLI_OPT_LIST) | CLI_BIT(CLI_OPT_REPLACE) |
-         CLI_BIT(CLI_OPT_SPREADSHEET) | CLI_BIT(CLI_OPT_VERBOSE),
+         CLI_BIT(CLI_OPT_INFER_TYPES) | CLI_BIT(CLI_OPT_UPDATE) | CLI_BIT(CLI_OPT_DUPLICATES) |
+         CLI_BIT(CLI_OPT_SKIP_MISSING_KEYS) | CLI_BIT(CLI_OPT_ADD_COLUMNS) |
+         CLI_BIT(CLI_OPT_MISSING) | CLI_BIT(CLI_OPT_DATE_ORDER) | CLI_BIT(CLI_OPT_SPREADSHEET) |
+         CLI_BIT(CLI_OPT_VERBOSE),
      CLI_WRITES | CLI_STDIN | CLI_LONG_RUNNING, 3, 3, cmd_import},
     {"export", "SPACE COLLECTION", "Print a collection in a format that 'import' can read", NULL,
      CLI_BIT(CLI_OPT_FORMAT_OUT) | CLI_BIT(CLI_OPT_SPREADSHEET) | CLI_BIT(CLI_OPT_SEPARATOR) |

@@ -39,20 +39,26 @@ int read_ack(struct cli_context *ctx, struct write_ack *ack)
     return read_timeout(ctx, 30000, &ack->timeout_ms);
 }
 
+void read_lineage(struct cli_context *ctx, struct lineage_options *options)
+{
+    meshsync_lineage *lineage = &options->lineage;
+    *lineage = (meshsync_lineage){.size = sizeof *lineage,
+                                  .why = cli_text(&ctx->args, CLI_OPT_WHY),
+                                  .job = cli_text(&ctx->args, CLI_OPT_JOB),
+                                  .run = cli_text(&ctx->args, CLI_OPT_RUN),
+                                  .inputs = options->inputs};
+    for (const char *text = NULL;
+         (text = cli_text_at(&ctx->args, CLI_OPT_INPUT, (int)lineage->inputs_count)) != NULL;) {
+        options->inputs[lineage->inputs_count++] = text;
+    }
+}
+
 int write_lineage(struct cli_context *ctx, meshsync_txn *txn)
 {
-    const char *inputs[CLI_GIVEN_MAX];
-    meshsync_lineage lineage = {.size = sizeof lineage,
-                                .why = cli_text(&ctx->args, CLI_OPT_WHY),
-                                .job = cli_text(&ctx->args, CLI_OPT_JOB),
-                                .run = cli_text(&ctx->args, CLI_OPT_RUN),
-                                .inputs = inputs};
+    struct lineage_options options;
     meshsync_error error = {.status = MESHSYNC_OK};
-    for (const char *text = NULL;
-         (text = cli_text_at(&ctx->args, CLI_OPT_INPUT, (int)lineage.inputs_count)) != NULL;) {
-        inputs[lineage.inputs_count++] = text;
-    }
-    meshsync_status status = meshsync_txn_explain(txn, &lineage, &error);
+    read_lineage(ctx, &options);
+    meshsync_status status = meshsync_txn_explain(txn, &options.lineage, &error);
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 

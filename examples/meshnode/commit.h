@@ -20,6 +20,12 @@ int read_ack(struct cli_context *ctx, struct write_ack *ack);
 /* Parses --timeout. If it was not given, *timeout_ms is set to default_ms. */
 int read_timeout(struct cli_context *ctx, uint64_t default_ms, uint64_t *timeout_ms);
 
+/* The --why, --job, --run and --input options of a write. `lineage` points to `inputs`. */
+struct lineage_options {
+    meshsync_lineage lineage;
+    const char *inputs[CLI_GIVEN_MAX];
+};
+void read_lineage(struct cli_context *ctx, struct lineage_options *options);
 /* Records --why, --job, --run and --input in the transaction. */
 int write_lineage(struct cli_context *ctx, meshsync_txn *txn);
 /* Commits without waiting for peers. Always consumes txn. */

@@ -108,16 +108,29 @@ void byte_skip_line(struct byte_reader *reader)
     }
 }
 
+bool text_append(struct text *text, const void *data, size_t len)
+{
+    while (text->len + len + 1 > text->cap) {
+        size_t cap = text->cap == 0 ? 64 : text->cap * 2;
+        char *more = cap <= TEXT_BYTES_MAX ? budget_resize(text->data, text->cap, cap) : NULL;
+        if (more == NULL) {
+            return false;
+        }
+        text->data = more;
+        text->cap = cap;
+    }
+    if (len > 0) {
+        memcpy(text->data + text->len, data, len);
+    }
+    text->len += len;
+    text->data[text->len] = '\0';
+    return true;
+}
+
 bool text_push(struct text *text, char byte)
 {
     if (text->len + 2 > text->cap) {
-        size_t cap = text->cap == 0 ? 64 : text->cap * 2;
-        char *data = cap <= TEXT_BYTES_MAX ? budget_resize(text->data, text->cap, cap) : NULL;
-        if (data == NULL) {
-            return false;
-        }
-        text->data = data;
-        text->cap = cap;
+        return text_append(text, &byte, 1);
     }
     text->data[text->len++] = byte;
     text->data[text->len] = '\0';

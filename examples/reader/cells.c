@@ -63,6 +63,9 @@ size_t cell_trim(const char **text, size_t len)
         *text += step;
         len -= step;
     }
+    if (len > 0 && (*text)[len - 1] > ' ' && (uint8_t)(*text)[len - 1] < 0x80) {
+        return len;
+    }
     size_t end = 0; /* Offset after the last non-space character. */
     for (size_t i = 0; i<len; i += step> 0 ? step : 1) {
         step = cell_space(*text + i, len - i);

@@ -39,6 +39,7 @@ static struct text *csv_field(struct csv_reader *reader)
     }
     struct text *field = &reader->fields[reader->fields_count++];
     field->len = 0;
+    field->quoted = false;
     if (field->data != NULL) {
         field->data[0] = '\0';
     }
@@ -53,10 +54,19 @@ static bool csv_at_end(const struct csv_reader *reader, int byte)
 /* Appends the rest of the current field to `field`, treating quotes as ordinary characters. */
 static const char *csv_rest(struct csv_reader *reader, struct text *field)
 {
-    while (!csv_at_end(reader, byte_peek(reader->in))) {
-        if (!text_push(field, (char)byte_take(reader->in))) {
+    struct byte_reader *in = reader->in;
+    while (!csv_at_end(reader, byte_peek(in))) {
+        const uint8_t *run = in->chunk + in->at;
+        size_t len = 1;
+        while (in->at + len < in->len && !csv_at_end(reader, run[len])) {
+            len++;
+        }
+        if (!text_append(field, run, len)) {
             return csv_too_long;
         }
+        in->at += len; /* The run has no line break, so the line number stays the same. */
+        in->bytes += len;
+        in->last = run[len - 1];
     }
     return NULL;
 }
@@ -87,6 +97,7 @@ static const char *csv_quoted(struct csv_reader *reader, struct text *field, boo
 static void csv_unquote(struct text *field, size_t opening, size_t closing)
 {
     field->len = 0;
+    field->quoted = true;
     for (size_t i = opening + 1; i < closing; i++) {
         field->data[field->len++] = field->data[i];
         i += field->data[i] == '"' ? 1 : 0;

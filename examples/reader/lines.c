@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads an input of any length line by line, with a bounded line length. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -112,4 +113,41 @@ int line_reader_next(struct line_reader *reader, char **line, size_t *len, const
             return -1;
         }
     }
+}
+
+void json_lines_init(struct json_lines *reader, struct reader_input input, const char *encoding)
+{
+    reader->rows = 0;
+    line_reader_init(&reader->lines, input, encoding);
+}
+
+int json_lines_next(struct json_lines *reader, json_t **row, const char **problem)
+{
+    struct json_syntax_error error;
+    char *line = NULL;
+    size_t len = 0;
+    do {
+        const int got = line_reader_next(&reader->lines, &line, &len, problem);
+        if (got <= 0) {
+            return got;
+        }
+    } while (strspn(line, " \t") == len);
+    *row = json_read(line, len, &error);
+    if (*row == NULL) {
+        (void)snprintf(reader->message, sizeof reader->message, "invalid JSON: %s%s", error.message,
+                       reader->rows == 0
+                           ? " (use " OPTION("format json") " for a multi-line array, or " OPTION(
+                                 "format csv") " for a table)"
+                           : "");
+        *problem = reader->message;
+        return -1;
+    }
+    if (json_is_array(*row)) {
+        json_decref(*row);
+        *problem = "the row is an array, not an object: use " OPTION(
+            "format json") " for rows in an array";
+        return -1;
+    }
+    reader->rows++;
+    return 1;
 }

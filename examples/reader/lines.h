@@ -4,6 +4,7 @@
 #define READER_LINES_H
 
 #include "reader/encoding.h"
+#include "reader/json_text.h"
 
 struct line_reader {
     struct source source;
@@ -23,5 +24,16 @@ void line_reader_fini(struct line_reader *reader);
 /* Returns 1 for a line, 0 at the end of the input, or -1 with a message in *problem. The line
  * excludes its terminator and is valid until the next call. */
 int line_reader_next(struct line_reader *reader, char **line, size_t *len, const char **problem);
+
+/* Reads JSON lines. Release it with line_reader_fini(). */
+struct json_lines {
+    struct line_reader lines;
+    uint64_t rows;
+    char message[JSON_MESSAGE_BYTES + 96];
+};
+void json_lines_init(struct json_lines *reader, struct reader_input input, const char *encoding);
+/* Returns 1 with a new reference in *row, 0 at the end of the input, or -1 with a message for
+ * spell_options() in *problem. Skips blank lines. */
+int json_lines_next(struct json_lines *reader, json_t **row, const char **problem);
 
 #endif

@@ -43,10 +43,12 @@ void byte_skip_line(struct byte_reader *reader);
 struct text {
     char *data; /* Owned; zero-terminated when not NULL. */
     size_t len, cap;
+    bool quoted; /* True for a CSV field that was in quotes. */
 };
 enum { TEXT_BYTES_MAX = 32 << 20 };
 /* Returns false if out of memory or if the string would exceed TEXT_BYTES_MAX. */
 bool text_push(struct text *text, char byte);
+bool text_append(struct text *text, const void *data, size_t len);
 void text_fini(struct text *text);
 
 /* CSV reader (csv.c). Beyond RFC 4180, it accepts other separators and line endings, spaces around

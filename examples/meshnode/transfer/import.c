@@ -13,6 +13,7 @@
 #include "input.h"
 #include "lookup.h"
 #include "reader/lines.h"
+#include "transfer/csv_write.h"
 #include "transfer/import.h"
 #include "values/values.h"
 
@@ -24,7 +25,7 @@ enum {
     IMPORT_PROGRESS_MS = 250
 };
 
-static void import_progress(struct import *import, bool last)
+void import_progress(struct import *import, bool last)
 {
     struct cli_context *ctx = import->ctx;
     bool verbose = cli_given(&ctx->args, CLI_OPT_VERBOSE);
@@ -62,9 +63,10 @@ int import_fail(struct import *import, meshsync_status status, const char *messa
                         import->line, message);
     }
     return cli_fail(import->ctx, status,
-                    "line %" PRIu64 ": %s; committed so far: %s row%s, up to line %" PRIu64,
+                    "line %" PRIu64 ": %s; committed so far: %s row%s, up to line %" PRIu64
+                    " (load %s)",
                     import->line, message, group_digits(import->rows, rows), plural_s(import->rows),
-                    import->line_committed);
+                    import->line_committed, import->load);
 }
 
 static int import_commit(struct import *import, int32_t ack)
@@ -126,6 +128,28 @@ static int import_commit_batch(struct import *import)
     return code;
 }
 
+/* Without --key, saves the names of the members that a JSON row does not use. */
+static void import_unread(struct import *import, json_t *row)
+{
+    static const char *const used[] = {"key", "value", "type", "field", "due_ms"};
+    const char *name = NULL;
+    json_t *member = NULL;
+    json_object_foreach(row, name, member)
+    {
+        char quoted[CSV_COLUMNS_BYTES] = "";
+        bool known = false;
+        for (size_t i = 0; i < sizeof used / sizeof used[0]; i++) {
+            known = known || strcmp(name, used[i]) == 0;
+        }
+        if (!known) {
+            cell_list(quoted, sizeof quoted, name, strlen(name));
+        }
+        if (!known && strstr(import->unread, quoted) == NULL) {
+            cell_list(import->unread, sizeof import->unread, name, strlen(name));
+        }
+    }
+}
+
 int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input_bytes)
 {
     struct row_error error = {.status = MESHSYNC_OK};
@@ -138,6 +162,10 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
             return import_fail(import, status, failure.message);
         }
         int code = write_lineage(import->ctx, import->target.txn);
+        if (code == CLI_EXIT_DONE) {
+            status = meshsync_txn_set_load(import->target.txn, import->load, &failure);
+            code = status == MESHSYNC_OK ? code : cli_error(import->ctx, status, &failure);
+        }
         if (code != CLI_EXIT_DONE) {
             meshsync_txn_abort(import->target.txn);
             import->target.txn = NULL;
@@ -147,6 +175,9 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
         import->bytes_pending_at = input_bytes;
     }
     import->target.repeated = false;
+    if (import->key == NULL) {
+        import_unread(import, row);
+    }
     bool good = import->key != NULL ? row_apply_keyed(&import->target, row, import->key, &error)
                                     : row_apply_exported(&import->target, row, &error);
     if (!good) {
@@ -165,47 +196,22 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
 
 static int import_jsonl(struct import *import)
 {
-    struct line_reader reader;
-    char *line = NULL;
-    size_t len = 0;
+    struct json_lines reader;
+    json_t *row = NULL;
     const char *problem = NULL;
     int code = CLI_EXIT_DONE;
-    int got = 0;
-    line_reader_init(&reader, io_input(&import->ctx->io), import->encoding);
-    while (code == CLI_EXIT_DONE && (got = line_reader_next(&reader, &line, &len, &problem)) > 0) {
-        if (strspn(line, " \t") == len) {
-            continue;
-        }
-        struct json_syntax_error parse_error;
-        json_t *row = json_read(line, len, &parse_error);
-        import->line = reader.number;
-        if (row == NULL) {
-            char message[JSON_MESSAGE_BYTES + 96];
-            bool first = import->rows + import->rows_pending == 0;
-            (void)snprintf(
-                message, sizeof message, "invalid JSON: %s%s", parse_error.message,
-                first ? " (use --format json for a multi-line array, or --format csv for a table)"
-                      : "");
-            code = import_fail(import, MESHSYNC_E_INVALID, message);
-            break;
-        }
-        if (json_is_array(row)) {
-            code = import_fail(
-                import, MESHSYNC_E_INVALID,
-                "the row is an array, not an object: use --format json for rows in an array");
-            json_decref(row);
-            break;
-        }
-        uint64_t unread = reader.len - reader.at;
-        code = import_row(import, row, reader.number, reader.bytes - unread);
+    json_lines_init(&reader, import->input, import->encoding);
+    const struct line_reader *lines = &reader.lines;
+    while (code == CLI_EXIT_DONE && json_lines_next(&reader, &row, &problem) > 0) {
+        code = import_row(import, row, lines->number, lines->bytes - (lines->len - lines->at));
         json_decref(row);
     }
-    if (got < 0) {
-        import->line = reader.number;
+    if (problem != NULL) {
+        import->line = lines->number;
         code = import_fail(import, MESHSYNC_E_INVALID, problem);
     }
-    import->marked = reader.source.marked;
-    line_reader_fini(&reader);
+    import->marked = lines->source.marked;
+    line_reader_fini(&reader.lines);
     return code;
 }
 
@@ -217,7 +223,7 @@ static int import_json(struct import *import)
     const char *problem = NULL;
     int code = CLI_EXIT_DONE;
     int got = 0;
-    if (!byte_reader_init(&bytes, io_input(&import->ctx->io), import->encoding)) {
+    if (!byte_reader_init(&bytes, import->input, import->encoding)) {
         return no_memory(import->ctx);
     }
     item_reader_init(&items, &bytes, import->key != NULL,
@@ -242,10 +248,10 @@ static void import_notes(struct import *import)
 {
     char line[CSV_COLUMNS_BYTES + 128];
     char number[32];
-    if (import->titles > 0) {
+    if (import->notes.titles > 0) {
         (void)snprintf(line, sizeof line,
                        "meshnode: import: titles and repeated names of columns passed over: %s\n",
-                       group_digits(import->titles, number));
+                       group_digits(import->notes.titles, number));
         io_err(&import->ctx->io, line);
     }
     if (import->unread[0] != '\0') {
@@ -253,7 +259,7 @@ static void import_notes(struct import *import)
                        import->unread);
         io_err(&import->ctx->io, line);
     }
-    if (import->sums) {
+    if (import->notes.sums) {
         io_err(&import->ctx->io, "meshnode: import: the last row looks like a total, but was "
                                  "imported as an ordinary row\n");
     }
@@ -276,6 +282,12 @@ static int import_print_result(struct import *import)
             io_printf(&ctx->io, "; %s of them replaced earlier ones",
                       group_digits(import->replaced, replaced));
         }
+        if (import->skipped > 0) {
+            io_printf(&ctx->io, "; %s skipped", group_digits(import->skipped, rows));
+        }
+        if (import->rows > 0) {
+            io_printf(&ctx->io, "; load %s", import->load);
+        }
         io_text(&ctx->io, "\n");
         import_notes(import);
         return CLI_EXIT_DONE;
@@ -287,10 +299,13 @@ static int import_print_result(struct import *import)
         json_put(line, "bytes", json_of_u64(import->bytes)) &&
         json_put(line, "ms", json_of_u64(spent_ms)) &&
         json_put(line, "version", json_of_token(&import->token)) &&
+        (import->rows == 0 || json_put(line, "load", json_string(import->load))) &&
+        (import->skipped == 0 || json_put(line, "skipped", json_of_u64(import->skipped))) &&
         (import->replaced == 0 || json_put(line, "replaced", json_of_u64(import->replaced))) &&
-        (import->titles == 0 || json_put(line, "titles", json_of_u64(import->titles))) &&
+        (import->notes.titles == 0 ||
+         json_put(line, "titles", json_of_u64(import->notes.titles))) &&
         (import->unread[0] == '\0' || json_put(line, "not_read", json_string(import->unread))) &&
-        (!import->sums || json_put(line, "sums", json_true()));
+        (!import->notes.sums || json_put(line, "sums", json_true()));
     if (!good) {
         json_decref(line);
         return no_memory(ctx);
@@ -348,13 +363,58 @@ static int import_check(struct cli_context *ctx, const char *format)
     return CLI_EXIT_DONE;
 }
 
+/* Parses the CSV options. Returns an exit code. */
+static int import_csv_options(struct import *import, const char *file)
+{
+    struct cli_context *ctx = import->ctx;
+    struct csv_options *csv = &import->csv;
+    struct cell_style style = {.decimal = 0};
+    const char *skip = cli_text(&ctx->args, CLI_OPT_SKIP_LINES);
+    const char *quote = cli_text(&ctx->args, CLI_OPT_QUOTE);
+    const char *dot = strrchr(file, '.');
+    const char *comment = NULL;
+    *csv = (struct csv_options){
+        .key = import->key,
+        .pinned = skip != NULL,
+        .tabs = dot != NULL && (strcasecmp(dot, ".tsv") == 0 || strcasecmp(dot, ".tab") == 0),
+        .short_rows = cli_given(&ctx->args, CLI_OPT_SHORT_ROWS),
+        .quote_given = quote != NULL,
+        .literal = quote != NULL && strcmp(quote, "none") == 0,
+        .spreadsheet = cli_given(&ctx->args, CLI_OPT_SPREADSHEET)};
+    if (quote != NULL && !csv->literal && strcmp(quote, "double") != 0) {
+        return cli_usage(ctx, "--quote takes double or none, not '%s'", quote);
+    }
+    if (skip != NULL && !parse_u64(skip, INT64_MAX, &csv->skip_lines)) {
+        return cli_usage(ctx, "--skip-lines takes a number of lines, not '%s'", skip);
+    }
+    _Static_assert((int)CLI_GIVEN_MAX <= (int)CSV_COMMENTS_MAX, "every --comment fits");
+    for (int i = 0; (comment = cli_text_at(&ctx->args, CLI_OPT_COMMENT, i)) != NULL; i++) {
+        if (comment[0] == '\0' || strlen(comment) > CSV_COMMENT_BYTES_MAX ||
+            strpbrk(comment, "\r\n") != NULL) {
+            return cli_usage(ctx,
+                             "--comment takes the start of a line, such as '#', of 1 to %d bytes",
+                             CSV_COMMENT_BYTES_MAX);
+        }
+        csv->comments[i] = comment;
+    }
+    const int code = csv_style_read(ctx, &style);
+    csv->separator = style.separator;
+    import->decimal = style.decimal;
+    return code;
+}
+
+static void import_warn_csv(void *ctx, const char *message)
+{
+    char spelled[CLI_MESSAGE_BYTES_MAX];
+    cli_warn(ctx, "%s", spell_options(message, SPELLING_FLAGS, spelled, sizeof spelled));
+}
+
 /* Warns about options that had no effect, and about imported rows that look like comments or
  * headers. */
 static void import_warn(const struct import *import)
 {
     struct cli_context *ctx = import->ctx;
     const int32_t type = import->target.type;
-    char number[32];
     if (import->untyped && cli_given(&ctx->args, CLI_OPT_DECIMAL)) {
         cli_warn(
             ctx,
@@ -374,28 +434,10 @@ static void import_warn(const struct import *import)
     if (import->list_unused) {
         cli_warn(ctx, "--list has no effect: the file is one array, not an object with lists");
     }
-    if (import->header_like_line != 0) {
-        cli_warn(ctx,
-                 "line %" PRIu64 " resembles a header but was imported as a row; if it is the "
-                 "header, import the file with --skip-lines %" PRIu64,
-                 import->header_like_line, import->header_like_line - 1);
-    }
-    if (import->merged_line != 0) {
-        cli_warn(ctx,
-                 "line %" PRIu64
-                 ": lines that look like rows were imported as one quoted field; --quote none "
-                 "reads them as rows, --quote double confirms the field",
-                 import->merged_line);
-    }
-    if (import->commented_rows > 0) {
-        cli_warn(
-            ctx,
-            "rows that look like comments were imported as data: %s; --comment TEXT skips them",
-            group_digits(import->commented_rows, number));
-    }
+    csv_notes_warn(&import->notes, import_warn_csv, ctx);
 }
 
-static int import_file(struct import *import, const char *format)
+int import_values(struct import *import, const char *format)
 {
     int code = CLI_EXIT_DONE;
     if (strcmp(format, "csv") == 0) {
@@ -403,9 +445,12 @@ static int import_file(struct import *import, const char *format)
     } else {
         code = strcmp(format, "json") == 0 ? import_json(import) : import_jsonl(import);
     }
-    if (code == CLI_EXIT_DONE) {
-        code = import_commit(import, import->ack.ack);
-    }
+    return code == CLI_EXIT_DONE ? import_commit(import, import->ack.ack) : code;
+}
+
+static int import_file(struct import *import, const char *format)
+{
+    int code = import_table(import, format);
     if (code == CLI_EXIT_DONE) {
         import_progress(import, true);
         import_warn(import);
@@ -449,6 +494,11 @@ int cmd_import(struct cli_context *ctx, int argc, char **argv)
         import.target.ttl_ms != MESHSYNC_TTL_NONE) {
         return cli_usage(ctx, "counters and sets do not expire: omit --ttl; no row was committed");
     }
+    code = import_csv_options(&import, argv[2]);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    import.input = io_input(&ctx->io);
     duplicates_init(&import.seen, import.space, argv[1]);
     import.target.collection = argv[1];
     import.target.type = info.type;

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* State of an import in progress, shared by import.c, which commits the rows, and import_csv.c,
- * which builds rows from CSV records. */
+/* State of an import in progress, shared by import.c, which commits plain values, import_csv.c,
+ * which builds them from CSV records, and import_table.c, which loads typed rows. */
 #ifndef MESHNODE_TRANSFER_IMPORT_H
 #define MESHNODE_TRANSFER_IMPORT_H
 
+#include <meshsync/arrow.h>
+
 #include "commit.h"
-#include "reader/records.h"
+#include "reader/csv_table.h"
 #include "transfer/rows.h"
 #include "values/values.h"
 
@@ -13,6 +15,10 @@ struct import {
     struct cli_context *ctx;
     const char *key;      /* --key, or NULL. */
     const char *encoding; /* --encoding, or NULL. */
+    struct reader_input input;
+    struct csv_options csv;
+    struct csv_notes notes;
+    char decimal; /* --decimal, or 0. */
     meshsync_space *space;
     struct row_target target;
     struct duplicates seen;
@@ -24,12 +30,6 @@ struct import {
     uint64_t line;             /* Line of the current row. */
     uint64_t rows, txns, bytes;
     uint64_t replaced;              /* Number of rows that replaced earlier ones under --replace. */
-    uint64_t titles;                /* Number of skipped lines that were titles above the header or
-                                       repeats of the header. */
-    uint64_t commented_rows;        /* Number of imported rows that look like comments. */
-    uint64_t header_like_line;      /* Line of a row that resembles a header, or 0. */
-    uint64_t merged_line;           /* Line number of the first multi-line quoted field that seems
-                                       to contain whole rows, or 0. */
     bool list_unused;               /* True if --list had no effect, because the JSON input is a
                                        top-level array. */
     bool marked;                    /* True if the encoding was detected from the input. */
@@ -37,9 +37,9 @@ struct import {
                                        text. */
     bool progress_open;             /* True if the terminal shows a progress line that still needs a
                                        newline. */
-    bool sums;                      /* True if the last row looks like a spreadsheet's "Total"
-                                       row. */
     char unread[CSV_COLUMNS_BYTES]; /* Names of the ignored columns, for a message. */
+    char load[MESHSYNC_LOAD_ID_BYTES]; /* The id for 'undo --load', or "". */
+    uint64_t skipped;                  /* Number of rows skipped for a missing or repeated key. */
     uint64_t begin_ms, shown_ms;
 };
 
@@ -50,6 +50,13 @@ int import_fail(struct import *import, meshsync_status status, const char *messa
  * far. */
 int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input_bytes);
 
+void import_progress(struct import *import, bool last);
+
+/* Imports typed rows if the collection is a table with columns or if the options ask for it.
+ * Otherwise calls import_values(). */
+int import_table(struct import *import, const char *format);
+/* Imports and commits each row as a plain value. */
+int import_values(struct import *import, const char *format);
 int import_csv(struct import *import);
 
 #endif

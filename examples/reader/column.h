@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* One column of a file. A first pass shows it every field, from which it infers its type and the
+ * notation of its numbers and dates. Later passes convert the fields to cells. */
+#ifndef READER_COLUMN_H
+#define READER_COLUMN_H
+
+#include <meshsync/cell.h>
+
+#include "reader/dates.h"
+#include "reader/lists.h"
+
+enum field_form {
+    FIELD_ABSENT, /* An unquoted empty CSV field, JSON's null, or a member that an object lacks. */
+    FIELD_TEXT,   /* Any other CSV field. */
+    FIELD_STRING, /* A JSON string, decoded. The other forms hold JSON text. */
+    FIELD_NUMBER,
+    FIELD_BOOL,
+    FIELD_ARRAY,
+    FIELD_OBJECT
+};
+
+struct field {
+    const char *text; /* Zero-terminated. */
+    size_t len;
+    enum field_form form;
+    bool point; /* True if a number in this field certainly has a decimal point. */
+};
+
+/* How a file writes its values. */
+struct notation {
+    const char *const *missing; /* Markers of a missing value, NULL-terminated. If NULL, the usual
+                                   markers apply, except in text columns. */
+    char decimal;               /* The user's decimal separator, or 0. */
+    enum date_order date_order; /* The user's order of day and month. */
+    unsigned shown;             /* The readings that some column of the file requires. */
+    char separator;             /* The CSV separator. */
+    bool empty_strings;         /* True if "" is an empty string and not a missing value. */
+};
+
+/* The first field of a column that has some property, for a message. */
+struct column_sample {
+    uint64_t line; /* 0 if there is none. */
+    char text[CELL_SHOWN_BYTES];
+};
+
+struct column {
+    const char *name;
+    meshsync_type type; /* The declared type, or the inferred one after column_decide(). */
+    bool declared;
+    bool key;               /* True for a part of the key, whose spelling must be canonical. */
+    unsigned readings;      /* The ways to read the column that no field has ruled out. */
+    unsigned forms;         /* Bit f is set if a value has the field_form f. */
+    unsigned traits[2];     /* Properties of the values, for each decimal separator. */
+    struct list_shape list; /* The items of all lists, and the length of the first. */
+    uint64_t values;
+    struct column_sample ambiguous, mixed;
+    struct text scratch; /* Memory of the last cell. */
+    uint8_t digits[16];
+};
+
+enum { COLUMN_MESSAGE_BYTES = 320 };
+
+/* `declared` is the column's type, or NULL to infer it. */
+void column_init(struct column *column, const char *name, const meshsync_type *declared);
+void column_fini(struct column *column);
+void column_observe(struct column *column, const struct notation *notation,
+                    const struct field *field, uint64_t line);
+/* Returns the readings that the column requires, for notation->shown. */
+unsigned column_shown(const struct column *column);
+/* Settles the type and the notation. Returns 0, or the line of the field that `message` is about.
+ * Messages need spell_options(). */
+uint64_t column_decide(struct column *column, const struct notation *notation,
+                       char message[COLUMN_MESSAGE_BYTES]);
+/* Converts a field. Lists and vectors become "json" cells; see
+ * column_cell_kind(). The cell is valid until the next call. */
+bool column_convert(struct column *column, const struct notation *notation,
+                    const struct field *field, meshsync_cell *cell,
+                    char message[COLUMN_MESSAGE_BYTES]);
+/* Returns the meshsync_kind of the cells that column_convert() makes. */
+int32_t column_cell_kind(const struct column *column);
+
+/* ---- Shared by infer.c and convert.c ---- */
+
+enum column_reading {
+    READ_POINT = 1, /* Numbers with a decimal point. */
+    READ_COMMA = 2,
+    READ_DMY = 4,
+    READ_MDY = 8,
+    READ_BOOL = 16,
+    READ_LIST = 32,
+    READ_NUMBER = READ_POINT | READ_COMMA,
+    READ_DATE = READ_DMY | READ_MDY,
+    READ_ANY = READ_NUMBER | READ_DATE | READ_BOOL | READ_LIST
+};
+/* Returns true if the field is a missing value. `typed` is false in a text column. */
+bool field_is_missing(const struct field *field, const struct notation *notation, bool typed);
+/* Rewrites a number that uses the given decimal separator as meshsync_cell_parse() takes it. */
+bool number_to_json(const char *text, size_t len, char decimal,
+                    char json[CELL_NUMBER_BYTES_MAX + 1]);
+/* Parses zero-terminated text as a scalar of a kind other than decimal. */
+bool scalar_parse(const char *text, int32_t kind, meshsync_cell *cell);
+
+#endif

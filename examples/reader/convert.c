@@ -1,0 +1,317 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Converts the fields of a file to cells of their column's type. */
+#include <stdio.h>
+#include <string.h>
+
+#include "reader/column.h"
+
+bool field_is_missing(const struct field *field, const struct notation *notation, bool typed)
+{
+    static const char *const usual[] = {"NA",   "N/A",  "n/a",  "#N/A", "#NV", "<NA>",
+                                        "NULL", "null", "None", "NaT",  "\\N", NULL};
+    const char *const *markers = notation->missing != NULL ? notation->missing
+                                 : typed                   ? usual
+                                                           : NULL;
+    const char *text = field->text;
+    if (field->form == FIELD_ABSENT) {
+        return true;
+    }
+    if (field->len == 0) {
+        return typed || (field->form == FIELD_TEXT && !notation->empty_strings);
+    }
+    const size_t len = markers != NULL ? cell_trim(&text, field->len) : 0;
+    for (; markers != NULL && *markers != NULL; markers++) {
+        if (len > 0 && (*markers)[0] == text[0] && strlen(*markers) == len &&
+            memcmp(*markers, text, len) == 0) {
+            return true;
+        }
+    }
+    return typed && len == 0;
+}
+
+/* Returns true for digits with at most a sign and one decimal point, which is the usual case. */
+static bool number_is_simple(const char *text, size_t len, char decimal)
+{
+    const size_t sign = text[0] == '-' ? 1 : 0;
+    bool point = decimal != '.';
+    for (size_t i = sign; i < len; i++) {
+        if (text[i] == '.' && !point && i > sign && i + 1 < len) {
+            point = true;
+        } else if (text[i] < '0' || text[i] > '9') {
+            return false;
+        }
+    }
+    return len > sign && len < CELL_NUMBER_BYTES_MAX &&
+           (text[sign] != '0' || len == sign + 1 || text[sign + 1] == '.');
+}
+
+bool number_to_json(const char *text, size_t len, char decimal,
+                    char json[CELL_NUMBER_BYTES_MAX + 1])
+{
+    static const char *const words[][2] = {{"nan", "NaN"},
+                                           {"inf", "Infinity"},
+                                           {"infinity", "Infinity"},
+                                           {"-inf", "-Infinity"},
+                                           {"-infinity", "-Infinity"}};
+    const struct cell_style style = {.decimal = decimal};
+    char number[CELL_NUMBER_BYTES_MAX];
+    char message[CELL_MESSAGE_BYTES];
+    if (number_is_simple(text, len, decimal)) {
+        memcpy(json, text, len);
+        json[len] = '\0';
+        return true;
+    }
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (cell_is(text, len, words[i][0])) {
+            memcpy(json, words[i][1], strlen(words[i][1]) + 1);
+            return true;
+        }
+    }
+    /* A first group of thousands never starts with 0, so 0.125 has a decimal point. */
+    const size_t sign = text[0] == '-' || text[0] == '+' ? 1 : 0;
+    if ((len > sign + 1 && text[sign] == '0' && text[sign + 1] == (decimal == '.' ? ',' : '.')) ||
+        !cell_float(text, len, &style, number, message)) {
+        return false;
+    }
+    const bool negative = number[0] == '-';
+    const char *digits = number + (negative ? 1 : 0);
+    digits += strspn(digits, "0");
+    const bool zero = digits[0] < '1' || digits[0] > '9';
+    return snprintf(json, CELL_NUMBER_BYTES_MAX + 1, "%s%s%s", negative ? "-" : "", zero ? "0" : "",
+                    digits) <= CELL_NUMBER_BYTES_MAX;
+}
+
+bool scalar_parse(const char *text, int32_t kind, meshsync_cell *cell)
+{
+    const meshsync_type type = {.kind = kind};
+    uint8_t digits[16];
+    return meshsync_cell_parse((meshsync_bytes){(const uint8_t *)text, strlen(text)}, &type, digits, cell, NULL) == MESHSYNC_OK;
+}
+
+int32_t column_cell_kind(const struct column *column)
+{
+    return column->type.lists > 0 || column->type.dims_count > 0 ? MESHSYNC_KIND_JSON
+                                                                 : column->type.kind;
+}
+
+static bool convert_parse(struct column *column, const char *text, size_t len, meshsync_cell *cell)
+{
+    const meshsync_bytes bytes = {(const uint8_t *)text, len};
+    return meshsync_cell_parse(bytes, &column->type, column->digits, cell, NULL) == MESHSYNC_OK;
+}
+
+static bool convert_number(struct column *column, const struct field *field, meshsync_cell *cell,
+                           const char **hint)
+{
+    char number[CELL_NUMBER_BYTES_MAX + 1];
+    const bool integer = column->type.kind <= MESHSYNC_KIND_U8;
+    const bool comma = column->readings == READ_COMMA && !field->point;
+    if (!number_to_json(field->text, field->len, comma ? ',' : '.', number)) {
+        return !comma && convert_parse(column, field->text, field->len, cell);
+    }
+    if (column->key && integer && field->form != FIELD_NUMBER &&
+        (strlen(number) != field->len || memcmp(number, field->text, field->len) != 0)) {
+        *hint = "keys are not reinterpreted, so write the plain number or use a text key";
+        return false;
+    }
+    if (integer && strcmp(number, "NaN") == 0) {
+        *cell = (meshsync_cell){.name = NULL};
+        return true;
+    }
+    if (!convert_parse(column, number, strlen(number), cell)) {
+        return false;
+    }
+    /* Spreadsheets write integers of 12 or more digits as 1.23457E+11. */
+    if (integer && field->form == FIELD_TEXT && strchr(number, 'E') != NULL &&
+        (cell->integer >= INT64_C(100000000000) || cell->integer <= -INT64_C(100000000000))) {
+        *hint = "it was shortened by a spreadsheet, so write all its digits";
+        return false;
+    }
+    return true;
+}
+
+static bool convert_date(struct column *column, const struct notation *notation,
+                         const struct field *field, meshsync_cell *cell, const char **hint)
+{
+    struct date_text date;
+    const bool day = column->type.kind == MESHSYNC_KIND_DATE;
+    const bool plain = date_read(field->text, field->len, DATE_ORDER_UNKNOWN, &date) &&
+                       !date.ordered && (notation->date_order != DATE_ORDER_MDY || !date.local);
+    if (!plain &&
+        !date_read(field->text, field->len,
+                   column->readings == READ_MDY ? DATE_ORDER_MDY : DATE_ORDER_DMY, &date)) {
+        return convert_parse(column, field->text, field->len, cell);
+    }
+    if (date.short_year && notation->date_order == DATE_ORDER_UNKNOWN) {
+        *hint = "to read two-digit years as 1969 to 2068, add " OPTION(
+            "date-order dmy") " or " OPTION("date-order mdy");
+        return false;
+    }
+    return (!day || date.midnight) &&
+           convert_parse(column, date.iso, day ? 10 : strlen(date.iso), cell);
+}
+
+static bool convert_bool(const struct field *field, meshsync_cell *cell)
+{
+    char message[CELL_MESSAGE_BYTES];
+    bool truth = cell_is(field->text, field->len, "t") || cell_is(field->text, field->len, "y");
+    const bool good = truth || cell_is(field->text, field->len, "f") ||
+                      cell_is(field->text, field->len, "n") ||
+                      cell_bool(field->text, field->len, &truth, message);
+    *cell = meshsync_cell_bool(NULL, truth ? 1 : 0);
+    return good;
+}
+
+/* Decodes base64url into the column's scratch memory. */
+static bool convert_base64(struct column *column, const char *text, size_t len, meshsync_cell *cell)
+{
+    static const char alphabet[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    unsigned bits = 0;
+    unsigned count = 0;
+    column->scratch.len = 0;
+    while (len > 0 && text[len - 1] == '=') {
+        len--;
+    }
+    for (size_t i = 0; i < len; i++) {
+        const char *digit = memchr(alphabet, text[i], sizeof alphabet - 1);
+        if (digit == NULL) {
+            return false;
+        }
+        bits = (bits & 0xff) << 6 | (unsigned)(digit - alphabet);
+        count += 6;
+        if (count >= 8 && !text_push(&column->scratch, (char)(bits >> (count -= 8)))) {
+            return false;
+        }
+    }
+    cell->bytes = (meshsync_bytes){(const uint8_t *)column->scratch.data, column->scratch.len};
+    return (bits & ((1U << count) - 1)) == 0 && count < 6;
+}
+
+static void convert_sink(void *user, const void *data, size_t len)
+{
+    struct column *column = user;
+    if (!text_append(&column->scratch, data, len)) {
+        column->digits[0] = 1; /* Tells convert_json() that memory ran out. */
+    }
+}
+
+/* Makes a "json" cell for a json, list or vector column. The library checks and converts it. */
+static bool convert_json(struct column *column, const struct field *field, meshsync_cell *cell)
+{
+    struct list_shape shape;
+    const char *text = field->text;
+    const size_t len = cell_trim(&text, field->len);
+    bool good = true;
+    if (column->type.kind != MESHSYNC_KIND_JSON || column->type.lists > 0) {
+        if (!list_read(text, len, &column->scratch, &shape)) {
+            return len > 0 && text[0] == '[' && column->type.kind == MESHSYNC_KIND_JSON;
+        }
+    } else if (field->form == FIELD_STRING) {
+        json_t *string = json_stringn(field->text, field->len);
+        column->scratch.len = 0;
+        column->digits[0] = 0;
+        if (string != NULL) {
+            json_write(string, JSON_ONE_LINE, convert_sink, column);
+        }
+        good = string != NULL && column->digits[0] == 0;
+        json_decref(string);
+    } else {
+        return true;
+    }
+    cell->bytes = (meshsync_bytes){(const uint8_t *)column->scratch.data, column->scratch.len};
+    return good;
+}
+
+/* Makes the text of a key from a JSON number or boolean, as the library does for other sources. */
+static bool convert_key(struct column *column, const struct field *field, meshsync_cell *cell)
+{
+    char text[CELL_NUMBER_BYTES_MAX];
+    size_t len = sizeof text;
+    meshsync_cell value;
+    const bool number = field->form == FIELD_NUMBER;
+    if (number && (strpbrk(field->text, ".eE") == NULL || field->len > 24)) {
+        return true;
+    }
+    column->scratch.len = 0;
+    const bool good =
+        scalar_parse(field->text, number ? MESHSYNC_KIND_F8 : MESHSYNC_KIND_BOOL, &value) &&
+        meshsync_cell_text(&value, text, &len, NULL) == MESHSYNC_OK &&
+        text_append(&column->scratch, text, len);
+    cell->bytes = (meshsync_bytes){(const uint8_t *)column->scratch.data, column->scratch.len};
+    return good;
+}
+
+static bool convert_value(struct column *column, const struct notation *notation,
+                          const struct field *field, meshsync_cell *cell, const char **hint)
+{
+    char iso[DATE_TEXT_BYTES];
+    const int32_t kind = column_cell_kind(column);
+    const bool text = field->form == FIELD_TEXT || field->form == FIELD_STRING;
+    struct field trimmed = *field;
+    *cell = (meshsync_cell){.type.kind = kind, .bytes = {(const uint8_t *)field->text, field->len}};
+    if (kind == MESHSYNC_KIND_STR) {
+        /* A JSON number that no numeric type holds keeps its digits. */
+        return text ||
+               (column->key ? convert_key(column, field, cell) : field->form == FIELD_NUMBER);
+    }
+    trimmed.len = cell_trim(&trimmed.text, field->len);
+    switch (kind) {
+    case MESHSYNC_KIND_JSON: return convert_json(column, field, cell);
+    case MESHSYNC_KIND_BOOL: return convert_bool(field, cell);
+    case MESHSYNC_KIND_BYTES:
+        if (field->form == FIELD_TEXT) {
+            return strncmp(field->text, "b64:", 4) != 0 ||
+                   convert_base64(column, field->text + 4, field->len - 4, cell);
+        }
+        return text && convert_base64(column, field->text, field->len, cell);
+    case MESHSYNC_KIND_TIME:
+    case MESHSYNC_KIND_TIME_NS:
+    case MESHSYNC_KIND_DATE: return text && convert_date(column, notation, &trimmed, cell, hint);
+    case MESHSYNC_KIND_TIME_OF_DAY:
+    case MESHSYNC_KIND_DURATION:
+    case MESHSYNC_KIND_DURATION_NS:
+        if ((kind == MESHSYNC_KIND_TIME_OF_DAY ? clock_read : duration_read)(trimmed.text,
+                                                                             trimmed.len, iso)) {
+            return convert_parse(column, iso, strlen(iso), cell);
+        }
+        return text && convert_parse(column, trimmed.text, trimmed.len, cell);
+    default: return convert_number(column, &trimmed, cell, hint);
+    }
+}
+
+static bool convert_is_missing(const struct column *column, const struct notation *notation,
+                               const struct field *field)
+{
+    const int32_t kind = column_cell_kind(column);
+    if (column->key) {
+        return field->form == FIELD_ABSENT || cell_is(field->text, field->len, "");
+    }
+    const bool json = column->type.kind == MESHSYNC_KIND_JSON && column->type.lists == 0;
+    const bool text = kind == MESHSYNC_KIND_STR || kind == MESHSYNC_KIND_BYTES ||
+                      (json && field->len > 0) || (json && field->form == FIELD_STRING);
+    return field_is_missing(field, notation, !text);
+}
+
+bool column_convert(struct column *column, const struct notation *notation,
+                    const struct field *field, meshsync_cell *cell,
+                    char message[COLUMN_MESSAGE_BYTES])
+{
+    char shown[CELL_SHOWN_BYTES];
+    char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
+    const char *hint =
+        column->key
+            ? "correct the key"
+            : "correct it, or name it with " OPTION("missing TEXT") " if it marks a missing value";
+    if (convert_is_missing(column, notation, field)) {
+        *cell = (meshsync_cell){.name = NULL};
+        return true;
+    }
+    if (convert_value(column, notation, field, cell, &hint)) {
+        return true;
+    }
+    (void)snprintf(message, COLUMN_MESSAGE_BYTES, "the value '%s' does not fit the type %s: %s",
+                   cell_show(field->text, field->len, shown),
+                   meshsync_type_format(&column->type, type), hint);
+    return false;
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Loads a CSV, JSON or JSON lines file into a table, in bounded memory. The first pass over the
+ * file infers the types of undeclared columns. The second pass checks every row, and the third
+ * writes the rows. Both hand an Arrow stream to meshsync_table_load(). */
+#ifndef READER_FILE_LOAD_H
+#define READER_FILE_LOAD_H
+
+#include <meshsync/arrow.h>
+
+#include "reader/file_rows.h"
+
+enum { FILE_MESSAGE_BYTES = 1024 };
+
+/* Computes a row's key: one "bytes" cell, or a cell of the exact type of each column of a typed key. The cells that it stores in `key` must stay valid until its next call.
+ * Returns false to cancel the load. */
+typedef bool (*file_key_fn)(void *user, const meshsync_cell *cells, size_t count,
+                            meshsync_cell *key);
+
+struct file_load {
+    /* Set by the caller. */
+    struct file_input input;   /* csv.key and csv.keyless are derived from the key. */
+    struct notation notation;  /* Only the user's choices. */
+    meshsync_table_info table; /* The table's columns and key, which must outlive the load. */
+    file_key_fn key_fn;        /* Used instead of key columns, or NULL. It receives input.user. */
+    bool exported;             /* True to recognize the rows of 'meshnode export'. */
+
+    /* Set by the load. */
+    struct csv_notes notes;
+    uint64_t bytes;
+    bool marked;       /* True if the encoding was detected from the input. */
+    bool plain_values; /* True if `exported` is set and the file holds keys with values that are not
+                          simply rows. The load then fails without writing. */
+    char message[FILE_MESSAGE_BYTES]; /* The reason for a failure. */
+};
+
+/* `options` are those of meshsync_table_load(). Without key columns or a key function, the key is
+ * the table's typed key, or the column "key". */
+meshsync_status file_load(struct file_load *load, meshsync_table *table,
+                          const meshsync_load_options *options, meshsync_load_report *report);
+
+#endif

@@ -1,0 +1,377 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Infers the type and the notation of a column from all of its fields. A column gets a type other
+ * than text only if that alters none of its values. */
+#include <stdio.h>
+#include <string.h>
+
+#include "reader/column.h"
+
+enum trait {
+    TRAIT_FLOAT = 1,
+    TRAIT_NOT_I8 = 2,
+    TRAIT_NOT_U8 = 4,
+    TRAIT_NOT_F8 = 8,
+    TRAIT_PLAIN = 16, /* A number that does not resemble a phone number, address or code. */
+    TRAIT_CLOCK = 32,
+    TRAIT_NANOS = 64,
+    TRAIT_NOT_NS = 128,
+    TRAIT_RAGGED = 256
+};
+
+/* A double preserves 15 decimal digits, and 17 identify it. */
+enum { EXACT_DIGITS = 15, DOUBLE_DIGITS = 17 };
+
+void column_init(struct column *column, const char *name, const meshsync_type *declared)
+{
+    *column = (struct column){.name = name, .readings = READ_ANY, .declared = declared != NULL};
+    if (declared != NULL) {
+        const int32_t kind = declared->kind;
+        const bool scalar = declared->lists == 0 && declared->dims_count == 0;
+        const bool number =
+            (kind >= MESHSYNC_KIND_I1 && kind <= MESHSYNC_KIND_F8) || kind == MESHSYNC_KIND_DECIMAL;
+        const bool date = kind >= MESHSYNC_KIND_TIME && kind <= MESHSYNC_KIND_DATE;
+        column->type = *declared;
+        column->readings = !scalar ? 0 : number ? READ_NUMBER : date ? READ_DATE : 0;
+    }
+}
+
+void column_fini(struct column *column)
+{
+    text_fini(&column->scratch);
+}
+
+static void infer_sample(struct column_sample *sample, const struct field *field, uint64_t line)
+{
+    if (sample->line == 0) {
+        sample->line = line;
+        (void)cell_show(field->text, field->len, sample->text);
+    }
+}
+
+/* Copies the significant digits of a number, and returns how many there are. */
+static size_t infer_digits(const char *number, char *digits)
+{
+    size_t count = 0;
+    for (; *number != '\0' && *number != 'e' && *number != 'E'; number++) {
+        if ((*number >= '1' && *number <= '9') || (*number == '0' && count > 0)) {
+            digits[count++] = *number;
+        }
+    }
+    while (count > 0 && digits[count - 1] == '0') {
+        count--;
+    }
+    return count;
+}
+
+/* Returns true if a double keeps all digits of the number, or was printed to produce them. */
+static bool infer_fits_double(const char *number, bool integer)
+{
+    char digits[CELL_NUMBER_BYTES_MAX + 1];
+    char printed[2 * CELL_NUMBER_BYTES_MAX];
+    char again[2 * CELL_NUMBER_BYTES_MAX];
+    meshsync_cell cell;
+    const size_t whole = strcspn(number, ".eE");
+    const size_t count = infer_digits(number, digits);
+    const bool enough = whole <= EXACT_DIGITS && count <= DOUBLE_DIGITS;
+    if (enough && strpbrk(number, "eE") == NULL) {
+        return true;
+    }
+    if (!scalar_parse(number, MESHSYNC_KIND_F8, &cell) || (cell.real == 0 && count > 0)) {
+        return false;
+    }
+    if (enough || count == 0) {
+        return true;
+    }
+    (void)snprintf(printed, sizeof printed, "%.*e", (int)(integer ? whole : count) - 1, cell.real);
+    return infer_digits(printed, again) == count && memcmp(digits, again, count) == 0;
+}
+
+/* Returns true for the integers 555 123 456 and 192.168.100.200, and for the float 12E3. */
+static bool infer_resembles_code(const char *text, size_t len, const char *number)
+{
+    const char *exponent = strpbrk(number, "eE");
+    size_t dots = 0;
+    if (strchr(number, '.') != NULL || exponent != NULL) {
+        return strchr(number, '.') == NULL && exponent[1] != '-' && exponent[1] != '+';
+    }
+    for (size_t i = 0; i < len; i++) {
+        dots += text[i] == '.' ? 1 : 0;
+    }
+    return dots == 3 || (memchr(text, ' ', len) != NULL && strlen(number) > 6);
+}
+
+static unsigned infer_traits(const char *text, size_t len, const char *number)
+{
+    meshsync_cell cell;
+    if (strpbrk(number, "NI") != NULL) {
+        return TRAIT_FLOAT; /* Alone, "Nan" or "inf" is no evidence of a numeric column. */
+    }
+    const bool integer = strpbrk(number, ".eE") == NULL;
+    unsigned traits = integer && strcmp(number, "-0") != 0 ? 0 : TRAIT_FLOAT;
+    traits |= infer_resembles_code(text, len, number) ? 0 : TRAIT_PLAIN;
+    traits |= number[0] == '-' ? TRAIT_NOT_U8 : 0;
+    if (integer && strlen(number) <= EXACT_DIGITS) {
+        return traits;
+    }
+    if (integer) {
+        traits |= scalar_parse(number, MESHSYNC_KIND_I8, &cell) ? 0 : TRAIT_NOT_I8;
+        traits |= scalar_parse(number, MESHSYNC_KIND_U8, &cell) ? 0 : TRAIT_NOT_U8;
+    }
+    return traits | (infer_fits_double(number, integer) ? 0 : TRAIT_NOT_F8);
+}
+
+/* Each of these functions returns the readings that the value allows. It sets *differs if they
+ * give different results. */
+static unsigned infer_number(struct column *column, const char *text, size_t len, bool *differs)
+{
+    char numbers[2][CELL_NUMBER_BYTES_MAX + 1];
+    const size_t sign = text[0] == '-' ? 1 : 0;
+    const bool padded =
+        len > sign + 1 && text[sign] == '0' && strchr(".,eE", text[sign + 1]) == NULL;
+    const bool dangling = text[len - 1] == '.' || text[len - 1] == ',';
+    unsigned allowed = 0;
+    if (!column->declared && (padded || dangling || text[0] == '+')) {
+        return 0;
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        if ((column->readings & (READ_POINT << i)) != 0 &&
+            number_to_json(text, len, ".,"[i], numbers[i])) {
+            allowed |= READ_POINT << i;
+            column->traits[i] |= column->declared ? 0 : infer_traits(text, len, numbers[i]);
+        }
+    }
+    *differs = allowed == READ_NUMBER && strcmp(numbers[0], numbers[1]) != 0;
+    return allowed;
+}
+
+static unsigned infer_date(struct column *column, const struct notation *notation,
+                           const struct field *field, bool *differs)
+{
+    struct date_text date;
+    meshsync_cell cell;
+    unsigned allowed = 0;
+    if (date_read(field->text, field->len, DATE_ORDER_UNKNOWN, &date) && !date.ordered) {
+        allowed = READ_DATE;
+    } else {
+        struct date_text other;
+        allowed |= date_read(field->text, field->len, DATE_ORDER_DMY, &date) ? READ_DMY : 0;
+        allowed |= date_read(field->text, field->len, DATE_ORDER_MDY, &other) ? READ_MDY : 0;
+        date = allowed == READ_MDY ? other : date;
+        *differs = allowed == READ_DATE;
+    }
+    const bool unsure = date.short_year && notation->date_order == DATE_ORDER_UNKNOWN;
+    if (allowed == 0 ||
+        (!column->declared && (unsure || (field->form == FIELD_STRING && date.local)))) {
+        return 0;
+    }
+    column->traits[0] |=
+        (date.has_clock ? TRAIT_CLOCK : 0U) | (date.nanoseconds ? TRAIT_NANOS : 0U);
+    const bool remote = strncmp(date.iso, "1678", 4) < 0 || strncmp(date.iso, "2261", 4) > 0;
+    if (remote && !scalar_parse(date.iso, MESHSYNC_KIND_TIME_NS, &cell)) {
+        column->traits[0] |= TRAIT_NOT_NS;
+    }
+    return allowed;
+}
+
+static unsigned infer_list(struct column *column, const struct field *field)
+{
+    struct list_shape shape;
+    if (!list_read(field->text, field->len, &column->scratch, &shape)) {
+        return 0;
+    }
+    column->list.count = column->values == 0 ? shape.count : column->list.count;
+    column->list.items |= shape.items;
+    column->traits[0] |= shape.count != column->list.count ? TRAIT_RAGGED : 0;
+    return READ_LIST;
+}
+
+/* Returns true for the words that programs and spreadsheets write for booleans. */
+static bool infer_is_bool(const struct field *field)
+{
+    char message[CELL_MESSAGE_BYTES];
+    bool truth = false;
+    return field->len > 3 && cell_bool(field->text, field->len, &truth, message);
+}
+
+static unsigned infer_readings(struct column *column, const struct notation *notation,
+                               const struct field *field, bool *differs)
+{
+    const bool text = field->form == FIELD_TEXT;
+    const bool string = field->form == FIELD_STRING;
+    unsigned allowed = 0;
+    if ((column->readings & READ_NUMBER) != 0 && (text || field->form == FIELD_NUMBER)) {
+        allowed = infer_number(column, field->text, field->len, differs);
+        allowed &= field->point && *differs ? READ_POINT : READ_NUMBER;
+    } else if ((column->readings & READ_NUMBER) != 0 && string && column->declared) {
+        allowed = infer_number(column, field->text, field->len, differs);
+    }
+    if (allowed == 0 && (column->readings & READ_DATE) != 0 && (text || string)) {
+        allowed = infer_date(column, notation, field, differs);
+    }
+    if (allowed == 0 && (column->readings & READ_LIST) != 0 && !string) {
+        allowed = infer_list(column, field);
+    }
+    if (allowed == 0 && (column->readings & READ_BOOL) != 0 && !string && infer_is_bool(field)) {
+        allowed = READ_BOOL;
+    }
+    return allowed;
+}
+
+void column_observe(struct column *column, const struct notation *notation,
+                    const struct field *field, uint64_t line)
+{
+    struct field trimmed = *field;
+    bool differs = false;
+    if ((column->readings == 0 && (column->declared || field->form == FIELD_TEXT)) ||
+        field_is_missing(field, notation, true)) {
+        return;
+    }
+    trimmed.len = cell_trim(&trimmed.text, field->len);
+    if (trimmed.len == 0) {
+        return;
+    }
+    const unsigned allowed =
+        column->readings & infer_readings(column, notation, &trimmed, &differs);
+    /* In a declared column, a value that allows no reading fails when it is converted. */
+    column->readings = allowed == 0 && column->declared ? column->readings : allowed;
+    if (differs) {
+        infer_sample(&column->ambiguous, field, line);
+    }
+    if (column->forms != 0 && (column->forms & (1U << field->form)) == 0) {
+        infer_sample(&column->mixed, field, line);
+    }
+    column->forms |= 1U << field->form;
+    column->values++;
+}
+
+/* Returns the kind of the numbers under one decimal separator, or 0 if they must stay text. */
+static int32_t infer_number_kind(const struct column *column, unsigned reading)
+{
+    const unsigned traits = column->traits[reading == READ_COMMA ? 1 : 0];
+    if ((traits & TRAIT_PLAIN) == 0 && column->forms != 1U << FIELD_NUMBER) {
+        return 0;
+    }
+    if ((traits & TRAIT_FLOAT) != 0) {
+        return (traits & TRAIT_NOT_F8) == 0 ? MESHSYNC_KIND_F8 : 0;
+    }
+    return (traits & TRAIT_NOT_I8) == 0   ? MESHSYNC_KIND_I8
+           : (traits & TRAIT_NOT_U8) == 0 ? MESHSYNC_KIND_U8
+                                          : 0;
+}
+
+unsigned column_shown(const struct column *column)
+{
+    const unsigned reading = column->readings;
+    const bool number = (reading == READ_POINT || reading == READ_COMMA) &&
+                        (column->declared || infer_number_kind(column, reading) != 0);
+    return number || reading == READ_DMY || reading == READ_MDY ? reading : 0;
+}
+
+/* Returns a type of kind 0 if the lists must stay text or JSON. */
+static meshsync_type infer_list_type(const struct column *column)
+{
+    const unsigned items = column->list.items & ~(unsigned)LIST_NULLS;
+    const bool floats = (items & ~(unsigned)LIST_INTEGERS) == LIST_FLOATS;
+    const bool json = column->forms == 1U << FIELD_ARRAY;
+    if (floats && items == column->list.items && (column->traits[0] & TRAIT_RAGGED) == 0 &&
+        column->list.count > 1) {
+        return (meshsync_type){
+            .kind = MESHSYNC_KIND_F8, .dims_count = 1, .shape = {(uint32_t)column->list.count}};
+    }
+    const int32_t kind = floats ? MESHSYNC_KIND_F8
+                         : (items & ~(unsigned)LIST_LONG_INTEGERS) == LIST_INTEGERS
+                             ? MESHSYNC_KIND_I8
+                         : json && items == LIST_STRINGS ? MESHSYNC_KIND_STR
+                         : json && items == LIST_BOOLS   ? MESHSYNC_KIND_BOOL
+                                                         : 0;
+    return (meshsync_type){.kind = kind, .lists = kind != 0 ? 1 : 0};
+}
+
+static meshsync_type infer_type(const struct column *column)
+{
+    const unsigned traits = column->traits[0];
+    meshsync_type type = {.kind = 0};
+    if (column->values == 0) {
+        type.kind = MESHSYNC_KIND_STR;
+    } else if ((column->readings & READ_NUMBER) != 0) {
+        type.kind = infer_number_kind(column, column->readings);
+    } else if ((column->readings & READ_DATE) != 0) {
+        type.kind = (traits & TRAIT_CLOCK) == 0    ? MESHSYNC_KIND_DATE
+                    : (traits & TRAIT_NANOS) == 0  ? MESHSYNC_KIND_TIME
+                    : (traits & TRAIT_NOT_NS) == 0 ? MESHSYNC_KIND_TIME_NS
+                                                   : 0;
+    } else if (column->readings == READ_LIST) {
+        type = infer_list_type(column);
+    } else if (column->readings == READ_BOOL) {
+        type.kind = MESHSYNC_KIND_BOOL;
+    }
+    if (type.kind == 0) {
+        const bool nested = (column->forms & (1U << FIELD_ARRAY | 1U << FIELD_OBJECT)) != 0;
+        type.kind = nested ? MESHSYNC_KIND_JSON : MESHSYNC_KIND_STR;
+    }
+    return type;
+}
+
+/* Chooses between two readings: by the user's option, else by the other columns. Returns false if
+ * the choice matters and cannot be made. */
+static bool infer_choose(struct column *column, unsigned pair, unsigned given, unsigned shown)
+{
+    const unsigned first = pair & (pair >> 1);
+    if ((column->readings & pair) == 0 || column->values == 0) {
+        return true;
+    }
+    if (given != 0 && (column->forms & 1U << FIELD_NUMBER) == 0) {
+        const bool contradicted = (column->readings & given) == 0;
+        column->readings = given;
+        /* Keep the type, so that the conversion reports the value that contradicts the option. */
+        if (contradicted && pair == READ_NUMBER) {
+            column->traits[given == READ_COMMA] = column->traits[given != READ_COMMA];
+        }
+    } else if (column->readings == pair && column->ambiguous.line == 0) {
+        column->readings = first;
+    } else if (column->readings == pair) {
+        column->readings = (shown & pair) != 0 ? shown & pair : pair;
+    }
+    return column->readings != pair;
+}
+
+uint64_t column_decide(struct column *column, const struct notation *notation,
+                       char message[COLUMN_MESSAGE_BYTES])
+{
+    const unsigned decimal = notation->decimal == '.'   ? READ_POINT
+                             : notation->decimal == ',' ? READ_COMMA
+                                                        : 0;
+    const unsigned order = notation->date_order == DATE_ORDER_DMY   ? READ_DMY
+                           : notation->date_order == DATE_ORDER_MDY ? READ_MDY
+                                                                    : 0;
+    /* In a comma-separated file, 1.234 has a decimal point unless a column shows otherwise. */
+    const bool point = notation->separator == ',' && strchr(column->ambiguous.text, '.') != NULL &&
+                       (notation->shown & READ_COMMA) == 0;
+    if (!infer_choose(column, READ_NUMBER, decimal, point ? READ_POINT : notation->shown)) {
+        (void)snprintf(message, COLUMN_MESSAGE_BYTES,
+                       "the value '%s' is ambiguous: give the decimal separator with " OPTION(
+                           "decimal .") " or " OPTION("decimal ,"),
+                       column->ambiguous.text);
+        return column->ambiguous.line;
+    }
+    if (!infer_choose(column, READ_DATE, order, notation->shown)) {
+        (void)snprintf(
+            message, COLUMN_MESSAGE_BYTES,
+            "the date '%s' is ambiguous: add " OPTION(
+                "date-order dmy") " if the day comes first, or " OPTION("date-order mdy"),
+            column->ambiguous.text);
+        return column->ambiguous.line;
+    }
+    if (column->declared) {
+        return 0;
+    }
+    if (column->mixed.line != 0) {
+        (void)snprintf(message, COLUMN_MESSAGE_BYTES,
+                       "the value '%s' has another JSON type than the earlier ones: correct it, "
+                       "name it with " OPTION("missing TEXT") ", or declare the column as json",
+                       column->mixed.text);
+        return column->mixed.line;
+    }
+    column->type = infer_type(column);
+    return 0;
+}
