@@ -409,6 +409,11 @@ static meshsync_status load_run(struct load *load, meshsync_table *table,
     if (load->rows_count == 0) {
         return MESHSYNC_OK;
     }
+    const bool only_key = load->count == load->options.key_count && load->columns[0].key;
+    if (only_key && info->columns_count + info->key_count == 0) {
+        (void)load_fail(load, 1, NULL, "the file needs at least one column besides the key");
+        return MESHSYNC_E_INVALID;
+    }
     for (size_t i = 0; i < parts; i++) {
         (void)snprintf(load->key_names[i], sizeof load->key_names[i], "key (part %zu)", i + 1);
         load->key[load->options.key_count++] = load->key_names[i];

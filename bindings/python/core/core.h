@@ -421,6 +421,7 @@ int core_add_access(PyObject *module);
 int core_add_tags(PyObject *module);
 int core_add_diff(PyObject *module);
 int core_add_undo(PyObject *module);
+int core_add_load(PyObject *module);
 int core_add_compact(PyObject *module);
 int core_add_erase(PyObject *module);
 

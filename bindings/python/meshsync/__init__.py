@@ -28,6 +28,7 @@ from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table,
 from ._open import open, restore, shrink
 from ._policy import Policy
 from ._table import Entry
+from ._table_load import LoadResult
 from ._tags import Tag
 from ._txn import Txn
 from ._undo import Undone
@@ -42,9 +43,9 @@ __all__ = [
     "Access", "ArgumentWarning", "Busy", "ByColumn", "Change", "ClockWrong", "Closed", "Columns",
     "Compacted", "Conflict", "Contested", "Corrupt", "Counters", "Decision", "Difference",
     "DiskFull", "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension",
-    "Fields", "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit", "Locked", "Maps",
-    "MergeMissing", "Node", "NotFound", "Op", "Policy", "ReadOnly", "RecoveryKey", "Refused",
-    "Revoked", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Txn", "Undone",
-    "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean", "open", "restore",
-    "shrink",
+    "Fields", "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit", "LoadResult",
+    "Locked", "Maps", "MergeMissing", "Node", "NotFound", "Op", "Policy", "ReadOnly", "RecoveryKey",
+    "Refused", "Revoked", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Txn",
+    "Undone", "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean", "open",
+    "restore", "shrink",
 ]

@@ -55,6 +55,11 @@ def diff(space: Space, before: str | None, after: str | None, table: str | None,
          prefix: str | bytes, /) -> object: ...
 def diff_next(space: Space, diff: object, tables: Callable[[str, int], Table],
               /) -> tuple[int, str, tuple[Any, Any], tuple[Any, Any]] | None: ...
+def load(table: Table, source: object, key: tuple[str, ...],
+         options: tuple[int, int, int, bool, bool, int],
+         lineage: tuple[str | None, str | None, str | None, tuple[str, ...], tuple[str, ...]],
+         progress: Callable[[int], object], reports: list[tuple[int, int, str, str]],
+         /) -> None: ...
 def undo(space: Space, selection: tuple[str | None, str | None, str | None, str | None, str | None,
                                         str | None, str, str | None, bool],
          mass: bool = ..., load: str | None = ..., /) -> tuple[

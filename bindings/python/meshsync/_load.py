@@ -1,230 +1,224 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Reads the input of Table.load(): data frames, Arrow tables, CSV files and dicts."""
+"""Turns pandas frames, dicts of columns and iterables of dicts into input for the loader."""
 
 from __future__ import annotations
 
-import csv
-import gzip
-import os
+import pickle
+import reprlib
 import sys
+import tempfile
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from datetime import datetime
-from operator import itemgetter
-from typing import Any, TextIO, cast
+from contextlib import ExitStack
+from dataclasses import dataclass
+from functools import partial
+from itertools import chain, islice
+from typing import Any, NamedTuple
 
-from ._errors import Invalid
-from ._messages import counted
-from ._schema import Schema, kind_of
+from ._errors import Invalid, WrongType
+from ._load_column import Array, Column, is_array, python_values
 
-Progress = bool | Callable[[int, int | None], object]
+KeyFunction = Callable[[dict[str, Any]], Any]
+# The number of rows, and the values of each column that these rows have.
+Slice = tuple[int, dict[str, Any]]
 
-
-def progress_reporter(progress: Progress, total: int | None) -> Callable[[int], object] | None:
-    """Return a callback that takes the number of rows written so far, or None for no progress."""
-    if progress is False:
-        return None
-    if callable(progress):
-        return lambda count: progress(count, total)
-    try:
-        from tqdm.auto import tqdm
-    except ImportError:
-        def line(count: int) -> None:
-            part = f" of {total}" if total else ""
-            end = "\n" if count == total else ""
-            print(f"\r{count}{part} rows", end=end, file=sys.stderr, flush=True)
-        return line
-    bar = tqdm(total=total, unit=" rows")
-
-    def show(count: int) -> None:
-        bar.update(count - bar.n)
-        if count == total:
-            bar.close()
-    return show
+_SLICE_ROWS = 16384
+_SLICE_CELLS = 2**19  # Bounds the memory of a slice of a wide frame, or of one with embeddings.
+_SPOOL_BYTES = 2**24  # An iterator that yields more than this is buffered on disk.
 
 
-class Source:
-    """Input rows in a common form: column names, row tuples, row count and column types."""
+@dataclass
+class Target:
+    """What the readers need to know about the table and the key."""
 
-    def __init__(self, names: Sequence[str], rows: Iterable[Sequence[Any]], total: int | None,
-                 kinds: Mapping[str, str] | None = None) -> None:
-        self.names = list(names)
-        self.rows = rows
-        self.total = total
-        self.kinds = kinds
+    columns: dict[str, str]
+    key_kinds: tuple[str, ...]
+    key: tuple[str, ...]
+    """The input columns that form the key. For a key function, the names of its results."""
+    function: KeyFunction | None
+    cleanup: ExitStack
+
+    def check_names(self, names: Iterable[str]) -> None:
+        """Refuse an input that would give the table no columns at all."""
+        if not (self.columns or self.key_kinds) and set(names) == set(self.key):
+            raise Invalid("the input needs at least one column besides the key")
+
+    def key_parts(self, row: dict[str, Any]) -> tuple[Any, ...]:
+        """Call the key function, and return one value for each part of the key."""
+        assert self.function is not None
+        key = self.function(row)
+        if len(self.key) == 1:
+            return key if self.key_kinds and isinstance(key, tuple) and len(key) == 1 else (key,)
+        if key is not None and not (isinstance(key, tuple) and len(key) == len(self.key)):
+            raise WrongType(f"the key function returned {reprlib.repr(key)}, but the table's key "
+                            f"is a tuple of {len(self.key)} values")
+        return key or (None,) * len(self.key)
+
+    def key_columns(self, rows: Iterable[dict[str, Any]]) -> dict[str, list[Any]]:
+        """Return the results of the key function as columns."""
+        keys = [self.key_parts(row) for row in rows]
+        return {name: [key[at] for key in keys] for at, name in enumerate(self.key)}
 
 
-def _from_pandas(frame: Any) -> Source:
+class Source(NamedTuple):
+    """Input for the loader."""
+
+    open: Callable[[], Any]
+    """Returns the source argument of _core.load()."""
+    total: int | None = None
+    check: bool = False
+    """Whether to read the input once more, to check all of it before anything is written."""
+
+
+def slice_rows(cells: int) -> int:
+    """Return how many rows of this many cells to convert at a time."""
+    return max(1, min(_SLICE_ROWS, _SLICE_CELLS // max(1, cells)))
+
+
+def _cells(row: Iterable[Any]) -> int:
+    return sum(value.size if is_array(value) else len(value) if isinstance(value, (list, tuple))
+               else len(value) // 16 + 1 if isinstance(value, (str, bytes)) else 1 for value in row)
+
+
+def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target) -> Source:
+    """Infer the types from all slices, and return a source that encodes them."""
+    columns: dict[str, Column] = {}
+    keys: list[dict[str, list[Any]]] = []
+    total = 0
+    for count, values in slices():
+        if target.function is not None:
+            rows = zip(*map(python_values, values.values())) if values else [()] * count
+            absent = dict.fromkeys([*target.columns, *columns.keys() - set(target.key)])
+            keys.append(target.key_columns(absent | dict(zip(values, row)) for row in rows))
+            values = values | keys[-1]
+        for name, part in values.items():
+            if name not in columns:
+                columns[name] = _column(name, target)
+                columns[name].gaps = total > 0
+            columns[name].observe(part, range(total, total + count))
+        for name in columns.keys() - values.keys():
+            columns[name].gaps = True
+        total += count
+    target.check_names(columns)
+    for column in columns.values():
+        column.decide()
+
+    def batches() -> Iterator[Array]:
+        start = 0
+        for number, (count, values) in enumerate(slices()):
+            values = values | keys[number] if keys else values
+            yield (count, 0, (None,), tuple(
+                column.encode(values[name] if name in values else [None] * count, start)
+                for name, column in columns.items()))
+            start += count
+
+    schema = (b"+s", b"", None, tuple(column.field() for column in columns.values()))
+    return Source(lambda: (schema, batches()), total)
+
+
+def _column(name: Any, target: Target) -> Column:
+    if not isinstance(name, str):
+        raise TypeError(f"column names must be str, not {name!r}")
+    if "\0" in name:
+        raise Invalid(f"the column name {name!r} contains a zero byte: rename the column")
+    key = name in target.key
+    declared = dict(zip(target.key, target.key_kinds)).get(name) or target.columns.get(name, "")
+    return Column(name, declared, key=key, text_key=key and not declared)
+
+
+def _pandas_values(series: Any) -> Any:
+    """Return a part of a pandas column as a masked array or a list."""
+    numpy = sys.modules["numpy"]
+    dtype, absent = series.dtype, numpy.asarray(series.isna())
+    if str(dtype).startswith("datetime64") and getattr(dtype, "tz", None) is not None:
+        return series.dt.tz_convert("UTC").dt.tz_localize(None).to_numpy()
+    if isinstance(dtype, numpy.dtype) and dtype.kind != "O":
+        return numpy.ma.array(series.to_numpy(), mask=absent)
+    plain = getattr(dtype, "numpy_dtype", None)
+    if plain is not None and plain.kind in "biuf":
+        return numpy.ma.array(series.to_numpy(plain, na_value=plain.type(0)), mask=absent)
+    values = series.astype(object).tolist()
+    for at in numpy.flatnonzero(absent).tolist():
+        values[at] = None
+    return values
+
+
+def from_pandas(frame: Any, target: Target) -> Source:
+    """Read a DataFrame. Its index counts as columns if it has names."""
+    frame = frame.to_frame() if frame.ndim == 1 else frame
     if not all(isinstance(name, (str, type(None))) for name in [*frame.columns,
                                                                  *frame.index.names]):
         raise TypeError("the column and index names of a DataFrame must be str")
-    if any(frame.index.names):
-        frame = frame.reset_index()
-    columns, kinds = [], {}
-    for name in frame.columns:
-        column = frame[name]
-        if column.dtype.kind == "M":
-            # Naive times are treated as UTC, as in numpy.
-            column = column.dt.tz_convert("UTC").dt.tz_localize(None) if getattr(
-                column.dt, "tz", None) else column
-            kinds[name] = "time"
-            values = column.astype("datetime64[us]").astype("int64").astype(object)
-        else:
-            numpy_name = getattr(column.dtype, "numpy_dtype", column.dtype)
-            values = column.astype(object)
-            kinds[name] = (kind_of(numpy_name) if column.dtype.kind != "O" else
-                           kind_of(type(next(iter(column.dropna()), ""))))
-        if column.dtype.kind not in "fiub" or kinds[name] not in ("f4", "f8"):
-            values = values.where(column.notna(), None)
-        columns.append(values.tolist())
-    return Source(frame.columns, zip(*columns), len(frame), kinds)
+    if frame.columns.has_duplicates:
+        raise Invalid(f"the input has several columns named "
+                      f"{frame.columns[frame.columns.duplicated()][0]!r}: rename or drop them")
+    step = slice_rows(_cells(frame.iloc[0]) if len(frame) else 1)
+
+    def slices() -> Iterator[Slice]:
+        for start in range(0, len(frame), step):
+            part = frame.iloc[start:start + step]
+            part = part.reset_index() if any(frame.index.names) else part
+            yield len(part), {name: _pandas_values(series) for name, series in part.items()}
+    return _from_slices(slices, target)
 
 
-def _from_polars(frame: Any) -> Source:
-    names = {"Float32": "f4", "Float64": "f8", "Int8": "i1", "Int16": "i2", "Int32": "i4",
-             "Int64": "i8", "UInt8": "u1", "UInt16": "u2", "UInt32": "u4", "UInt64": "i8",
-             "Boolean": "bool", "String": "str", "Utf8": "str", "Categorical": "str", "Enum": "str",
-             "Binary": "bytes", "Datetime": "time"}
-    import polars
+def from_columns(frame: Mapping[str, Any], target: Target) -> Source:
+    """Read a dict of sequences, numpy arrays or Series."""
+    for name, column in frame.items():
+        if isinstance(column, (str, bytes, Mapping, set)) or not hasattr(column, "__len__"):
+            raise TypeError(f"column {name!r} is {reprlib.repr(column)}, not a sequence of values: "
+                            "to load one row, pass [row]")
+    lengths = {name: len(column) for name, column in frame.items()}
+    if len(set(lengths.values())) > 1:
+        raise Invalid(f"the columns have different lengths, {lengths}: pad them with None")
+    total = next(iter(lengths.values()), 0)
+    columns = {name: column if is_array(column) or hasattr(column, "iloc") else
+               column.to_pylist() if hasattr(column, "to_pylist") else
+               column.to_list() if hasattr(column, "to_list") else
+               column.__array__() if hasattr(column, "__array__") else
+               column if isinstance(column, (list, tuple, range)) else list(column)
+               for name, column in frame.items()}
+    step = slice_rows(_cells(next(iter(column), None) for column in columns.values()))
 
-    kinds = {}
-    for name, dtype in frame.schema.items():
-        kinds[name] = names.get(type(dtype).__name__, names.get(str(dtype), str(dtype)))
-        if kinds[name] == "time":
-            frame = frame.with_columns(polars.col(name).dt.epoch("us"))
-    return Source(frame.columns, frame.iter_rows(), frame.height, kinds)
-
-
-def _from_arrow(table: Any) -> Source:
-    if hasattr(table, "read_all"):
-        table = table.read_all()
-    names = {"float": "f4", "double": "f8", "int8": "i1", "int16": "i2", "int32": "i4",
-             "int64": "i8", "uint8": "u1", "uint16": "u2", "uint32": "u4", "uint64": "i8",
-             "bool": "bool", "string": "str", "large_string": "str", "string_view": "str",
-             "binary": "bytes", "large_binary": "bytes"}
-    kinds = {field.name: "time" if str(field.type).startswith("timestamp") else
-             names.get(str(field.type), str(field.type)) for field in table.schema}
-    columns = [column.cast("timestamp[us]").cast("int64") if kinds[name] == "time" else column
-               for name, column in zip(table.schema.names, table.columns)]
-    return Source(table.schema.names, zip(*(column.to_pylist() for column in columns)),
-                  table.num_rows, kinds)
+    def slices() -> Iterator[Slice]:
+        for start in range(0, total, step):
+            yield min(step, total - start), {
+                name: _pandas_values(column.iloc[start:start + step]) if hasattr(column, "iloc")
+                else column[start:start + step] for name, column in columns.items()}
+    return _from_slices(slices, target)
 
 
-_PARSERS: dict[str, Callable[[str], Any]] = {
-    "bool": lambda text: {"true": True, "1": True, "false": False, "0": False}[text.lower()],
-    "time": lambda text: datetime.fromisoformat(text if "+" in text or text.endswith("Z")
-                                                else text + "+00:00"),
-    "str": str, "bytes": str.encode}
+def _row_slices(rows: Iterable[Any]) -> Iterator[Slice]:
+    def copy(number: int, row: Any) -> dict[str, Any]:
+        if not hasattr(row, "keys"):
+            raise TypeError(f"row {number} is {reprlib.repr(row)}, not a dict of column values")
+        return dict(row)  # A generator may yield one dict again and again.
+
+    copies = (copy(number, row) for number, row in enumerate(rows))
+    for first in copies:
+        part = [first, *islice(copies, slice_rows(_cells(first.values())) - 1)]
+        names = dict.fromkeys(chain.from_iterable(part))
+        yield len(part), {name: [row.get(name) for row in part] for name in names}
 
 
-def _parser(kind: str) -> Callable[[str], Any]:
-    parse = _PARSERS.get(kind, float if kind[0] == "f" else int)
-    return lambda text: None if text == "" or text == "NA" else parse(text)
+def from_rows(rows: Any, target: Target) -> Source:
+    """Read an iterable of dicts. The types depend on all rows, so an iterator is buffered."""
+    if isinstance(rows, (bytes, bytearray)) or not (hasattr(rows, "__iter__") or
+                                                    hasattr(rows, "__getitem__")):
+        raise TypeError(f"cannot load a {type(rows).__name__}: pass a data frame, a path, an open "
+                        "file, a dict of columns or an iterable of dicts")
+    if isinstance(rows, Sequence):
+        return _from_slices(partial(_row_slices, rows), target)
+    spool = target.cleanup.enter_context(tempfile.SpooledTemporaryFile(_SPOOL_BYTES))
+    count = 0
 
-
-def _guess(texts: Iterable[str]) -> str:
-    """Infer the type of a CSV column from a sample of its values."""
-    seen = [text for text in texts if text not in ("", "NA")]
-    for kind in ("i8", "f8", "time"):
-        try:
-            for text in seen:
-                _parser(kind)(text)
-            if seen:
-                return kind
-        except ValueError:
-            pass
-    return "str"
-
-
-def _from_csv(path: str, schema: Schema | None) -> Source:
-    def opened() -> TextIO:
-        if path.endswith(".gz"):
-            return gzip.open(path, "rt", encoding="utf-8", newline="")
-        return open(path, encoding="utf-8", newline="")
-
-    with opened() as file:
-        reader = csv.reader(file)
-        names = next(reader)
-        first = [row for row, _ in zip(reader, range(1000))]
-    known = dict(schema or ())
-    kinds = {name: known.get(name) or _guess(row[i] for row in first)
-             for i, name in enumerate(names)}
-
-    def rows() -> Iterator[Sequence[Any]]:
-        parsers = [_parser(kinds[name]) for name in names]
-        with opened() as file:
-            reader = csv.reader(file)
-            next(reader)
-            for row in reader:
-                if len(row) != len(names):
-                    raise ValueError(f"{path}, line {reader.line_num}: expected "
-                                     f"{counted(len(names), 'field')}, found {len(row)}")
-                yield [parse(text) for parse, text in zip(parsers, row)]
-    return Source(names, rows(), None, kinds)
-
-
-def _from_dicts(rows: Iterable[Mapping[str, Any]], schema: Schema | None) -> Source:
-    total = len(rows) if isinstance(rows, Sequence) else None
-    iterator = iter(rows)
-    first = next(iterator, None)
-    if first is None:
-        return Source([name for name, _ in schema or ()], (), 0)
-    names = list(dict.fromkeys([*first, *(name for name, _ in schema or ())]))
-
-    def tuples() -> Iterator[Sequence[Any]]:
-        row: Mapping[str, Any] | None = first
-        while row is not None:
-            if not row.keys() <= set(names):
-                raise ValueError(f"a row has columns that the first row lacks: "
-                                 f"{sorted(row.keys() - set(names))}")
-            yield [row.get(name) for name in names]
-            row = next(iterator, None)
-    kinds = {name: kind_of(type(value)) for name, value in first.items()
-             if value is not None} if schema is None else None
-    return Source(names, tuples(), total, kinds)
-
-
-def source_of(frame: Any, schema: Schema | None) -> Source:
-    """Wrap a DataFrame, an Arrow table, a CSV path, a dict of columns or an iterable of dicts."""
-    if isinstance(frame, (str, os.PathLike)):
-        return _from_csv(os.fspath(frame), schema)
-    if hasattr(frame, "reset_index"):
-        return _from_pandas(frame)
-    if hasattr(frame, "collect") and hasattr(frame, "lazy"):
-        frame = frame.collect()
-    if hasattr(frame, "iter_rows"):
-        return _from_polars(frame)
-    if hasattr(frame, "schema") and hasattr(frame, "read_all") or hasattr(frame, "num_rows"):
-        return _from_arrow(frame)
-    if isinstance(frame, Mapping):
-        lengths = {name: len(column) for name, column in frame.items()}
-        if len(set(lengths.values())) > 1:
-            raise Invalid(f"the columns have different lengths, {lengths}: pad them with None")
-        return Source(list(frame), zip(*frame.values()), None,
-                      {name: kind_of(getattr(column, "dtype", None) or type(column[0]))
-                       for name, column in frame.items()})
-    return _from_dicts(frame, schema)
-
-
-def keyed(source: Source, key: str | Sequence[str] | Callable[[dict[str, Any]], str],
-          schema: Schema) -> Iterator[tuple[str, tuple[Any, ...]]]:
-    """Yield (key, row) pairs with the row in schema order. Composite keys are joined with "/"."""
-    places = {name: i for i, name in enumerate(source.names)}
-    columns = [places.get(name) for name, _ in schema]
-    if callable(key):
-        for row in source.rows:
-            yield (key(dict(zip(source.names, row))),
-                   tuple(None if at is None else row[at] for at in columns))
-        return
-    parts = [places[name] for name in ([key] if isinstance(key, str) else key)]
-    # This runs once per row, so use the faster itemgetter if the source has every column.
-    whole = len(columns) > 1 and None not in columns
-    pick: Callable[[Any], tuple[Any, ...]] = (
-        itemgetter(*cast("list[int]", columns)) if whole
-        else lambda row: tuple([None if at is None else row[at] for at in columns]))
-    if len(parts) == 1:
-        at_key = parts[0]
-        for row in source.rows:
-            yield str(row[at_key]), pick(row)
-        return
-    for row in source.rows:
-        yield "/".join([str(row[at]) for at in parts]), pick(row)
+    def slices() -> Iterator[Slice]:
+        nonlocal count
+        spool.seek(0)
+        if count:
+            yield from (pickle.load(spool) for _ in range(count))
+            return
+        for part in _row_slices(rows):
+            yield part  # The caller refuses unsuitable values before they are pickled.
+            pickle.dump(part, spool, pickle.HIGHEST_PROTOCOL)
+            count += 1
+    return _from_slices(slices, target)

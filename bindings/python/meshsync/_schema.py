@@ -86,6 +86,3 @@ def columns_of(schema: Mapping[str, Any]) -> Schema:
 def key_of(key: Mapping[str, Any]) -> Schema:
     """Validate the columns of a typed key and convert them to (name, type) pairs."""
     return _pairs("key", key, _KEY_COLUMNS_MAX)
-
-
-reconcile: Any = None  # Only until load() uses the library too.

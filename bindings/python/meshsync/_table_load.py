@@ -1,75 +1,202 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Table.load(): checks the arguments, and writes the rows of the input."""
+"""Table.load(): checks the arguments, and passes the input to the library's loader."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import Any, Unpack
+import os
+import re
+import sys
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from typing import Any, Literal, Self, Unpack, cast
 
 from . import _arguments, _core
 from ._arguments import flag
-from ._errors import Invalid, ReadOnly
-from ._load import Progress, keyed, progress_reporter, source_of
+from ._errors import Error, Invalid, ReadOnly, WrongType
+from ._load import KeyFunction, Source, Target, from_columns, from_pandas, from_rows
+from ._load_arrow import from_arrow, from_polars
+from ._load_column import Overflow
+from ._load_file import FileOptions, choice, from_file, name_of
 from ._policy import Span
-from ._schema import Schema, columns_of, reconcile
+from ._schema import Schema
 from ._space_base import SnapshotBase
 from ._txn import LineageArgs, TxnMixin
+
+Progress = bool | Callable[[int, int | None], object]
+
+
+class LoadArgs(LineageArgs, FileOptions, total=False):
+    """The further keyword arguments of Table.load()."""
+
+
+class LoadResult(int):
+    """The number of rows that Table.load() wrote. Pass it to Space.undo() as `load`."""
+
+    skipped: int
+    """The number of rows that were skipped because their key was missing or repeated."""
+    id: str
+    """Identifies the commits of the load on every node. Empty inside a transaction."""
+    version: str
+    """The version after the last commit, or "" if the load committed nothing."""
+
+    def __new__(cls, rows: int = 0, skipped: int = 0, id: str = "", version: str = "") -> Self:
+        result = super().__new__(cls, rows)
+        result.skipped, result.id, result.version = skipped, id, version
+        return result
+
+
+@contextmanager
+def _reporter(progress: Progress, total: int | None) -> Iterator[Callable[[int], None]]:
+    """Yield a callback that shows each new number of written rows."""
+    bar, shown = None, 0
+    if progress is True:
+        with suppress(ImportError):
+            from tqdm.auto import tqdm
+            bar = tqdm(total=total, unit=" rows")
+
+    def report(count: int) -> None:
+        nonlocal shown
+        added, shown = count - shown, count
+        if added and callable(progress):
+            progress(count, total)
+        elif added and bar is not None:
+            bar.update(added)
+        elif added and progress:
+            print(f"\r{count}{f' of {total}' if total else ''} rows", end="", file=sys.stderr,
+                  flush=True)
+    try:
+        yield report
+    finally:
+        if bar is not None:
+            bar.close()
+        elif progress is True and shown:
+            print(file=sys.stderr)
+
+
+def _is_file(frame: Any) -> bool:
+    return isinstance(frame, (str, os.PathLike)) or callable(getattr(frame, "read", None))
+
+
+def _source(frame: Any, options: FileOptions, target: Target, warnings: list[str]) -> Source:
+    if _is_file(frame):
+        return from_file(frame, options, target, warnings)
+    for name, value in options.items():
+        if value is not None and value is not False:
+            raise Invalid(f"{name} applies only to a file: leave it out")
+    if hasattr(frame, "reset_index"):
+        return from_pandas(frame, target)
+    if hasattr(frame, "lazy") and hasattr(frame, "with_columns"):
+        return from_polars(frame, target)
+    if hasattr(frame, "__arrow_c_stream__") or hasattr(frame, "__arrow_c_array__") or (
+            type(frame).__module__ == "pyarrow.lib"):
+        return from_arrow(frame, target)
+    if getattr(getattr(frame, "dtype", None), "names", None):
+        frame = {name: frame[name] for name in frame.dtype.names}
+    return from_columns(frame, target) if isinstance(frame, Mapping) else from_rows(frame, target)
+
+
+def _explain(error: Error, frame: Any) -> None:
+    """Name the file in a library error, and make a number that is too large an OverflowError."""
+    if _is_file(frame) and name_of(frame) and error.args:
+        error.args = (f"{name_of(frame)}: {error.args[0]}",)
+    if type(error) is WrongType and re.search(r"\brange\b", str(error)):
+        error.__class__ = Overflow
 
 
 class LoadMixin(_core.Table):
     """Adds load() to Table."""
 
     space: TxnMixin
-    columns_kinds: Schema | None
     _snapshot: SnapshotBase | None
-    _fill_all: Callable[..., int]
 
-    def load(self, frame: Any, key: str | Sequence[str] | Callable[[dict[str, Any]], str], *,
+    def _target(self, key: str | Sequence[str] | KeyFunction | None, cleanup: ExitStack) -> Target:
+        table = cast(Any, self)
+        typed: Schema = table.key_kinds or ()
+        if isinstance(key, (set, frozenset)) and len(key) > 1:
+            raise TypeError("key is a set, whose order differs from run to run: pass a list")
+        if callable(key):
+            names = tuple(f"key (part {at + 1})" for at in range(len(typed) or 1))
+        elif key is None:
+            names = tuple(name for name, _ in typed) or ("key",)
+        elif not (names := _arguments.texts("key", key)):
+            raise Invalid("key is empty, so all rows would get the same key: name a column")
+        return Target(dict(table.columns_kinds or ()), tuple(kind for _, kind in typed), names,
+                      key if callable(key) else None, cleanup)
+
+    def load(self, frame: Any, key: str | Sequence[str] | KeyFunction | None = None, *,
+             mode: Literal["update", "replace"] = "update",
+             duplicates: Literal["error", "first", "last"] = "error",
+             missing_keys: Literal["error", "skip"] = "error", add_columns: bool = False,
              progress: Progress = False, ttl: Span | None = None,
-             **said: Unpack[LineageArgs]) -> int:
-        """Bulk-load rows, and return how many were written.
+             **options: Unpack[LoadArgs]) -> LoadResult:
+        """Write many rows exactly, and return how many were written.
 
-        A table without a schema adopts the schema of the input. Like update(), the call may use
-        several transactions.
+        A table without columns takes those of the input. Like update(), the call may use several
+        transactions. If it fails, the exception's `load` attribute is the result so far. Pass
+        either result to `space.undo(load=...)` to revert the load.
 
         Args:
-            frame: A pandas or polars DataFrame, an Arrow table, the path of a CSV file, a dict of
-                columns or an iterable of dicts.
-            key: The name of the key column, a list of columns whose values are joined with "/", or
-                a function that returns the key of a row. Key columns are stored as columns only if
-                the schema has them.
+            frame: A pandas or polars frame, Arrow data, a dict of columns, an iterable of dicts, or
+                a CSV, JSON, xlsx or Parquet file, given as a path or as an open file.
+            key: The name of the key column, a list of columns, or a function that returns the key
+                of a row. Without a typed key, several columns are joined with "/". The default is
+                the columns of the typed key, or the column "key". Key columns are stored as
+                columns only if the table has them.
+            mode: With "update", the columns that the input lacks keep their values. "replace"
+                fails instead if a stored row has a value in such a column.
+            duplicates: Whether a repeated key is an error, or which of its rows to keep.
+            missing_keys: Whether a row without a key is an error, or is skipped.
+            add_columns: Add the input's new columns to the table instead of failing.
             progress: True to show progress, or a function that receives the number of rows written
                 and the total.
             ttl: How long until the rows expire.
-            **said: `why`, `job`, `run`, `inputs` and `notes` for each transaction. See Space.txn().
+            **options: `why`, `job`, `run`, `inputs` and `notes` for each transaction, as in
+                Space.txn(). For files, also `format`, `encoding`, `separator`, `decimal`,
+                `date_order`, `missing`, `skip_lines`, `comment`, `quote`, `short_rows`,
+                `spreadsheet`, `list` and `sheet`, as in the guide to loading data.
         """
         if self._snapshot is not None or self.space.node.read_only:
             raise ReadOnly("cannot load into a snapshot or a read-only node: use space.table(name) "
                            "on a writable node")
-        if isinstance(key, (set, frozenset)) and len(key) > 1:
-            raise TypeError("key is a set, whose order differs from run to run: pass a list")
-        if not callable(key) and not (key := _arguments.texts("key", key)):
-            raise Invalid("key is empty, so all rows would get the same key: name a column")
-        if not callable(progress):
-            progress = flag("progress", progress)
-        self.space.txn(ttl=ttl, **said)._validate()  # Fail before a schema is stored.
-        source = source_of(frame, self.columns_kinds)
-        parts = set() if callable(key) else set(key)
-        if parts - set(source.names):
-            raise Invalid(f"the input has no column {sorted(parts - set(source.names))}: its "
-                          f"columns are {source.names}")
-        if self.columns_kinds is None:
-            if source.kinds is None:
-                raise Invalid("cannot infer the column types of the input: open the table with a "
-                              "schema")
-            wanted = columns_of({name: kind for name, kind in source.kinds.items()
-                                 if name not in parts})
-            columns = reconcile(self.space, self.name, wanted) or wanted
-            self._schema(columns)
-            self.columns_kinds = columns
-        unknown = set(source.names) - parts - {name for name, _ in self.columns_kinds}
-        if unknown:
-            raise Invalid(f"table {self.name} has no columns for {sorted(unknown)}: leave them "
-                          "out, or add them to the end of its schema")
-        return self._fill_all(keyed(source, key, self.columns_kinds),
-                              progress_reporter(progress, source.total), ttl, **said)
+        if unknown := options.keys() - LoadArgs.__annotations__.keys():
+            raise TypeError(f"load() got an unexpected keyword argument {min(unknown)!r}")
+        rules = (choice("mode", mode, ("replace", "update")),
+                 choice("duplicates", duplicates, ("error", "first", "last")),
+                 choice("missing_keys", missing_keys, ("error", "skip")),
+                 flag("add_columns", add_columns))
+        progress = progress if callable(progress) else flag("progress", progress)
+        said: dict[str, Any] = dict(options)
+        of_file = cast(FileOptions, {name: said.pop(name) for name in options
+                                     if name in FileOptions.__annotations__})
+        self.space.txn(ttl=ttl, **said)._validate()
+        txn = self.space.txn(ttl=ttl, **said)
+        why, job, run, inputs, notes = txn._lineage
+        lineage = (why, job, run, tuple(inputs),
+                   tuple(text for pair in (notes or {}).items() for text in pair))
+        reports: list[tuple[int, int, str, str]] = []
+        warnings: list[str] = []
+        try:
+            with ExitStack() as cleanup:
+                target = self._target(key, cleanup)
+                source = _source(frame, of_file, target, warnings)
+                report = cleanup.enter_context(_reporter(progress, source.total))
+                if self.space._in_txn():
+                    cleanup.enter_context(txn)  # If the load fails, the outer block cannot commit.
+                for check in () if source.total == 0 else (True, False)[not source.check:]:
+                    _core.load(self, source.open(), target.key, (*rules, check, txn._ttl_ms or 0),
+                               lineage, bool if check else report, [] if check else reports)
+                result = LoadResult(*reports[0]) if reports else LoadResult()
+                report(int(result))
+        except BaseException as error:
+            with suppress(AttributeError):
+                cast(Any, error).load = LoadResult(*reports[0]) if reports else LoadResult()
+            if isinstance(error, Error):
+                _explain(error, frame)
+            if not (isinstance(error, Error) and error.code) and reports and reports[0][3]:
+                error.add_note(f"{reports[0][0]} rows were written: to revert them, call "
+                               f"space.undo(load={reports[0][2]!r})")
+            raise
+        cast(Any, self)._columns_added()
+        for warning in warnings:
+            _arguments.warn(f"{name_of(frame) or 'the file'}: {warning}")
+        return result

@@ -1,0 +1,327 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Loads an Arrow stream or a file into a table, with meshsync_table_load(). */
+#include "load_stream.h"
+
+#include <string.h>
+
+#include "reader/file_load.h"
+
+enum { LOAD_TEXT_LISTS = 5 }; /* Key columns, inputs, notes, comments and missing markers. */
+
+struct load_call {
+    struct core_table *table;
+    struct core_txn *txn;
+    meshsync_table *handle;
+    PyThreadState *state;
+    PyObject *progress, *key_function, *warnings;
+    PyObject *key; /* The last result of key_function. */
+    struct core_cells key_cells;
+    meshsync_load_options options;
+    meshsync_lineage lineage;
+    meshsync_load_report report;
+    struct file_load file;
+    const char **texts[LOAD_TEXT_LISTS];
+    size_t texts_count;
+};
+
+/* Returns the strings of a tuple as a NULL-terminated array that lives as long as the call. */
+static const char **load_texts(struct load_call *call, PyObject *tuple, size_t *count)
+{
+    const Py_ssize_t size = PyErr_Occurred() ? -1 : PyTuple_Size(tuple);
+    const char **texts = size < 0 ? NULL : PyMem_Calloc((size_t)size + 1, sizeof *texts);
+    if (texts == NULL) {
+        return size < 0 ? NULL : (const char **)PyErr_NoMemory();
+    }
+    call->texts[call->texts_count++] = texts;
+    for (*count = 0; *count < (size_t)size; ++*count) {
+        if (!PyArg_Parse(PyTuple_GetItem(tuple, (Py_ssize_t)*count), "s", &texts[*count])) {
+            return NULL;
+        }
+    }
+    return texts;
+}
+
+static bool load_alive(void *user)
+{
+    struct load_call *call = user;
+    PyEval_RestoreThread(call->state);
+    const bool alive =
+        !PyErr_Occurred() && PyErr_CheckSignals() == 0 && core_check(call->table->space->node) == 0;
+    call->state = PyEval_SaveThread();
+    return alive;
+}
+
+static int32_t load_progress(void *user, uint64_t rows)
+{
+    struct load_call *call = user;
+    PyEval_RestoreThread(call->state);
+    if (!PyErr_Occurred()) {
+        Py_XDECREF(PyObject_CallFunction(call->progress, "K", (unsigned long long)rows));
+    }
+    call->state = PyEval_SaveThread();
+    return load_alive(call) ? 0 : 1;
+}
+
+/* Calls the key function, which returns a tuple with one value for each part of the key. */
+static bool load_key(void *user, const meshsync_cell *cells, size_t count, meshsync_cell *key)
+{
+    struct load_call *call = user;
+    const meshsync_table_info *info = &call->file.table;
+    PyEval_RestoreThread(call->state);
+    PyObject *row = PyDict_New();
+    for (size_t i = 0; !PyErr_Occurred() && i < count; i++) {
+        PyObject *value = core_cell_to(&cells[i]);
+        if (value != NULL) {
+            (void)PyDict_SetItemString(row, cells[i].name, value);
+            Py_DECREF(value);
+        }
+    }
+    core_cells_release(&call->key_cells);
+    Py_CLEAR(call->key);
+    call->key =
+        PyErr_Occurred() ? NULL : PyObject_CallFunctionObjArgs(call->key_function, row, NULL);
+    Py_XDECREF(row);
+    for (size_t i = 0; !PyErr_Occurred() && (i == 0 || i < info->key_count); i++) {
+        PyObject *part = PyTuple_GetItem(call->key, (Py_ssize_t)i);
+        if (part != NULL) {
+            (void)core_cell_from(part, NULL, &call->key_cells, &key[i]);
+        }
+    }
+    const bool good = !PyErr_Occurred();
+    call->state = PyEval_SaveThread();
+    return good;
+}
+
+static void load_warn(void *warnings, const char *message)
+{
+    char spelled[FILE_MESSAGE_BYTES];
+    PyObject *text = PyErr_Occurred() ? NULL
+                                      : PyUnicode_FromString(spell_options(
+                                            message, SPELLING_KEYWORDS, spelled, sizeof spelled));
+    if (text != NULL) {
+        (void)PyList_Append(warnings, text);
+        Py_DECREF(text);
+    }
+}
+
+/* See _load_file.TextFile for the members of the tuple. */
+static bool load_parse_file(struct load_call *call, PyObject *source)
+{
+    struct file_input *input = &call->file.input;
+    struct csv_options *csv = &input->csv;
+    PyObject *comments = NULL, *missing = NULL;
+    const char *separator = NULL, *decimal = NULL, *quote = NULL;
+    int format = 0, order = 0, tabs = 0, sheet = 0, short_rows = 0, spreadsheet = 0;
+    long long skip_lines = 0;
+    size_t count = 0;
+    if (!PyArg_ParseTuple(source, "iippzzssLOsppOiOO!", &input->fd, &format, &tabs, &sheet,
+                          &input->encoding, &input->list, &separator, &decimal, &skip_lines,
+                          &comments, &quote, &short_rows, &spreadsheet, &missing, &order,
+                          &call->key_function, &PyList_Type, &call->warnings)) {
+        return false;
+    }
+    if (input->encoding != NULL && !source_supports(input->encoding)) {
+        PyErr_Format(PyExc_ValueError, "unknown encoding '%s': 'iconv -l' lists the supported ones",
+                     input->encoding);
+        return false;
+    }
+    *csv = (struct csv_options){.separator = separator[0],
+                                .skip_lines = skip_lines > 0 ? (uint64_t)skip_lines : 0,
+                                .pinned = skip_lines >= 0,
+                                .tabs = tabs,
+                                .short_rows = short_rows,
+                                .spreadsheet = spreadsheet,
+                                .quote_given = quote[0] != '\0',
+                                .literal = strcmp(quote, "none") == 0};
+    const char **prefixes = load_texts(call, comments, &count);
+    for (size_t i = 0; prefixes != NULL && i < count && i < CSV_COMMENTS_MAX; i++) {
+        csv->comments[i] = prefixes[i];
+    }
+    call->file.notation =
+        (struct notation){.decimal = decimal[0],
+                          .date_order = (enum date_order)order,
+                          .missing = missing == Py_None ? NULL : load_texts(call, missing, &count)};
+    call->file.key_fn = call->key_function == Py_None ? NULL : load_key;
+    input->format = (enum file_format)format;
+    input->spelling = SPELLING_KEYWORDS;
+    input->sheet = sheet;
+    input->alive = load_alive;
+    input->user = call;
+    return !PyErr_Occurred();
+}
+
+static PyObject *load_raise(meshsync_status status, const meshsync_error *error,
+                            const char *message)
+{
+    char spelled[FILE_MESSAGE_BYTES + 128];
+    if (status == MESHSYNC_OK || PyErr_Occurred()) {
+        return NULL;
+    }
+    (void)spell_remedies(message[0] != '\0' ? message : meshsync_strerror(status),
+                         SPELLING_KEYWORDS, spelled, sizeof spelled);
+    PyObject *exception = PyObject_CallFunction(
+        core.raise, "isiN", (int)status, meshsync_status_name(status), (int)error->system_errno,
+        PyUnicode_DecodeUTF8(spelled, (Py_ssize_t)strlen(spelled), "replace"));
+    if (exception != NULL) {
+        PyErr_SetObject((PyObject *)Py_TYPE(exception), exception);
+        Py_DECREF(exception);
+    }
+    return NULL;
+}
+
+static void load_file(struct load_call *call)
+{
+    struct core_space *space = call->table->space;
+    meshsync_snapshot *own = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_error error = {.status = 0};
+    /* A second handle keeps the description of the columns valid while the first one writes. */
+    meshsync_table *description = core_table_borrow(call->table);
+    if (description == NULL) {
+        return;
+    }
+    call->file.table.size = sizeof call->file.table;
+    call->state = core_release_gil(space->node);
+    meshsync_status status = call->txn != NULL
+                                 ? meshsync_txn_snapshot(call->txn->handle, &snapshot, &error)
+                                 : meshsync_snapshot_open(space->handle, &own, &error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_table_get_info(description, own != NULL ? own : snapshot,
+                                         &call->file.table, &error);
+    }
+    const bool described = status == MESHSYNC_OK;
+    status =
+        described ? file_load(&call->file, call->handle, &call->options, &call->report) : status;
+    meshsync_snapshot_close(own);
+    core_acquire_gil(space->node, call->state);
+    core_table_return(call->table, description);
+    (void)load_raise(status, &error, described ? call->file.message : error.message);
+    csv_notes_warn(&call->file.notes, load_warn, call->warnings);
+    if (call->file.notes.sums) {
+        load_warn(call->warnings, "the last row looks like a total, but was loaded as a row");
+    }
+}
+
+static void load_stream(struct load_call *call, struct ArrowArrayStream *stream)
+{
+    meshsync_error error = {.status = 0};
+    call->state = core_release_gil(call->table->space->node);
+    const meshsync_status status =
+        meshsync_table_load(call->handle, stream, &call->options, &call->report, &error);
+    core_acquire_gil(call->table->space->node, call->state);
+    (void)load_raise(status, &error, error.message);
+}
+
+static void load_source(struct load_call *call, PyObject *source)
+{
+    if (PyCapsule_CheckExact(source)) {
+        struct ArrowArrayStream *stream = PyCapsule_GetPointer(source, "arrow_array_stream");
+        if (stream != NULL) {
+            load_stream(call, stream);
+        }
+    } else if (PyTuple_Size(source) == 2) {
+        struct core_load_stream batches = {PyTuple_GetItem(source, 0), PyTuple_GetItem(source, 1),
+                                           &call->state};
+        struct ArrowArrayStream stream = core_load_stream(&batches);
+        load_stream(call, &stream);
+    } else if (!PyErr_Occurred() && load_parse_file(call, source)) {
+        load_file(call);
+    }
+}
+
+static void load_in_txn(struct load_call *call, PyObject *source)
+{
+    struct core_txn *txn = call->txn;
+    struct core_node *node = call->table->space->node;
+    if (core_lock_object(node, &txn->lock) != 0) {
+        return;
+    }
+    if (txn->handle == NULL) {
+        (void)core_raise_message(MESHSYNC_E_STATE, "the transaction has ended");
+    } else {
+        call->options.txn = txn->handle;
+        call->options.lineage = NULL;
+        call->options.ttl_ms = txn->ttl_ms;
+        load_source(call, source);
+        txn->writes += call->report.rows;
+        txn->has_read = true;
+    }
+    core_unlock_object(node, &txn->lock);
+}
+
+/* Appends (rows, skipped, id, version) to the list, and keeps any exception. */
+static void load_report(const meshsync_load_report *report, PyObject *list)
+{
+    PyObject *type = NULL, *value = NULL, *traceback = NULL;
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX] = "";
+    if (report->commits > 0) {
+        meshsync_token_format(&report->version, version);
+    }
+    PyErr_Fetch(&type, &value, &traceback);
+    PyObject *item = Py_BuildValue("KKss", (unsigned long long)report->rows,
+                                   (unsigned long long)report->skipped, report->id, version);
+    if (item != NULL) {
+        (void)PyList_Append(list, item);
+        Py_DECREF(item);
+    }
+    if (type != NULL) {
+        PyErr_Restore(type, value, traceback);
+    }
+}
+
+/* load(table, source, key, (mode, duplicates, skip_missing_keys, add_columns, check_only, ttl_ms),
+ *      (why, job, run, inputs, notes), progress, reports)
+ * The source is an Arrow stream capsule, a pair for core_load_stream(), or a text file. The report
+ * is appended to `reports` even if the load fails. */
+static PyObject *load_run(PyObject *module, PyObject *args)
+{
+    struct load_call call = {.lineage.size = sizeof call.lineage,
+                             .report.size = sizeof call.report};
+    meshsync_load_options *options = &call.options;
+    PyObject *source = NULL, *key = NULL, *inputs = NULL, *notes = NULL, *reports = NULL;
+    unsigned long long ttl_ms = 0;
+    (void)module;
+    *options = (meshsync_load_options){.size = sizeof *options,
+                                       .lineage = &call.lineage,
+                                       .progress = load_progress,
+                                       .user = &call};
+    if (!PyArg_ParseTuple(args, "O!OO(iipppK)(zzzOO)OO!", core.table, &call.table, &source, &key,
+                          &options->mode, &options->duplicates, &options->skip_missing_keys,
+                          &options->add_columns, &options->check_only, &ttl_ms, &call.lineage.why,
+                          &call.lineage.job, &call.lineage.run, &inputs, &notes, &call.progress,
+                          &PyList_Type, &reports) ||
+        core_check(call.table->space->node) != 0 || core_table_writable(call.table) != 0) {
+        return NULL;
+    }
+    options->ttl_ms = ttl_ms;
+    options->key = load_texts(&call, key, &options->key_count);
+    options->key = options->key_count > 0 ? options->key : NULL;
+    call.lineage.inputs = load_texts(&call, inputs, &call.lineage.inputs_count);
+    /* Names alternate with texts, which matches the layout of meshsync_note. */
+    call.lineage.notes = (const void *)load_texts(&call, notes, &call.lineage.notes_count);
+    call.lineage.notes_count /= 2;
+    call.txn = PyErr_Occurred() ? NULL : core_space_txn(call.table->space);
+    call.handle = PyErr_Occurred() ? NULL : core_table_borrow(call.table);
+    if (call.handle != NULL) {
+        (call.txn != NULL ? load_in_txn : load_source)(&call, source);
+        core_table_return(call.table, call.handle);
+        load_report(&call.report, reports);
+    }
+    for (size_t i = 0; i < call.texts_count; i++) {
+        PyMem_Free(call.texts[i]);
+    }
+    core_cells_release(&call.key_cells);
+    Py_XDECREF(call.key);
+    Py_XDECREF((PyObject *)call.txn);
+    return PyErr_Occurred() ? NULL : Py_BuildValue("");
+}
+
+static PyMethodDef load_methods[] = {
+    {"load", load_run, METH_VARARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+
+int core_add_load(PyObject *module)
+{
+    return core_add_functions(module, load_methods);
+}

@@ -1,0 +1,188 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Prepares polars frames, Arrow data and Parquet files for the loader.
+
+The loader maps Arrow types to column types one to one. Two choices depend on the values, and are
+made here for the columns that the table lacks: float lists of equal length become vectors, and
+times keep their nanoseconds if they have any.
+"""
+
+from __future__ import annotations
+
+import importlib
+import re
+import tempfile
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from ._errors import Invalid, Unsupported
+from ._load import Source, Target, slice_rows
+from ._load_column import key_text, key_value
+
+
+def require(module: str, purpose: str) -> Any:
+    """Import an optional package, or say why it is needed."""
+    try:
+        return importlib.import_module(module)
+    except ImportError:
+        package = module.split(".")[0]
+        raise Unsupported(f"{purpose} needs {package}: run 'pip install {package}'") from None
+
+
+def _keys(target: Target, rows: Any) -> dict[str, list[Any]]:
+    """Return the results of the key function, with one type in each column."""
+    convert = key_value if target.key_kinds else key_text
+    return {name: [None if key is None or key != key else convert(key) for key in keys]
+            for name, keys in target.key_columns(rows).items()}
+
+
+def from_polars(frame: Any, target: Target) -> Source:
+    """Read a polars DataFrame or LazyFrame."""
+    polars = require("polars", "a polars frame")
+    frame = frame.collect() if hasattr(frame, "collect") else frame
+    target.check_names(frame.columns)
+    precise = False
+    for name, dtype in frame.schema.items():
+        column = frame[name]
+        if dtype == polars.Object:
+            raise TypeError(f"column {name!r} holds Python objects: convert it to a polars type")
+        if name in target.columns:
+            continue
+        if isinstance(dtype, polars.List) and dtype.inner.is_float():
+            present = column.drop_nulls()
+            lengths = present.list.len().unique().to_list()
+            if len(lengths) == 1 and lengths[0] > 1 and not present.explode().null_count():
+                frame = frame.with_columns(column.list.to_array(lengths[0]))
+        elif getattr(dtype, "time_unit", "") == "ns":
+            precise = precise or (column.to_physical() % 1000 != 0).any()
+    # Only pyarrow can attach the metadata that asks for nanoseconds.
+    if precise or not hasattr(frame, "__arrow_c_stream__"):
+        require("pyarrow", "this polars frame")
+        return from_arrow(frame.to_arrow(), target)
+    if target.function is not None:
+        keys = _keys(target, frame.iter_rows(named=True))
+        frame = frame.with_columns([polars.Series(name, part) for name, part in keys.items()])
+    return Source(frame.__arrow_c_stream__, frame.height)
+
+
+def _open_choices(schema: Any, target: Target) -> list[str]:
+    """Return the columns whose type depends on their values."""
+    types = require("pyarrow", "Arrow data").types
+    return [field.name for field in schema if field.name not in target.columns and
+            b"meshsync.type" not in (field.metadata or {}) and (
+        ((types.is_list(field.type) or types.is_large_list(field.type)) and
+         types.is_floating(field.type.value_type)) or
+        ((types.is_timestamp(field.type) or types.is_duration(field.type)) and
+         field.type.unit == "ns"))]
+
+
+def _observe(array: Any) -> int:
+    """Return 1 for times that have nanoseconds, the length of lists that are vectors, or else 0."""
+    pyarrow, compute = require("pyarrow", "Arrow data"), require("pyarrow.compute", "Arrow data")
+    if pyarrow.types.is_temporal(array.type):
+        counts = array.cast("int64")
+        return int(not compute.multiply(compute.divide(counts, 1000), 1000).equals(counts))
+    lengths = compute.unique(compute.list_value_length(array)).drop_null().to_pylist()
+    fixed = len(lengths) == 1 and lengths[0] > 1 and not array.flatten().null_count
+    return lengths[0] if fixed else 0
+
+
+def _annotated(field: Any, observed: set[int]) -> Any:
+    """Add the type of the new column to the field's metadata, if the values suggest one."""
+    types = require("pyarrow", "Arrow data").types
+    if observed <= {0}:
+        return field
+    if types.is_temporal(field.type):
+        kind = "time_ns" if types.is_timestamp(field.type) else "duration_ns"
+    elif len(observed) == 1:
+        kind = f"f{field.type.value_type.bit_width // 8}[{min(observed)}]"
+    else:
+        return field
+    return field.with_metadata({**(field.metadata or {}), b"meshsync.type": kind})
+
+
+def _from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int | None,
+                  target: Target) -> Source:
+    """Read record batches. They are read twice if a type depends on the values."""
+    pyarrow = require("pyarrow", "Arrow data")
+    if len(set(schema.names)) < len(schema.names):
+        name = next(name for name in schema.names if schema.names.count(name) > 1)
+        raise Invalid(f"the input has several columns named {name!r}: rename or drop them")
+    target.check_names(schema.names)
+    seen: dict[str, set[int]] = {name: set() for name in _open_choices(schema, target)}
+    keys: dict[str, list[Any]] = {name: [] for name in target.key if target.function is not None}
+    for batch in batches() if seen or keys else ():
+        for name, observed in seen.items():
+            if batch[name].null_count < len(batch):
+                observed.add(_observe(batch[name]))
+        for name, part in (_keys(target, batch.to_pylist()) if keys else {}).items():
+            keys[name] += part
+    computed = {name: pyarrow.array(part) for name, part in keys.items()}
+    # pandas stores an index without a name under this name. A DataFrame's is not loaded either.
+    fields = [_annotated(field, seen.get(field.name, set())) for field in schema if
+              field.name in target.key or not re.fullmatch(r"__index_level_\d+__", field.name)]
+    result = pyarrow.schema([*fields, *((name, part.type) for name, part in computed.items())])
+
+    def capsules() -> Iterator[Any]:
+        start = 0
+        for batch in batches():
+            arrays = [batch[field.name] for field in fields]
+            arrays += [part.slice(start, len(batch)) for part in computed.values()]
+            start += len(batch)
+            yield pyarrow.RecordBatch.from_arrays(arrays, schema=result).__arrow_c_array__()[1]
+
+    if not hasattr(result, "__arrow_c_schema__"):
+        raise Unsupported("loading Arrow data needs pyarrow 14 or later: run 'pip install -U "
+                          "pyarrow'")
+    return Source(lambda: (result.__arrow_c_schema__(), capsules()), total)
+
+
+def from_arrow(data: Any, target: Target) -> Source:
+    """Read any object with Arrow's stream or array interface."""
+    streams = hasattr(data, "__arrow_c_stream__")
+    try:
+        pyarrow = require("pyarrow", "a key function for Arrow data")
+    except Unsupported:
+        if target.function is not None:
+            raise
+        if streams:
+            return Source(data.__arrow_c_stream__)
+        schema, array = data.__arrow_c_array__()
+        return Source(lambda: (schema, iter([array])))
+    if not streams and hasattr(data, "__arrow_c_array__"):
+        data = pyarrow.record_batch(data)
+    if isinstance(data, pyarrow.RecordBatch):
+        data = pyarrow.Table.from_batches([data])
+    if isinstance(data, pyarrow.Table):
+        step = slice_rows(data.nbytes // 8 // max(1, len(data)))
+        return _from_batches(data.schema, lambda: iter(data.to_batches(step)), len(data), target)
+    reader = (data if isinstance(data, pyarrow.RecordBatchReader) else
+              pyarrow.RecordBatchReader.from_stream(data))
+    if target.function is None and not _open_choices(reader.schema, target):
+        return _from_batches(reader.schema, lambda: iter(reader), None, target)
+    spool = target.cleanup.enter_context(tempfile.TemporaryFile())
+    with pyarrow.ipc.new_stream(spool, reader.schema) as writer:
+        for batch in reader:
+            writer.write_batch(batch)
+
+    def batches() -> Iterator[Any]:
+        spool.seek(0)
+        return iter(pyarrow.ipc.open_stream(spool))
+    return _from_batches(reader.schema, batches, None, target)
+
+
+def from_parquet(file: Any, target: Target) -> Source:
+    """Read a Parquet file in batches."""
+    parquet = require("pyarrow.parquet", "a Parquet file").ParquetFile(file)
+    groups = [parquet.metadata.row_group(at) for at in range(parquet.num_row_groups)]
+    total = parquet.metadata.num_rows
+    step = slice_rows(sum(group.total_byte_size for group in groups) // 8 // max(1, total))
+    return _from_batches(parquet.schema_arrow, lambda: parquet.iter_batches(step), total,
+                         target)._replace(check=True)
+
+
+def from_feather(file: Any, target: Target) -> Source:
+    """Read a file in Arrow's own format."""
+    reader = require("pyarrow.ipc", "an Arrow file").open_file(file)
+    return _from_batches(reader.schema,
+                         lambda: map(reader.get_batch, range(reader.num_record_batches)), None,
+                         target)._replace(check=True)

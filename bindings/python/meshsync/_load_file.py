@@ -1,0 +1,213 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Opens a file for the loader, and recognizes its compression and format."""
+
+from __future__ import annotations
+
+import codecs
+import importlib
+import os
+import re
+import stat
+import tempfile
+import zipfile
+import zlib
+from collections.abc import Sequence
+from typing import IO, Any, Literal, NamedTuple, TypedDict
+
+from . import _arguments
+from ._errors import Invalid
+from ._load import Source, Target
+from ._load_arrow import from_feather, from_parquet
+from ._load_column import key_text
+from ._load_sheet import write_csv
+
+
+class FileOptions(TypedDict, total=False):
+    """The keyword arguments of Table.load() that describe a file."""
+
+    format: Literal["csv", "json", "jsonl", "xlsx", "parquet", "arrow"] | None
+    encoding: str | None
+    separator: str | None
+    decimal: Literal[".", ","] | None
+    date_order: Literal["dmy", "mdy"] | None
+    missing: str | Sequence[str] | None
+    skip_lines: int | None
+    comment: str | Sequence[str] | None
+    quote: Literal["double", "none"] | None
+    short_rows: bool
+    spreadsheet: bool
+    list: str | None
+    sheet: str | int | None
+
+
+class TextFile(NamedTuple):
+    """A file for the C reader."""
+
+    fd: int
+    format: int
+    tabs: bool
+    sheet: bool
+    encoding: str | None
+    list_name: str | None
+    separator: str
+    decimal: str
+    skip_lines: int
+    comments: tuple[str, ...]
+    quote: str
+    short_rows: bool
+    spreadsheet: bool
+    missing: tuple[str, ...] | None
+    date_order: int
+    key_function: Any
+    warnings: list[str]
+
+
+_VALUES = {"decimal", "date_order", "missing"}
+_OPTIONS = {  # The options of each format. The C reader numbers the first three.
+    "csv": _VALUES | {"encoding", "separator", "skip_lines", "comment", "quote", "short_rows",
+                      "spreadsheet"},
+    "json": _VALUES | {"encoding", "list"}, "jsonl": _VALUES | {"encoding"},
+    "xlsx": _VALUES | {"sheet", "skip_lines"}, "parquet": set(), "arrow": set()}
+_EXTENSIONS = {"csv": "csv", "tsv": "csv", "tab": "csv", "json": "json", "jsonl": "jsonl",
+               "ndjson": "jsonl"}
+_SIGNATURES = {b"PAR1": "parquet", b"ARROW1": "arrow", b"PK\3\4": "xlsx",
+               b"\xd0\xcf\x11\xe0": "xlsx"}
+_COMPRESSIONS = {rb"\x1f\x8b": "gzip", rb"BZh\d1AY": "bz2", rb"\xfd7zXZ\0": "lzma"}
+_COPY_BYTES = 2**20
+_COMMENTS_MAX, _COMMENT_BYTES_MAX = 64, 255  # The limits of reader/csv_table.h.
+
+
+def choice(name: str, value: Any, choices: Sequence[Any]) -> int:
+    """Return the position of an argument among its possible values."""
+    if value not in choices:
+        raise Invalid(f"{name} takes {' or '.join(repr(one) for one in choices if one)}, not "
+                      f"{value!r}")
+    return choices.index(value)
+
+
+def name_of(source: Any) -> str:
+    """Return the name of a path or an open file, or "" if it has none."""
+    name = source if isinstance(source, (str, os.PathLike)) else getattr(source, "name", "")
+    return os.fsdecode(name) if isinstance(name, (str, bytes, os.PathLike)) else ""
+
+
+def _copy(file: Any, target: Target) -> IO[bytes]:
+    copy = target.cleanup.enter_context(tempfile.TemporaryFile())
+    while chunk := file.read(_COPY_BYTES):
+        copy.write(chunk.encode() if isinstance(chunk, str) else chunk)
+    copy.seek(0)
+    return copy
+
+
+def _open(source: Any, target: Target) -> IO[bytes]:
+    """Return the uncompressed contents as a regular file, which can be read several times."""
+    if isinstance(source, (str, os.PathLike)):
+        file: IO[bytes] = target.cleanup.enter_context(open(os.path.expanduser(source), "rb"))
+        file = file if stat.S_ISREG(os.fstat(file.fileno()).st_mode) else _copy(file, target)
+    else:
+        file = _copy(source, target)
+    for signature, module in _COMPRESSIONS.items():
+        if re.match(signature, os.pread(file.fileno(), 8, 0)):
+            library = importlib.import_module(module)
+            try:
+                with library.open(file) as unpacked:
+                    return _copy(unpacked, target)
+            except (EOFError, zlib.error, getattr(library, "LZMAError", EOFError)) as error:
+                raise Invalid(f"the compressed file is damaged or incomplete: {error}") from None
+    return file
+
+
+def _format(head: bytes, extension: str) -> str:
+    for signature, found in _SIGNATURES.items():
+        if head.startswith(signature):
+            return found
+    if extension in _EXTENSIONS:
+        return _EXTENSIONS[extension]
+    text = head.translate(None, b"\0\xef\xbb\xbf\xfe\xff").lstrip()
+    if re.match(rb"\[\s*[{\]]", text):
+        return "json"
+    if not re.match(rb'\{\s*"', text):
+        return "csv"
+    first, _, rest = text.partition(b"\n")
+    whole = first.rstrip().endswith(b"}")
+    return "jsonl" if whole and (rest.strip() or not re.search(rb"\[\s*\{", first)) else "json"
+
+
+def _workbook(file: IO[bytes], sheet: str | int | None, target: Target) -> IO[bytes]:
+    names = []
+    if os.pread(file.fileno(), 2, 0) == b"PK":
+        try:
+            names = zipfile.ZipFile(file).namelist()
+        except zipfile.BadZipFile as error:
+            raise Invalid(f"the workbook is damaged or incomplete: {error}") from None
+        if "[Content_Types].xml" not in names and "content.xml" not in names:
+            raise Invalid("the file is a ZIP archive, but not a workbook: unpack it first")
+    text = target.cleanup.enter_context(tempfile.TemporaryFile())
+    file.seek(0)
+    write_csv(file, "xl/workbook.xml" in names, sheet, text)
+    text.flush()
+    return text
+
+
+def _encoding(name: str | None) -> str | None:
+    """Translate the names of encodings that Python has and iconv lacks."""
+    try:
+        known = None if name is None else codecs.lookup(_arguments.text("encoding", name)).name
+    except LookupError:
+        return name
+    if known in (None, "utf-8", "utf-8-sig"):
+        return None
+    return re.sub(r"-(?=[lb]e$|roman)", "", str(known)).replace("_", "-").replace("macroman", "mac")
+
+
+def _text_file(file: IO[bytes], found: str, tabs: bool, options: FileOptions, target: Target,
+               warnings: list[str]) -> TextFile:
+    def key(row: dict[str, Any]) -> tuple[Any, ...]:
+        parts = target.key_parts(row)
+        return parts if target.key_kinds or parts[0] is None else (key_text(parts[0]),)
+
+    sheet = found == "xlsx"
+    separator = options.get("separator")
+    separator = "," if sheet else "\t" if separator in ("tab", "\\t") else separator
+    if separator is not None and (len(_arguments.text("separator", separator).encode()) != 1 or
+                                  separator in '"\r\n'):
+        raise Invalid(f"separator takes one ASCII character, not {separator!r}")
+    comment, missing, skip = (options.get("comment"), options.get("missing"),
+                              options.get("skip_lines"))
+    comments = () if comment is None else tuple(_arguments.texts("comment", comment))
+    if len(comments) > _COMMENTS_MAX or not all(
+            0 < len(one.encode()) <= _COMMENT_BYTES_MAX and not {"\r", "\n"} & set(one)
+            for one in comments):
+        raise Invalid(f"comment takes up to {_COMMENTS_MAX} starts of lines, such as '#', of 1 to "
+                      f"{_COMMENT_BYTES_MAX} bytes")
+    choice("decimal", options.get("decimal"), (None, ".", ","))
+    choice("quote", options.get("quote"), (None, "double", "none"))
+    return TextFile(
+        file.fileno(), 0 if sheet else list(_OPTIONS).index(found), tabs, sheet,
+        _encoding(options.get("encoding")), options.get("list"), separator or "",
+        options.get("decimal") or "",
+        -1 if skip is None else _arguments.integer("skip_lines", skip, 0, 2**63 - 1), comments,
+        "double" if sheet else options.get("quote") or "",
+        sheet or _arguments.flag("short_rows", options.get("short_rows", False)),
+        _arguments.flag("spreadsheet", options.get("spreadsheet", False)),
+        None if missing is None else tuple(_arguments.texts("missing", missing)),
+        choice("date_order", options.get("date_order"), (None, "dmy", "mdy")),
+        None if target.function is None else key, warnings)
+
+
+def from_file(source: Any, options: FileOptions, target: Target, warnings: list[str]) -> Source:
+    """Read a path or an open file. The load appends to `warnings`."""
+    choice("format", options.get("format"), (None, *_OPTIONS))
+    file = _open(source, target)
+    extension = re.sub(r"\.(gz|bz2|xz)$", "", name_of(source).lower()).rpartition(".")[2]
+    found = options.get("format") or _format(os.pread(file.fileno(), _COPY_BYTES, 0), extension)
+    for name, value in options.items():
+        if name != "format" and name not in _OPTIONS[found] and value is not None and (
+                value is not False):
+            raise Invalid(f"{name} does not apply to the format {found}: leave it out")
+    if found in ("parquet", "arrow"):
+        return (from_parquet if found == "parquet" else from_feather)(file, target)
+    if found == "xlsx":
+        file = _workbook(file, options.get("sheet"), target)
+    text = _text_file(file, found, extension in ("tsv", "tab"), options, target, warnings)
+    return Source(lambda: text)
