@@ -53,7 +53,8 @@ struct column {
     unsigned traits[2];     /* Properties of the values, for each decimal separator. */
     struct list_shape list; /* The items of all lists, and the length of the first. */
     uint64_t values;
-    struct column_sample ambiguous, mixed;
+    uint64_t numbers, words; /* Number of CSV values that resemble a number, and of others. */
+    struct column_sample ambiguous, mixed, word;
     struct text scratch; /* Memory of the last cell. */
     uint8_t digits[16];
 };
@@ -71,6 +72,8 @@ unsigned column_shown(const struct column *column);
  * Messages need spell_options(). */
 uint64_t column_decide(struct column *column, const struct notation *notation,
                        char message[COLUMN_MESSAGE_BYTES]);
+/* Returns the first value that kept a column of mostly numbers from being numeric, or NULL. */
+const struct column_sample *column_stray(const struct column *column);
 /* Converts a field. Lists and vectors become "json" cells; see
  * column_cell_kind(). The cell is valid until the next call. */
 bool column_convert(struct column *column, const struct notation *notation,

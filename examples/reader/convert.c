@@ -85,7 +85,8 @@ bool scalar_parse(const char *text, int32_t kind, meshsync_cell *cell)
 {
     const meshsync_type type = {.kind = kind};
     uint8_t digits[16];
-    return meshsync_cell_parse((meshsync_bytes){(const uint8_t *)text, strlen(text)}, &type, digits, cell, NULL) == MESHSYNC_OK;
+    return meshsync_cell_parse((meshsync_bytes){(const uint8_t *)text, strlen(text)}, &type, digits,
+                               cell, NULL) == MESHSYNC_OK;
 }
 
 int32_t column_cell_kind(const struct column *column)

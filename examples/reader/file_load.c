@@ -248,6 +248,20 @@ static bool load_drop_unnamed(struct load *load)
     return true;
 }
 
+static void load_note_stray(struct load *load, const struct column *column)
+{
+    const struct column_sample *stray = column_stray(column);
+    char shown[CELL_SHOWN_BYTES];
+    if (stray != NULL && load->file->warning[0] == '\0') {
+        (void)snprintf(
+            load->file->warning, FILE_MESSAGE_BYTES,
+            "column '%s' has mostly numbers, but was loaded as text because of '%s' in %s %" PRIu64
+            "; " OPTION("missing TEXT") " reads such a value as missing",
+            cell_show(column->name, strlen(column->name), shown), stray->text,
+            load->file->input.sheet ? "row" : "line", stray->line);
+    }
+}
+
 static bool load_decide(struct load *load)
 {
     struct notation *notation = &load->file->notation;
@@ -261,6 +275,7 @@ static bool load_decide(struct load *load)
         if (line != 0) {
             return load_fail(load, line, column->name, message);
         }
+        load_note_stray(load, column);
         load->fields[i] =
             (struct batch_field){column->name, column->type, column_cell_kind(column)};
     }
@@ -348,8 +363,10 @@ static meshsync_status load_pass(struct load *load, meshsync_table *table,
         meshsync_table_load(table, &stream, &load->options, report, &error);
     if (status != MESHSYNC_OK && (!load->failed || report->rows > 0)) {
         load->failed = false;
-        (void)snprintf(load->file->message, FILE_MESSAGE_BYTES, "%s",
-                       error.message[0] != '\0' ? error.message : meshsync_strerror(status));
+        const bool row = load->file->input.sheet && strncmp(error.message, "line ", 5) == 0;
+        (void)snprintf(load->file->message, FILE_MESSAGE_BYTES, "%s%s", row ? "row " : "",
+                       error.message[0] != '\0' ? error.message + (row ? 5 : 0)
+                                                : meshsync_strerror(status));
     }
     return status;
 }

@@ -222,8 +222,15 @@ void column_observe(struct column *column, const struct notation *notation,
 {
     struct field trimmed = *field;
     bool differs = false;
-    if ((column->readings == 0 && (column->declared || field->form == FIELD_TEXT)) ||
-        field_is_missing(field, notation, true)) {
+    if ((column->readings == 0 && column->declared) || field_is_missing(field, notation, true)) {
+        return;
+    }
+    if (field->form == FIELD_TEXT && strspn(field->text, "0123456789+-.,eE ") == field->len) {
+        column->numbers++;
+    } else if (column->words++ == 0) {
+        infer_sample(&column->word, field, line);
+    }
+    if (column->readings == 0 && field->form == FIELD_TEXT) {
         return;
     }
     trimmed.len = cell_trim(&trimmed.text, field->len);
@@ -374,4 +381,10 @@ uint64_t column_decide(struct column *column, const struct notation *notation,
     }
     column->type = infer_type(column);
     return 0;
+}
+
+const struct column_sample *column_stray(const struct column *column)
+{
+    const bool text = !column->declared && column->type.kind == MESHSYNC_KIND_STR;
+    return text && column->words > 0 && column->numbers > column->words ? &column->word : NULL;
 }

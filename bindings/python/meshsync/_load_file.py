@@ -144,7 +144,7 @@ def _workbook(file: IO[bytes], sheet: str | int | None, target: Target) -> IO[by
             raise Invalid("the file is a ZIP archive, but not a workbook: unpack it first")
     text = target.cleanup.enter_context(tempfile.TemporaryFile())
     file.seek(0)
-    write_csv(file, "xl/workbook.xml" in names, sheet, text)
+    write_csv(file, "xl/workbook.xml" in names, sheet, target.key[0], text)
     text.flush()
     return text
 

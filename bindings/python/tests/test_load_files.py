@@ -68,6 +68,11 @@ def test_a_column_stays_text_if_a_type_would_alter_it(space):
         assert column(space, fields) == ("str", fields)
 
 
+def test_a_stray_word_among_numbers_causes_a_warning(space):
+    with pytest.warns(ms.ArgumentWarning, match="column 'x' .* '#DIV/0!' in line 3"):
+        assert column(space, ["1", "#DIV/0!", "2"]) == ("str", ["1", "#DIV/0!", "2"])
+
+
 def test_a_declared_column_is_parsed_as_its_type(space):
     pytest.importorskip("numpy")
     for kind, fields, values in [
@@ -181,22 +186,23 @@ def test_keys_of_files(space):
 def test_workbooks(space, tmp_path):
     openpyxl = pytest.importorskip("openpyxl")
     book = openpyxl.Workbook()
+    data = book.active
     for row in (["Measurements"], [], ["id", "day", "x", "note", "ok"],
                 [7, datetime(2024, 1, 5), 1.234, "two\nlines", True], [8.0, None, 2, "2,5", False]):
-        book.active.append(row)
-    book.active["A5"].number_format = "000"
-    book.create_sheet("empty")
+        data.append(row)
+    data["A5"].number_format = "000"
+    book.create_sheet("other", 0).append(["Read me"])
     book.save(path := tmp_path / "book.xlsx")
     table = space.table("t")
     table.load(path, key="id")
     assert dict(table) == {
         "7": {"day": date(2024, 1, 5), "x": 1.234, "note": "two\nlines", "ok": True},
         "008": {"day": None, "x": 2.0, "note": "2,5", "ok": False}}
-    book.active["C5"] = "many"
-    book["empty"].append(["id", "x"])
-    book["empty"].append([1, "=1+1"])
+    data["C5"] = "many"
+    book["other"].append(["id", "x"])
+    book["other"].append([1, "=1+1"])
     book.save(path)
-    for sheet, words in ((None, "several sheets"), (0, "row 5, column 'x'"), ("empty", "B2")):
+    for sheet, words in ((None, "several sheets"), (1, "row 5, column 'x'"), ("other", "B2")):
         with pytest.raises(ms.Invalid, match=words):
             table.load(path, key="id", sheet=sheet)
 

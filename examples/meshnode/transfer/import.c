@@ -403,7 +403,7 @@ static int import_csv_options(struct import *import, const char *file)
     return code;
 }
 
-static void import_warn_csv(void *ctx, const char *message)
+void import_warning(void *ctx, const char *message)
 {
     char spelled[CLI_MESSAGE_BYTES_MAX];
     cli_warn(ctx, "%s", spell_options(message, SPELLING_FLAGS, spelled, sizeof spelled));
@@ -434,7 +434,7 @@ static void import_warn(const struct import *import)
     if (import->list_unused) {
         cli_warn(ctx, "--list has no effect: the file is one array, not an object with lists");
     }
-    csv_notes_warn(&import->notes, import_warn_csv, ctx);
+    csv_notes_warn(&import->notes, import_warning, ctx);
 }
 
 int import_values(struct import *import, const char *format)

@@ -182,6 +182,9 @@ static int typed_load(struct typed_import *typed, const char *format)
         import->input = io_input(&import->ctx->io);
         return code;
     }
+    if (status == MESHSYNC_OK && typed->load.warning[0] != '\0') {
+        import_warning(import->ctx, typed->load.warning);
+    }
     import->rows = report.rows;
     import->txns = report.commits;
     import->skipped = report.skipped;
