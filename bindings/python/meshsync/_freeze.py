@@ -195,14 +195,24 @@ class _Export:
             os.fsync(file.fileno())
 
 
+def _live_state(snapshot: SnapshotBase, table: TableBase) -> str | None:
+    """Return what identifies a table's stored values, which only a current snapshot knows."""
+    if snapshot.tag is None:
+        with contextlib.suppress(Unsupported):  # The snapshot has expired and was resumed.
+            return snapshot._collection(table.name)
+    return None
+
+
 def _source(snapshot: SnapshotBase, table: TableBase) -> str | None:
     """Return a cheap hash of all that determines a table's rows, or None if there is none."""
     space: Any = snapshot.space
     if table._merge is not None:  # A function of the program decides between concurrent values.
         return None
-    state: list[Any] = [snapshot._collection(table.name)] if snapshot.tag is None else [
-        snapshot.digest or snapshot.cursor, snapshot._erased()]
-    if snapshot.tag is not None:  # Like an erasure, a revocation changes past versions.
+    state = [_live_state(snapshot, table)]
+    if state[0] is None:  # An erasure or a revocation also changes past versions.
+        if snapshot.tag is None:
+            return None
+        state = [snapshot.digest or snapshot.cursor, snapshot._erased()]
         with contextlib.suppress(Unsupported):
             state += [repr(space.decisions()), repr(space.invitations())]
     view = (space._collection(table.name) or {}).get("view")
@@ -212,8 +222,8 @@ def _source(snapshot: SnapshotBase, table: TableBase) -> str | None:
 def _old_digests(snapshot: SnapshotBase, table: TableBase) -> list[str]:
     """Return the digests that release 0.2 gave to these rows, live or at a tag."""
     if snapshot.tag is None:
-        states = [snapshot._collection(table.name) or ""]
-        if " " not in states[0]:  # No value has expired.
+        states = list(filter(None, [_live_state(snapshot, table)]))
+        if states and " " not in states[0]:  # No value has expired.
             states.append(snapshot.digest + snapshot._erased())
     else:
         states = [(snapshot.digest or hashlib.sha256(snapshot.cursor.encode()).hexdigest())
@@ -273,7 +283,7 @@ def freeze(snapshot: SnapshotBase, table: TableBase, folder: str | None) -> Froz
     if not isinstance(table, TableBase):
         raise _no_columns(table)
     base = os.path.abspath(os.path.expanduser(folder)) if folder else _default_folder(snapshot)
-    source = _source(snapshot, table)
+    source, old = _source(snapshot, table), _old_digests(snapshot, table)
     try:
         frozen = _known(base, table.name, source) or _write(snapshot, table, base)
     except _IrregularError:
@@ -281,14 +291,15 @@ def freeze(snapshot: SnapshotBase, table: TableBase, folder: str | None) -> Froz
     except WrongType as error:
         if table.columns_kinds:
             raise
-        raise Invalid(f"{_no_columns(table)} ({error})") from None
+        raise Invalid(f"{error}; only a table with a schema or with uniform rows can be frozen"
+                      ) from None
     frozen.space, frozen.version = snapshot.space.name, snapshot.version
-    frozen._old_digests = _old_digests(snapshot, table)
+    frozen._old_digests = old
     with contextlib.suppress(OSError):  # The folder may belong to another user.
         os.utime(frozen.path)
         with contextlib.suppress(FileExistsError):
             os.mkdir(f"{frozen.path}/sources")
-        for name in filter(None, [source, f"0.2-{frozen._old_digests[0]}"]):
+        for name in filter(None, [source, old and f"0.2-{old[0]}"]):
             open(f"{frozen.path}/sources/{name}", "a").close()
     return frozen
 

@@ -9,6 +9,7 @@ import tarfile
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from pathlib import Path
+from time import sleep
 
 import pytest
 from conftest import start
@@ -136,6 +137,23 @@ def test_slices_do_not_show(space, monkeypatch, tmp_path):
         monkeypatch.setattr(_freeze, "_FIRST_SLICE_ROWS", first)
         monkeypatch.setattr(_freeze, "_SLICE_BYTES", 300)
         assert freeze(table, tmp_path / str(first)).digest == whole.digest
+
+
+def test_a_snapshot_may_expire_during_a_freeze(tmp_path, monkeypatch):
+    with ms.open(tmp_path / "node", network=False, snapshot_ms_max=1000) as node:
+        table = node.space("lab").table("t", {"n": "i8"})
+        table.update({f"{i:03}": {"n": i} for i in range(100)})
+        add = _freeze._Export._add
+
+        def add_slowly(*args):
+            monkeypatch.undo()
+            table["099"] = {"n": -1}
+            sleep(1.1)
+            add(*args)
+        monkeypatch.setattr(_freeze._Export, "_add", add_slowly)
+        with table.space.snapshot() as snapshot:
+            for _ in range(2):
+                assert snapshot.freeze("t")["n"].tolist() == list(range(100))
 
 
 def test_refreezing_reads_no_rows(space, monkeypatch):

@@ -41,7 +41,6 @@ class World:
         self.Table["gaps"] = {}
         self.Space.tag("v1")
 
-    ByColumn = cached_property(lambda self: self.Space.table("c", {"n": int}, by_column=True))
     Columns = cached_property(lambda self: self.Table.columns())
     Counters = cached_property(lambda self: self.Space.counters("hits"))
     Sets = cached_property(lambda self: self.Space.sets("sets"))
@@ -62,7 +61,7 @@ class World:
 
     @cached_property
     def Batches(self):
-        return importlib.import_module("meshsync.torch").Batches(self.Frozen, 1)
+        return importlib.import_module("meshsync.torch").Batches(self.Frozen, 1, mask=True)
 
     @cached_property
     def MeshFileSystem(self):
@@ -118,7 +117,8 @@ class Client(list):
 # Valid arguments, with a value for every parameter.
 CALLS = {
     "open": lambda w: dict(path=w.folder / "new", listen="127.0.0.1:0", peers=[], lan=False,
-                           read_only=False, network=True, options={"store_bytes_max": "1GiB"}),
+                           read_only=False, network=True, client=False, share=True,
+                           options={"store_bytes_max": "1GiB"}),
     "restore": lambda w: dict(file=w.backup(), folder=w.folder / "restored"),
     "shrink": lambda w: dict(folder=w.closed_node()),
     "clean": lambda w: dict(folder=os.path.dirname(w.Frozen.path), keep=0),
@@ -130,7 +130,9 @@ CALLS = {
     "Node.create_administered": lambda w: dict(name="new", compactable=True, strict=True),
     "Node.join": lambda w: dict(ticket=w.ticket(), name="new", wait=None),
     "Node.merge": lambda w: dict(name="union", version=1),
-    "Space.table": lambda w: dict(name="new", schema={"n": int}, merge="max", by_column=False),
+    "Space.table": lambda w: dict(name="new", schema={"n": int}, key={"id": int}, merge="max",
+                                  by_column=False),
+    "Space.drop": lambda w: dict(name="t", why="w", mass=False),
     "Space.counters": lambda w: dict(name="new"),
     "Space.sets": lambda w: dict(name="new"),
     "Space.maps": lambda w: dict(name="new"),
@@ -145,7 +147,8 @@ CALLS = {
     "Space.check": lambda w: dict(tag="v1"),
     "Space.diff": lambda w: dict(before="v1", after=None, table="t", prefix="k"),
     "Space.undo": lambda w: dict(commit=w.version, to=None, device=None, since=None, until=None,
-                                 table="t", prefix="k", why="w", dry_run=False, mass=False),
+                                 table="t", prefix="k", why="w", dry_run=False, mass=False,
+                                 load=None),
     "Space.compact": lambda w: dict(keep=HOUR, dry_run=False),
     "Space.erase": lambda w: dict(table="t", keys=["k"], why="w"),
     "Space.wait": lambda w: dict(version=w.version, timeout=5, peers=0, agreed=False),
@@ -168,7 +171,8 @@ CALLS = {
     "Table.keys": lambda w: dict(RANGE, reverse=True),
     "Table.values": lambda w: dict(RANGE, reverse=True),
     "Table.items": lambda w: dict(RANGE, reverse=True),
-    "Table.columns": lambda w: dict(RANGE),
+    "Table.columns": lambda w: dict(RANGE, names=["n"]),
+    "Table.patch": lambda w: dict(key="k", columns={"n": 2}, ttl=HOUR),
     "Table.entry": lambda w: dict(key="k"),
     "Table.due": lambda w: dict(key="k"),
     "Table.view": lambda w: dict(key="absent"),
@@ -179,23 +183,21 @@ CALLS = {
     "Table.update": lambda w: dict(other={"a": {"n": 1}}, more={"b": {"n": 2}}),
     "Table.load": lambda w: dict(frame=[{"id": "a", "n": 1}], key="id", progress=False, ttl=HOUR,
                                  said=REASON),
-    "Table.gather": lambda w: dict(keys=["k"], out=rows(1)),
-    "ByColumn.put": lambda w: dict(key="k", value={"n": 2}, if_absent=False, if_seen=None,
-                                   ttl=HOUR),
-    "ByColumn.due": lambda w: dict(key="absent"),
-    "ByColumn.entry": lambda w: dict(key="k"),
+    "Table.gather": lambda w: dict(keys=["k"], out=rows(1), names=["n", "s"]),
     "Counters.add": lambda w: dict(key="k", number=2),
     "Sets.get": lambda w: dict(key="k", default=None),
     "Maps.get": lambda w: dict(key="k", default=None),
     "Elements.add": lambda w: dict(value="e"),
     "Elements.discard": lambda w: dict(value="e"),
     "Fields.due": lambda w: dict(field="f"),
+    "Columns.kind": lambda w: dict(name="n"),
     "Columns.present": lambda w: dict(name="n"),
     "Columns.filled": lambda w: dict(name="n", value=0),
     "Frozen": lambda w: dict(path=w.Frozen.path),
     "Frozen.kind": lambda w: dict(name="n"),
     "Frozen.matrix": lambda w: dict(kind="i8"),
     "Frozen.present": lambda w: dict(name="n"),
+    "Frozen.filled": lambda w: dict(name="n", value=0),
     "Frozen.texts": lambda w: dict(name="s", rows=[0]),
     "Watch.next": lambda w: dict(timeout=math.inf),
     "MeshFileSystem": lambda w: dict(node=w.Node.path, read_only=False, network=True,
@@ -231,7 +233,7 @@ CALLS = {
     "MeshFileSystem.cp_file": lambda w: dict(path1="lab/files/a", path2="lab/new/b", options={}),
     "MeshFileSystem.rm": lambda w: dict(path="lab/files", recursive=True, maxdepth=2),
     "Batches": lambda w: dict(frozen=w.Frozen, batch=1, seed=1, rank=0, world=1, columns=["n"],
-                              shuffle=True),
+                              shuffle=True, fill=0, mask=True),
     "Batches.set_epoch": lambda w: dict(epoch=1),
     "Batches.state": lambda w: dict(steps=1),
     "Batches.load_state": lambda w: dict(state=w.Batches.state(0)),
@@ -242,8 +244,7 @@ CALLS = {
                            state="START", run=None, client=Client()),
 }
 # Calls that raise on the World fixture although their arguments are valid.
-RAISES = {"Space.catch_up": ms.Timeout, "Table.view": ms.NotFound, "ByColumn.due": ms.NotFound,
-          "ByColumn.entry": ms.Unsupported}
+RAISES = {"Space.catch_up": ms.Timeout, "Table.view": ms.NotFound}
 
 
 def public():
