@@ -34,23 +34,28 @@ python-check: python
 python-released: python meshnode
 	@MESHSYNC_BUILD=$(abspath $(O)) $(PYTHON_TESTED) tests/compat/old_programs.py 0.2 python
 
-# Optional packages. Debian's torch needs numpy 1, which limits the other packages. Feast needs
-# numpy 2, so it gets a second environment with the newest version of everything. Compiling their
-# bytecode would take minutes, and the tests import few of the modules.
+# Optional packages, in three environments: old versions, which Debian's torch needs; the current
+# version of everything; and Feast, which limits the version of pandas. Compiling their bytecode
+# would take minutes, and the tests import few of the modules.
 PYTHON_VENV := $(O)/venv
+PYTHON_VENV_NEW := $(O)/venv-new
+PYTHON_VENV_FEAST := $(O)/venv-feast
+PYTHON_PACKAGES := polars fsspec mlflow-skinny openlineage-python openpyxl python-calamine gunicorn
 $(PYTHON_VENV)/tools:
 	@$(PYTHON_TESTED) -m venv --system-site-packages $(PYTHON_VENV)
 	@$(PYTHON_VENV)/bin/pip install -q 'setuptools>=77' build wheel auditwheel patchelf && touch $@
 $(PYTHON_VENV)/packages: $(PYTHON_VENV)/tools
 	@sh mk/deps.sh python
 	@$(PYTHON_VENV)/bin/pip install -q --no-compile mypy ruff tqdm lmdb 'numpy<2' 'pandas<3' \
-	    'pyarrow<19' polars fsspec mlflow-skinny openlineage-python && \
+	    'pyarrow<19' $(PYTHON_PACKAGES) && \
 	    $(PYTHON_VENV)/bin/pip install -q --no-deps torchdata && touch $@
-PYTHON_VENV_NEW := $(O)/venv-new
 $(PYTHON_VENV_NEW)/packages:
 	@$(PYTHON_TESTED) -m venv $(PYTHON_VENV_NEW)
-	@$(PYTHON_VENV_NEW)/bin/pip install -q --no-compile pytest feast fsspec duckdb zarr mlflow-skinny \
-	    openlineage-python pandas polars pyarrow && touch $@
+	@$(PYTHON_VENV_NEW)/bin/pip install -q --no-compile pytest hypothesis duckdb zarr pandas \
+	    pyarrow $(PYTHON_PACKAGES) && touch $@
+$(PYTHON_VENV_FEAST)/packages:
+	@$(PYTHON_TESTED) -m venv $(PYTHON_VENV_FEAST)
+	@$(PYTHON_VENV_FEAST)/bin/pip install -q --no-compile pytest feast && touch $@
 
 # A wheel that has the libraries inside, for machines without a compiler.
 wheel: python meshnode $(PYTHON_VENV)/tools
@@ -67,18 +72,20 @@ wheel: python meshnode $(PYTHON_VENV)/tools
 PYTHON_TEST_WHEEL = MESHSYNC_WITH_ALL=1 MESHSYNC_ROWS=300_000 \
     MESHSYNC_EXAMPLES=100 python -m pytest -q -p no:cacheprovider
 PYTHON_INSTALL_WHEEL = install -q --no-index --force-reinstall --no-deps $(O)/wheel/*.whl
-python-campaign: wheel $(PYTHON_VENV)/packages $(PYTHON_VENV_NEW)/packages
+python_tests = $(wildcard $(patsubst %,bindings/python/tests/test_%.py,$(1)))
+python-campaign: wheel $(addsuffix /packages,$(PYTHON_VENV) $(PYTHON_VENV_NEW) $(PYTHON_VENV_FEAST))
 	@$(PYTHON_VENV)/bin/ruff check -q --no-cache setup.py mk bindings examples tests bench
 	@$(PYTHON_VENV)/bin/mypy --cache-dir $(O)/mypy
 	@PYTHONPATH=$(O)/python $(PYTHON_VENV)/bin/python -m mypy.stubtest meshsync._core \
 	    --ignore-disjoint-bases
 	@$(PYTHON_VENV)/bin/pip $(PYTHON_INSTALL_WHEEL)
 	@PATH=$(abspath $(PYTHON_VENV)/bin) $(PYTHON_TEST_WHEEL) bindings/python/tests \
-	    --ignore-glob '*/test_feast*.py' -k 'not duckdb and not zarr'
+	    $(addprefix --ignore ,$(call python_tests,feast* fsspec*))
 	@$(PYTHON_VENV_NEW)/bin/pip $(PYTHON_INSTALL_WHEEL)
 	@PATH=$(abspath $(PYTHON_VENV_NEW)/bin) $(PYTHON_TEST_WHEEL) -k 'not resume' \
-	    $(addprefix bindings/python/tests/test_,feast.py feast_contract.py fsspec.py \
-	    integrations.py lineage.py columns.py)
+	    $(call python_tests,columns fsspec* integrations lineage load_* round_trip* rows sites)
+	@$(PYTHON_VENV_FEAST)/bin/pip $(PYTHON_INSTALL_WHEEL)
+	@PATH=$(abspath $(PYTHON_VENV_FEAST)/bin) $(PYTHON_TEST_WHEEL) $(call python_tests,feast*)
 	@$(MAKE) python-sdist python-git
 
 # Checks that the source distribution builds. It is not optimized, which saves a minute.
