@@ -21,12 +21,12 @@ PUBLIC_HEADERS := $(sort $(wildcard include/meshsync/*.h include/meshsync/*.hpp)
 
 # Hot files, which are optimized for speed. Each has at least 0.5% of the instructions of a row of
 # bench/profile.py, or reads TTL values, or limits the simulator. The others are optimized for size.
-FAST_SOURCES := $(wildcard lib/clock/*.c) \
+FAST_SOURCES := $(wildcard lib/clock/*.c lib/table/*.c) \
     $(addprefix lib/api/,check_arguments.c read.c txn.c) \
     $(addprefix lib/base/,alloc.c buf.c bytes.c callback_wrappers.c crc32c.c dynamic_array.c \
         entropy.c file_owner.c path_encoding.c) \
     $(addprefix lib/leaf/,commit_request.c counter.c leaf.c) \
-    $(addprefix lib/node/,handle_table.c) \
+    $(addprefix lib/node/,handle_table.c writer_inbox.c) \
     $(addprefix lib/replica/,apply.c common.c intent.c step.c supersede.c writeset.c) \
     $(addprefix lib/secure/,blake2b_avx2.c crypto.c lthash.c) \
     $(addprefix lib/state/,merge_rules.c point_read.c scan.c ttl_read_filter.c) \

@@ -26,8 +26,8 @@ PYTHON_TESTED = $$(for python in $(PYTHON) /usr/bin/python3; do \
 PYTEST = -m pytest -q -p no:cacheprovider bindings/python/tests
 
 .PHONY: python-check python-released python-campaign wheel
-python-check: python
-	@PYTHONPATH=$(abspath $(O))/python PYTHONDONTWRITEBYTECODE=1 \
+python-check: python meshnode
+	@PATH=$(abspath $(O)):$$PATH PYTHONPATH=$(abspath $(O))/python PYTHONDONTWRITEBYTECODE=1 \
 	    MESHSYNC_WITHOUT='torch polars pandas pyarrow' $(PYTHON_TESTED) $(PYTEST)
 
 # The tests of release 0.2 on the current package.
