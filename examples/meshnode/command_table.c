@@ -25,7 +25,7 @@ static const char value_details[] =
 static const char txn_details[] =
     "Each line of standard input is a JSON object:\n"
     "  {\"op\":\"put|del|incr|add|remove|mset|mdel\",\"collection\":C,\"key\":K,\n"
-    "   \"field\":[PART,...],\"value\":V,\"delta\":N,\"due_ms\":UNIX_MS}\n"
+    "   \"field\":[PART,...],\"value\":V,\"delta\":N,\"due_ms\":UNIX_MS,\"update\":true}\n"
     "The transaction is atomic: every node applies either all lines or none.\n";
 
 static const char import_details[] =
@@ -212,11 +212,12 @@ static const struct cli_command commands[] = {
      CLI_PRINTS, 1, 1, cmd_access},
     {"collection list", "SPACE", "List the collections of a space", NULL, 0, CLI_PRINTS, 1, 1,
      cmd_collection},
-    {"collection", "SPACE NAME", "Create a collection, or change its view, priority or policy",
+    {"collection", "SPACE NAME", "Create a collection or table, change its settings, or drop it",
      NULL,
      CLI_BIT(CLI_OPT_TYPE) | CLI_BIT(CLI_OPT_VIEW) | CLI_BIT(CLI_OPT_PRIORITY) |
          CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_GUARD) | CLI_BIT(CLI_OPT_TTL) |
-         CLI_BIT(CLI_OPT_RETENTION),
+         CLI_BIT(CLI_OPT_RETENTION) | CLI_BIT(CLI_OPT_COLUMNS) | CLI_BIT(CLI_OPT_TYPED_KEY) |
+         CLI_BIT(CLI_OPT_BY_COLUMN) | CLI_BIT(CLI_OPT_DROP) | CLI_BIT(CLI_OPT_MASS),
      CLI_WRITES, 2, 3, cmd_collection},
     {"meter", "off|critical|notes", "Set which data syncs automatically over metered links", NULL,
      0, CLI_RUNNING, 1, 1, cmd_meter},
@@ -227,9 +228,10 @@ static const struct cli_command commands[] = {
      1, 1, cmd_peer_add},
     {"peer remove", "ADDR:PORT", "Disconnect from a peer and stop dialing it", NULL, 0, CLI_RUNNING,
      1, 1, cmd_peer_remove},
-    {"put", "SPACE COLLECTION KEY [VALUE]", "Set a register", value_details,
-     WRITE_OPTIONS | VALUE_OPTIONS | CONDITION_OPTIONS, CLI_WRITES | CLI_STDIN, 3, 4, cmd_put},
-    {"get", "SPACE COLLECTION KEY", "Print the value of a register or counter", NULL,
+    {"put", "SPACE COLLECTION KEY [VALUE]", "Set a register, or write a row of a table",
+     value_details, WRITE_OPTIONS | VALUE_OPTIONS | CONDITION_OPTIONS | CLI_BIT(CLI_OPT_UPDATE),
+     CLI_WRITES | CLI_STDIN, 3, 4, cmd_put},
+    {"get", "SPACE COLLECTION KEY", "Print a register, a counter or a row", NULL,
      CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 3, 3, cmd_get},
     {"del", "SPACE COLLECTION KEY", "Delete a key", NULL,
      REMOVE_OPTIONS | CLI_BIT(CLI_OPT_CONTEXT) | CLI_BIT(CLI_OPT_IF_CONTEXT), CLI_WRITES, 3, 3,
@@ -290,7 +292,8 @@ static const struct cli_command commands[] = {
      undo_details,
      CLI_BIT(CLI_OPT_BY) | CLI_BIT(CLI_OPT_SINCE_TIME) | CLI_BIT(CLI_OPT_UNTIL) |
          CLI_BIT(CLI_OPT_TO) | CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PREFIX) |
-         CLI_BIT(CLI_OPT_DRY_RUN) | CLI_BIT(CLI_OPT_WHY) | CLI_BIT(CLI_OPT_MASS),
+         CLI_BIT(CLI_OPT_DRY_RUN) | CLI_BIT(CLI_OPT_WHY) | CLI_BIT(CLI_OPT_MASS) |
+         CLI_BIT(CLI_OPT_LOAD),
      CLI_WRITES | CLI_LONG_RUNNING, 1, 2, cmd_undo},
     {"erase", "SPACE [COLLECTION KEY...]",
      "Permanently erase all current and past values of keys on all nodes", erase_details,

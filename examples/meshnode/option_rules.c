@@ -10,6 +10,9 @@
 
 #define OPT(name) CLI_BIT(CLI_OPT_##name)
 #define TICKET_OPTIONS (OPT(EXPIRES) | OPT(ROLE) | OPT(USES) | OPT(MINE))
+#define COLLECTION_SETTINGS                                                                        \
+    (OPT(TYPE) | OPT(VIEW) | OPT(PRIORITY) | OPT(FIELDS) | OPT(GUARD) | OPT(TTL) |                 \
+     OPT(RETENTION) | OPT(COLUMNS) | OPT(TYPED_KEY) | OPT(BY_COLUMN))
 
 enum rule_verdict { RULE_REFUSE, RULE_WARN, RULE_QUIET /* Ignored without a warning. */ };
 
@@ -63,6 +66,12 @@ static bool rule_import(const struct cli_context *ctx, const char *text)
     return ctx->command->handler == cmd_import;
 }
 
+static bool rule_collection(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return ctx->command->handler == cmd_collection;
+}
+
 static bool rule_not_strict(const struct cli_context *ctx, const char *text)
 {
     (void)text;
@@ -111,6 +120,12 @@ static const struct rule rules[] = {
     {RULE_REFUSE, OPT(PEERS), OPT(AGREED), 0, rule_zero,
      "0 cannot be combined with --agreed: give 1 or more, or omit --agreed"},
     {RULE_WARN, OPT(VERSION), 0, 0, rule_empty, "is empty: there is no version to wait for"},
+
+    {RULE_REFUSE, COLLECTION_SETTINGS, OPT(DROP), 0, NULL,
+     "cannot be combined with --drop: run two commands"},
+    {RULE_REFUSE, OPT(FIELDS), OPT(COLUMNS) | OPT(TYPED_KEY) | OPT(BY_COLUMN), 0, NULL,
+     "cannot be combined with --columns, --key or --by-column: give the columns with --columns"},
+    {RULE_WARN, OPT(MASS), 0, OPT(DROP), rule_collection, "has no effect without --drop"},
 
     {RULE_REFUSE, OPT(IF_ABSENT), OPT(CONTEXT) | OPT(IF_CONTEXT), 0, NULL,
      "cannot be combined with --context or --if-context: give one condition"},

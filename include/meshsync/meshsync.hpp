@@ -26,6 +26,7 @@
 
 #include <meshsync/array.hpp>
 #include <meshsync/read.hpp>
+#include <meshsync/table.hpp>
 #include <meshsync/value.hpp>
 #include <meshsync/watch.hpp>
 #include <meshsync/write.hpp>
@@ -299,6 +300,19 @@ class space
     result<watcher> watch(watcher::function function, const feed_options &options = from_now())
     {
         return watcher::start(raw_, std::move(function), options);
+    }
+    /** Opens a table. If columns or a key are given, creates the table and records them. */
+    result<meshsync::table> table(std::string_view name, const std::vector<column> &columns = {},
+                                  const std::vector<column> &key = {}, bool by_column = false)
+    {
+        return meshsync::table::open(raw_, name, columns, key, by_column);
+    }
+    /** Deletes a table and all its rows. See meshsync_table_drop(). */
+    result<meshsync_token> drop(std::string_view name)
+    {
+        return detail::give<meshsync_token>([&](auto *out, auto *error) {
+            return meshsync_table_drop(raw_, detail::name(name), nullptr, out, error);
+        });
     }
     meshsync_space *raw() const noexcept { return raw_; }
 

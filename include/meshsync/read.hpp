@@ -30,6 +30,7 @@ namespace detail
 struct ending {
     void operator()(meshsync_txn *txn) const noexcept { meshsync_txn_abort(txn); }
     void operator()(meshsync_scan *scan) const noexcept { meshsync_scan_close(scan); }
+    void operator()(meshsync_table *table) const noexcept { meshsync_table_close(table); }
     void operator()(meshsync_feed *feed) const noexcept { meshsync_feed_close(feed); }
     void operator()(meshsync_queue *queue) const noexcept { meshsync_queue_close(queue); }
     void operator()(meshsync_snapshot *snapshot) const noexcept

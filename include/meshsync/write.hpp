@@ -211,6 +211,7 @@ class transaction
     meshsync_txn *raw() const noexcept { return raw_.get(); }
 
   private:
+    friend class table;
     transaction &refuse(meshsync_status status, std::string_view why) noexcept
     {
         if (error_.status == MESHSYNC_OK) {

@@ -59,6 +59,9 @@ def test(checks):
         checks.equal(run(checks, place, "looking_back"),
                      "it was 1200\n12: prices were in cents\n1200: -\n1200 -> 12\n"
                      "1 of 1 prices are back\n", "looking_back")
+        checks.equal(run(checks, place, "table", place.path("table")),
+                     '9 label="cat" embedding=[0.5,9.0]\n10 label="dog" embedding=[0.5,10.0]\n',
+                     "table")
         checks.equal(run(checks, place, "simulated"), "2 values after 1400 ms\n", "simulated")
         folders = (place.path("one"), place.path("two"))
         checks.equal(run(checks, place, "two_nodes", *folders),

@@ -8,7 +8,7 @@
 #include "commands/access.h"
 #include "lookup.h"
 #include "print.h"
-#include "values/values.h"
+#include "tables/tables.h"
 
 static const struct {
     uint64_t action;
@@ -242,8 +242,8 @@ int cmd_access_explain(struct cli_context *ctx, int argc, char **argv)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_access access = {.size = sizeof access};
     meshsync_space *space = NULL;
-    const meshsync_bytes key = argc > 4 ? meshsync_bytes_of(argv[4]) : meshsync_bytes_of("");
-    const meshsync_path path = {&key, 1};
+    struct table_key key;
+    const meshsync_path path = {&key.bytes, 1};
     meshsync_access_question question = {.size = sizeof question,
                                          .device = device,
                                          .collection = argc > 3 ? argv[3] : NULL,
@@ -260,6 +260,9 @@ int cmd_access_explain(struct cli_context *ctx, int argc, char **argv)
     }
     if (code == CLI_EXIT_DONE) {
         code = access_find_device(ctx, space, argv[1], device);
+    }
+    if (code == CLI_EXIT_DONE && argc > 4) {
+        code = key_argument(ctx, argv[3], argv[4], KEY_WHOLE, &key);
     }
     if (code != CLI_EXIT_DONE) {
         return code;

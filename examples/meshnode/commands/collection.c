@@ -11,11 +11,12 @@
 #include "commit.h"
 #include "lookup.h"
 #include "print.h"
-#include "values/values.h"
+#include "tables/declare.h"
 
 enum { CLASH_BYTES = 200 };
 
-static json_t *collection_json(meshsync_space *space, const meshsync_collection_info *info)
+static int collection_json(struct cli_context *ctx, meshsync_space *space,
+                           const meshsync_collection_info *info)
 {
     json_t *line = json_object();
     bool good = json_put(line, "name", json_string(info->name)) &&
@@ -36,11 +37,22 @@ static json_t *collection_json(meshsync_space *space, const meshsync_collection_
         char text[CLASH_BYTES];
         good = json_put(line, "clash", json_string(collection_clash(info, text, sizeof text)));
     }
-    if (!good) {
+    const int code = good ? declare_show(ctx, info->name, line) : no_memory(ctx);
+    if (code != CLI_EXIT_DONE) {
         json_decref(line);
-        return NULL;
+        return code;
     }
-    return line;
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+/* Prints the columns and the policy, and ends the line. */
+static int collection_print_rest(struct cli_context *ctx, meshsync_space *space, const char *name)
+{
+    columns_print(ctx, space, name);
+    const int code = declare_show(ctx, name, NULL);
+    policy_print(ctx, space, name);
+    io_text(&ctx->io, "\n");
+    return code;
 }
 
 static int collection_list(struct cli_context *ctx, meshsync_space *space)
@@ -55,9 +67,6 @@ static int collection_list(struct cli_context *ctx, meshsync_space *space)
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
-        if (ctx->json && !json_line(ctx, collection_json(space, &info))) {
-            return no_memory(ctx);
-        }
         if (!ctx->json) {
             print_bytes(ctx, meshsync_bytes_of(info.name));
             char text[CLASH_BYTES];
@@ -66,9 +75,11 @@ static int collection_list(struct cli_context *ctx, meshsync_space *space)
                       priority_name(info.priority), info.entries, entries_noun(info.entries),
                       info.clash != 0 ? "; clash: " : "",
                       collection_clash(&info, text, sizeof text));
-            columns_print(ctx, space, info.name);
-            policy_print(ctx, space, info.name);
-            io_text(&ctx->io, "\n");
+        }
+        const int code = ctx->json ? collection_json(ctx, space, &info)
+                                   : collection_print_rest(ctx, space, info.name);
+        if (code != CLI_EXIT_DONE) {
+            return code;
         }
     }
 }
@@ -100,11 +111,16 @@ static int collection_read_schema(struct cli_context *ctx, meshsync_space *space
     plan->info = (meshsync_collection_info){.size = sizeof plan->info, .view = MESHSYNC_VIEW_LWW};
     meshsync_status status = meshsync_collection_find(space, plan->name, &plan->info, &error);
     plan->exists = status == MESHSYNC_OK;
-    const bool settings = plan->priority >= 0 || plan->fields != NULL || policy_given(ctx);
+    const bool table = declare_given(ctx);
+    const bool settings = plan->priority >= 0 || plan->fields != NULL || policy_given(ctx) || table;
+    if (table && !plan->exists) {
+        plan->info.type =
+            cli_given(&ctx->args, CLI_OPT_BY_COLUMN) ? MESHSYNC_MAP : MESHSYNC_REGISTER;
+    }
     if (type == 0 && !settings && !(plan->exists && view != 0)) {
         return cli_usage(ctx, "--type is required: register, counter, set or map");
     }
-    if (type == 0 && !plan->exists) {
+    if (type == 0 && !plan->exists && !table) {
         /* This lookup fails and reports the missing collection. */
         return find_collection(ctx, space, plan->name, &plan->info);
     }
@@ -203,7 +219,9 @@ static int collection_apply(struct cli_context *ctx, meshsync_space *space,
     const meshsync_collection_info *info = &plan->info;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status = MESHSYNC_OK;
-    int code = collection_policy_first(ctx, space, plan);
+    const bool table = declare_given(ctx);
+    int code = table ? declare_table(ctx, plan->name, info->type, false) : CLI_EXIT_DONE;
+    code = code == CLI_EXIT_DONE ? collection_policy_first(ctx, space, plan) : code;
     if (code != CLI_EXIT_DONE) {
         return code;
     }
@@ -212,14 +230,17 @@ static int collection_apply(struct cli_context *ctx, meshsync_space *space,
                                             (meshsync_view)info->view, info->merge_name,
                                             info->merge_version, &error);
     }
-    if (status == MESHSYNC_OK && plan->priority >= 0) {
+    if (status == MESHSYNC_OK && table) {
+        code = declare_table(ctx, plan->name, info->type, true);
+    }
+    if (status == MESHSYNC_OK && code == CLI_EXIT_DONE && plan->priority >= 0) {
         status = meshsync_collection_set_priority(space, plan->name,
                                                   (meshsync_priority)plan->priority, &error);
     }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
-    if (plan->fields != NULL) {
+    if (code == CLI_EXIT_DONE && plan->fields != NULL) {
         code = columns_set(ctx, space, plan->name, plan->fields);
     }
     return code == CLI_EXIT_DONE && !plan->exists
@@ -246,12 +267,9 @@ static int collection_make(struct cli_context *ctx, meshsync_space *space, const
     if (!ctx->json) {
         io_printf(&ctx->io, "collection '%s': %s (%s), %s", name, collection_type_name(info.type),
                   collection_view_name(info.view), priority_name(info.priority));
-        columns_print(ctx, space, name);
-        policy_print(ctx, space, name);
-        io_text(&ctx->io, "\n");
-        return CLI_EXIT_DONE;
+        return collection_print_rest(ctx, space, name);
     }
-    return json_line(ctx, collection_json(space, &info)) ? CLI_EXIT_DONE : no_memory(ctx);
+    return collection_json(ctx, space, &info);
 }
 
 int cmd_collection(struct cli_context *ctx, int argc, char **argv)
@@ -260,6 +278,9 @@ int cmd_collection(struct cli_context *ctx, int argc, char **argv)
     int code = find_space(ctx, argv[0], &space);
     if (code != CLI_EXIT_DONE) {
         return code;
+    }
+    if (cli_given(&ctx->args, CLI_OPT_DROP)) {
+        return argc == 2 ? declare_drop(ctx, argv[1]) : cli_usage(ctx, "--drop takes no settings");
     }
     return argc == 1 ? collection_list(ctx, space)
                      : collection_make(ctx, space, argv[1], argc > 2 ? argv[2] : NULL);

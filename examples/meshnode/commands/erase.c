@@ -6,7 +6,7 @@
 #include "commands.h"
 #include "lookup.h"
 #include "print.h"
-#include "values/values.h"
+#include "tables/tables.h"
 
 static json_t *erase_json(const meshsync_erase_report *report)
 {
@@ -81,16 +81,23 @@ static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
                                       .paths = paths,
                                       .paths_count = count,
                                       .why = cli_text(&ctx->args, CLI_OPT_WHY)};
-    const bool allocated = paths != NULL && parts != NULL;
+    struct table_key *keys = calloc(keys_count, sizeof *keys);
+    meshsync_space *space = NULL;
+    const bool allocated = paths != NULL && parts != NULL && keys != NULL;
+    int code = allocated ? find_space(ctx, argv[0], &space) : no_memory(ctx);
+    for (size_t i = 0; allocated && i < keys_count && code == CLI_EXIT_DONE; i++) {
+        code = key_argument(ctx, argv[1], argv[2 + i], KEY_WHOLE, &keys[i]);
+    }
     meshsync_bytes *own = parts;
     for (size_t i = 0; i < count && allocated; i++) {
         const struct field_path *below = &fields[i % fields_count];
         memcpy(own, below->parts, below->count * sizeof *own);
-        own[0] = meshsync_bytes_of(argv[2 + i / fields_count]);
+        own[0] = keys[i / fields_count].bytes;
         paths[i] = (meshsync_path){own, below->count};
         own += below->count;
     }
-    const int code = allocated ? erase_run(ctx, argv[0], &erasure) : no_memory(ctx);
+    code = code == CLI_EXIT_DONE ? erase_run(ctx, argv[0], &erasure) : code;
+    free(keys);
     free(parts);
     free(paths);
     return code;

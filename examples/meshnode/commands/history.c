@@ -11,6 +11,8 @@
 struct history_run {
     struct cli_context *ctx;
     meshsync_space *space;
+    struct tables *tables;
+    const char *collection;
     int32_t type;         /* Collection type. */
     uint64_t limit;       /* Maximum number of changes to print. */
     struct field_path at; /* The requested key, field or element. */
@@ -45,10 +47,19 @@ static bool history_set_lineage(json_t *line, const meshsync_lineage *lineage)
     return good;
 }
 
-static struct shown_op history_op(const struct history_run *run, const meshsync_history_op *op)
+static struct shown_op history_op(const struct history_run *run,
+                                  const meshsync_history_change *change, size_t index)
 {
-    return (struct shown_op){
-        .key = op->key, .value = &op->value, .event = op->type, .type = run->type};
+    const meshsync_history_op *at = &change->ops[index];
+    struct shown_op op = {.key = at->key,
+                          .written = {.value = at->value, .hlc = change->hlc, .lsn = change->lsn},
+                          .tables = run->tables,
+                          .collection = run->collection,
+                          .event = at->type,
+                          .type = run->type};
+    memcpy(op.written.actor, change->actor, sizeof change->actor);
+    memcpy(op.written.device, change->device, sizeof change->device);
+    return op;
 }
 
 static json_t *history_json(const struct history_run *run, const meshsync_history_change *change)
@@ -64,7 +75,7 @@ static json_t *history_json(const struct history_run *run, const meshsync_histor
                  history_set_text(line, "device_name", change->device_name)) &&
                 history_set_lineage(line, change->lineage);
     for (size_t i = 0; i < change->ops_count && good; i++) {
-        const struct shown_op op = history_op(run, &change->ops[i]);
+        const struct shown_op op = history_op(run, change, i);
         json_t *item = json_object();
         good = op_set(item, &op) && json_array_append(ops, item) == 0;
         json_decref(item);
@@ -86,17 +97,18 @@ static void history_print_text(struct cli_context *ctx, const char *what, const 
     }
 }
 
-static bool history_print_op(const struct history_run *run, const meshsync_history_op *at)
+static bool history_print_op(const struct history_run *run, struct shown_op op)
 {
     struct cli_context *ctx = run->ctx;
-    const struct shown_op op = history_op(run, at);
     io_printf(&ctx->io, "    %s", op_name(&op));
-    if (!print_below_key(ctx, run->type, at->key)) {
+    if (!print_below_key(ctx, run->type, op.key)) {
         return false;
     }
-    if (at->type == MESHSYNC_EVENT_PUT || at->type == MESHSYNC_EVENT_ADD) {
+    if (op.event == MESHSYNC_EVENT_PUT || op.event == MESHSYNC_EVENT_ADD) {
+        struct shown_row shown;
+        show_written(op.tables, op.collection, op.key, &op.written, &shown);
         io_text(&ctx->io, " ");
-        print_value_short(ctx, &at->value);
+        shown_print(ctx, &shown, &op.written.value, true);
     }
     io_text(&ctx->io, "\n");
     return true;
@@ -122,7 +134,7 @@ static bool history_print(const struct history_run *run, const meshsync_history_
               change->excluded != 0 ? "  excluded" : "");
     bool good = true;
     for (size_t i = 0; i < change->ops_count && good; i++) {
-        good = history_print_op(run, &change->ops[i]);
+        good = history_print_op(run, history_op(run, change, i));
     }
     history_print_text(ctx, "why: ", lineage->why);
     history_print_text(ctx, "job: ", lineage->job);
@@ -199,15 +211,23 @@ int cmd_history(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         code = find_collection(ctx, run.space, argv[1], &info);
     }
+    struct table_key key;
+    if (code == CLI_EXIT_DONE) {
+        code = key_argument(ctx, argv[1], argv[2], KEY_WHOLE, &key);
+    }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    struct tables tables = {.space = run.space};
+    run.tables = &tables;
+    run.collection = argv[1];
     run.type = info.type;
-    field_path_init(&run.at, meshsync_bytes_of(argv[2]));
+    field_path_init(&run.at, key.bytes);
     code = history_path(&run, argc, argv);
     if (code == CLI_EXIT_DONE) {
         code = history_all(&run, argv[1], argv[2], argc > 3 ? argv[3] : NULL);
     }
+    tables_close(&tables);
     field_path_fini(&run.at);
     return code;
 }

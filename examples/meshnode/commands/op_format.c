@@ -35,10 +35,13 @@ static bool op_set_content(json_t *line, const struct shown_op *op)
     }
     json_decref(parts);
     if (op->event == MESHSYNC_EVENT_PUT) {
-        return good && json_set_value(line, op->value);
+        struct shown_row shown;
+        good = good && json_set_value(line, &op->written.value);
+        show_written(op->tables, op->collection, op->key, &op->written, &shown);
+        return shown_set(line, &shown) && good;
     }
     if (op->event == MESHSYNC_EVENT_ADD) {
-        return good && json_put(line, "delta", json_of_i64(op->value->integer));
+        return good && json_put(line, "delta", json_of_i64(op->written.value.integer));
     }
     return good;
 }
@@ -46,5 +49,6 @@ static bool op_set_content(json_t *line, const struct shown_op *op)
 bool op_set(json_t *line, const struct shown_op *op)
 {
     return json_put(line, "op", json_string(op_name(op))) &&
-           json_put(line, "key", json_of_part(op->key, 0)) && op_set_content(line, op);
+           json_put(line, "key", key_json(op->tables, op->collection, op->key)) &&
+           op_set_content(line, op);
 }

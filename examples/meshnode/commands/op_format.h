@@ -3,12 +3,14 @@
 #ifndef MESHNODE_COMMANDS_OP_FORMAT_H
 #define MESHNODE_COMMANDS_OP_FORMAT_H
 
-#include "values/values.h"
+#include "tables/tables.h"
 
 /* An operation to print. All pointers are borrowed. */
 struct shown_op {
-    meshsync_bytes key; /* Encoded path. */
-    const meshsync_value *value;
+    meshsync_bytes key;       /* Encoded path. */
+    meshsync_sibling written; /* The value, and its writer as far as it is known. */
+    struct tables *tables;
+    const char *collection;
     int32_t event; /* enum meshsync_event_type. */
     int32_t type;  /* enum meshsync_collection_type, or 0 if unknown. */
 };

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The read commands: 'get', 'scan', 'members', 'mget' and 'conflicts'. */
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,23 +13,34 @@
 #include "values/values.h"
 
 /* Prints an entry as JSON, or only its value if --json was not given. The JSON object `line`
- * already holds the entry's key and field path, and is released by this function. */
-static int read_show(struct reading *reading, json_t *line, const meshsync_entry *entry)
+ * already holds the entry's key and field path. This function releases it and `shown`. */
+static int read_show(struct reading *reading, const char *collection, json_t *line,
+                     const meshsync_entry *entry, struct shown_row *shown)
 {
     struct cli_context *ctx = reading->ctx;
+    if (shown->error.status != MESHSYNC_OK && (shown->replaces || !ctx->json)) {
+        json_decref(line);
+        return cli_error(ctx, shown->error.status, &shown->error);
+    }
     if (ctx->json) {
         meshsync_status status = MESHSYNC_OK;
-        if (!reading_set_entry(reading, line, entry, &status)) {
+        const bool read = reading_set_entry(reading, collection, line, entry, &status);
+        if (!shown_set(line, shown) || !read) {
             json_decref(line);
-            return reading_fail(reading, status);
+            return read ? no_memory(ctx) : reading_fail(reading, status);
         }
         return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
     }
     json_decref(line);
     /* If the output is a pipe or file, write MessagePack values as raw bytes. */
     const bool packed = entry->value.type == MESHSYNC_VALUE_MSGPACK && !ctx->io.out_is_tty;
-    if (packed || entry->value.type == MESHSYNC_VALUE_BYTES ||
-        entry->value.type == MESHSYNC_VALUE_OPAQUE) {
+    const bool verbatim = shown->is_cell && (entry->value.type == MESHSYNC_VALUE_BYTES ||
+                                             entry->value.type == MESHSYNC_VALUE_STRING);
+    if (shown->row != NULL && !verbatim) {
+        shown_print(ctx, shown, &entry->value, false);
+        io_text(&ctx->io, "\n");
+    } else if (packed || entry->value.type == MESHSYNC_VALUE_BYTES ||
+               entry->value.type == MESHSYNC_VALUE_OPAQUE) {
         io_out(&ctx->io, entry->value.bytes.data, entry->value.bytes.len); /* No newline is
                                                                               added. */
     } else if (entry->value.type == MESHSYNC_VALUE_STRING ||
@@ -39,6 +51,7 @@ static int read_show(struct reading *reading, json_t *line, const meshsync_entry
         print_value(ctx, &entry->value);
         io_text(&ctx->io, "\n");
     }
+    json_decref(shown->row);
     if (entry->siblings_count > 1 && entry->kind == ENTRY_VALUE) {
         io_flush(&ctx->io);
         io_err(&ctx->io, "meshnode: this value was written concurrently with others; 'get --json' "
@@ -55,7 +68,7 @@ static int read_missing(struct reading *reading, meshsync_status status, const c
         return reading_fail(reading, status);
     }
     meshsync_collection_info info = {.size = sizeof info};
-    int code = find_collection(reading->ctx, reading->space, collection, &info);
+    int code = reading_collection(reading, collection, &info);
     if (code != CLI_EXIT_DONE) {
         return code; /* If the collection is missing, report that rather than the missing key. */
     }
@@ -64,69 +77,80 @@ static int read_missing(struct reading *reading, meshsync_status status, const c
                     past ? "was" : "is", collection, past ? " then" : "");
 }
 
+static int get_key(struct reading *reading, const char *collection, const char *text,
+                   meshsync_bytes key)
+{
+    struct cli_context *ctx = reading->ctx;
+    const meshsync_path path = {&key, 1};
+    struct shown_row shown;
+    meshsync_entry entry;
+    show_current(&reading->tables, collection, key, &shown);
+    meshsync_status status =
+        meshsync_get(reading->snapshot, collection, &path, &entry, &reading->error);
+    if (status != MESHSYNC_OK) {
+        json_decref(shown.row);
+        return read_missing(reading, status, text, collection);
+    }
+    if ((entry.kind == ENTRY_CONTAINER || entry.kind == ENTRY_ELEMENT) && shown.row == NULL &&
+        shown.error.status == MESHSYNC_OK) {
+        return cli_fail(ctx, MESHSYNC_E_TYPE,
+                        "'%s' contains sets or maps; use 'meshnode members' or 'meshnode mget'",
+                        collection);
+    }
+    json_t *line = json_object();
+    bool good = json_put(line, "key", key_json(&reading->tables, collection, entry.key));
+    if (ctx->json && entry.value.type == MESHSYNC_VALUE_ROW) {
+        good = columns_set_row(line, reading->space, collection, &entry.value) && good;
+    }
+    if (!good) {
+        json_decref(line);
+        json_decref(shown.row);
+        return no_memory(ctx);
+    }
+    return read_show(reading, collection, line, &entry, &shown);
+}
+
 int cmd_get(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
     struct reading reading;
-    const meshsync_bytes key = meshsync_bytes_of(argv[2]);
-    const meshsync_path path = {&key, 1};
-    meshsync_entry entry;
+    struct table_key key;
     int code = reading_open(&reading, ctx, argv[0]);
     if (code == CLI_EXIT_DONE) {
-        meshsync_status status =
-            meshsync_get(reading.snapshot, argv[1], &path, &entry, &reading.error);
-        if (status != MESHSYNC_OK) {
-            code = read_missing(&reading, status, argv[2], argv[1]);
-        } else if (entry.kind == ENTRY_CONTAINER || entry.kind == ENTRY_ELEMENT) {
-            code = cli_fail(ctx, MESHSYNC_E_TYPE,
-                            "'%s' contains sets or maps; use 'meshnode members' or 'meshnode mget'",
-                            argv[1]);
-        } else {
-            json_t *line = json_object();
-            bool good = json_put(line, "key", json_of_bytes(key));
-            if (ctx->json && entry.value.type == MESHSYNC_VALUE_ROW) {
-                good = columns_set_row(line, reading.space, argv[1], &entry.value) && good;
-            }
-            code = good ? read_show(&reading, line, &entry) : no_memory(ctx);
-            json_decref(good ? NULL : line);
-        }
+        code = reading_key(&reading, argv[1], argv[2], KEY_WHOLE, &key);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = get_key(&reading, argv[1], argv[2], key.bytes);
     }
     reading_close(&reading);
     return code;
 }
 
-static json_t *scan_json(const meshsync_entry *entry)
+static bool scan_print(struct reading *reading, const char *collection, const meshsync_entry *entry)
 {
-    json_t *line = json_object();
-    bool good = json_put(line, "key", json_of_part(entry->key, 0));
-    if (entry->kind == ENTRY_VALUE || entry->kind == ENTRY_COUNTER) {
-        good = good && json_set_value(line, &entry->value) &&
-               json_put(line, "conflict",
-                        json_boolean(entry->kind == ENTRY_VALUE && entry->siblings_count > 1));
-    }
-    if (!good) {
-        json_decref(line);
-        return NULL;
-    }
-    return line;
-}
-
-static bool scan_print(struct cli_context *ctx, const meshsync_entry *entry)
-{
-    uint8_t part[MESHSYNC_PATH_BYTES_MAX];
-    size_t len = 0;
+    struct cli_context *ctx = reading->ctx;
+    const bool valued = entry->kind == ENTRY_VALUE || entry->kind == ENTRY_COUNTER;
+    const bool conflict = entry->kind == ENTRY_VALUE && entry->siblings_count > 1;
+    struct table_key text;
+    struct shown_row shown;
+    (void)key_text(&reading->tables, collection, entry->key, &text);
+    show_stored(&reading->tables, collection, entry->key, &entry->value, &shown);
     if (ctx->json) {
-        return json_line(ctx, scan_json(entry));
+        json_t *line = json_object();
+        bool good = json_put(line, "key", json_of_bytes(text.bytes)) &&
+                    (!valued || json_set_value(line, &entry->value));
+        if (!shown_set(line, &shown) || !good ||
+            (valued && !json_put(line, "conflict", json_boolean(conflict)))) {
+            json_decref(line);
+            return false;
+        }
+        return json_line(ctx, line);
     }
-    if (meshsync_entry_part(entry->key, 0, part, &len) != MESHSYNC_OK) {
-        return false;
-    }
-    print_bytes(ctx, (meshsync_bytes){part, len});
-    if (entry->kind == ENTRY_VALUE || entry->kind == ENTRY_COUNTER) {
+    print_bytes(ctx, text.bytes);
+    if (valued || shown.row != NULL || shown.error.status != MESHSYNC_OK) {
         io_text(&ctx->io, "\t");
-        print_value(ctx, &entry->value);
-        io_text(&ctx->io,
-                entry->kind == ENTRY_VALUE && entry->siblings_count > 1 ? "\t(conflict)" : "");
+        shown_print(ctx, &shown, &entry->value, false);
+        io_text(&ctx->io, conflict ? "\t(conflict)" : "");
     }
     io_text(&ctx->io, "\n");
     return true;
@@ -143,7 +167,7 @@ static int scan_all(struct reading *reading, const char *collection,
     while (status == MESHSYNC_OK && code == CLI_EXIT_DONE && io_alive(&ctx->io)) {
         meshsync_entry entry;
         status = meshsync_scan_next(scan, &entry, &reading->error);
-        if (status == MESHSYNC_OK && !scan_print(ctx, &entry)) {
+        if (status == MESHSYNC_OK && !scan_print(reading, collection, &entry)) {
             code = no_memory(ctx);
         }
     }
@@ -164,21 +188,26 @@ int cmd_scan(struct cli_context *ctx, int argc, char **argv)
     if (limit != NULL && (!parse_u64(limit, UINT64_MAX, &options.limit) || options.limit == 0)) {
         return cli_usage(ctx, "--limit takes a positive integer, not '%s'", limit);
     }
-    if (prefix != NULL) {
-        options.prefix = meshsync_bytes_of(prefix);
-    }
-    if (from != NULL) {
-        options.from = meshsync_bytes_of(from);
-    }
     options.direction =
         cli_given(&ctx->args, CLI_OPT_REVERSE) ? MESHSYNC_DESCENDING : MESHSYNC_ASCENDING;
     struct reading reading;
     meshsync_collection_info info = {.size = sizeof info};
     int code = reading_open(&reading, ctx, argv[0]);
     if (code == CLI_EXIT_DONE) {
-        code = find_collection(ctx, reading.space, argv[1], &info);
+        code = reading_collection(&reading, argv[1], &info);
+    }
+    struct table_key bounds[2];
+    if (code == CLI_EXIT_DONE) {
+        code = reading_key(&reading, argv[1], prefix, KEY_PREFIX, &bounds[0]);
     }
     if (code == CLI_EXIT_DONE) {
+        const bool reverse = options.direction == MESHSYNC_DESCENDING;
+        code =
+            reading_key(&reading, argv[1], from, reverse ? KEY_LAST_OF : KEY_FIRST_OF, &bounds[1]);
+    }
+    if (code == CLI_EXIT_DONE) {
+        options.prefix = bounds[0].bytes;
+        options.from = bounds[1].bytes;
         code = scan_all(&reading, argv[1], &options);
     }
     reading_close(&reading);
@@ -255,7 +284,7 @@ int cmd_members(struct cli_context *ctx, int argc, char **argv)
     meshsync_collection_info info = {.size = sizeof info};
     int code = reading_open(&reading, ctx, argv[0]);
     if (code == CLI_EXIT_DONE) {
-        code = find_collection(ctx, reading.space, argv[1], &info);
+        code = reading_collection(&reading, argv[1], &info);
     }
     if (code == CLI_EXIT_DONE && info.type != MESHSYNC_SET &&
         (info.clash & MESHSYNC_CLASH_SET) == 0) {
@@ -281,6 +310,17 @@ static int mget_nested(struct reading *reading, const char *collection, json_t *
     if (nested == NULL) {
         json_decref(line);
         return status == MESHSYNC_E_NO_MEMORY ? no_memory(ctx) : reading_fail(reading, status);
+    }
+    struct shown_row shown = {.row = NULL};
+    if (path->parts_count == 1) {
+        show_current(&reading->tables, collection, path->parts[0], &shown);
+    }
+    const bool typed = shown.row == NULL || json_object_update_existing(nested, shown.row) == 0;
+    json_decref(shown.row);
+    if (!typed || shown.error.status != MESHSYNC_OK) {
+        json_decref(nested);
+        json_decref(line);
+        return typed ? cli_error(ctx, shown.error.status, &shown.error) : no_memory(ctx);
     }
     if (ctx->json) {
         if (!json_put(line, "value", nested) ||
@@ -313,7 +353,7 @@ static int mget_path(struct reading *reading, const char *collection, struct fie
         return read_missing(reading, status, text, collection);
     }
     json_t *line = json_object();
-    bool good = json_put(line, "key", json_of_bytes(path.parts[0]));
+    bool good = json_put(line, "key", key_json(&reading->tables, collection, entry.key));
     json_t *field = json_array();
     for (size_t i = 1; i < path.parts_count; i++) {
         good = json_array_append_new(field, json_of_bytes(path.parts[i])) == 0 && good;
@@ -326,7 +366,16 @@ static int mget_path(struct reading *reading, const char *collection, struct fie
     if (entry.kind == ENTRY_CONTAINER) {
         return mget_nested(reading, collection, line, &path);
     }
-    return read_show(reading, line, &entry);
+    struct shown_row shown;
+    show_stored(&reading->tables, collection, entry.key, &entry.value, &shown);
+    /* Reading the row has ended the entry's lifetime. */
+    status = meshsync_get(reading->snapshot, collection, &path, &entry, &reading->error);
+    if (status != MESHSYNC_OK) {
+        json_decref(line);
+        json_decref(shown.row);
+        return reading_fail(reading, status);
+    }
+    return read_show(reading, collection, line, &entry, &shown);
 }
 
 int cmd_mget(struct cli_context *ctx, int argc, char **argv)
@@ -344,7 +393,7 @@ int cmd_mget(struct cli_context *ctx, int argc, char **argv)
     meshsync_collection_info info = {.size = sizeof info};
     int code = reading_open(&reading, ctx, argv[0]);
     if (code == CLI_EXIT_DONE) {
-        code = find_collection(ctx, reading.space, argv[1], &info);
+        code = reading_collection(&reading, argv[1], &info);
     }
     if (code == CLI_EXIT_DONE && info.type != MESHSYNC_MAP &&
         (info.clash & MESHSYNC_CLASH_MAP) == 0) {
@@ -352,7 +401,12 @@ int cmd_mget(struct cli_context *ctx, int argc, char **argv)
                         "collection '%s' is a %s, not a map; 'meshnode scan' lists its keys",
                         argv[1], collection_type_name(info.type));
     }
+    struct table_key key;
     if (code == CLI_EXIT_DONE) {
+        code = reading_key(&reading, argv[1], argv[2], KEY_WHOLE, &key);
+    }
+    if (code == CLI_EXIT_DONE) {
+        path.parts[0] = key.bytes;
         code = mget_path(&reading, argv[1], &path, argc > 3 ? argv[3] : argv[2]);
     }
     reading_close(&reading);
@@ -360,42 +414,53 @@ int cmd_mget(struct cli_context *ctx, int argc, char **argv)
     return code;
 }
 
-static json_t *conflict_json(struct reading *reading, const meshsync_scan *scan,
-                             const meshsync_entry *entry, meshsync_status *status)
+static meshsync_status conflict_json(struct reading *reading, const char *collection,
+                                     const meshsync_entry *entry, meshsync_bytes key)
 {
+    uint8_t room[MESHSYNC_PATH_BYTES_MAX];
+    const meshsync_bytes path = {memcpy(room, entry->key.data, entry->key.len), entry->key.len};
     json_t *line = json_object();
-    json_t *field = json_of_parts(entry->key, 1);
-    bool good = json_put(line, "collection", json_string(meshsync_scan_collection(scan))) &&
-                json_put(line, "key", json_of_part(entry->key, 0)) &&
+    json_t *field = json_of_parts(path, 1);
+    bool good = json_put(line, "collection", json_string(collection)) &&
+                json_put(line, "key", json_of_bytes(key)) &&
                 (json_array_size(field) == 0 || json_object_set(line, "field", field) == 0);
     json_decref(field);
-    *status = good ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
-    if (!good || !reading_set_entry(reading, line, entry, status)) {
-        json_decref(line);
-        return NULL;
+    meshsync_status status = MESHSYNC_E_NO_MEMORY;
+    if (good && reading_set_entry(reading, collection, line, entry, &status)) {
+        struct shown_row shown;
+        show_stored(&reading->tables, collection, path, &entry->value, &shown);
+        good = shown_set(line, &shown) && json_line(reading->ctx, json_incref(line));
+        status = good ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
     }
-    return line;
+    json_decref(line);
+    return status;
 }
 
 static meshsync_status conflict_print(struct reading *reading, const meshsync_scan *scan,
-                                      const meshsync_entry *entry)
+                                      const meshsync_entry *found)
 {
     struct cli_context *ctx = reading->ctx;
+    char collection[MESHSYNC_NAME_BYTES_MAX + 1];
+    struct table_key text;
+    (void)snprintf(collection, sizeof collection, "%s", meshsync_scan_collection(scan));
+    const meshsync_bytes key = key_text(&reading->tables, collection, found->key, &text);
     if (ctx->json) {
-        meshsync_status status = MESHSYNC_OK;
-        json_t *line = conflict_json(reading, scan, entry, &status);
-        return line == NULL ? status : json_line(ctx, line) ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+        return conflict_json(reading, collection, found, key);
     }
-    struct owned_bytes path = field_dotted(entry->key, 0);
+    struct owned_bytes path = field_dotted(found->key, text.typed ? 1 : 0);
     if (path.memory == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    print_bytes(ctx, meshsync_bytes_of(meshsync_scan_collection(scan)));
+    print_bytes(ctx, meshsync_bytes_of(collection));
     io_text(&ctx->io, " ");
+    if (text.typed) {
+        print_bytes(ctx, key);
+        io_text(&ctx->io, path.bytes.len > 0 ? "." : "");
+    }
     print_bytes(ctx, path.bytes);
-    io_printf(&ctx->io, ": %" PRIu32 " values\n", entry->siblings_count);
+    io_printf(&ctx->io, ": %" PRIu32 " values\n", found->siblings_count);
     owned_bytes_fini(&path);
-    return reading_print_siblings(reading, entry->siblings_count);
+    return reading_print_siblings(reading, collection, found);
 }
 
 int cmd_conflicts(struct cli_context *ctx, int argc, char **argv)

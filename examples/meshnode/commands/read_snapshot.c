@@ -5,6 +5,7 @@
 #include "print.h"
 #include "values/values.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -20,11 +21,14 @@ int reading_open(struct reading *reading, struct cli_context *ctx, const char *s
         at == NULL
             ? meshsync_snapshot_open(reading->space, &reading->snapshot, &reading->error)
             : meshsync_snapshot_open_at(reading->space, at, &reading->snapshot, &reading->error);
+    reading->tables.space = reading->space;
+    reading->tables.snapshot = reading->snapshot;
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : reading_fail(reading, status);
 }
 
 void reading_close(struct reading *reading)
 {
+    tables_close(&reading->tables);
     meshsync_snapshot_close(reading->snapshot);
     reading->snapshot = NULL;
 }
@@ -32,6 +36,28 @@ void reading_close(struct reading *reading)
 int reading_fail(struct reading *reading, meshsync_status status)
 {
     return cli_error(reading->ctx, status, &reading->error);
+}
+
+int reading_collection(struct reading *reading, const char *name, meshsync_collection_info *info)
+{
+    const struct open_table *table = tables_find(&reading->tables, name);
+    meshsync_table_info columns;
+    if (table != NULL && table->typed &&
+        meshsync_collection_find(reading->space, name, info, NULL) == MESHSYNC_E_NOT_FOUND &&
+        tables_info(&reading->tables, table, &columns) == MESHSYNC_OK) {
+        info->type = columns.by_column != 0 ? MESHSYNC_MAP : MESHSYNC_REGISTER;
+        return CLI_EXIT_DONE;
+    }
+    return find_collection(reading->ctx, reading->space, name, info);
+}
+
+int reading_key(struct reading *reading, const char *collection, const char *text, enum key_use use,
+                struct table_key *key)
+{
+    const meshsync_bytes given = text != NULL ? meshsync_bytes_of(text) : (meshsync_bytes){NULL, 0};
+    meshsync_status status = key_from_text(&reading->tables, collection, given, use, key);
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE
+                                 : cli_error(reading->ctx, status, &reading->tables.error);
 }
 
 uint64_t reading_expiry(struct reading *reading)
@@ -46,13 +72,42 @@ bool reading_set_expiry(struct reading *reading, json_t *line)
     return due_ms == 0 || json_put(line, "due_ms", json_of_u64(due_ms));
 }
 
-static json_t *sibling_json(const meshsync_sibling *sibling)
+/* The siblings of an entry. They are copied, because reading one as a row uses the snapshot. */
+struct siblings {
+    meshsync_sibling *items; /* Owned. */
+    uint32_t count;
+    meshsync_bytes path;
+    uint8_t room[MESHSYNC_PATH_BYTES_MAX];
+    char collection[MESHSYNC_NAME_BYTES_MAX + 1];
+};
+
+static meshsync_status siblings_copy(struct reading *reading, const char *collection,
+                                     const meshsync_entry *entry, struct siblings *siblings)
 {
+    *siblings = (struct siblings){.path = {siblings->room, entry->key.len}};
+    memcpy(siblings->room, entry->key.data, entry->key.len);
+    (void)snprintf(siblings->collection, sizeof siblings->collection, "%s", collection);
+    siblings->items = calloc((size_t)entry->siblings_count + 1, sizeof *siblings->items);
+    meshsync_status status = siblings->items != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    while (status == MESHSYNC_OK && siblings->count < entry->siblings_count) {
+        status = meshsync_sibling_at(reading->snapshot, siblings->count,
+                                     &siblings->items[siblings->count], &reading->error);
+        siblings->count += status == MESHSYNC_OK;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static json_t *sibling_json(struct reading *reading, const struct siblings *siblings, uint32_t i)
+{
+    const meshsync_sibling *sibling = &siblings->items[i];
+    struct shown_row shown;
     json_t *item = json_object();
-    bool good = json_set_value(item, &sibling->value) &&
-                json_put(item, "actor", json_of_hex(sibling->actor, sizeof sibling->actor)) &&
-                json_put(item, "device", json_of_hex(sibling->device, sizeof sibling->device)) &&
-                json_put(item, "hlc", json_of_hlc(sibling->hlc));
+    bool good = json_set_value(item, &sibling->value);
+    show_written(&reading->tables, siblings->collection, siblings->path, sibling, &shown);
+    good = shown_set(item, &shown) && good &&
+           json_put(item, "actor", json_of_hex(sibling->actor, sizeof sibling->actor)) &&
+           json_put(item, "device", json_of_hex(sibling->device, sizeof sibling->device)) &&
+           json_put(item, "hlc", json_of_hlc(sibling->hlc));
     if (!good) {
         json_decref(item);
         return NULL;
@@ -60,29 +115,8 @@ static json_t *sibling_json(const meshsync_sibling *sibling)
     return item;
 }
 
-json_t *reading_siblings(struct reading *reading, uint32_t count, meshsync_status *status)
-{
-    json_t *array = json_array();
-    for (uint32_t i = 0; i < count; i++) {
-        meshsync_sibling sibling;
-        *status = meshsync_sibling_at(reading->snapshot, i, &sibling, &reading->error);
-        if (*status == MESHSYNC_E_END) {
-            break;
-        }
-        if (*status == MESHSYNC_OK && json_array_append_new(array, sibling_json(&sibling)) != 0) {
-            *status = MESHSYNC_E_NO_MEMORY;
-        }
-        if (*status != MESHSYNC_OK) {
-            json_decref(array);
-            return NULL;
-        }
-    }
-    *status = array != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
-    return array;
-}
-
-bool reading_set_entry(struct reading *reading, json_t *line, const meshsync_entry *entry,
-                       meshsync_status *status)
+bool reading_set_entry(struct reading *reading, const char *collection, json_t *line,
+                       const meshsync_entry *entry, meshsync_status *status)
 {
     /* The value and context are valid only until the next call on the snapshot, so convert them
      * before reading the siblings. */
@@ -94,36 +128,39 @@ bool reading_set_entry(struct reading *reading, json_t *line, const meshsync_ent
                 (unpacked == NULL || json_put(line, "unpacked", unpacked)) &&
                 reading_set_expiry(reading, line) &&
                 json_put(line, "conflict", json_boolean(conflict && entry->kind == ENTRY_VALUE));
-    json_t *siblings = reading_siblings(reading, entry->siblings_count, status);
-    if (siblings == NULL) {
-        json_decref(context);
-        return false;
+    struct siblings siblings;
+    json_t *array = json_array();
+    *status = siblings_copy(reading, collection, entry, &siblings);
+    for (uint32_t i = 0; *status == MESHSYNC_OK && good && i < siblings.count; i++) {
+        good = json_array_append_new(array, sibling_json(reading, &siblings, i)) == 0;
     }
-    good = json_put(line, "siblings", siblings) && good;
+    free(siblings.items);
+    good = json_put(line, "siblings", array) && good;
     good = json_put(line, "context", context) && good;
-    *status = good ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
-    return good;
+    *status = good ? *status : MESHSYNC_E_NO_MEMORY;
+    return *status == MESHSYNC_OK;
 }
 
-meshsync_status reading_print_siblings(struct reading *reading, uint32_t count)
+meshsync_status reading_print_siblings(struct reading *reading, const char *collection,
+                                       const meshsync_entry *entry)
 {
     struct cli_context *ctx = reading->ctx;
-    for (uint32_t i = 0; i < count; i++) {
-        meshsync_sibling sibling;
-        meshsync_status status =
-            meshsync_sibling_at(reading->snapshot, i, &sibling, &reading->error);
-        if (status != MESHSYNC_OK) {
-            return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
-        }
+    struct siblings siblings;
+    meshsync_status status = siblings_copy(reading, collection, entry, &siblings);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < siblings.count; i++) {
+        const meshsync_sibling *sibling = &siblings.items[i];
+        struct shown_row shown;
+        show_written(&reading->tables, siblings.collection, siblings.path, sibling, &shown);
         io_text(&ctx->io, "    ");
-        print_value(ctx, &sibling.value);
+        shown_print(ctx, &shown, &sibling->value, false);
         io_text(&ctx->io, "   (");
-        print_timestamp(ctx, sibling.hlc);
+        print_timestamp(ctx, sibling->hlc);
         io_text(&ctx->io, ", device ");
-        print_hex(ctx, sibling.device, 4);
+        print_hex(ctx, sibling->device, 4);
         io_text(&ctx->io, ")\n");
     }
-    return MESHSYNC_OK;
+    free(siblings.items);
+    return status;
 }
 
 /* Stack of nested JSON objects, from the outermost object down to the parent of the map field being

@@ -3,7 +3,7 @@
 #ifndef MESHNODE_COMMANDS_READ_SNAPSHOT_H
 #define MESHNODE_COMMANDS_READ_SNAPSHOT_H
 
-#include "values/values.h"
+#include "tables/tables.h"
 
 /* Values of meshsync_entry.kind. */
 enum entry_kind { ENTRY_VALUE = 0, ENTRY_COUNTER = 1, ENTRY_ELEMENT = 2, ENTRY_CONTAINER = 3 };
@@ -13,6 +13,7 @@ struct reading {
     struct cli_context *ctx;
     meshsync_space *space;
     meshsync_snapshot *snapshot; /* Owned. */
+    struct tables tables;
     meshsync_error error;
 };
 /* Looks up the space and opens a snapshot of its current state, or of the version given by --at.
@@ -21,21 +22,25 @@ int reading_open(struct reading *reading, struct cli_context *ctx, const char *s
 void reading_close(struct reading *reading);
 /* Reports a failed library call and returns the exit code. */
 int reading_fail(struct reading *reading, meshsync_status status);
+/* Like find_collection(), but also finds a table that was dropped after the snapshot's version.
+ * Only info->type is then set. */
+int reading_collection(struct reading *reading, const char *name, meshsync_collection_info *info);
+/* Converts an argument, which may be NULL, to a key of a collection. Returns an exit code. */
+int reading_key(struct reading *reading, const char *collection, const char *text, enum key_use use,
+                struct table_key *key);
 
 /* Returns the expiry time of the last value read in Unix milliseconds, or 0 if it does not
  * expire. */
 uint64_t reading_expiry(struct reading *reading);
 /* Adds "due_ms" to line if the last value read expires. Returns false if out of memory. */
 bool reading_set_expiry(struct reading *reading, json_t *line);
-/* Returns the siblings of the last entry read as a JSON array. On failure, returns NULL and sets
- * *status. */
-json_t *reading_siblings(struct reading *reading, uint32_t count, meshsync_status *status);
 /* Adds "value", "conflict", "siblings" and "context" to line. On failure, returns false and sets
  * *status. */
-bool reading_set_entry(struct reading *reading, json_t *line, const meshsync_entry *entry,
-                       meshsync_status *status);
-/* Prints the siblings as text, one per line. */
-meshsync_status reading_print_siblings(struct reading *reading, uint32_t count);
+bool reading_set_entry(struct reading *reading, const char *collection, json_t *line,
+                       const meshsync_entry *entry, meshsync_status *status);
+/* Prints the siblings of the last entry read as text, one per line. */
+meshsync_status reading_print_siblings(struct reading *reading, const char *collection,
+                                       const meshsync_entry *entry);
 
 /*
  * Returns all map fields under a path as nested JSON objects. After concurrent writes, a field can

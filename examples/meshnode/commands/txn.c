@@ -133,6 +133,7 @@ static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_spac
     int code = read_ttl(ctx, &ttl_ms);
     int got = 0;
     struct txn_tally tally = {.space = space};
+    struct tables tables = {.space = space};
     line_reader_init(&reader, io_input(&ctx->io), encoding);
     while (code == CLI_EXIT_DONE && (got = line_reader_next(&reader, &line, &len, &problem)) > 0) {
         if (strspn(line, " \t") == len) {
@@ -145,7 +146,7 @@ static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_spac
             code = cli_fail(ctx, MESHSYNC_E_INVALID,
                             "line %" PRIu64 ": invalid JSON: %s; nothing was written",
                             reader.number, parse_error.message);
-        } else if (!row_apply_op(txn, ttl_ms, json, &error)) {
+        } else if (!row_apply_op(&tables, txn, ttl_ms, json, &error)) {
             code = cli_fail(ctx, error.status, "line %" PRIu64 ": %s; nothing was written",
                             reader.number, error.message);
         } else {
@@ -160,6 +161,7 @@ static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_spac
                         reader.number, problem);
     }
     line_reader_fini(&reader);
+    tables_close(&tables);
     return code == CLI_EXIT_DONE ? txn_check_ttl(ctx, ttl_ms, &tally) : code;
 }
 

@@ -36,6 +36,7 @@ static const struct {
      "txn has no conditions, so use put, mset or del with --if-absent, --if-context or --context"},
     {NULL, "", "ack peers timeout mass why job run input inputs",
      "give it as an option of the command, for all lines ('meshnode txn --help')"},
+    {NULL, "update", "", "give \"update\":true to change only the given columns"},
     {NULL, "dryrun", "", "txn has no dry run, so remove it"},
 };
 
@@ -78,7 +79,7 @@ bool txn_member_is_known(const json_t *line, const char *op, const char *name)
         return strcmp(op, "del") != 0;
     }
     return listed("op collection key field value type delta due_ms space actor hlc version cursor "
-                  "unpacked conflict conflicts siblings change before after",
+                  "unpacked conflict conflicts siblings change before after row error update",
                   name, false);
 }
 

@@ -5,7 +5,7 @@
 #include "commands.h"
 #include "commands/access.h"
 #include "lookup.h"
-#include "values/values.h"
+#include "tables/tables.h"
 
 static json_t *undo_json(const meshsync_undo_report *report)
 {
@@ -70,6 +70,7 @@ int cmd_undo(struct cli_context *ctx, int argc, char **argv)
     uint8_t device[MESHSYNC_NODE_ID_BYTES];
     meshsync_undo_selection selection = {.size = sizeof selection,
                                          .commit = argc > 1 ? argv[1] : NULL,
+                                         .load = cli_text(args, CLI_OPT_LOAD),
                                          .to = cli_text(args, CLI_OPT_TO),
                                          .device = by != NULL ? device : NULL,
                                          .since = cli_text(args, CLI_OPT_SINCE_TIME),
@@ -89,10 +90,12 @@ int cmd_undo(struct cli_context *ctx, int argc, char **argv)
                          "time, use 'undo SPACE --to VERSION'",
                          selection.commit);
     }
-    if (prefix != NULL) {
-        selection.prefix = meshsync_bytes_of(prefix);
-    }
+    struct table_key key = {.typed = false};
     int code = find_space(ctx, argv[0], &space);
+    if (code == CLI_EXIT_DONE) {
+        code = key_argument(ctx, selection.collection, prefix, KEY_PREFIX, &key);
+    }
+    selection.prefix = key.bytes;
     if (code == CLI_EXIT_DONE && by != NULL) {
         code = access_find_device(ctx, space, by, device);
     }

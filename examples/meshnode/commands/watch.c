@@ -16,6 +16,7 @@ struct watch_run {
     const char *space_name;
     meshsync_space *space;
     meshsync_feed *feed; /* Owned. */
+    struct tables tables;
     struct {
         char name[MESHSYNC_NAME_BYTES_MAX + 1];
         int32_t type;
@@ -47,10 +48,14 @@ static int32_t watch_type(struct watch_run *run, const char *name)
 static json_t *watch_json(struct watch_run *run, const meshsync_event *event)
 {
     const char *collection = event->collection != NULL ? event->collection : "";
-    const struct shown_op op = {.key = event->key,
-                                .value = &event->value,
-                                .event = event->type,
-                                .type = watch_type(run, collection)};
+    struct shown_op op = {.key = event->key,
+                          .written = {.value = event->value, .hlc = event->hlc, .lsn = event->lsn},
+                          .tables = &run->tables,
+                          .collection = collection,
+                          .event = event->type,
+                          .type = watch_type(run, collection)};
+    memcpy(op.written.actor, event->actor, sizeof event->actor);
+    memcpy(op.written.device, event->device, sizeof event->device);
     json_t *line = json_object();
     bool good = json_put(line, "space", json_string(run->space_name)) &&
                 json_put(line, "collection", json_string(collection)) && op_set(line, &op) &&
@@ -96,7 +101,8 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
         meshsync_error error = {.status = MESHSYNC_OK};
         meshsync_status status = meshsync_feed_next(run->feed, 0, &event, &error);
         if (status == MESHSYNC_E_TIMEOUT) {
-            io_flush(&ctx->io); /* No event is ready, so flush before waiting. */
+            io_flush(&ctx->io);         /* No event is ready, so flush before waiting. */
+            tables_close(&run->tables); /* Their columns may change meanwhile. */
             uint64_t spent_ms = monotonic_ms() - begin_ms;
             if (!io_alive(&ctx->io)) {
                 return CLI_EXIT_DONE; /* The client has disconnected. */
@@ -186,7 +192,9 @@ int cmd_watch(struct cli_context *ctx, int argc, char **argv)
         cli_warn_end(ctx, CLI_EXIT_DONE); /* The command may never end, so print the warnings
                                              now. */
     }
+    run.tables.space = run.space;
     code = watch_loop(&run, limit, timeout_ms);
+    tables_close(&run.tables);
     meshsync_feed_close(run.feed);
     return code;
 }

@@ -9,7 +9,7 @@
 #include "commit.h"
 #include "input.h"
 #include "lookup.h"
-#include "values/values.h"
+#include "tables/tables.h"
 
 /* State shared by all single-write commands. */
 struct write_run {
@@ -18,6 +18,7 @@ struct write_run {
     meshsync_space *space;
     meshsync_txn *txn; /* Owned until it is committed. */
     struct write_ack ack;
+    struct table_key key;
     struct field_path path;
     meshsync_condition condition;
     uint8_t *context; /* Buffer for the causal context of the write's condition; owned. */
@@ -37,9 +38,13 @@ static int write_begin(struct write_run *run, struct cli_context *ctx, char **ar
     if (code == CLI_EXIT_DONE) {
         code = find_space(ctx, argv[0], &run->space);
     }
+    if (code == CLI_EXIT_DONE) {
+        code = key_argument(ctx, argv[1], argv[2], KEY_WHOLE, &run->key);
+    }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    run->path.parts[0] = run->key.bytes;
     meshsync_status status = meshsync_txn_begin(run->space, &run->txn, &run->error);
     if (status == MESHSYNC_OK) {
         status = meshsync_txn_set_ttl(run->txn, ttl_ms, &run->error);
@@ -153,6 +158,54 @@ static int write_value(struct cli_context *ctx, const char *text, struct owned_v
                                        more.message[0] != '\0' ? ": " : "", more.message);
 }
 
+/* Returns a value as the JSON that a table's columns would take, or NULL. Text is a row if it
+ * starts like a JSON object, and otherwise the text form of a cell. */
+static json_t *write_json(const struct write_run *run, const meshsync_value *value,
+                          struct json_syntax_error *problem)
+{
+    const char *text = (const char *)value->bytes.data;
+    const char *type = NULL;
+    if (value->type == MESHSYNC_VALUE_JSON ||
+        (run->path.count == 1 && value->bytes.len > 0 && text[0] == '{' &&
+         (value->type == MESHSYNC_VALUE_STRING || value->type == MESHSYNC_VALUE_BYTES))) {
+        return json_read(text, value->bytes.len, problem);
+    }
+    if (value->type == MESHSYNC_VALUE_INT) {
+        return json_integer(value->integer);
+    }
+    const bool plain = value->type == MESHSYNC_VALUE_STRING || value->bytes.data == NULL;
+    return plain && value->type != MESHSYNC_VALUE_BYTES ? json_of_value(value, &type) : NULL;
+}
+
+static int write_store(struct write_run *run, struct tables *tables, const meshsync_value *value)
+{
+    const struct open_table *table = tables_find(tables, run->collection);
+    struct json_syntax_error problem = {.message = ""};
+    struct row_write row = {.collection = run->collection,
+                            .path = field_path_get(&run->path),
+                            .condition = run->condition,
+                            .update = cli_given(&run->ctx->args, CLI_OPT_UPDATE)};
+    const bool typed = table != NULL && table->typed;
+    row.value = typed || row.update ? write_json(run, value, &problem) : NULL;
+    if (row.value == NULL && problem.message[0] != '\0') {
+        return cli_usage(run->ctx, "the row is not valid JSON: %s", problem.message);
+    }
+    if (row_write_is_typed(tables, &row)) {
+        meshsync_status status = row_write_apply(tables, run->txn, &row);
+        json_decref(row.value);
+        run->error = tables->error;
+        return write_check(run, status);
+    }
+    json_decref(row.value);
+    if (typed && row.path.parts_count == 1 && value->type != MESHSYNC_VALUE_MSGPACK &&
+        value->type != MESHSYNC_VALUE_ROW) {
+        cli_warn(run->ctx, "'%s' has columns, but this value is not a row: give a JSON object",
+                 run->collection);
+    }
+    return write_check(run, meshsync_txn_put(run->txn, run->collection, &row.path, value,
+                                             &run->condition, &run->error));
+}
+
 static int write_put(struct write_run *run, const char *text)
 {
     struct owned_value value;
@@ -163,9 +216,9 @@ static int write_put(struct write_run *run, const char *text)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    const meshsync_path path = field_path_get(&run->path);
-    code = write_check(run, meshsync_txn_put(run->txn, run->collection, &path, &value.value,
-                                             &run->condition, &run->error));
+    struct tables tables = {.space = run->space};
+    code = write_store(run, &tables, &value.value);
+    tables_close(&tables);
     owned_value_fini(&value);
     return code;
 }

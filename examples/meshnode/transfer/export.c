@@ -1,34 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'export' command, which writes a collection as JSON lines or CSV that 'import' can read
  * back. */
+#include "transfer/export.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "commands.h"
-#include "commands/read_snapshot.h"
 #include "lookup.h"
-#include "transfer/csv_write.h"
 #include "values/values.h"
-
-enum { EXPORT_DIGITS_MAX = 15 }; /* Spreadsheets round longer numbers. */
-
-struct export_run {
-    struct reading reading;
-    const char *collection;
-    int32_t type; /* enum meshsync_collection_type. */
-    struct cell_style style;
-    size_t fields; /* Number of fields written in the current row. */
-    bool sheet;    /* True if --spreadsheet was given. */
-    struct sheet_row row;
-    uint64_t encoded; /* Number of text cells written as base64url, because they were too long for a
-                         spreadsheet formula. */
-    bool long_text;   /* True if a formula-like text cell was too long to be escaped for a
-                         spreadsheet. */
-    uint64_t runs;    /* Number of text cells that a spreadsheet would evaluate as formulas. */
-    uint64_t timed;   /* Number of exported values that have an expiry time, which CSV cannot
-                         represent. */
-};
 
 static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
 {
@@ -40,8 +21,11 @@ static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
     if (entry->kind == ENTRY_ELEMENT) {
         good = good && json_put(line, "value", json_of_part(entry->key, 1));
     } else if (entry->kind != ENTRY_CONTAINER) {
+        struct shown_row shown;
         good =
             good && json_set_value(line, &entry->value) && reading_set_expiry(&run->reading, line);
+        show_stored(&run->reading.tables, run->collection, entry->key, &entry->value, &shown);
+        good = shown_set(line, &shown) && good;
     }
     if (!good) {
         json_decref(line);
@@ -50,13 +34,18 @@ static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
     return json_line(run->reading.ctx, line);
 }
 
-/* Writes the separator, unless the next field is the first of its row. */
-static void export_separate(struct export_run *run)
+void export_start_line(struct export_run *run)
+{
+    run->fields = 0;
+    run->row = (struct sheet_row){.separator = run->style.separator};
+}
+
+void export_separate(struct export_run *run)
 {
     io_out(&run->reading.ctx->io, &run->style.separator, run->fields++ > 0 ? 1 : 0);
 }
 
-static void export_field(struct export_run *run, const char *text, size_t len)
+void export_field(struct export_run *run, const char *text, size_t len)
 {
     export_separate(run);
     csv_write_field(&run->reading.ctx->io, text, len, run->style.separator);
@@ -81,13 +70,13 @@ static bool export_write_base64(struct export_run *run, meshsync_bytes bytes)
     return true;
 }
 
-static bool export_base64(struct export_run *run, meshsync_bytes bytes)
+bool export_base64(struct export_run *run, meshsync_bytes bytes)
 {
     export_separate(run);
     return export_write_base64(run, bytes);
 }
 
-static bool export_text(struct export_run *run, const char *text, size_t len)
+bool export_text(struct export_run *run, const char *text, size_t len)
 {
     if (!run->sheet) {
         run->runs += sheet_runs(text, len) ? 1 : 0;
@@ -105,9 +94,7 @@ static bool export_text(struct export_run *run, const char *text, size_t len)
            export_write_base64(run, (meshsync_bytes){(const uint8_t *)text, len});
 }
 
-/* Writes one cell. Ordinary text is written unchanged. Binary data, or text that starts with
- * "b64:", is written as "b64:" followed by base64url. */
-static bool export_cell(struct export_run *run, meshsync_bytes bytes)
+bool export_cell(struct export_run *run, meshsync_bytes bytes)
 {
     bool marked = bytes.len >= 4 && memcmp(bytes.data, "b64:", 4) == 0;
     return !marked && utf8_valid(bytes.data, bytes.len)
@@ -168,8 +155,7 @@ static bool export_csv(struct export_run *run, const meshsync_entry *entry)
 {
     uint8_t part[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
-    run->fields = 0;
-    run->row = (struct sheet_row){.separator = run->style.separator};
+    export_start_line(run);
     if (meshsync_entry_part(entry->key, 0, part, &len) != MESHSYNC_OK ||
         !export_cell(run, (meshsync_bytes){part, len})) {
         return false;
@@ -232,7 +218,29 @@ static void export_note(const struct export_run *run, const char *what, uint64_t
     }
 }
 
-static int export_all(struct export_run *run, bool csv)
+/* Sets *typed if a collection must be exported as a table. Typed rows mean nothing in a space that
+ * lacks their layout. Rows with the columns of --fields are exported as they are stored. */
+static meshsync_status export_is_typed(struct export_run *run, const struct open_table *table,
+                                       bool *typed)
+{
+    const meshsync_scan_options options = {.size = sizeof options, .deep = 1};
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    *typed = table->typed;
+    if (*typed || !table->has_columns) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = meshsync_scan_open(run->reading.snapshot, run->collection, &options,
+                                                &scan, &run->reading.error);
+    while (status == MESHSYNC_OK && !*typed && io_alive(&run->reading.ctx->io)) {
+        status = meshsync_scan_next(scan, &entry, &run->reading.error);
+        *typed = status == MESHSYNC_OK && value_is_typed(&entry.value);
+    }
+    meshsync_scan_close(scan);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static int export_values(struct export_run *run, bool csv)
 {
     struct cli_context *ctx = run->reading.ctx;
     const meshsync_scan_options options = {.size = sizeof options, .deep = 1};
@@ -253,6 +261,20 @@ static int export_all(struct export_run *run, bool csv)
     meshsync_scan_close(scan);
     return status == MESHSYNC_OK || status == MESHSYNC_E_END ? code
                                                              : reading_fail(&run->reading, status);
+}
+
+static int export_all(struct export_run *run, bool csv)
+{
+    struct tables *tables = &run->reading.tables;
+    struct open_table *table = tables_find(tables, run->collection);
+    bool typed = false;
+    if (table == NULL) {
+        return cli_error(run->reading.ctx, tables->error.status, &tables->error);
+    }
+    meshsync_status status = export_is_typed(run, table, &typed);
+    return status != MESHSYNC_OK ? reading_fail(&run->reading, status)
+           : typed               ? export_table(run, table, csv)
+                                 : export_values(run, csv);
 }
 
 int cmd_export(struct cli_context *ctx, int argc, char **argv)
@@ -277,7 +299,7 @@ int cmd_export(struct cli_context *ctx, int argc, char **argv)
     meshsync_collection_info info = {.size = sizeof info};
     code = reading_open(&run.reading, ctx, argv[0]);
     if (code == CLI_EXIT_DONE) {
-        code = find_collection(ctx, run.reading.space, argv[1], &info);
+        code = reading_collection(&run.reading, argv[1], &info);
     }
     if (code == CLI_EXIT_DONE) {
         run.type = info.type;

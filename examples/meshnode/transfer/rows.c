@@ -341,7 +341,53 @@ static bool row_run_op(struct row_target *target, enum row_op op, struct field_p
     return row_fail(error, "op", "must be put, del, incr, add, remove, mset or mdel");
 }
 
-bool row_apply_op(meshsync_txn *txn, uint64_t ttl_ms, const json_t *line, struct row_error *error)
+/* Reads the key of a line of 'txn'. A typed key is its text, or a number if it has one column. */
+static bool row_op_key(struct tables *tables, const char *collection, const json_t *json,
+                       struct owned_bytes *given, struct table_key *key, struct row_error *error)
+{
+    const struct open_table *table = tables_find(tables, collection);
+    const char *problem = NULL;
+    if (table != NULL && table->key_count > 0 && json_is_numeric(json)) {
+        char *text = json_text(json, JSON_ONE_LINE);
+        *given = (struct owned_bytes){meshsync_bytes_of(text != NULL ? text : ""), (uint8_t *)text};
+    } else {
+        problem = bytes_from_json(json, given);
+    }
+    return problem != NULL
+               ? row_fail(error, "key", problem)
+               : row_check(error, key_from_text(tables, collection, given->bytes, KEY_WHOLE, key),
+                           &tables->error);
+}
+
+/* Applies a put or an mset to the columns of a table, and any other operation as it is. */
+static bool row_route_op(struct tables *tables, struct row_target *target, enum row_op op,
+                         struct field_path *path, const json_t *line, struct row_error *error)
+{
+    const json_t *update = json_object_get(line, "update");
+    const struct row_write write = {.collection = target->collection,
+                                    .path = field_path_get(path),
+                                    .value = json_object_get(line, "value"),
+                                    .update = json_is_true(update)};
+    const char *type = json_string_value(json_object_get(line, "type"));
+    const bool puts = op == ROW_PUT || (op == ROW_MSET && path->count > 1);
+    /* {"b64":...} is a value of bytes, and a "type" says how to store the value. */
+    const bool plain = type != NULL ? strcmp(type, "json") == 0 && !json_is_string(write.value)
+                                    : json_object_size(write.value) != 1 ||
+                                          json_object_get(write.value, "b64") == NULL;
+    if (update != NULL && !json_is_boolean(update) && !json_is_null(update)) {
+        return row_fail(error, "update", "must be true or false");
+    }
+    if (write.update && op != ROW_PUT) {
+        return row_fail(error, "update", "applies only to put");
+    }
+    if (puts && (plain || write.update) && row_write_is_typed(tables, &write)) {
+        return row_check(error, row_write_apply(tables, target->txn, &write), &tables->error);
+    }
+    return row_run_op(target, op, path, line, error);
+}
+
+bool row_apply_op(struct tables *tables, meshsync_txn *txn, uint64_t ttl_ms, const json_t *line,
+                  struct row_error *error)
 {
     if (!json_is_object(line)) {
         return row_fail(error, "line", "is not a JSON object");
@@ -360,19 +406,19 @@ bool row_apply_op(meshsync_txn *txn, uint64_t ttl_ms, const json_t *line, struct
     if (!row_set_expiry(&target, json_object_get(line, "due_ms"), error)) {
         return false;
     }
-    struct owned_bytes key;
-    const char *problem = bytes_from_json(json_object_get(line, "key"), &key);
-    if (problem != NULL) {
-        owned_bytes_fini(&key);
-        return row_fail(error, "key", problem);
+    struct owned_bytes given;
+    struct table_key key;
+    if (!row_op_key(tables, target.collection, json_object_get(line, "key"), &given, &key, error)) {
+        owned_bytes_fini(&given);
+        return false;
     }
     struct field_path path;
     field_path_init(&path, key.bytes);
     const json_t *field = json_object_get(line, "field");
-    problem = field != NULL ? field_path_add_json(&path, field) : NULL;
-    bool good = problem == NULL ? row_run_op(&target, (enum row_op)op, &path, line, error)
+    const char *problem = field != NULL ? field_path_add_json(&path, field) : NULL;
+    bool good = problem == NULL ? row_route_op(tables, &target, (enum row_op)op, &path, line, error)
                                 : row_fail(error, "field", problem);
     field_path_fini(&path);
-    owned_bytes_fini(&key);
+    owned_bytes_fini(&given);
     return good;
 }

@@ -3,8 +3,8 @@
 #ifndef MESHNODE_TRANSFER_ROWS_H
 #define MESHNODE_TRANSFER_ROWS_H
 
+#include "tables/tables.h"
 #include "transfer/duplicates.h"
-#include "values/values.h"
 
 /* The reason why a row could not be written. */
 struct row_error {
@@ -28,7 +28,8 @@ bool row_fail(struct row_error *error, const char *member, const char *message);
 bool row_check(struct row_error *error, meshsync_status status, const meshsync_error *from);
 
 /* Applies a line of 'meshnode txn'. */
-bool row_apply_op(meshsync_txn *txn, uint64_t ttl_ms, const json_t *line, struct row_error *error);
+bool row_apply_op(struct tables *tables, meshsync_txn *txn, uint64_t ttl_ms, const json_t *line,
+                  struct row_error *error);
 /* Applies a row in the format of 'export': {"key","value","type","field","due_ms"}. */
 bool row_apply_exported(struct row_target *target, const json_t *row, struct row_error *error);
 /* Writes an arbitrary JSON object as one row. The member named by `key_member` supplies the key,

@@ -1,0 +1,171 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Declares, lists and drops tables. */
+#include "tables/declare.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "print.h"
+#include "tables/tables.h"
+
+struct declared {
+    char *text; /* Holds the names. */
+    meshsync_column *columns;
+    size_t count;
+};
+
+bool declare_given(const struct cli_context *ctx)
+{
+    return cli_given(&ctx->args, CLI_OPT_COLUMNS) || cli_given(&ctx->args, CLI_OPT_TYPED_KEY) ||
+           cli_given(&ctx->args, CLI_OPT_BY_COLUMN);
+}
+
+/* Returns the length of a type, which may have commas within brackets. */
+static size_t declare_type_len(const char *text)
+{
+    size_t len = 0;
+    for (int depth = 0; text[len] != '\0' && (text[len] != ',' || depth > 0); len++) {
+        depth += (text[len] == '[' || text[len] == '(') - (text[len] == ']' || text[len] == ')');
+    }
+    return len;
+}
+
+/* Parses NAME:TYPE,... Release *out in any case. */
+static int declare_parse(struct cli_context *ctx, enum cli_option option, struct declared *out)
+{
+    const char *given = cli_text(&ctx->args, option);
+    if (given == NULL) {
+        return CLI_EXIT_DONE;
+    }
+    out->text = strdup(given);
+    out->columns = calloc(strlen(given) / 2 + 1, sizeof *out->columns);
+    if (out->text == NULL || out->columns == NULL) {
+        return no_memory(ctx);
+    }
+    for (char *at = out->text; at != NULL;) {
+        meshsync_error error;
+        at += strspn(at, " ");
+        const size_t name_len = strcspn(at, ",:");
+        const size_t len = name_len + declare_type_len(at + name_len);
+        char *next = at[len] == ',' ? at + len + 1 : NULL;
+        at[len] = '\0';
+        char *colon = strrchr(at, ':');
+        if (colon == NULL || colon == at) {
+            return cli_usage(ctx, "--%s takes NAME:TYPE,..., as in id:i8, not '%.64s'",
+                             cli_option_name(option), at);
+        }
+        *colon = '\0';
+        meshsync_column *column = &out->columns[out->count++];
+        column->name = at;
+        if (meshsync_type_parse(colon + 1 + strspn(colon + 1, " "), &column->type, &error) !=
+            MESHSYNC_OK) {
+            return cli_error(ctx, error.status, &error);
+        }
+        at = next;
+    }
+    return CLI_EXIT_DONE;
+}
+
+int declare_table(struct cli_context *ctx, const char *name, int32_t type, bool write)
+{
+    const bool by_column = cli_given(&ctx->args, CLI_OPT_BY_COLUMN);
+    if (type == MESHSYNC_COUNTER || type == MESHSYNC_SET) {
+        return cli_fail(ctx, MESHSYNC_E_TYPE, "a counter or a set cannot have columns or a key");
+    }
+    if (by_column && type == MESHSYNC_REGISTER) {
+        return cli_fail(ctx, MESHSYNC_E_TYPE,
+                        "a register stores whole rows: omit --by-column, or create a new table");
+    }
+    struct declared columns = {.count = 0};
+    struct declared key = {.count = 0};
+    int code = declare_parse(ctx, CLI_OPT_COLUMNS, &columns);
+    code = code == CLI_EXIT_DONE ? declare_parse(ctx, CLI_OPT_TYPED_KEY, &key) : code;
+    if (code == CLI_EXIT_DONE) {
+        const meshsync_table_options options = {.size = sizeof options,
+                                                .columns = columns.columns,
+                                                .columns_count = columns.count,
+                                                .key = key.columns,
+                                                .key_count = key.count,
+                                                .create = write,
+                                                .by_column = by_column || type == MESHSYNC_MAP,
+                                                .missing_ok = !write};
+        meshsync_table *table = NULL;
+        meshsync_error error = {.status = MESHSYNC_OK};
+        meshsync_status status = meshsync_table_open(ctx->space, name, &options, &table, &error);
+        meshsync_table_close(table);
+        code = status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+    }
+    free(columns.text);
+    free(columns.columns);
+    free(key.text);
+    free(key.columns);
+    return code;
+}
+
+int declare_drop(struct cli_context *ctx, const char *name)
+{
+    const meshsync_drop_options options = {.size = sizeof options,
+                                           .mass = cli_given(&ctx->args, CLI_OPT_MASS)};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_token token = {.len = 0};
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_status status = meshsync_table_drop(ctx->space, name, &options, &token, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    meshsync_token_format(&token, version);
+    return print_result(ctx, "version", version, "dropped at version");
+}
+
+/* Shows columns. Each name that appears twice is added to `clashes`. */
+static bool declare_list(struct cli_context *ctx, const char *label, const meshsync_column *columns,
+                         size_t count, json_t *line, json_t *clashes)
+{
+    json_t *array = json_array();
+    json_t *seen = json_object();
+    bool good = true;
+    for (size_t i = 0; i < count && good; i++) {
+        char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
+        const char *name = columns[i].name;
+        const json_t *before = json_object_get(seen, name);
+        (void)meshsync_type_format(&columns[i].type, type);
+        good = (!json_is_false(before) || json_array_append_new(clashes, json_string(name)) == 0) &&
+               json_put(seen, name, json_boolean(before != NULL)) &&
+               json_array_append_new(array, json_pack("{ssss}", "name", name, "type", type)) == 0;
+        if (line == NULL) {
+            io_printf(&ctx->io, "%s%s%s", i == 0 ? "; " : ",", i == 0 ? label : "",
+                      i == 0 ? " " : "");
+            print_bytes(ctx, meshsync_bytes_of(name));
+            io_printf(&ctx->io, ":%s", type);
+        }
+    }
+    good = good && (line == NULL || count == 0 || json_object_set(line, label, array) == 0);
+    json_decref(array);
+    json_decref(seen);
+    return good;
+}
+
+int declare_show(struct cli_context *ctx, const char *name, json_t *line)
+{
+    struct tables tables = {.space = ctx->space};
+    meshsync_table_info info = {.size = sizeof info};
+    const struct open_table *table = tables_find(&tables, name);
+    int code = CLI_EXIT_DONE;
+    if (table == NULL || (table->typed && tables_info(&tables, table, &info) != MESHSYNC_OK)) {
+        code = cli_error(ctx, tables.error.status, &tables.error);
+    }
+    json_t *clashes = json_array();
+    bool good = declare_list(ctx, "key", info.key, info.key_count, line, clashes) &&
+                declare_list(ctx, "columns", info.columns, info.columns_count, line, clashes) &&
+                (info.key_clashes == 0 || json_array_append_new(clashes, json_string("key")) == 0);
+    if (line != NULL && json_array_size(clashes) > 0) {
+        good = good && json_object_set(line, "clashes", clashes) == 0;
+    }
+    for (size_t i = 0; line == NULL && i < json_array_size(clashes); i++) {
+        io_text(&ctx->io, i == 0 ? "; clashing types of " : ",");
+        print_bytes(ctx, meshsync_bytes_of(json_string_value(json_array_get(clashes, i))));
+    }
+    json_decref(clashes);
+    tables_close(&tables);
+    return good || code != CLI_EXIT_DONE ? code : no_memory(ctx);
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the handles of the tables that a command uses. */
+#include "tables/tables.h"
+
+#include <stdio.h>
+#include <string.h>
+
+void tables_close(struct tables *tables)
+{
+    for (size_t i = 0; i < TABLES_OPEN_MAX; i++) {
+        meshsync_table_close(tables->open[i].handle);
+        tables->open[i] = (struct open_table){.handle = NULL};
+    }
+    tables->opened = 0;
+}
+
+meshsync_status tables_info(struct tables *tables, const struct open_table *table,
+                            meshsync_table_info *info)
+{
+    meshsync_snapshot *own = NULL;
+    *info = (meshsync_table_info){.size = sizeof *info};
+    if (table->handle == NULL) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = tables->snapshot != NULL
+                                 ? MESHSYNC_OK
+                                 : meshsync_snapshot_open(tables->space, &own, &tables->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_table_get_info(table->handle, own != NULL ? own : tables->snapshot, info,
+                                         &tables->error);
+    }
+    meshsync_snapshot_close(own);
+    return status;
+}
+
+static struct open_table *tables_open(struct tables *tables, const char *name,
+                                      struct open_table *table)
+{
+    const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
+    meshsync_table_info info;
+    meshsync_table_close(table->handle);
+    *table = (struct open_table){.handle = NULL};
+    meshsync_status status =
+        meshsync_table_open(tables->space, name, &options, &table->handle, &tables->error);
+    /* The caller's next call reports a name that is not valid. */
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_TYPE || status == MESHSYNC_E_INVALID ||
+        status == MESHSYNC_E_LIMIT) {
+        status = tables_info(tables, table, &info);
+    }
+    if (status != MESHSYNC_OK) {
+        return NULL;
+    }
+    uint32_t fields = 0;
+    meshsync_field field = {.size = sizeof field};
+    while (fields < info.columns_count &&
+           meshsync_collection_field_at(tables->space, name, fields, &field, NULL) == MESHSYNC_OK) {
+        fields++;
+    }
+    (void)snprintf(table->name, sizeof table->name, "%s", name);
+    for (size_t i = 0; i < info.key_count; i++) {
+        table->key[i] = info.key[i].type;
+    }
+    table->key_count = info.key_count;
+    table->typed = info.key_count > 0 || info.columns_count > fields;
+    table->has_columns = table->typed || fields > 0;
+    return table;
+}
+
+struct open_table *tables_find(struct tables *tables, const char *name)
+{
+    for (size_t i = 0; i < TABLES_OPEN_MAX; i++) {
+        if (strcmp(tables->open[i].name, name) == 0) {
+            return &tables->open[i];
+        }
+    }
+    return tables_open(tables, name, &tables->open[tables->opened++ % TABLES_OPEN_MAX]);
+}
+
+struct open_table *tables_reload(struct tables *tables, const char *name)
+{
+    struct open_table *table = tables_find(tables, name);
+    return table != NULL ? tables_open(tables, name, table) : NULL;
+}

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state of 'export', and the CSV fields that collections and tables share. */
+#ifndef MESHNODE_TRANSFER_EXPORT_H
+#define MESHNODE_TRANSFER_EXPORT_H
+
+#include "commands/read_snapshot.h"
+#include "transfer/csv_write.h"
+
+enum { EXPORT_DIGITS_MAX = 15 }; /* Spreadsheets round longer numbers. */
+
+struct export_run {
+    struct reading reading;
+    const char *collection;
+    int32_t type; /* enum meshsync_collection_type. */
+    struct cell_style style;
+    size_t fields; /* Number of fields written in the current row. */
+    bool sheet;    /* True if --spreadsheet was given. */
+    struct sheet_row row;
+    uint64_t encoded; /* Number of text cells written as base64url, because they were too long for a
+                         spreadsheet formula. */
+    bool long_text;   /* True if a formula-like text cell was too long to be escaped for a
+                         spreadsheet. */
+    uint64_t runs;    /* Number of text cells that a spreadsheet would evaluate as formulas. */
+    uint64_t timed;   /* Number of exported values that have an expiry time, which CSV cannot
+                         represent. */
+};
+
+void export_start_line(struct export_run *run);
+/* Writes the separator, unless the next field is the first of its row. */
+void export_separate(struct export_run *run);
+void export_field(struct export_run *run, const char *text, size_t len);
+/* The next three return false if memory runs out, or if the text is too long for a spreadsheet. */
+bool export_text(struct export_run *run, const char *text, size_t len);
+bool export_base64(struct export_run *run, meshsync_bytes bytes);
+/* Writes one cell. Ordinary text is written unchanged. Binary data, or text that starts with
+ * "b64:", is written as "b64:" followed by base64url. */
+bool export_cell(struct export_run *run, meshsync_bytes bytes);
+
+/* Exports a table with columns. Returns an exit code. */
+int export_table(struct export_run *run, struct open_table *table, bool csv);
+
+#endif

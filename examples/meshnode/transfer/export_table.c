@@ -1,0 +1,255 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Exports a table with columns, with one line for each row. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "transfer/export.h"
+
+struct table_export {
+    struct export_run *run;
+    struct tables *tables;
+    struct open_table *table;
+    json_t *names;     /* The CSV header after the key, as the members of an object. */
+    uint64_t revision; /* Of the row whose names were last added. */
+    bool started;
+};
+
+typedef int (*export_row_fn)(struct table_export *export, const meshsync_table_row *row);
+
+static int export_refuse(struct table_export *export, meshsync_bytes key, const char *reason)
+{
+    struct table_key text;
+    char shown[CELL_SHOWN_BYTES];
+    key = key_to_text(export->tables, export->run->collection, key, &text);
+    return cli_fail(export->run->reading.ctx, MESHSYNC_E_TYPE, "key '%s': %s",
+                    cell_show((const char *)key.data, key.len, shown), reason);
+}
+
+static int export_each(struct table_export *export, export_row_fn take)
+{
+    struct reading *reading = &export->run->reading;
+    meshsync_scan *scan = NULL;
+    int code = CLI_EXIT_DONE;
+    meshsync_status status = meshsync_scan_open(reading->snapshot, export->run->collection, NULL,
+                                                &scan, &reading->error);
+    while (status == MESHSYNC_OK && code == CLI_EXIT_DONE && io_alive(&reading->ctx->io)) {
+        meshsync_table_row row = {.size = sizeof row};
+        status = meshsync_table_next(export->table->handle, scan, &row, &reading->error);
+        code = status == MESHSYNC_OK ? take(export, &row) : code;
+    }
+    meshsync_scan_close(scan);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? code : reading_fail(reading, status);
+}
+
+/* Returns the expiry time of a row, or 0. A row stored by column lasts as long as any field. */
+static uint64_t export_expiry(struct table_export *export, meshsync_bytes key)
+{
+    struct reading *reading = &export->run->reading;
+    const meshsync_scan_options fields = {.size = sizeof fields, .below = {&key, 1}, .deep = 1};
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    if (meshsync_get(reading->snapshot, export->run->collection, &fields.below, &entry, NULL) !=
+        MESHSYNC_OK) {
+        return 0;
+    }
+    if (entry.kind != ENTRY_CONTAINER) {
+        return reading_expiry(reading);
+    }
+    uint64_t last_ms = 0;
+    bool expires = meshsync_scan_open(reading->snapshot, export->run->collection, &fields, &scan,
+                                      NULL) == MESHSYNC_OK;
+    while (expires && meshsync_scan_next(scan, &entry, NULL) == MESHSYNC_OK) {
+        const uint64_t due_ms = reading_expiry(reading);
+        expires = due_ms != 0 || entry.kind == ENTRY_CONTAINER;
+        last_ms = due_ms > last_ms ? due_ms : last_ms;
+    }
+    meshsync_scan_close(scan);
+    return expires ? last_ms : 0;
+}
+
+static int export_read_key(struct table_export *export, meshsync_bytes key, meshsync_cell *cells,
+                           size_t *count)
+{
+    *count = 0;
+    return export->table->key_count == 0 ||
+                   meshsync_table_key_read(export->table->handle, key, cells, count, NULL) ==
+                       MESHSYNC_OK
+               ? CLI_EXIT_DONE
+               : export_refuse(export, key, "it does not have the types of the table's key");
+}
+
+static json_t *export_key_json(meshsync_bytes key, const meshsync_cell *cells, size_t count)
+{
+    if (count < 2) {
+        return count == 0 ? json_of_bytes(key) : cell_json(&cells[0], NULL);
+    }
+    const meshsync_cell list = {.type.lists = 1, .items = cells, .items_count = count};
+    return cell_json(&list, NULL);
+}
+
+static int export_row_jsonl(struct table_export *export, const meshsync_table_row *row)
+{
+    struct cli_context *ctx = export->run->reading.ctx;
+    meshsync_cell cells[MESHSYNC_KEY_COLUMNS_MAX];
+    size_t count = 0;
+    int code = export_read_key(export, row->key, cells, &count);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    json_t *object = row->is_row != 0 ? row_json(export->tables, row) : NULL;
+    if (row->is_row != 0 && object == NULL) {
+        return export_refuse(export, row->key, export->tables->error.message);
+    }
+    json_t *line = json_object();
+    bool good = json_put(line, "key", export_key_json(row->key, cells, count));
+    good = (object != NULL ? json_put(line, "value", object) : json_set_value(line, &row->other)) &&
+           good;
+    const uint64_t due_ms = export_expiry(export, row->key);
+    good = good && (due_ms == 0 || json_put(line, "due_ms", json_of_u64(due_ms))) &&
+           json_line(ctx, json_incref(line));
+    json_decref(line);
+    return good ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+/* The first pass for CSV. It finds the undeclared columns, and fails before anything is written. */
+static int export_row_names(struct table_export *export, const meshsync_table_row *row)
+{
+    if (row->is_row == 0) {
+        return export_refuse(export, row->key, "the value is not a row; use --format jsonl");
+    }
+    for (size_t i = 0;
+         i < row->cells_count && !(export->started && row->revision == export->revision); i++) {
+        if (!json_put(export->names, row->cells[i].name, json_integer(0))) {
+            return no_memory(export->run->reading.ctx);
+        }
+    }
+    export->started = true;
+    export->revision = row->revision;
+    return CLI_EXIT_DONE;
+}
+
+/* Writes a number, a time, a list or JSON. */
+static bool export_formatted(struct export_run *run, const meshsync_cell *cell)
+{
+    const int32_t kind = cell->type.kind;
+    const bool scalar = cell->type.lists == 0 && cell->type.dims_count == 0;
+    size_t len = 0;
+    char *json = cell_json_text(cell, &len);
+    if (json == NULL) {
+        return false;
+    }
+    const bool quoted = json[0] == '"' && kind != MESHSYNC_KIND_JSON;
+    const bool number = scalar && (kind <= MESHSYNC_KIND_F8 || kind == MESHSYNC_KIND_DECIMAL);
+    char *text = quoted ? json + 1 : json;
+    char *point = number && run->style.decimal != '\0' ? strchr(text, '.') : NULL;
+    len -= quoted ? 2 : 0;
+    if (point != NULL) {
+        *point = run->style.decimal;
+    }
+    /* A spreadsheet would round a long number, and reinterpret any other text. */
+    const bool plain = number && !quoted && (kind >= MESHSYNC_KIND_F2 || len <= EXPORT_DIGITS_MAX);
+    bool good = true;
+    if (run->sheet && !plain) {
+        good = export_text(run, text, len);
+    } else {
+        export_field(run, text, len);
+    }
+    free(json);
+    return good;
+}
+
+/* Writes a cell, which may be NULL. A missing value is an empty field without quotes. */
+static bool export_typed(struct export_run *run, const meshsync_cell *cell)
+{
+    if (cell == NULL || (cell->type.kind == MESHSYNC_KIND_NULL && cell->type.lists == 0)) {
+        export_separate(run);
+        return true;
+    }
+    if (cell->type.lists == 0 && cell->type.kind == MESHSYNC_KIND_BYTES) {
+        return export_base64(run, cell->bytes);
+    }
+    if (cell->type.lists == 0 && cell->type.kind == MESHSYNC_KIND_STR) {
+        return export_text(run, cell->bytes.len > 0 ? (const char *)cell->bytes.data : "",
+                           cell->bytes.len);
+    }
+    return export_formatted(run, cell);
+}
+
+static int export_row_csv(struct table_export *export, const meshsync_table_row *row)
+{
+    struct export_run *run = export->run;
+    const size_t width = json_object_size(export->names);
+    meshsync_cell key[MESHSYNC_KEY_COLUMNS_MAX];
+    size_t count = 0;
+    int code = export_read_key(export, row->key, key, &count);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    const meshsync_cell **cells = calloc(width + 1, sizeof(const meshsync_cell *));
+    export_start_line(run);
+    bool good = cells != NULL && (count > 0 || export_cell(run, row->key));
+    for (size_t i = 0; good && i < count; i++) {
+        good = export_typed(run, &key[i]);
+    }
+    for (size_t i = 0; good && i < row->cells_count; i++) {
+        const json_t *place = json_object_get(export->names, row->cells[i].name);
+        cells[place != NULL ? (size_t)json_integer_value(place) : width] = &row->cells[i];
+    }
+    for (size_t i = 0; good && i < width; i++) {
+        good = export_typed(run, cells[i]);
+    }
+    free(cells);
+    if (run->long_text || run->encoded > 0) {
+        run->encoded = 0;
+        return export_refuse(export, row->key,
+                             "a value is too long for --spreadsheet (about 8,000 characters): "
+                             "export without it, and import the columns as text");
+    }
+    io_text(&run->reading.ctx->io, "\r\n");
+    run->timed += export_expiry(export, row->key) != 0;
+    return good ? CLI_EXIT_DONE : no_memory(run->reading.ctx);
+}
+
+/* Writes the header, and numbers the columns. */
+static int export_columns(struct table_export *export)
+{
+    struct export_run *run = export->run;
+    meshsync_table_info info;
+    meshsync_status status = tables_info(export->tables, export->table, &info);
+    if (status != MESHSYNC_OK) {
+        return cli_error(run->reading.ctx, status, &export->tables->error);
+    }
+    bool good = true;
+    for (size_t i = 0; good && !export->started && i < info.columns_count; i++) {
+        good = json_put(export->names, info.columns[i].name, json_integer(0));
+    }
+    io_text(&run->reading.ctx->io, run->sheet ? "\ufeff" : "");
+    export_start_line(run);
+    good = good && (info.key_count > 0 || export_text(run, "key", strlen("key")));
+    for (size_t i = 0; good && i < info.key_count; i++) {
+        good = export_text(run, info.key[i].name, strlen(info.key[i].name));
+    }
+    json_int_t place = 0;
+    for (void *at = json_object_iter(export->names); good && at != NULL;
+         at = json_object_iter_next(export->names, at)) {
+        const char *name = json_object_iter_key(at);
+        good = json_integer_set(json_object_iter_value(at), place++) == 0 &&
+               export_text(run, name, strlen(name));
+    }
+    io_text(&run->reading.ctx->io, "\r\n");
+    return good ? CLI_EXIT_DONE : no_memory(run->reading.ctx);
+}
+
+int export_table(struct export_run *run, struct open_table *table, bool csv)
+{
+    struct table_export export = {.run = run, .tables = &run->reading.tables, .table = table};
+    if (!csv) {
+        return export_each(&export, export_row_jsonl);
+    }
+    export.names = json_object();
+    int code = export_each(&export, export_row_names);
+    code = code == CLI_EXIT_DONE ? export_columns(&export) : code;
+    code = code == CLI_EXIT_DONE ? export_each(&export, export_row_csv) : code;
+    json_decref(export.names);
+    return code;
+}
