@@ -181,6 +181,7 @@ def _open_client(wanted: _Settings, takes_over: bool) -> Node:
     node = _new_node(wanted.folder, _options.for_client(wanted.options, takes_over), False)
     try:
         _core.Node.start(node)
+        node._network = wanted.network is not False
         node._follow_owner(True if wanted.network is None and wanted.connects else wanted.network)
         if takes_over:
             node._options = {**wanted.options, **node._options}
@@ -215,9 +216,12 @@ def _open_auto(wanted: _Settings) -> Node:
     def take_over(client: NodeBase) -> NodeBase:
         assert client._deferred is not None
         listen, peers, lan = client._deferred
+        network = wanted.network is not False or client._network
         # A folder that has been deleted must not come back as a new node.
-        return _open_directly(_Settings(wanted.folder, {**at_once.options, "create": "0"}, listen,
-                                        peers, lan, client._network, True), False)
+        owner = _open_directly(_Settings(wanted.folder, {**at_once.options, "create": "0"}, listen,
+                                         peers, lan, network, True), False)
+        client._network = network
+        return owner
     _takeover.watch(node, take_over)
     return node
 

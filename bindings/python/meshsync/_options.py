@@ -106,11 +106,12 @@ def check_open_node(texts: Mapping[str, str], have: Mapping[str, str], path: str
     """
     idle = _NEED_WRITER if read_only else () if network else _NEED_NETWORK
     for name in _differing(texts, have):
-        if name in _ONLY_FOR_OPENING:
+        waits = name == "busy_wait_ms" and have.get("mode") == "2"  # A client keeps using it.
+        if name in _ONLY_FOR_OPENING and not waits:
             continue
         message = (f"{name}={texts[name]} cannot be applied: this process already has {path} open "
                    "with another value. Close that node first")
-        if name not in _TUNING and name not in idle:
+        if waits or (name not in _TUNING and name not in idle):
             raise WrongState(message)
         _arguments.warn(message)
 

@@ -260,8 +260,9 @@ def test_settings_are_applied_or_refused(folder):
             client = ms.open(folder, client=True, history_ms=86_400_000)
         with client:
             assert ms.open(folder, mode=2) is client is not owner
-            with pytest.raises(ms.WrongState, match="cannot be applied"):
-                ms.open(folder, client=True, network=False)
+            for options in ({"network": False}, {"busy_wait_ms": 1}):
+                with pytest.raises(ms.WrongState, match="cannot be applied"):
+                    ms.open(folder, client=True, **options)
     assert not (folder / "commit.sock").exists()
 
 
