@@ -530,8 +530,14 @@ class Snapshot(SnapshotBase):
             described, by_column = table._describe()
             if by_column and described.names:
                 return ByColumn._make(self.space, name, self, None)
-            if described.names or info is not None and info["type"] == _REGISTER:
+            if described.names:
                 return table
+            if info is not None and info["type"] == _REGISTER:
+                # Rows that were written before the table got its columns are read with those.
+                now = converter(self.space, name)._describe()[0]
+                later = tuple(pair for pair in now.kinds if pair[0] not in now.clashes)
+                return (Table._make(self.space, name, self, table._merge, later)
+                        if later and now.key == described.key else table)
             if info is None and table:  # The table has been dropped since.
                 return self.space._open_collection(Maps, name, self) if by_column else table
         if info is None:

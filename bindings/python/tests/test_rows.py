@@ -173,6 +173,13 @@ def test_dicts_read_as_columns(space):
     assert table.columns()["s"].tolist() == ["t", "u"]
 
 
+def test_a_tag_from_before_the_first_schema_gets_its_types(space):
+    space.table("t")["a"] = {"x": 1}
+    space.tag("v1")
+    space.table("t", {"x": "f4"})
+    assert space.at("v1")["t"].columns()["x"].dtype == "f4"
+
+
 def test_gather_into_an_array(make):
     table = make("t", {"v": "f4[2]", "n": int, "image": "u1[2,2]"})
     table.update(a=([1, 2], 3, [[4, 5], [6, 7]]), b=(np.array([8.0, 9.0]), 2**24 + 1, np.eye(2)))

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs bindings/vectors.json, the conformance cases that all language bindings share."""
 
+import base64
 import json
 import os
 import shutil
@@ -102,18 +103,23 @@ def test_packed(vector):
     assert _core.pack(_core.unpack(data)) == data
 
 
+def row_of(vector):
+    """The cells of a row as they are read. Its floats are in columns of type f4."""
+    return [pytest.approx(value_of(one), rel=1e-6) if "float" in one else value_of(one)
+            for one in vector["row"]]
+
+
 @pytest.mark.parametrize("vector", VECTORS["rows"], ids=("full", "empty"))
 def test_rows(space, vector):
     """A row has the same encoding, whichever language writes it."""
     if shutil.which("meshnode") is None:
         pytest.skip("meshnode is not in PATH")
     rows = space.table("rows", dict(vector["columns"]))
-    row = [value_of(value) for value in vector["row"]]
-    rows["a"] = tuple(row)
-    assert list(rows["a"].values()) == pytest.approx(row, rel=1e-6)
-    stored = subprocess.check_output(["meshnode", "-d", space.node.path, "get", "lab", "rows", "a"],
-                                     timeout=60)
-    assert stored.hex() == vector["msgpack"]
+    rows["a"] = tuple(map(value_of, vector["row"]))
+    assert list(rows["a"].values()) == row_of(vector)
+    found = json.loads(subprocess.check_output(
+        ["meshnode", "-d", space.node.path, "--json", "get", "lab", "rows", "a"], timeout=60))
+    assert base64.urlsafe_b64decode(found["value"]["b64"] + "==").hex() == vector["msgpack"]
 
 
 @pytest.mark.parametrize("vector", VECTORS["rows"], ids=("full", "empty"))
@@ -122,6 +128,4 @@ def test_rows_of_release_0_2(space, vector):
     space.table("rows")
     space.table("meshsync.schemas")["rows"] = {"columns": vector["columns"]}
     _core.Table(space, "rows", None, None, None)["a"] = _core.unpack(bytes.fromhex(vector["0.2"]))
-    assert space.table("rows")["a"] == pytest.approx(
-        {name: value_of(value) for (name, _), value in zip(vector["columns"], vector["row"])},
-        rel=1e-6)
+    assert space.table("rows")["a"] == dict(zip(dict(vector["columns"]), row_of(vector)))
