@@ -116,7 +116,8 @@ typedef struct meshsync_table_row {
     meshsync_bytes key;         /**< The key. Decode a typed key with meshsync_table_key_read(). */
     const meshsync_cell *cells; /**< One cell for each column name of the table, in order, and then
                                      the row's other cells. A cell of a clashing name has the type
-                                     with which it was written. */
+                                     that was given on opening, or else the one it was written
+                                     with. */
     size_t cells_count;         /**< Number of cells. */
     uint64_t revision;          /**< Equal in two rows of one handle only if their cells have the
                                      same names in the same order. */
@@ -261,7 +262,9 @@ typedef struct meshsync_drop_options {
 /**
  * Delete all rows of a table, and then the table, so that its name can be used with other columns.
  * Earlier versions stay readable. Rows that another node writes concurrently survive, and the table
- * then exists again. A large table takes several commits; repeat an interrupted call.
+ * then exists again with its columns, as it does if the drop is undone. A write through an open
+ * handle creates the table anew. The policy of the collection stays. Counters, sets and maps can be
+ * dropped too. A large table takes several commits; repeat an interrupted call.
  *
  * @param[in]  options  The options, or NULL.
  * @param[out] token    Receives the version after the last commit. May be NULL.

@@ -203,6 +203,9 @@ static meshsync_status snapshot_collection(meshsync_snapshot *snapshot, const ch
     }
     status = msy_schema_find(snapshot->txn, snapshot->space->number, name, &schema);
     if (status == MESHSYNC_OK) {
+        status = msy_schema_check_exists(snapshot->txn, snapshot->space->number, &schema);
+    }
+    if (status == MESHSYNC_OK) {
         status = msy_collection_describe(snapshot->txn, snapshot->space->number, &schema, &full);
     }
     if (status == MESHSYNC_OK) {

@@ -259,7 +259,10 @@ meshsync_status msy_schema_has_data(struct msy_store_txn *txn, uint32_t space,
     if (status != MESHSYNC_OK || dots == 0) {
         return status;
     }
-    /* The count includes counters that were reset, so look for a leaf that is not empty. */
+    /* The count includes counters that were reset, so look for a leaf that is not empty. A drop leaves many empty leaves, so trust the count if the first ones show no counter. */
+    enum { EMPTY_LEAVES_MAX = 256 };
+    bool counters = false;
+    uint64_t empty = 0;
     struct msy_store_each row = {
         .txn = txn,
         .table = MSY_TABLE_STATE,
@@ -268,7 +271,9 @@ meshsync_status msy_schema_has_data(struct msy_store_txn *txn, uint32_t space,
     msy_leaf_init(&leaf, &alloc);
     while (msy_store_each(&row)) {
         row.status = msy_leaf_read(&leaf, row.key, row.value);
-        *has = row.status == MESHSYNC_OK && !msy_leaf_empty(&leaf);
+        counters = counters || leaf.has_counter;
+        *has = row.status == MESHSYNC_OK &&
+               (!msy_leaf_empty(&leaf) || (!counters && ++empty > EMPTY_LEAVES_MAX));
         row.status = *has ? MESHSYNC_E_END : row.status;
     }
     msy_leaf_fini(&leaf);

@@ -117,6 +117,26 @@ static meshsync_status drop_report(struct drop *drop, uint32_t permille, meshsyn
                : MESHSYNC_OK;
 }
 
+/* Asks the delete guard about all values at once, so that it cannot stop the drop halfway. */
+static meshsync_status drop_check_guard(const struct drop *drop, meshsync_error *error)
+{
+    meshsync_space *space = drop->table->space;
+    struct msy_removal removal = {.count = drop->dots};
+    struct msy_answer answer;
+    meshsync_txn *txn = NULL;
+    meshsync_status status = msy_txn_begin(space, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memcpy(removal.collection, drop->table->name, sizeof removal.collection);
+    txn->work.ack = MESHSYNC_ACK_DURABLE;
+    txn->work.request.dry_run = true;
+    txn->work.request.removals = msy_bytes(&removal, sizeof removal);
+    msy_txn_prepare(txn);
+    status = msy_writer_call(&space->node->writer, &txn->work, &answer);
+    return msy_check_forward(status, &answer.error, "the delete guard", error);
+}
+
 /* Fills the transaction for one commit. */
 static meshsync_status drop_fill(struct drop *drop, meshsync_txn *txn, struct msy_view *view,
                                  meshsync_error *error)
@@ -140,6 +160,11 @@ static meshsync_status drop_fill(struct drop *drop, meshsync_txn *txn, struct ms
     if (!drop->started) {
         drop->dots = dots;
         drop->first_generation = catalog->first_generation;
+        status =
+            drop->finished || drop->options->mass != 0 ? status : drop_check_guard(drop, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
     }
     status = drop_report(
         drop, dots < drop->dots ? (uint32_t)(1000 - 1 - dots * 999 / drop->dots) : 0, error);

@@ -441,17 +441,40 @@ static meshsync_status old_unanimous(const struct msy_old_schemas *old, size_t c
     return *columns != NULL ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
 }
 
+/* Returns E_CONFLICT for a row that is older than the first version, if compaction may have removed
+ * an earlier schema together with the undo that removed it. */
+static meshsync_status old_check_age(struct msy_old_schemas *old, struct msy_view *view,
+                                     const struct msy_old_row *row)
+{
+    struct msy_old_author author = {.lsn = 0};
+    if (old->of_fields || old->count == 0 || row->lsn == old->dated_lsn ||
+        old->versions[old->count - 1].extends_lost || !msy_store_has_compacted(view->txn)) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = old_row_author(view, row, &author);
+    if (status == MESHSYNC_OK && author.lsn != 0 &&
+        author.order.hlc < old->versions[old->count - 1].author.order.hlc) {
+        return MESHSYNC_E_CONFLICT;
+    }
+    old->dated_lsn = status == MESHSYNC_OK ? author.lsn : 0;
+    return status;
+}
+
 meshsync_status msy_old_schemas_choose(struct msy_old_schemas *old, struct msy_view *view,
                                        const struct msy_old_row *row,
                                        const meshsync_column **columns)
 {
     const size_t count = row->cells.count;
+    meshsync_status status = old_check_age(old, view, row);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     if (old->longest != NULL) {
         *columns = old->longest->columns;
         return count <= old->longest->columns_count && *columns != NULL ? MESHSYNC_OK
                                                                         : MESHSYNC_E_NOT_FOUND;
     }
-    meshsync_status status = old_ask(old, view, row);
+    status = old_ask(old, view, row);
     if (status != MESHSYNC_OK || old->lost_possible) {
         return status == MESHSYNC_OK ? MESHSYNC_E_CONFLICT : status;
     }

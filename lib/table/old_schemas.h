@@ -38,9 +38,10 @@ struct msy_old_schemas {
     struct msy_old_version *versions; /* Owned. The latest comes first. */
     uint32_t count, cap;
     const struct msy_old_version *longest; /* Set if all versions are certainly its prefixes. */
-    uint64_t asked_lsn;                    /* The change of the last ambiguous row. */
-    size_t asked_count;                    /* The length of that row. */
-    bool lost_possible;                    /* True if its author can have used a lost version. */
+    uint64_t dated_lsn; /* The last change found to be no older than the schema, or 0. */
+    uint64_t asked_lsn; /* The change of the last ambiguous row. */
+    size_t asked_count; /* The length of that row. */
+    bool lost_possible; /* True if its author can have used a lost version. */
 };
 
 void msy_old_schemas_init(struct msy_old_schemas *old, struct msy_alloc *alloc, bool of_fields);

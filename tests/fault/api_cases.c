@@ -883,6 +883,10 @@ const struct api_case api_cases[] = {
      "meshsync_tag_delete",
      api_case_tags},
     {"meshsync_undo", api_case_undo},
+    {"meshsync_table_open meshsync_table_close meshsync_table_get_info meshsync_table_get "
+     "meshsync_table_next meshsync_table_decode meshsync_table_put meshsync_table_key_pack "
+     "meshsync_table_key_read meshsync_table_drop",
+     api_case_table},
     {"meshsync_space_compact meshsync_erase meshsync_snapshot_erased", api_case_compact},
     {"meshsync_watch_start meshsync_watch_stop", case_watch},
     {"meshsync_queue_open meshsync_queue_fd meshsync_queue_next meshsync_queue_wake "

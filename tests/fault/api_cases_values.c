@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Cases for api_fixture.h that need no node: values and text forms. */
+/* Cases for api_fixture.h about values, text forms and rows. */
 #include "fault/api_fixture.h"
 
 #include <string.h>
+
+#include <meshsync/table.h>
 
 /* These have no memory to run out of. */
 meshsync_status api_case_forms(struct api_world *world)
@@ -57,4 +59,60 @@ meshsync_status api_case_array(struct api_world *world)
         status = meshsync_row_read(&values[1], &row, &world->error);
     }
     return status == MESHSYNC_OK ? meshsync_array_read(&columns[0], &array, &world->error) : status;
+}
+
+static meshsync_status table_read(struct api_world *world, meshsync_table *table,
+                                  meshsync_snapshot *snapshot, meshsync_bytes key)
+{
+    meshsync_error *error = &world->error;
+    meshsync_table_info info = {.size = sizeof info};
+    meshsync_table_row row = {.size = sizeof row};
+    meshsync_cell cells[MESHSYNC_KEY_COLUMNS_MAX];
+    const meshsync_sibling object = {.value = meshsync_value_json("{\"x\":1,\"more\":[2]}")};
+    meshsync_scan *scan = NULL;
+    size_t count = 0;
+    meshsync_status status = meshsync_table_get_info(table, snapshot, &info, error);
+    status = status == MESHSYNC_OK ? meshsync_table_get(table, snapshot, key, &row, error) : status;
+    assert_true(status != MESHSYNC_OK || row.cells[0].integer == 7);
+    status =
+        status == MESHSYNC_OK ? meshsync_scan_open(snapshot, "rows", NULL, &scan, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_table_next(table, scan, &row, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_table_key_read(table, row.key, cells, &count, error)
+                                   : status;
+    return status == MESHSYNC_OK
+               ? meshsync_table_decode(table, NULL, &(meshsync_path){&key, 1}, &object, &row, error)
+               : status;
+}
+
+meshsync_status api_case_table(struct api_world *world)
+{
+    const meshsync_cell cell = meshsync_cell_int("x", 7);
+    const meshsync_column columns[] = {{"x", cell.type}, {"id", cell.type}};
+    const meshsync_table_options options = {.size = sizeof options,
+                                            .columns = columns,
+                                            .columns_count = 1,
+                                            .key = columns + 1,
+                                            .key_count = 1,
+                                            .create = 1};
+    meshsync_table_write write = {.size = sizeof write, .cells = &cell, .cells_count = 1};
+    meshsync_space *space = world->spaces[0];
+    meshsync_error *error = &world->error;
+    meshsync_table *table = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_txn *txn = NULL;
+    meshsync_status status = meshsync_table_open(space, "rows", &options, &table, error);
+    status = status == MESHSYNC_OK ? meshsync_table_key_pack(table, &cell, 1, &write.key, error)
+                                   : status;
+    status = status == MESHSYNC_OK ? meshsync_txn_begin(space, &txn, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_table_put(table, txn, &write, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_commit(txn, NULL, NULL, error);
+    } else {
+        meshsync_txn_abort(txn);
+    }
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, error) : status;
+    status = status == MESHSYNC_OK ? table_read(world, table, snapshot, write.key) : status;
+    meshsync_snapshot_close(snapshot);
+    meshsync_table_close(table);
+    return status == MESHSYNC_OK ? meshsync_table_drop(space, "rows", NULL, NULL, error) : status;
 }

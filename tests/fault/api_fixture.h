@@ -53,6 +53,7 @@ struct api_case {
 /* api_cases_values.c */
 meshsync_status api_case_forms(struct api_world *world);
 meshsync_status api_case_array(struct api_world *world);
+meshsync_status api_case_table(struct api_world *world);
 
 extern const struct api_case api_cases[];
 extern const uint32_t api_cases_count;

@@ -481,6 +481,61 @@ static void test_concurrent_rows_survive_a_drop(void **state)
     ALL_SITES_READ(ROWS, "b{x:2 y:w}");
 }
 
+static int32_t cancel_after_a_commit(void *user, uint32_t permille)
+{
+    (void)user;
+    return permille > 0 ? 1 : 0;
+}
+
+static void test_a_large_drop(void **state)
+{
+    (void)state;
+    const meshsync_policy policy = {.size = sizeof policy, .guard_keys = 8500};
+    meshsync_drop_options options = {.size = sizeof options, .progress = cancel_after_a_commit};
+    const meshsync_value one = meshsync_value_int(1);
+    (void)kit_open(0, "x:i8", KIT_CREATE | KIT_BY_COLUMN);
+    sites_part();
+    meshsync_txn *txn = kit_begin(0);
+    for (uint32_t i = 0; i < 9000; i++) {
+        const meshsync_bytes parts[] = {{(const uint8_t *)&i, sizeof i}, meshsync_bytes_of("x")};
+        API_OK(meshsync_txn_put(txn, "t", &(meshsync_path){parts, 2}, &one, NULL, &error));
+    }
+    kit_commit(txn);
+    API_OK(meshsync_collection_set_policy(spaces[0], "t", &policy, &error));
+    API_FAILS(MESHSYNC_E_REFUSED, meshsync_table_drop(spaces[0], "t", NULL, NULL, &error));
+    assert_int_equal(kit_collection(0).entries, 9000);
+    options.mass = 1;
+    API_FAILS(MESHSYNC_E_CANCELLED, meshsync_table_drop(spaces[0], "t", &options, NULL, &error));
+    assert_in_range(kit_collection(0).entries, 1, 8999);
+    options.progress = NULL;
+    API_OK(meshsync_table_drop(spaces[0], "t", &options, NULL, &error));
+    assert_string_equal(COLUMNS(0), "");
+}
+
+static void test_what_each_role_may_do(void **state)
+{
+    (void)state;
+    uint8_t devices[2][MESHSYNC_NODE_ID_BYTES];
+    meshsync_table *table = NULL;
+    for (int i = 0; i < 2; i++) {
+        const uint64_t rights = MESHSYNC_ACTION_READ | (i == 0 ? MESHSYNC_ACTION_WRITE : 0);
+        const meshsync_grant grant = {sizeof grant, devices[i], rights, 0};
+        API_OK(meshsync_node_id(nodes[i + 1], devices[i]));
+        API_OK(meshsync_access_grant(spaces[0], &grant, &error));
+    }
+    sites_meet();
+    table = kit_open(1, "x:i8 y:i8", KIT_CREATE);
+    API_FAILS(MESHSYNC_E_REFUSED, meshsync_table_drop(spaces[1], "t", NULL, NULL, &error));
+    sites_meet();
+    API_OK(meshsync_collection_create(spaces[2], "t", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, NULL, 0,
+                                      &error));
+    kit_put(1, table, "a", "x:1");
+    sites_meet();
+    assert_string_equal(kit_read(2, kit_open(2, "y:i8 x:i8", KIT_CREATE), NULL, kit_rows_in),
+                        "a{x:1}");
+    API_FAILS(MESHSYNC_E_REFUSED, kit_try_open(spaces[2], "z:i8", KIT_CREATE, &table));
+}
+
 /* ---- Running out of memory ---- */
 
 static meshsync_status write_and_read(int storage, meshsync_txn *txn)
@@ -549,6 +604,8 @@ int main(void)
         TEST(test_a_dropped_name_is_free),
         TEST(test_undoing_a_drop),
         TEST(test_concurrent_rows_survive_a_drop),
+        TEST(test_a_large_drop),
+        TEST(test_what_each_role_may_do),
         TEST(test_allocation_failures),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -150,6 +150,17 @@ static void test_an_undone_schema(void **state)
     ALL_SITES_READ(ROWS, "a{x:1 y:2} b{q:3}");
 }
 
+static void test_a_row_older_than_every_schema(void **state)
+{
+    (void)state;
+    create(0, MESHSYNC_REGISTER);
+    old_row(0, "a", "12");
+    old_schema(0, "w:i8 h:i8");
+    old_row(0, "b", "34");
+    (void)sites_compact(); /* Release 0.2 could have removed another schema of row "a" here. */
+    assert_string_equal(ROWS(0), "a{error} b{h:4 w:3}");
+}
+
 static void test_dropping_an_old_table(void **state)
 {
     (void)state;
@@ -211,9 +222,13 @@ static void test_row_values_with_concurrent_fields(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_appended_columns),       TEST(test_concurrent_schemas),
-        TEST(test_an_undone_schema),       TEST(test_dropping_an_old_table),
-        TEST(test_times_stored_by_column), TEST(test_row_values_with_concurrent_fields),
+        TEST(test_appended_columns),
+        TEST(test_concurrent_schemas),
+        TEST(test_an_undone_schema),
+        TEST(test_a_row_older_than_every_schema),
+        TEST(test_dropping_an_old_table),
+        TEST(test_times_stored_by_column),
+        TEST(test_row_values_with_concurrent_fields),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

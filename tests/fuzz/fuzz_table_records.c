@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Fuzzes the parsers of schema, layout and drop records. The input is a record's array. A record
+ * that is accepted must survive writing and parsing again. */
+#include <stdlib.h>
+
+#include "table/layout_records.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void must(bool good)
+{
+    if (!good) {
+        abort();
+    }
+}
+
+static bool wrap(meshsync_bytes array, struct msy_buf *payload)
+{
+    const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = array};
+    msy_buf_reset(payload);
+    return msy_value_encode(&value, payload, NULL) == MESHSYNC_OK;
+}
+
+static void take(meshsync_bytes payload, struct msy_buf *array, struct msy_buf *again)
+{
+    struct msy_layout_record layouts[2];
+    struct msy_drop_record drops[2];
+    struct msy_schema schemas[2];
+    if (msy_layout_record_read(payload, &layouts[0])) {
+        must(msy_layout_record_write(&layouts[0], array) == MESHSYNC_OK);
+        must(wrap(msy_buf_bytes(array), again));
+        must(msy_layout_record_read(msy_buf_bytes(again), &layouts[1]));
+        must(layouts[0].rank == layouts[1].rank && layouts[0].generation == layouts[1].generation);
+        must(msy_bytes_equal(layouts[0].encoding, layouts[1].encoding));
+    }
+    msy_buf_reset(array);
+    if (msy_drop_record_read(payload, &drops[0])) {
+        must(msy_drop_record_write(&drops[0], array) == MESHSYNC_OK);
+        must(wrap(msy_buf_bytes(array), again));
+        must(msy_drop_record_read(msy_buf_bytes(again), &drops[1]));
+        must(memcmp(&drops[0], &drops[1], sizeof drops[0]) == 0);
+    }
+    msy_buf_reset(array);
+    if (msy_schema_parse(payload, &schemas[0])) {
+        must(msy_schema_write(&schemas[0], array) == MESHSYNC_OK);
+        must(wrap(msy_buf_bytes(array), again));
+        must(msy_schema_parse(msy_buf_bytes(again), &schemas[1]));
+        must(schemas[0].type == schemas[1].type && schemas[0].born == schemas[1].born);
+        must(schemas[0].flags == schemas[1].flags);
+        must(msy_bytes_equal(schemas[0].fields, schemas[1].fields));
+    }
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct msy_alloc alloc;
+    struct msy_buf buffers[3];
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    for (size_t i = 0; i < 3; i++) {
+        msy_buf_init(&buffers[i], &alloc, 2 * MESHSYNC_VALUE_BYTES_MAX);
+    }
+    if (wrap(msy_bytes(data, size), &buffers[0])) {
+        take(msy_buf_bytes(&buffers[0]), &buffers[1], &buffers[2]);
+    }
+    for (size_t i = 0; i < 3; i++) {
+        msy_buf_fini(&buffers[i]);
+    }
+    return 0;
+}
