@@ -31,14 +31,23 @@ static meshsync_status app_copy(const struct msy_work *asked, struct msy_sim_wor
     if (status == MESHSYNC_OK) {
         status = msy_buf_append(&work->bytes, request->meta.data, request->meta.len);
     }
+    size_t removals_at = work->bytes.len;
+    if (status == MESHSYNC_OK) {
+        status = msy_buf_append(&work->bytes, request->removals.data, request->removals.len);
+    }
+    work->request.mass = request->mass;
+    work->request.dry_run = request->dry_run;
     work->request.intents_count = request->intents_count;
     work->request.explicit_txn = request->explicit_txn;
     work->event = asked->event;
     work->event.early = 0; /* Report the result only after the commit. */
     work->event.request = &work->request;
     work->event.bytes = msy_bytes(work->bytes.data, meta_at);
-    if (work->bytes.len > meta_at) {
-        work->request.meta = msy_bytes(work->bytes.data + meta_at, work->bytes.len - meta_at);
+    if (removals_at > meta_at) {
+        work->request.meta = msy_bytes(work->bytes.data + meta_at, removals_at - meta_at);
+    }
+    if (work->bytes.len > removals_at) {
+        work->request.removals = msy_bytes(work->bytes.data + removals_at, request->removals.len);
     }
     return status;
 }

@@ -448,12 +448,15 @@ static meshsync_status old_check_age(struct msy_old_schemas *old, struct msy_vie
 {
     struct msy_old_author author = {.lsn = 0};
     if (old->of_fields || old->count == 0 || row->lsn == old->dated_lsn ||
-        old->versions[old->count - 1].extends_lost || !msy_store_has_compacted(view->txn)) {
+        !msy_store_has_compacted(view->txn)) {
         return MESHSYNC_OK;
     }
+    const struct msy_old_version *first = &old->versions[old->count - 1];
+    if (first->extends_lost && row->cells.count < first->columns_count) {
+        return MESHSYNC_OK; /* The row belongs to the shorter version that was extended. */
+    }
     const meshsync_status status = old_row_author(view, row, &author);
-    if (status == MESHSYNC_OK && author.lsn != 0 &&
-        author.order.hlc < old->versions[old->count - 1].author.order.hlc) {
+    if (status == MESHSYNC_OK && author.lsn != 0 && author.order.hlc < first->author.order.hlc) {
         return MESHSYNC_E_CONFLICT;
     }
     old->dated_lsn = status == MESHSYNC_OK ? author.lsn : 0;
