@@ -133,7 +133,7 @@ typedef struct meshsync_table_row {
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  The key holds no data. row->context is still set.
- * @retval MESHSYNC_E_TYPE       A cell does not fit its column, or the row was written by an earlier
+ * @retval MESHSYNC_E_TYPE       A cell does not fit its column, or the row comes from an earlier
  *                               release and its columns cannot be determined.
  * @threads One at a time per table and snapshot. Reads the store.
  * @since 0.3
@@ -196,9 +196,9 @@ typedef struct meshsync_table_write {
  * write that fails leaves the transaction unchanged. To delete a row, use meshsync_txn_delete().
  *
  * A cell may belong to any column of the table, also to one that was added after the handle was
- * opened. If the stored row changes before the commit, meshsync_txn_commit() combines the cells with
- * the newer row. meshsync_txn_commit_async() instead reports MESHSYNC_E_CONFLICT if the write would
- * lose a cell of the newer row.
+ * opened. If the stored row changes before the commit, meshsync_txn_commit() combines the cells
+ * with the newer row. meshsync_txn_commit_async() instead reports MESHSYNC_E_CONFLICT if the write
+ * would lose a cell of the newer row.
  *
  * @param[in] txn  The transaction.
  *
@@ -263,7 +263,8 @@ typedef struct meshsync_drop_options {
  * Delete all rows of a table, and then the table, so that its name can be used with other columns.
  * Earlier versions stay readable. Rows that another node writes concurrently survive, and the table
  * then exists again with its columns, as it does if the drop is undone. A write through an open
- * handle creates the table anew. The policy of the collection stays. Counters, sets and maps can be
+ * handle creates the table again. The policy of the collection stays. Counters, sets and maps can
+ * be
  * dropped too. A large table takes several commits; repeat an interrupted call.
  *
  * @param[in]  options  The options, or NULL.

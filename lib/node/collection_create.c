@@ -19,7 +19,8 @@ struct admin_plan {
     bool went_back;       /* msy_schema_went_back() of the new record. */
 };
 
-/* Returns the schema of a new collection. `dropped` is the collection that had the name, or NULL. */
+/* Returns the schema of a new collection. `dropped` is the collection that had the name, or
+ * NULL. */
 static struct msy_schema admin_new(const struct msy_collection_spec *spec,
                                    const struct msy_schema *dropped)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Commits the schema record that confirms a provisional collection. The record has a change of its
- * own, because the request may be full, and because compaction keeps changes with control records. */
+ * own, because the request may be full, and because compaction keeps changes with control
+ * records. */
 #include "replica/confirm_schema.h"
 
 #include "replica/commit.h"

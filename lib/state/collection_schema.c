@@ -259,7 +259,8 @@ meshsync_status msy_schema_has_data(struct msy_store_txn *txn, uint32_t space,
     if (status != MESHSYNC_OK || dots == 0) {
         return status;
     }
-    /* The count includes counters that were reset, so look for a leaf that is not empty. A drop leaves many empty leaves, so trust the count if the first ones show no counter. */
+    /* The count includes counters that were reset, so look for a leaf that is not empty. A drop
+     * leaves many empty leaves, so trust the count if the first ones show no counter. */
     enum { EMPTY_LEAVES_MAX = 256 };
     bool counters = false;
     uint64_t empty = 0;

@@ -69,7 +69,8 @@ void msy_catalog_declare(struct msy_catalog *catalog, const struct msy_layout *d
 
 meshsync_status msy_catalog_validate(struct msy_catalog *catalog, struct msy_table_view at,
                                      meshsync_error *error);
-/* Makes the catalog match a view. This leaves the view's last entry and its siblings as they are. */
+/* Makes the catalog match a view. This leaves the view's last entry and its siblings as they
+ * are. */
 static inline meshsync_status msy_catalog_refresh(struct msy_catalog *catalog,
                                                   struct msy_table_view at, meshsync_error *error)
 {

@@ -17,7 +17,8 @@ struct msy_causal_past {
 };
 
 void msy_causal_past_fini(struct msy_causal_past *past, struct msy_alloc *alloc);
-/* Tells whether the change `tip`, which is at or before `lsn` in the log, follows or is past->lsn. */
+/* Tells whether the change `tip`, which is at or before `lsn` in the log, follows or is
+ * past->lsn. */
 meshsync_status msy_causal_past_seen(struct msy_causal_past *past, struct msy_view *view,
                                      const struct msy_tip *tip, uint64_t lsn, enum msy_seen *seen);
 

@@ -48,7 +48,8 @@ struct meshsync_table {
 /* Allocates a table object without a handle, or returns NULL. It knows no columns yet. */
 meshsync_table *msy_table_new(meshsync_space *space, meshsync_bytes name);
 void msy_table_free(meshsync_table *table);
-/* Brings table->known in line with the catalog after a drop or a change of the key. If `all` is set,
+/* Brings table->known in line with the catalog after a drop or a change of the key. If `all` is
+ * set,
  * a handle without declared columns also learns the columns that were added. */
 meshsync_status msy_table_update_known(meshsync_table *table, bool all, meshsync_error *error);
 /* Creates the collection if it is missing, without changing one that exists anywhere. */

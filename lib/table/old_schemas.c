@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Collects the versions of an old schema from the log, and picks the one that a row was written with. */
+/* Collects the versions of an old schema from the log, and picks the one that a row was written
+ * with. */
 #include "table/old_schemas.h"
 
 #include <stdlib.h>

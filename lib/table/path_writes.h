@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Visits the ops that the log still has for one path, whether they are live, superseded or excluded. */
+/* Visits the ops that the log still has for one path, whether they are live, superseded or
+ * excluded. */
 #ifndef MSY_TABLE_PATH_WRITES_H
 #define MSY_TABLE_PATH_WRITES_H
 

@@ -24,7 +24,7 @@ static meshsync_status put_acquire(const meshsync_txn *handle, meshsync_txn **tx
 
 /* ---- Committing ---- */
 
-/* Adds the intents of a failed request to a new transaction, with the rows combined anew. */
+/* Adds the intents of a failed request to a new transaction, with the rows combined again. */
 static meshsync_status put_rebuild(meshsync_txn *txn, const struct msy_request *failed,
                                    meshsync_error *error)
 {
@@ -307,7 +307,8 @@ static meshsync_status put_prepare(struct msy_row_write *write, const meshsync_t
     return status == MESHSYNC_OK ? put_cells(write, row, error) : status;
 }
 
-/* Like put_prepare(), but creates a missing table, and reads the columns again if the row has a name
+/* Like put_prepare(), but creates a missing table, and reads the columns again if the row has a
+ * name
  * that the transaction has not seen. */
 static meshsync_status put_prepare_current(struct msy_row_write *write,
                                            const meshsync_table_write *row, meshsync_error *error)

@@ -563,7 +563,8 @@ meshsync_status msy_row_from_entry(struct msy_row_reader *reader, struct msy_tab
     if (entry->kind != 3 && view->schema.type != MESHSYNC_MAP) {
         return read_value_entry(reader, at, entry, error);
     }
-    /* If a key has both a value and fields, the storage of the collection's type takes precedence. */
+    /* If a key has both a value and fields, the storage of the collection's type takes
+     * precedence. */
     const bool has_value = entry->kind != 3;
     reader->path_len = entry->key.len;
     memcpy(reader->path, entry->key.data, entry->key.len);

@@ -29,7 +29,8 @@ struct msy_row_reader {
 
 void msy_row_reader_init(struct msy_row_reader *reader, struct msy_catalog *catalog);
 void msy_row_reader_fini(struct msy_row_reader *reader);
-/* Starts a row whose cells are all missing, and borrows the key. The previous cells become invalid. */
+/* Starts a row whose cells are all missing, and borrows the key. The previous cells become
+ * invalid. */
 meshsync_status msy_row_begin(struct msy_row_reader *reader, meshsync_bytes key,
                               meshsync_error *error);
 /* Gets the position of a name. A name that the row lacks gets a missing cell if `add` is set, and
@@ -51,7 +52,8 @@ meshsync_status msy_row_from_field(struct msy_row_reader *reader, meshsync_bytes
 meshsync_status msy_row_from_entry(struct msy_row_reader *reader, struct msy_table_view at,
                                    meshsync_entry *entry, meshsync_error *error);
 
-/* Fails with a message that names the table, the key and the column. `column` and `cause` may be NULL. */
+/* Fails with a message that names the table, the key and the column. `column` and `cause` may be
+ * NULL. */
 meshsync_status msy_row_fail(const struct msy_row_reader *reader, const char *column,
                              meshsync_status status, const char *cause, meshsync_error *error);
 
