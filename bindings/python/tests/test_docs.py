@@ -81,7 +81,7 @@ def free_port():
 
 def test_tutorial(tmp_path):
     blocks = BLOCK.findall(read_page("tutorial/python.md"))
-    assert len(blocks) == 11
+    assert len(blocks) == 12
     address = f"127.0.0.1:{free_port()}"
     ticket, output, skipped = "", [], []
     terminals = {}
@@ -95,7 +95,7 @@ def test_tutorial(tmp_path):
                 continue
             # Substitute a free loopback port, the ticket and a smaller row count.
             text = text.replace("0.0.0.0:7001", address).replace('input("ticket: ")', repr(ticket))
-            text = text.replace("300_000", os.environ.get("MESHSYNC_ROWS", "20_000"))
+            text = text.replace("20_000", os.environ.get("MESHSYNC_ROWS", "3_200"))
             if number not in terminals:
                 terminals[number] = Terminal(tmp_path)
             awaited = {2: "'second': 2", 10: "and written at the first"}.get(len(output), "")
@@ -104,13 +104,18 @@ def test_tutorial(tmp_path):
     finally:
         for terminal in terminals.values():
             terminal.kill()
-    first, joined, both, _, _, _, _, conflict, _, resumed, again = output
+    first, joined, both, _, loaded, _, resumed, _, _, conflict, again, client = output
     assert first.startswith("mst2") and joined.splitlines()[0] == "{'any': ['value']}"
     assert both.splitlines() == ["{'first': {'any': ['value']}, 'second': 2}",
                                  joined.splitlines()[-1]]
     assert "notes first ['written at the second', 'written at the first']" in conflict
     assert conflict.splitlines()[-1] == "written at the second and written at the first"
-    assert "torch" in skipped or "torch.Size([256, 2])" in resumed
+    assert "numpy" in skipped or loaded.splitlines()[1] == "None (3, 8)"
+    assert "numpy" in skipped or client == "1 None\n"
+    if "torch" not in skipped:
+        (first, _), (second, loss) = re.findall(r"(\d+) steps, loss (\S+)", resumed)
+        assert int(first) + 10 == int(second) == -(-int(loaded.split()[0]) // 64)
+        assert float(loss) < 0.6  # Guessing gives 0.69.
     assert "'second': 2" in again and "and written at the first" in again
     if skipped:
         pytest.skip(f"ran all blocks except those that need {', '.join(sorted(set(skipped)))}")
@@ -147,6 +152,15 @@ def test_integrations(tmp_path):
     assert done.returncode == 0, done.stdout
     assert "'lab/models/best/b', 'lab/models/best/weights.bin']" in done.stdout
     assert "[1.]" in done.stdout
+
+
+def test_training_guide(tmp_path):
+    pytest.importorskip("torch")
+    page = read_page("guides/training.md")
+    program = "\n".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL))
+    done = subprocess.run([sys.executable, "-c", program], timeout=120, check=True, text=True,
+                          env={**os.environ, "HOME": str(tmp_path)}, stdout=subprocess.PIPE)
+    assert done.stdout.splitlines() == ["(100, 4) [None, 1, 2]", "1 2", "2 7"]
 
 
 def test_hello_example(tmp_path):
