@@ -120,6 +120,9 @@ static bool convert_number(struct column *column, const struct field *field, mes
         return true;
     }
     if (!convert_parse(column, number, strlen(number), cell)) {
+        if (integer && strpbrk(number, ".eEI") == NULL) {
+            *hint = "it is out of range, so correct it or use a wider type";
+        }
         return false;
     }
     /* Spreadsheets write integers of 12 or more digits as 1.23457E+11. */
@@ -253,8 +256,8 @@ static bool convert_value(struct column *column, const struct notation *notation
     *cell = (meshsync_cell){.type.kind = kind, .bytes = {(const uint8_t *)field->text, field->len}};
     if (kind == MESHSYNC_KIND_STR) {
         /* A JSON number that no numeric type holds keeps its digits. */
-        return text ||
-               (column->key ? convert_key(column, field, cell) : field->form == FIELD_NUMBER);
+        return text || (column->key ? convert_key(column, field, cell)
+                                    : field->form == FIELD_NUMBER && !column->declared);
     }
     trimmed.len = cell_trim(&trimmed.text, field->len);
     switch (kind) {

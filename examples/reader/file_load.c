@@ -199,9 +199,15 @@ static bool load_observe(struct load *load)
 {
     struct notation *notation = &load->file->notation;
     const char *problem = NULL;
+    char folded[MESHSYNC_COLUMN_NAME_BYTES_MAX + 1];
     notation->separator = load->rows.table.csv.separator;
     /* A writer that quotes everything cannot tell an empty string from a missing value. */
     notation->empty_strings = !load->rows.header_quoted;
+    for (size_t i = 0; i < load->rows.count; i++) {
+        if (json_object_get(load->declared, load->rows.names[i]) != NULL) {
+            (void)json_object_del(load->folded, load_fold(load->rows.names[i], folded));
+        }
+    }
     load_add_columns(load);
     while (file_rows_next(&load->rows, &problem) > 0) {
         load_add_columns(load);
@@ -426,7 +432,10 @@ static meshsync_status load_run(struct load *load, meshsync_table *table,
     if (load->rows_count == 0) {
         return MESHSYNC_OK;
     }
-    const bool only_key = load->count == load->options.key_count && load->columns[0].key;
+    bool only_key = !computed;
+    for (size_t i = 0; i < load->count; i++) {
+        only_key = only_key && load->columns[i].key;
+    }
     if (only_key && info->columns_count + info->key_count == 0) {
         (void)load_fail(load, 1, NULL, "the file needs at least one column besides the key");
         return MESHSYNC_E_INVALID;

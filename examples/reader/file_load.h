@@ -11,8 +11,8 @@
 
 enum { FILE_MESSAGE_BYTES = 1024 };
 
-/* Computes a row's key: one "bytes" cell, or a cell of the exact type of each column of a typed key. The cells that it stores in `key` must stay valid until its next call.
- * Returns false to cancel the load. */
+/* Computes a row's key: one "bytes" cell, or one cell of the exact type for each column of a typed
+ * key. The cells must stay valid until the next call. Returns false to cancel the load. */
 typedef bool (*file_key_fn)(void *user, const meshsync_cell *cells, size_t count,
                             meshsync_cell *key);
 

@@ -21,8 +21,8 @@ struct file_input {
     const char *encoding; /* See source_init(). */
     const char *list;     /* See item_reader_init(). */
     struct csv_options csv;
-    bool
-        sheet; /* True for a worksheet that was written as CSV, with only its text cells in quotes. Messages then count rows, not lines. */
+    bool sheet;                /* True for a worksheet that was written as CSV, with only its text
+                                  cells in quotes. Messages then count rows, not lines. */
     bool (*alive)(void *user); /* Called now and then. It returns false to cancel. May be NULL. */
     void *user;
 };
@@ -49,7 +49,7 @@ struct file_rows {
     size_t count;
     uint64_t line, inner_breaks;
     bool header_quoted;
-    /* Rewrites a JSON row before its members are read, or NULL. Returns an error message or NULL. */
+    /* Rewrites a JSON row before it is read, or NULL. Returns an error message or NULL. */
     const char *(*prepare)(void *user, json_t **row);
     void *user;
 };

@@ -4,8 +4,8 @@
 
 #include "reader/records.h"
 
-/* Decodes a concatenation of string literals, and returns false for any other input. `text` may alias
- * `formula`, or be NULL to compute only the length. */
+/* Decodes a concatenation of string literals, and returns false for any other input. `text` may
+ * alias `formula`, or be NULL to compute only the length. */
 static bool sheet_text(const char *formula, size_t len, char *text, size_t *text_len)
 {
     *text_len = 0;

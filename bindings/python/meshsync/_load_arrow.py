@@ -16,7 +16,7 @@ from typing import Any
 
 from ._errors import Invalid, Unsupported
 from ._load import Source, Target, slice_rows
-from ._load_column import key_text, key_value
+from ._load_column import is_number, key_text, key_value
 
 
 def require(module: str, purpose: str) -> Any:
@@ -45,6 +45,8 @@ def from_polars(frame: Any, target: Target) -> Source:
         column = frame[name]
         if dtype == polars.Object:
             raise TypeError(f"column {name!r} holds Python objects: convert it to a polars type")
+        if dtype == polars.Boolean and is_number(target.columns.get(name, "")):
+            frame = frame.with_columns(column.cast(polars.UInt8))
         if name in target.columns:
             continue
         if isinstance(dtype, polars.List) and dtype.inner.is_float():
@@ -120,12 +122,15 @@ def _from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int 
     # pandas stores an index without a name under this name. A DataFrame's is not loaded either.
     fields = [_annotated(field, seen.get(field.name, set())) for field in schema if
               field.name in target.key or not re.fullmatch(r"__index_level_\d+__", field.name)]
+    fields = [field.with_type(pyarrow.uint8()) if pyarrow.types.is_boolean(field.type) and
+              is_number(target.columns.get(field.name, "")) else field for field in fields]
     result = pyarrow.schema([*fields, *((name, part.type) for name, part in computed.items())])
 
     def capsules() -> Iterator[Any]:
         start = 0
         for batch in batches():
-            arrays = [batch[field.name] for field in fields]
+            arrays = [array if (array := batch[field.name]).type == field.type else
+                      array.cast(field.type) for field in fields]
             arrays += [part.slice(start, len(batch)) for part in computed.values()]
             start += len(batch)
             yield pyarrow.RecordBatch.from_arrays(arrays, schema=result).__arrow_c_array__()[1]
@@ -166,7 +171,7 @@ def from_arrow(data: Any, target: Target) -> Source:
 
     def batches() -> Iterator[Any]:
         spool.seek(0)
-        return iter(pyarrow.ipc.open_stream(spool))
+        yield from pyarrow.ipc.open_stream(spool)
     return _from_batches(reader.schema, batches, None, target)
 
 

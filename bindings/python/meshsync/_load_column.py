@@ -14,7 +14,6 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
-from functools import cache
 from itertools import accumulate, chain
 from typing import Any
 from uuid import UUID
@@ -42,8 +41,13 @@ _PLAIN_FORMATS = {"missing": "n", "bool": "b", "str": "U", "uuid": "U", "json": 
                   "bytes": "Z", "date": "tdD", "time_of_day": "ttu"}
 
 
-class Overflow(WrongType, OverflowError):
+class Overflow(WrongType, Invalid, OverflowError):
     """A number is outside the range of its column."""
+
+
+def is_number(kind: str) -> bool:
+    """Return whether a column type is a single integer or float."""
+    return kind in _FORMATS
 
 
 def is_array(value: Any) -> bool:
@@ -52,8 +56,14 @@ def is_array(value: Any) -> bool:
     return numpy is not None and isinstance(value, numpy.ndarray)
 
 
-@cache
+_kinds: dict[type, str] = {}
+
+
 def _kind(cls: type) -> str:
+    return _kinds.get(cls) or _kinds.setdefault(cls, _classify(cls))
+
+
+def _classify(cls: type) -> str:
     if cls.__name__ in ("NAType", "NaTType", "MaskedConstant"):
         return "missing"
     for bases, kind in _KINDS:
@@ -330,13 +340,15 @@ class Column:
             return "float" if self.nan else "missing" if known else "str"
         if self.declared == "json" or (self.items is not None and "json" in self.items.first):
             return "json"
-        if self.declared[:1] in ("f", "i", "u") and kinds > {"bool"}:
+        if is_number(self.declared) and "bool" in kinds:
             kinds = kinds - {"bool"} | {"int"}
         if self.declared[:1] == "f" and "decimal" in kinds:
             kinds = kinds - {"decimal"} | {"float"}
         if self.declared == "time" and "int" in kinds:
             kinds = kinds - {"int"} | {"time"}
         fits = -2**63 <= self.low and self.high < (2**63 if self.low < 0 else 2**64)
+        if self.declared[:1] == "f" and not fits:
+            kinds.add("float")
         if self.text_key and (len(kinds) > 1 or not fits or kinds == {"str"}):
             return "text"
         if kinds == {"int", "float"} and self.inexact is not None:
@@ -359,8 +371,8 @@ class Column:
         unit = "n" if self.nanoseconds else "u"
         if self.kind in ("int", "float"):
             usual = "g" if self.kind == "float" else "L" if self.high >= 2**63 else "l"
-            only = next(iter(self.dtypes)) if len(self.dtypes) == 1 and len(self.first) < 2 else ""
-            self.format = _FORMATS.get(only, usual)
+            only = next(iter(self.dtypes)) if len(self.dtypes) == 1 else ""
+            self.format = _FORMATS.get(only, usual) if set(self.first) <= {self.kind} else usual
         elif self.kind in ("time", "duration"):
             self.format = f"ts{unit}:UTC" if self.kind == "time" else f"tD{unit}"
         elif self.kind == "decimal":
@@ -486,6 +498,7 @@ class Column:
             return (b"".join(converted(self._decimal, bytes(16))),), ()
         unit = 1 if self.nanoseconds else 1000
         numbers: dict[str, Callable[[Any], int]] = {
+            **({"int": int} if "bool" in self.first else {}),
             "time": lambda value: _nanoseconds(value) // unit,
             "duration": lambda value: _nanoseconds(value) // unit,
             "date": lambda value: value.toordinal() - _EPOCH.toordinal(),

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import os
-import re
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
@@ -99,7 +98,7 @@ def _explain(error: Error, frame: Any) -> None:
     """Name the file in a library error, and make a number that is too large an OverflowError."""
     if _is_file(frame) and name_of(frame) and error.args:
         error.args = (f"{name_of(frame)}: {error.args[0]}",)
-    if type(error) is WrongType and re.search(r"\brange\b", str(error)):
+    if type(error) in (WrongType, Invalid) and "out of range" in str(error):
         error.__class__ = Overflow
 
 

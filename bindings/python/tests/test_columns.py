@@ -132,9 +132,8 @@ def test_a_refused_load_leaves_no_schema(space):
         space.snapshot()["notes"].load([{"id": 1, "x": 1}], key="id")
     assert space.table("notes").columns_kinds is None and dict(table) == {"a": 1}
     wide = {"id": [1, 2], "u": np.array([1, 2**63], "u8"), "s": np.array(["a", "b"])}
-    with pytest.raises(OverflowError):
-        table.load(wide, key="id")
-    assert dict(table.columns_kinds) == {"u": "i8", "s": "str"}
+    table.load(wide, key="id")
+    assert dict(table.columns_kinds) == {"u": "u8", "s": "str"} and table["2"]["u"] == 2**63
 
 
 def test_frames_of_polars(rows):

@@ -116,6 +116,17 @@ def test_a_value_that_does_not_fit_is_refused(space):
             column(space, [field], kind)
 
 
+def test_an_integer_out_of_range_is_an_overflow(space):
+    with pytest.raises(OverflowError, match="line 2"):
+        column(space, ["128"], "i1")
+
+
+def test_a_header_matches_columns_in_any_case(space):
+    table = space.table("t", {"x": int, "y": int})
+    table.load(io.StringIO("ID,X,y,Y\na,1,2,3\n"), key="id", add_columns=True)
+    assert table["a"] == {"x": 1, "y": 2, "Y": 3}
+
+
 def test_a_late_error_is_found_before_anything_is_written(space, tmp_path):
     rows = "".join(f"k{i},{i}\n" for i in range(70_000))
     table = space.table("t", {"x": "i4"})
@@ -202,7 +213,7 @@ def test_workbooks(space, tmp_path):
     book["other"].append(["id", "x"])
     book["other"].append([1, "=1+1"])
     book.save(path)
-    for sheet, words in ((None, "several sheets"), (1, "row 5, column 'x'"), ("other", "B2")):
+    for sheet, words in ((None, "several sheets"), (1, "row 5, column 'x'"), ("other", "B3")):
         with pytest.raises(ms.Invalid, match=words):
             table.load(path, key="id", sheet=sheet)
 

@@ -64,6 +64,13 @@ def test_one_record_gets_one_key_and_one_row(space):
         assert list(table) == [(14, date(2024, 1, 5)), (16, date(2024, 1, 6))]
 
 
+def test_booleans_fit_a_declared_number(space):
+    for number, source in enumerate(sources([{"id": "a", "i": True, "f": False}])):
+        table = space.table(f"t{number}", {"i": "i1", "f": "f4"})
+        table.load(source, key="id")
+        assert table["a"] == {"i": 1, "f": 0.0}
+
+
 def test_numpy_columns(space):
     table = space.table("t")
     table.load({"k": np.array([1.0, 2.0]), "v": np.arange(8, dtype=">f4").reshape(2, 2, 2),

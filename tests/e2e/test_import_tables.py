@@ -1,0 +1,70 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that import writes typed rows to a table with columns, checks a file before it writes, and
+prints an id with which undo reverts any import."""
+
+from support import Place, main
+from test_import_formats import Files
+
+TABLE = "Report\n\nsite;id;x;day\nA;007;1.234,5;31.01.2024\nA;7;NA;01.02.2024\n"
+ROWS = {"A/007": {"x": 1234.5, "day": "2024-01-31"}, "A/7": {"x": None, "day": "2024-02-01"}}
+
+
+def typed_rows(checks, files):
+    node, name = files.node, files.fresh()
+
+    def load(text, *options):
+        return node.json("import", "s", name, "-", "--format", "csv", *options, data=text)
+
+    checks.equal(load(TABLE, "--key", "site,id", "--infer-types").one().get("rows"), 2, "rows")
+    checks.equal(files.held(name), ROWS, "inferred types and a composite key")
+    many = "key,x\n" + "".join(f"k{i},1\n" for i in range(3000))
+    for text, options, words in (
+            (many + "z,old\n", (), "line 3002, column 'x': the value 'old'"),
+            (many + "k0,2\n", (), "--duplicates"),
+            ("key,x\n,1\n", (), "--skip-missing-keys"),
+            ("key,y\na,1\n", (), "--add-columns"),
+            ("key,x\nA/7,1\n", (), "--update"),
+            ("key;x\na;1,234\n", (), "--decimal ,"),
+            ("key,day\na,01/02/2024\n", (), "--date-order dmy"),
+            (many, ("--duplicates", "first", "--replace"), "only one")):
+        answer = load(text, *options)
+        checks.that(answer.code == 2 and words in answer.error().get("message", ""), words, answer)
+    checks.equal(files.held(name), ROWS, "refused files write nothing")
+
+    result = load("key,x,day\nA/7,?,01/02/2024\nA/7,2,\n,3,\n", "--duplicates", "first",
+                  "--skip-missing-keys", "--missing", "?", "--date-order", "mdy").one()
+    checks.equal((result.get("rows"), result.get("skipped")), (1, 2), "skipped rows")
+    checks.equal(files.held(name)["A/7"], {"x": None, "day": "2024-01-02"}, "the options apply")
+    node.run("undo", "s", "--load", result["load"])
+    checks.equal(files.held(name), ROWS, "undo reverts the load")
+    load("key,y\nA/007,true\n", "--update", "--add-columns")
+    checks.equal(files.held(name)["A/007"], {**ROWS["A/007"], "y": True}, "an update")
+
+    for form in ("csv", "jsonl"):
+        copy = files.fresh()
+        exported = node.run("export", "s", name, "--format", form).out
+        node.run("import", "s", copy, "-", "--format", form, "--infer-types", data=exported)
+        checks.equal(files.held(copy), files.held(name), f"a round trip through {form}")
+
+
+def plain_values(checks, files):
+    node, name = files.node, files.fresh()
+    lines = "".join(f'{{"key":"k{i}","value":1,"note":2}}\n' for i in range(1500))
+    result = node.json("import", "s", name, "-", data=lines).one()
+    checks.equal((result["transactions"], result.get("not_read")), (2, "'note'"), "unused members")
+    node.run("undo", "s", "--load", result["load"])
+    checks.equal(files.held(name), {}, "undo reverts every transaction")
+    answer = node.run("import", "s", name, "-", "--update", data=lines)
+    checks.that(answer.code == 2 and "--infer-types" in answer.err, "options of tables", answer)
+
+
+def test(checks):
+    with Place("import-tables") as place:
+        files = Files(checks, place)
+        typed_rows(checks, files)
+        plain_values(checks, files)
+
+
+if __name__ == "__main__":
+    main(test)
