@@ -48,14 +48,18 @@ def writing(history, **more):
                for name in ("why", "job", "run", "input")}, **more}
 
 
-def storing(command, place, key):
+def storing(command, place, key, **more):
     """put and mset. The value is JSON and also msgpack (the integer 53)."""
     no_value = f"{command} {place}"
     return Command(f"{no_value} 5", probe=f"{key} {place}", options=writing(place, **{
         "ttl": TTL, "context": CONTEXT, "if-context": CONTEXT, "if-absent": FLAG,
         "json-value": FLAG, "type": Option("float", "int", "heap", needs="--json-value"),
         "file": Option("five", "rows.csv", "missing", base=no_value),
-        "msgpack": Option(base=no_value, needs="--file five")}))
+        "msgpack": Option(base=no_value, needs="--file five")}, **more))
+
+
+def typed_import(data, *values, extra=""):
+    return Option(*values, base=f"import s t - --format csv {extra}", probe="export s t", data=data)
 
 
 def rate(shown_by):
@@ -122,6 +126,10 @@ COMMANDS = {
     "collection list": Command("collection list s"),
     "collection": Command("collection s r --type register", {
         "type": Option("map", "set", "heap", base="collection s new"),
+        **{name: replace(option, base="collection s new --priority bulk") for name, option in {
+            "columns": Option("a:f4[2,2]", "b:str", "a:f3"), "by-column": FLAG,
+            "key": Option("id:i8", "id:str", "id:json")}.items()},
+        "drop": Option(base="collection s r"), "mass": Option(base="collection s gm --drop"),
         **{name: replace(option, base="collection s r") for name, option in {
             "view": Option("max", "min", "up"), "priority": Option("bulk", "critical", "low"),
             "fields": Option("a:f4", "b:str", "a,a"), "guard": Option("7", "8", "0"),
@@ -133,7 +141,8 @@ COMMANDS = {
         "peer": Option("unix:a", "unix:b", "nowhere", shown_by=CLI)}),
     "peer add": Command("peer add unix:a"),
     "peer remove": Command("peer remove unix:a"),
-    "put": storing("put", "s r k1", "get"),
+    "put": storing("put", "s r k1", "get",
+                   update=Option(base="put s t k '{{\"a\":2}}'", probe="get s t k")),
     "mset": storing("mset", "s m k f", "mget"),
     "get": Command("get s r k1", {"at": AT}),
     "del": Command("del s r k1", probe="get s r k1", options=writing("s r k1", **{
@@ -165,6 +174,13 @@ COMMANDS = {
             "replace": Option(data="key,value\nk1,x\nk1,y\n"),
             "list": Option("a", "b", "c", base="import s r - --format json --key id",
                            data='{"a":[{"id":"k1"}],"b":[{"id":"k2"}]}'),
+            "infer-types": Option(base=f"{CSV} --key id", data="id,n\nk1,1\n"),
+            "update": typed_import("key,a\nk,2\n"),
+            "add-columns": typed_import("key,c\nl,2\n"),
+            "skip-missing-keys": typed_import("key,a\n,2\nl,3\n"),
+            "duplicates": typed_import("key,a\nl,2\nl,3\n", "first", "last", "all"),
+            "missing": typed_import("key,c,d\nl,?,-\n", "?", "-", extra="--add-columns"),
+            "date-order": typed_import("key,b\nl,01/02/2024\n", "dmy", "mdy", "ymd"),
             "mass": Option(useless=True)})),
     "export": Command("export s r --format csv", {
         "format": Option("csv", "jsonl", "xml", base="export s r"), "spreadsheet": FLAG, "at": AT,
@@ -186,6 +202,7 @@ COMMANDS = {
         "until": Option("{middle}", "2099-01-01", "soon"),
         "collection": Option("r", "c", "missing"), "prefix": PREFIX, "dry-run": FLAG,
         "why": Option("a", "b", "\udcff", probe="history s r k1 --limit 1"),
+        "load": Option("{load}", "0" * 32, "nothing", base="undo s"),
         "mass": Option(base="undo s {guarded}")}),
     "erase": Command("erase v1 m k", probe="history v1 m k --limit 1", options={
         "field": Option("f", "g", "a..b"), "why": Option("a", "b", "\udcff")}),

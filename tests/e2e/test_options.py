@@ -22,7 +22,8 @@ from support import ROOT, Answer, Place, command, main, until
 
 # Members that differ from run to run; only whether they are set is compared.
 VOLATILE = {"version", "hlc", "id", "ticket", "recovery_key", "ms", "actor", "context", "digest",
-            "made_ms", "due_ms", "held_ms", "readable_ms", "file", "path", "bytes", "cursor"}
+            "made_ms", "due_ms", "held_ms", "readable_ms", "file", "path", "bytes", "cursor",
+            "load", "meshsync.load"}
 START = time.time()
 
 
@@ -74,6 +75,8 @@ def fixture(place):
     facts["version"] = write(*[("put", "r", key, 0.5) for key in ("a", "k1", "k2", "k3", "z")],
                              ("add", "e", "k", "x"), ("mset", "m", "k", 1, ["f"]))
     facts["context"] = do(node, "get s r k1")["context"]
+    do(node, "collection s t --columns a:i4,b:date")
+    facts["load"] = do(node, "import s t - --format csv", data="key,a,b\nk,1,2024-01-01\n")["load"]
     do(node, "tag s old")
     carry(node, guest)
     do(second, "space join " + do(guest, "space invite s")["ticket"])

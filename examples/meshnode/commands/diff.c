@@ -15,6 +15,19 @@ static const char *diff_type_name(int32_t type)
     return names[type];
 }
 
+/* A typed row is decoded from the difference itself, because the current version may have changed
+ * since. Other rows need the store to tell who wrote them. */
+static void diff_row(struct tables *tables, const meshsync_difference *difference,
+                     const meshsync_value *value, struct shown_row *shown)
+{
+    if (value_is_typed(value)) {
+        show_written(tables, difference->collection, difference->key,
+                     &(meshsync_sibling){.value = *value}, shown);
+    } else {
+        show_stored(tables, difference->collection, difference->key, value, shown);
+    }
+}
+
 /* Builds the "before" or "after" member of a difference. It has the format of an 'export' row,
  * without the key and field. */
 static json_t *diff_side(struct tables *tables, const meshsync_difference *difference,
@@ -27,7 +40,7 @@ static json_t *diff_side(struct tables *tables, const meshsync_difference *diffe
     } else if (kind != ENTRY_CONTAINER) {
         struct shown_row shown;
         good = good && json_set_value(side, value);
-        show_stored(tables, difference->collection, difference->key, value, &shown);
+        diff_row(tables, difference, value, &shown);
         good = shown_set(side, &shown) && good;
     }
     if (!good) {
@@ -70,7 +83,7 @@ static void diff_print_value(struct cli_context *ctx, const char *before, struct
 {
     if (kind == ENTRY_VALUE || kind == ENTRY_COUNTER) {
         struct shown_row shown;
-        show_stored(tables, difference->collection, difference->key, value, &shown);
+        diff_row(tables, difference, value, &shown);
         io_text(&ctx->io, before);
         shown_print(ctx, &shown, value, true);
     }
