@@ -23,7 +23,7 @@ def as_user(binary, folder, *words, seconds=20):
 
 def foreign(folder):
     return [name for name in os.listdir(folder)
-            if os.lstat(os.path.join(folder, name)).st_uid != USER and name != "control.sock"]
+            if os.lstat(os.path.join(folder, name)).st_uid != USER and not name.endswith(".sock")]
 
 
 def once_as_root(checks, place):

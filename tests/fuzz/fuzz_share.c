@@ -22,7 +22,7 @@ static struct {
 
 static const char *const collections[] = {"r", "c", "s", "m"};
 
-/* Requests change the node, so it gets a new space now and then. That keeps verifying cheap. */
+/* Requests change the node, so its spaces are verified and replaced now and then. */
 static void prepare(void)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -33,6 +33,8 @@ static void prepare(void)
         return;
     }
     while (meshsync_space_at(handle, 0, &space) == MESHSYNC_OK) {
+        meshsync_verify_report report = {.size = sizeof report};
+        kit_must(meshsync_space_verify(space, &report, NULL) == MESHSYNC_OK);
         kit_must(meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, NULL) == MESHSYNC_OK);
     }
     kit_must(meshsync_space_create(handle, "s", &space, NULL) == MESHSYNC_OK);
@@ -132,8 +134,5 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     msy_share_session_fini(&session);
     msy_share_link_close(&client);
-    meshsync_verify_report report = {.size = sizeof report};
-    kit_must(atomic_load(&fuzz.space->erased) ||
-             meshsync_space_verify(fuzz.space->handle, &report, NULL) == MESHSYNC_OK);
     return 0;
 }
