@@ -40,3 +40,11 @@ def meshnode(release):
     subprocess.run(["make", "-s", "-C", tree, "CFLAGS=-O0 -w", "WERROR=0", "meshnode"], check=True,
                    stdout=subprocess.DEVNULL)
     return os.path.join(tree, "build", "meshnode")
+
+
+def python_package(release):
+    """The directory with the release's own Python package, for PYTHONPATH."""
+    tree = source_tree(release)
+    subprocess.run(["make", "-s", "-C", tree, "CFLAGS=-O0 -w", "WERROR=0",
+                    f"PYTHON={sys.executable}", "python"], check=True, stdout=subprocess.DEVNULL)
+    return os.path.join(tree, "build", "python")

@@ -188,7 +188,10 @@ def stop(process):
 
 
 @pytest.mark.parametrize("daemon", [False, True], ids=["alone", "beside meshnode"])
-def test_the_commands_of_feast(tmp_path, daemon):
+def test_the_commands_of_feast(tmp_path, monkeypatch, daemon):
+    # Without a cache, each process would spend most of its time compiling Feast.
+    monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
+    monkeypatch.setenv("PYTHONPYCACHEPREFIX", str(tmp_path.parent / "bytecode"))
     (tmp_path / "features.py").write_text(REPOSITORY)
     (tmp_path / "feature_store.yaml").write_text(json.dumps({
         "project": "shop", "provider": "local", "registry": "registry.db",
@@ -232,3 +235,16 @@ def test_the_commands_of_feast(tmp_path, daemon):
             post("write-to-online-store", feature_view_name="pages",
                  df={"url": ["k"], "a": [number], "at": [(DAY + number * HOUR).isoformat()]})
             assert served() == number
+
+
+def test_the_folder_may_start_with_a_tilde(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "home").mkdir()
+    feast.FeatureStore(config=feast.RepoConfig(
+        project="shop", provider="local", registry=str(tmp_path / "registry.db"), repo_path=".",
+        entity_key_serialization_version=3,
+        online_store={"type": "meshsync.feast.MeshOnlineStore", "node": "~/node",
+                      "network": False})).apply([])
+    assert (tmp_path / "home" / "node" / "data.mdb").exists() and not (tmp_path / "~").exists()
+    ms.open("~/node", network=False).close()

@@ -1,0 +1,58 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that a released meshnode relays the current rows intact. For 0.2, also tests that its
+Python package never misreads them, and that the current package reads the tables that it writes.
+The interpreter needs numpy, and uses pandas if it has it.
+usage: tables_with_release.py RELEASE"""
+
+import os
+import subprocess
+import sys
+
+import releases
+
+sys.path.insert(0, os.path.join(releases.ROOT, "tests", "e2e"))
+from support import Place, converged, digests, main  # noqa: E402
+
+STORES = os.path.join(releases.ROOT, "tests", "compat", "table_stores.py")
+CURRENT = os.path.join(releases.BUILD, "python")
+
+
+def stores(checks, package, action, node):
+    done = subprocess.run([sys.executable, STORES, action, node.folder], timeout=600, text=True,
+                          env={**os.environ, "PYTHONPATH": package}, capture_output=True,
+                          check=False)
+    checks.equal(done.returncode, 0, f"{action}: {done.stderr}")
+
+
+def copy(checks, source, target):
+    """Syncs the space to a new node, while no other node runs."""
+    target.run("init")
+    checks.that(source.start() and target.start(), "both nodes run")
+    joined = target.run("space", "join", "-", data=source.run("space", "invite", "lab").out)
+    checks.equal(joined.code, 0, f"the node joins: {joined}")
+    checks.that(converged((source, target), "lab", 120), "the nodes converge",
+                digests((source, target), "lab"))
+    source.stop()
+    target.stop()
+
+
+def test(checks):
+    release = sys.argv[1]
+    with Place("tables") as place:
+        writer, relay, reader, old = map(place.node, ("writer", "relay", "reader", "old"))
+        relay.program = releases.meshnode(release)
+        stores(checks, CURRENT, "write_0_3", writer)
+        copy(checks, writer, relay)
+        copy(checks, relay, reader)
+        stores(checks, CURRENT, "check_0_3", reader)
+        if release == "0.2":
+            package = releases.python_package(release)
+            stores(checks, package, "read_as_0_2", relay)
+            stores(checks, CURRENT, "check_mixed", relay)
+            stores(checks, package, "write_0_2", old)
+            stores(checks, CURRENT, "check_0_2", old)
+
+
+if __name__ == "__main__":
+    main(test)
