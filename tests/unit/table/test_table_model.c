@@ -7,7 +7,8 @@ enum { KEYS = 4, NAMES = 5, ROUNDS = 6, STEPS = 14 };
 
 static uint64_t seeds_count = 8;
 
-/* A cell is 0 if it is missing. Each cell, or each whole row, has the time of its last write in this
+/* A cell is 0 if it is missing. Each cell, or each whole row, has the time of its last write in
+ * this
  * round, or 0. Every write sets column "a", so that no row is empty. */
 struct model {
     int cells[KEYS][NAMES];
@@ -92,7 +93,8 @@ static void write_row(int site)
             cells[i] = 0;
         }
     }
-    /* An undo orders the siblings that it restores by their first write, which the model does not track. So it undoes only writes that replaced no siblings. */
+    /* An undo orders the siblings that it restores by their first write, which the model does not
+     * track. So it undoes only writes that replaced no siblings. */
     bool alone = true;
     for (int i = 0; i < NAMES; i++) {
         alone =
