@@ -8,9 +8,10 @@
 #include "table/load.h"
 #include "table/table.h"
 
-/* A transaction is committed when it reaches either size. Larger ones are no faster, and the writer
- * needs more memory for them. */
-enum { WRITE_TXN_OPS = 32768, WRITE_TXN_BYTES = 4 << 20 };
+/* A transaction is committed when it reaches either size. Larger ones are slower, because the
+ * writer's data for them no longer fits in the processor's cache. */
+enum { WRITE_TXN_OPS = 8192, WRITE_TXN_BYTES = 4 << 20 };
+enum { WRITE_PREFETCH_ROWS = 4 };
 
 static meshsync_bytes write_key(const struct msy_load_row *row)
 {
@@ -118,6 +119,21 @@ struct write_run {
     struct msy_load_commit commit;
 };
 
+/* Sorted rows are scattered over the input, so each value would otherwise be a cache miss. */
+static void write_prefetch(const struct msy_load *load, const struct msy_load_row *row)
+{
+    const struct msy_load_place at = write_place(load, row->row);
+    __builtin_prefetch(row->key);
+    for (uint32_t i = 0; i < load->columns_count; i++) {
+        const struct msy_arrow_field *field = &load->input.children[load->sources[i].input];
+        const struct ArrowArray *array = at.batch->array.children[load->sources[i].input];
+        if (field->form >= MSY_ARROW_NUMBER && field->form <= MSY_ARROW_BINARY_VIEW) {
+            __builtin_prefetch((const uint8_t *)array->buffers[1] +
+                               (at.batch->array.offset + array->offset + at.index) * field->width);
+        }
+    }
+}
+
 static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
 {
     struct msy_load *load = run->load;
@@ -132,6 +148,9 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
                                         .mode = load->columns_count > 0 ? MESHSYNC_ROW_REPLACE
                                                                         : MESHSYNC_ROW_UPDATE};
     meshsync_status status = MESHSYNC_OK;
+    if (run->next + WRITE_PREFETCH_ROWS < load->rows_count) {
+        write_prefetch(load, row + WRITE_PREFETCH_ROWS);
+    }
     msy_arrow_reader_reset(&load->reader);
     for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
         status = msy_load_cell(load, at, i);
