@@ -175,9 +175,10 @@ typedef struct meshsync_load_report {
  * New columns are recorded together with the first rows, so a load that writes no row records none.
  *
  * A new column gets the type in its field's "meshsync.type" metadata, or else the type that matches
- * its Arrow type. Times without a zone are in UTC. Nanoseconds give "time" or "duration", structs
- * and maps give "json", and a column of the null type is not recorded. Key columns are also stored
- * as columns if the table has them. A key is missing if any part of it is null, NaN or empty.
+ * its Arrow type. Times without a zone are in UTC. Outside lists, nanoseconds give "time" or
+ * "duration". Structs and maps give "json", and a column of the null type is not recorded. Key
+ * columns are also stored as columns if the table has them. A key is missing if any part of it is
+ * null, NaN or empty.
  *
  * Rows are checked and sorted in groups of up to two million, before any row of the group is
  * written. Errors identify a row by its line, or else by its position, counted from 0.

@@ -299,6 +299,9 @@ static void schema_list_type(struct msy_arrow_field *field)
     field->json = item->type.lists == MESHSYNC_LISTS_MAX;
     field->type = item->type;
     field->type.lists += 1;
+    if (item->form == MSY_ARROW_TICKS) {
+        field->type.kind = item->kind; /* Lists keep nanoseconds. */
+    }
     if (field->type.kind == MESHSYNC_KIND_NULL) { /* Later items may have any type. */
         field->type.kind = MESHSYNC_KIND_JSON;
     }
