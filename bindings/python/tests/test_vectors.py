@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs bindings/vectors.json, the conformance cases that all language bindings share."""
 
-import base64
 import json
 import os
 import shutil
@@ -115,11 +114,12 @@ def test_rows(space, vector):
     if shutil.which("meshnode") is None:
         pytest.skip("meshnode is not in PATH")
     rows = space.table("rows", dict(vector["columns"]))
-    rows["a"] = tuple(map(value_of, vector["row"]))
+    subprocess.run(["meshnode", "-d", space.node.path, "put", "lab", "rows", "a", "--msgpack",
+                    "--file", "-"], input=bytes.fromhex(vector["msgpack"]), check=True, timeout=60)
     assert list(rows["a"].values()) == row_of(vector)
-    found = json.loads(subprocess.check_output(
-        ["meshnode", "-d", space.node.path, "--json", "get", "lab", "rows", "a"], timeout=60))
-    assert base64.urlsafe_b64decode(found["value"]["b64"] + "==").hex() == vector["msgpack"]
+    before = space.version
+    rows["a"] = tuple(map(value_of, vector["row"]))
+    assert space.version != before and not list(space.diff(before)), "the bytes are the same"
 
 
 @pytest.mark.parametrize("vector", VECTORS["rows"], ids=("full", "empty"))
