@@ -34,6 +34,12 @@ python-check: python meshnode
 python-released: python meshnode
 	@MESHSYNC_BUILD=$(abspath $(O)) $(PYTHON_TESTED) tests/compat/old_programs.py 0.2 python
 
+# Tables that travel between the releases and the current package.
+.PHONY: python-tables-released
+python-tables-released: python meshnode
+	@for release in 0.1 0.2; do MESHSYNC_BUILD=$(abspath $(O)) $(PYTHON_TESTED) \
+	    tests/compat/tables_with_release.py $$release || exit 1; done
+
 # Optional packages, in three environments: old versions, which Debian's torch needs; the current
 # version of everything; and Feast, which limits the version of pandas. Compiling their bytecode
 # would take minutes, and the tests import few of the modules.

@@ -292,6 +292,12 @@ def undo_with_releases(context):
     return [compat("undo_with_release", release) for release in RELEASES]
 
 
+def tables_with_releases(context):
+    """Like undo_with_releases(), it belongs in a stage after compatibility()."""
+    return [Job("compat tables_with_release", context.make_argv("plain", "python-tables-released"),
+                900, environment_of("plain", PYTHONDONTWRITEBYTECODE=1))]
+
+
 def compatibility(context):
     """Programs and nodes of each release against the current code."""
     return [*(compat("mixed_mesh", release) for release in RELEASES),
@@ -518,7 +524,8 @@ PLANS = {
                      Stage("sanitizers, long tests, lint",
                            together(as_root, tests("plain", SIM_LONG, 900, effort=1, **CHECK),
                                     end_to_end_long, consumers,
-                                    deep_tests, swarm(4, 900), undo_with_releases, tsan_sample,
+                                    deep_tests, swarm(4, 900), undo_with_releases,
+                                    tables_with_releases, tsan_sample,
                                     asan_sample, fuzz_replay, lint(ANALYSED_SHARE),
                                     valgrind_sample, bench_small))),
     "tests": Plan(30, BUILD_PLAIN, Stage("tests", tests("plain"))),
