@@ -136,6 +136,9 @@ def _pandas_values(series: Any) -> Any:
     plain = getattr(dtype, "numpy_dtype", None)
     if plain is not None and plain.kind in "biuf":
         return numpy.ma.array(series.to_numpy(plain, na_value=plain.type(0)), mask=absent)
+    if getattr(getattr(dtype, "pyarrow_dtype", None), "num_fields", 0):
+        # astype() would turn a list's missing items into NaN, and its integers into floats.
+        return sys.modules["pyarrow"].array(series).to_pylist()
     values = series.astype(object).tolist()
     for at in numpy.flatnonzero(absent).tolist():
         values[at] = None
@@ -151,6 +154,11 @@ def from_pandas(frame: Any, target: Target) -> Source:
     if frame.columns.has_duplicates:
         raise Invalid(f"the input has several columns named "
                       f"{frame.columns[frame.columns.duplicated()][0]!r}: rename or drop them")
+    if all(hasattr(dtype, "pyarrow_dtype") for dtype in frame.dtypes) and len(frame.columns):
+        from ._load_arrow import from_arrow
+
+        return from_arrow(sys.modules["pyarrow"].Table.from_pandas(
+            frame, preserve_index=any(frame.index.names)), target)
     step = slice_rows(_cells(frame.iloc[0]) if len(frame) else 1)
 
     def slices() -> Iterator[Slice]:
