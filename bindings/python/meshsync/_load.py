@@ -154,11 +154,6 @@ def from_pandas(frame: Any, target: Target) -> Source:
     if frame.columns.has_duplicates:
         raise Invalid(f"the input has several columns named "
                       f"{frame.columns[frame.columns.duplicated()][0]!r}: rename or drop them")
-    if all(hasattr(dtype, "pyarrow_dtype") for dtype in frame.dtypes) and len(frame.columns):
-        from ._load_arrow import from_arrow
-
-        return from_arrow(sys.modules["pyarrow"].Table.from_pandas(
-            frame, preserve_index=any(frame.index.names)), target)
     step = slice_rows(_cells(frame.iloc[0]) if len(frame) else 1)
 
     def slices() -> Iterator[Slice]:

@@ -76,6 +76,13 @@ def _is_file(frame: Any) -> bool:
     return isinstance(frame, (str, os.PathLike)) or callable(getattr(frame, "read", None))
 
 
+def _is_arrow_backed(frame: Any) -> bool:
+    """Return whether a pandas frame is valid, and holds only Arrow arrays."""
+    return bool(frame.ndim == 2 and len(frame.columns) and not frame.columns.has_duplicates and
+                all(isinstance(name, str) and hasattr(dtype, "pyarrow_dtype")
+                    for name, dtype in frame.dtypes.items()))
+
+
 def _source(frame: Any, options: FileOptions, target: Target, warnings: list[str]) -> Source:
     if _is_file(frame):
         return from_file(frame, options, target, warnings)
@@ -83,6 +90,9 @@ def _source(frame: Any, options: FileOptions, target: Target, warnings: list[str
         if value is not None and value is not False:
             raise Invalid(f"{name} applies only to a file: leave it out")
     if hasattr(frame, "reset_index"):
+        if _is_arrow_backed(frame):
+            return from_arrow(sys.modules["pyarrow"].Table.from_pandas(
+                frame, preserve_index=any(frame.index.names)), target)
         return from_pandas(frame, target)
     if hasattr(frame, "lazy") and hasattr(frame, "with_columns"):
         return from_polars(frame, target)
