@@ -22,8 +22,11 @@ CLI_TESTS = {
 }
 PYTHON_TESTS = ("access", "by_column", "decide", "docs", "history", "mesh", "policy", "tables",
                 "vectors", "versions")
-# It reads at a time before the space existed, which 0.3 refuses.
-PYTHON_CORRECTED = "test_an_earlier_version_reads_as_it_was"
+PYTHON_CORRECTED = (
+    # It reads at a time before the space existed, which 0.3 refuses.
+    "test_an_earlier_version_reads_as_it_was",
+    # It checks the bytes that 0.2 stored for a row. test_rows_of_release_0_2 reads those bytes.
+    "(test_vectors and test_rows)")
 # Messages that a release's tests match and that have since been reworded, as (released fragment,
 # current fragment). The current fragment is substituted, so that the assertion still applies.
 REWORDED = {
@@ -34,7 +37,10 @@ REWORDED = {
     ("0.2", "tests/e2e/test_mistake.py"): [("is no version", "is not a version")],
     ("0.2", "bindings/python/tests/test_decide.py"): [
         ("has ended: it let in 1 of 1, to read,", "is closed: admitted 1 of 1, allowed to read,")],
-    ("0.2", "bindings/python/tests/test_tables.py"): [("5 is no str", "5 is not a valid str")],
+    # A schema with other columns now adds them. Changing a column's type is still refused.
+    ("0.2", "bindings/python/tests/test_tables.py"): [
+        ("5 is no str", "5 is not a valid str"), ('match="added"', 'match="count"'),
+        ('{"other": int}', '{"count": str}')],
 }
 
 
@@ -114,7 +120,7 @@ def python(release):
            "MESHSYNC_WITHOUT": "torch polars pandas pyarrow"}
     with tempfile.TemporaryDirectory() as folder:
         return all([run([sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *tests,
-                         "-k", f"not {PYTHON_CORRECTED}"],
+                         "-k", f"not ({' or '.join(PYTHON_CORRECTED)})"],
                         tree, **env),
                     run([sys.executable, f"{tree}/examples/hello.py"], folder, **env)])
 
