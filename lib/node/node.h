@@ -18,6 +18,7 @@
 #include "node/folder_check.h"
 #include "node/grant_revoke.h"
 #include "node/invite_create_withdraw.h"
+#include "node/node_stats.h"
 #include "node/node_status.h"
 #include "node/policy_write.h"
 #include "node/share_server.h"

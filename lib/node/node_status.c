@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reports a node's statistics, owner and peers, and changes its peers. In a client, each function
+/* Reports a node's owner and peers, and changes its peers. In a client, each function
  * asks the folder's owner. */
 #include "node/node_status.h"
 
@@ -15,66 +15,6 @@ static meshsync_status status_ask(meshsync_node *node, enum msy_share_op op, uin
     struct msy_client_call call = {
         .request = {.code = (int32_t)op, .a = index}, .result = result, .result_size = size};
     return msy_client_call(node, &call, NULL);
-}
-
-/* ---- Statistics ---- */
-
-static uint64_t node_oldest_ms(meshsync_node *node)
-{
-    uint64_t now_ms = msy_node_mono_ms(node);
-    uint64_t oldest_ms = now_ms;
-    (void)pthread_mutex_lock(&node->lock);
-    for (const struct msy_owned *at = node->owned; at != NULL; at = at->next) {
-        uint64_t pinned_ms = atomic_load(&at->pinned_ms);
-        if (pinned_ms != 0 && pinned_ms < oldest_ms) {
-            oldest_ms = pinned_ms;
-        }
-    }
-    (void)pthread_mutex_unlock(&node->lock);
-    return now_ms - oldest_ms;
-}
-
-/* Sets the statistics that describe the calling process. */
-static void status_add_own(meshsync_node *node, meshsync_stats *stats)
-{
-    stats->snapshot_oldest_ms = node_oldest_ms(node);
-    stats->snapshots_held = atomic_load(&node->snapshots_held);
-    stats->memory_bytes = __atomic_load_n(&node->alloc.bytes_used, __ATOMIC_RELAXED);
-}
-
-meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
-{
-    struct msy_replica_stats replica = {0};
-    struct msy_mesh_stats mesh = {0};
-    struct msy_store_stats store = {0};
-    struct msy_store_txn *txn = NULL;
-    if (node->client != NULL) {
-        const meshsync_status status = status_ask(node, MSY_SHARE_STATS, 0, stats, sizeof *stats);
-        status_add_own(node, stats);
-        return status;
-    }
-    meshsync_status status = msy_store_get_usage(node->store, &store);
-    if (status == MESHSYNC_OK) {
-        status = msy_node_begin_read(node, &txn, NULL);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_history_last_lsn(txn, &stats->lsn);
-        msy_node_end_read(txn);
-    }
-    if (!node->read_only) {
-        msy_writer_get_stats(&node->writer, &replica);
-        msy_network_get_stats(node->network, &mesh);
-    }
-    mesh.changes_in = 0; /* Avoid double counting: the replica's changes_in already includes the
-                            changes received from peers. */
-#define STATS_SUM(name, kind, help) stats->name += replica.name + mesh.name;
-    MESHSYNC_STATS_MAP(STATS_SUM)
-    stats->store_map_bytes = store.map_bytes;
-    stats->store_used_bytes = store.used_bytes;
-    stats->store_bytes_max = store.bytes_max;
-    stats->store_readers = store.readers_count;
-    status_add_own(node, stats);
-    return status;
 }
 
 /* ---- The owner ---- */

@@ -6,7 +6,6 @@
 
 #include "node/common.h"
 
-meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats);
 meshsync_status msy_node_owner(meshsync_node *node, meshsync_owner_info *info,
                                meshsync_error *error);
 /* These return E_END if `index` is past the last item. */

@@ -7,6 +7,7 @@
 
 #include "base/dynamic_array.h"
 #include "node/backup_restore.h"
+#include "node/node_stats.h"
 #include "node/node_status.h"
 #include "node/share_validate.h"
 #include "node/space_create_join_leave.h"

@@ -115,9 +115,6 @@ struct msy_store_txn {
     meshsync_status failed; /* Set by an implementation when the transaction can only abort. */
 };
 
-/* Counts a read, and returns true if it must fail with txn->failed. */
-bool msy_store_read_fails(struct msy_store_txn *txn);
-
 struct msy_store_iter {
     const struct msy_store_ops *ops; /* Static. */
     struct msy_store_txn *txn;       /* Borrowed: outlives the cursor. */

@@ -64,8 +64,8 @@ bool msy_type_valid(const meshsync_type *type);
 
 /*
  * Widens *type, which was inferred from values and starts as all zeros, so that it also holds
- * `other`. Null widens to anything, and list[null] to any list. Integers of different kinds give i8,
- * or u8 if one is u8. An integer and a float give f8. Units of time give nanoseconds. Vectors of
+ * `other`. Null widens to anything, and list[null] to any list. Integers of different kinds give
+ * i8, or u8 if one is u8. An integer and a float give f8. Time units give nanoseconds. Vectors of
  * different shapes give lists. "json" and a type that JSON has give "json". Returns false, and
  * leaves *type unchanged, if there is no common type. msy_cell_convert() still decides whether each
  * value fits exactly. The result may have the kind NULL, which the caller must replace.

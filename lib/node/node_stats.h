@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The statistics of a node. */
+#ifndef MSY_NODE_NODE_STATS_H
+#define MSY_NODE_NODE_STATS_H
+
+#include "node/common.h"
+
+/* The caller sets stats->size to the full size, and zeroes the rest. */
+meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats);
+
+#endif
