@@ -214,7 +214,8 @@ static inline void kit_undo(int site, const char *commit)
 static inline void kit_append(char *text, const char *first, const char *second)
 {
     const size_t len = strlen(text);
-    (void)snprintf(text + len, KIT_TEXT_BYTES - len, "%s%s", first, second);
+    const int added = snprintf(text + len, KIT_TEXT_BYTES - len, "%s%s", first, second);
+    assert_true(added >= 0 && (size_t)added < KIT_TEXT_BYTES - len);
 }
 
 static inline int kit_cell_order(const void *a, const void *b)
