@@ -167,12 +167,12 @@ def reader(checks, ring):
     writer = threading.Thread(target=write_some, args=(node, "reader", problems))
     writer.start()
     control = os.path.join(node.folder, "control.sock")
-    os.rename(control, control + ".away")  # As for a process that knows nothing of the node.
+    os.rename(control, control + ".away")  # The commands now open the store as clients.
     reads = 0
     while writer.is_alive() and reads < 30:
         answer = node.json("status")
         reads += 1
-        if answer.code != 0 or answer.one().get("running") is not False:
+        if answer.code != 0 or not answer.one().get("owner", {}).get("shared"):
             torn.append(answer)
         if reads == 10:
             os.rename(control + ".away", control)
