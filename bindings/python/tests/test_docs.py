@@ -121,9 +121,21 @@ def test_tutorial(tmp_path):
         pytest.skip(f"ran all blocks except those that need {', '.join(sorted(set(skipped)))}")
 
 
+def programs_of(page):
+    return re.findall(r"<!-- program -->\n```python\n(.*?)```", read_page(page), re.DOTALL)
+
+
+@pytest.mark.parametrize("page", ("reference/python.md", "guides/tables.md"))
+def test_table_example(tmp_path, page):
+    """The first program of each page asserts its own result."""
+    program = programs_of(page)[0]
+    assert "assert " in program
+    subprocess.run([sys.executable, "-c", program], cwd=tmp_path, timeout=60, check=True,
+                   env={**os.environ, "HOME": str(tmp_path)})
+
+
 def test_access_control_example(tmp_path):
-    (program,) = re.findall(r"<!-- program -->\n```python\n(.*?)```",
-                            read_page("reference/python.md"), re.DOTALL)
+    _, program = programs_of("reference/python.md")
     done = subprocess.run([sys.executable, "-c", program], cwd=tmp_path, timeout=60, text=True,
                           env={**os.environ, "HOME": str(tmp_path)}, stdout=subprocess.PIPE)
     key, preview, admitted, granted, removed = done.stdout.splitlines()
