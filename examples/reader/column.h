@@ -47,10 +47,11 @@ struct column {
     const char *name;
     meshsync_type type; /* The declared type, or the inferred one after column_decide(). */
     bool declared;
-    bool key;               /* True for a part of the key, whose spelling must be canonical. */
-    unsigned readings;      /* The ways to read the column that no field has ruled out. */
-    unsigned forms;         /* Bit f is set if a value has the field_form f. */
-    unsigned traits[2];     /* Properties of the values, for each decimal separator. */
+    bool key;           /* True for a part of the key, whose spelling must be canonical. */
+    bool escaped;       /* True for a key that may be in base64, as 'meshnode export' writes it. */
+    unsigned readings;  /* The ways to read the column that no field has ruled out. */
+    unsigned forms;     /* Bit f is set if a value has the field_form f. */
+    unsigned traits[2]; /* Properties of the values, for each decimal separator. */
     struct list_shape list; /* The items of all lists, and the length of the first. */
     uint64_t values;
     uint64_t numbers, words; /* Number of CSV values that resemble a number, and of others. */

@@ -5,6 +5,8 @@
 
 #include "reader/column.h"
 
+#include "reader/utf8.h"
+
 bool field_is_missing(const struct field *field, const struct notation *notation, bool typed)
 {
     static const char *const usual[] = {"NA",   "N/A",  "n/a",  "#N/A", "#NV", "<NA>",
@@ -246,6 +248,31 @@ static bool convert_key(struct column *column, const struct field *field, meshsy
     return good;
 }
 
+/* Export writes a key in base64 if it is not UTF-8 or, in CSV, if it starts with "b64:". Any other
+ * text is kept as written. */
+static bool convert_escaped_key(struct column *column, const struct field *field,
+                                meshsync_cell *cell)
+{
+    static const char object[] = "{\"b64\":\"";
+    const size_t start = sizeof object - 1;
+    meshsync_cell decoded = *cell;
+    if (field->form == FIELD_OBJECT) {
+        return field->len > start + 2 && memcmp(field->text, object, start) == 0 &&
+               convert_base64(column, field->text + start, field->len - start - 2, cell);
+    }
+    if (field->form != FIELD_TEXT) {
+        return field->form == FIELD_STRING || convert_key(column, field, cell);
+    }
+    if (strncmp(field->text, "b64:", 4) == 0 &&
+        convert_base64(column, field->text + 4, field->len - 4, &decoded) &&
+        decoded.bytes.len > 0 &&
+        (!utf8_valid(decoded.bytes.data, decoded.bytes.len) ||
+         strncmp(column->scratch.data, "b64:", 4) == 0)) {
+        *cell = decoded;
+    }
+    return true;
+}
+
 static bool convert_value(struct column *column, const struct notation *notation,
                           const struct field *field, meshsync_cell *cell, const char **hint)
 {
@@ -254,6 +281,9 @@ static bool convert_value(struct column *column, const struct notation *notation
     const bool text = field->form == FIELD_TEXT || field->form == FIELD_STRING;
     struct field trimmed = *field;
     *cell = (meshsync_cell){.type.kind = kind, .bytes = {(const uint8_t *)field->text, field->len}};
+    if (column->escaped) {
+        return convert_escaped_key(column, field, cell);
+    }
     if (kind == MESHSYNC_KIND_STR) {
         /* A JSON number that no numeric type holds keeps its digits. */
         return text || (column->key ? convert_key(column, field, cell)

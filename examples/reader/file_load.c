@@ -130,6 +130,7 @@ static int load_key_part(const struct load *load)
 static void load_add_columns(struct load *load)
 {
     static const meshsync_type text = {.kind = MESHSYNC_KIND_STR};
+    static const meshsync_type bytes = {.kind = MESHSYNC_KIND_BYTES};
     const meshsync_table_info *table = &load->file->table;
     for (; load->known < load->rows.count; load->known++) {
         const int part = load_key_part(load);
@@ -145,9 +146,14 @@ static void load_add_columns(struct load *load)
             load->key[part] = load->key_names[part];
         }
         if (part >= 0) {
-            load_add(load, load->key[part],
-                     (size_t)part < table->key_count ? &table->key[part].type : &text)
-                ->key = true;
+            const bool escaped =
+                table->key_count == 0 && load->options.key_count == 1 && strcmp(name, "key") == 0;
+            const meshsync_type *untyped = escaped ? &bytes : &text;
+            struct column *column =
+                load_add(load, load->key[part],
+                         (size_t)part < table->key_count ? &table->key[part].type : untyped);
+            column->key = true;
+            column->escaped = escaped;
         }
     }
 }
@@ -167,7 +173,9 @@ static const char *load_unwrap(void *user, json_t **row)
     if (value == NULL) {
         return json_is_object(key) ? load_plain_values : NULL;
     }
-    if (!json_is_object(value) || json_object_size(*row) != 2 || json_is_object(key)) {
+    const json_t *inner = table->key_count == 0 ? json_object_get(value, "key") : NULL;
+    if (!json_is_object(value) || json_object_size(*row) != 2 ||
+        (inner != NULL && !json_equal(inner, key))) {
         return load_plain_values;
     }
     bool good = table->key_count > 0 || json_object_set(value, "key", key) == 0;

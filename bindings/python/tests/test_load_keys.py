@@ -1,0 +1,36 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Loads keep the keys of exported files, and warn where a key, a type or a value is at risk."""
+
+import io
+import shutil
+import subprocess
+
+import meshsync as ms
+import pytest
+
+KEYS = ["b64:YQ", "b64:", "b64:_w", b"\xff\0", " a ", "#b", "NA", "007", 'q",\n', "=1", "x/y"]
+
+
+def meshnode(folder, *arguments):
+    if shutil.which("meshnode") is None:
+        pytest.skip("meshnode is not on the PATH")
+    return subprocess.run(["meshnode", "--dir", folder, *arguments], capture_output=True,
+                          check=True, timeout=60)
+
+
+@pytest.mark.parametrize("form", ["csv", "jsonl"])
+def test_export_and_import_keep_keys(tmp_path, form):
+    folder, file = tmp_path / "node", tmp_path / f"rows.{form}"
+    with ms.open(folder, network=False) as node:
+        node.space("lab").table("a", {"s": "str"}).update({key: {"s": "x"} for key in KEYS})
+        node.space("lab").table("b", {"s": "str"})
+    file.write_bytes(meshnode(folder, "export", "lab", "a", "--format", form).stdout)
+    meshnode(folder, "import", "lab", "b", file)
+    with ms.open(folder, network=False) as node:
+        space = node.space("lab")
+        assert dict(space.table("b")) == dict(space.table("a"))
+
+
+def test_a_key_that_export_would_not_encode_is_kept(space):
+    space.table("t").load(io.StringIO("key,v\nb64:YQ,1\nb64:!,2\n"))
+    assert set(space.table("t")) == {"b64:YQ", "b64:!"}
