@@ -173,6 +173,7 @@ static const char *load_unwrap(void *user, json_t **row)
     if (value == NULL) {
         return json_is_object(key) ? load_plain_values : NULL;
     }
+    load->file->wrapped = load->file->wrapped || json_is_object(value);
     const json_t *inner = table->key_count == 0 ? json_object_get(value, "key") : NULL;
     if (!json_is_object(value) || json_object_size(*row) != 2 ||
         (inner != NULL && !json_equal(inner, key))) {

@@ -30,6 +30,7 @@ struct file_load {
     bool marked;       /* True if the encoding was detected from the input. */
     bool plain_values; /* True if `exported` is set and the file holds keys with values that are not
                           simply rows. The load then fails without writing. */
+    bool wrapped;      /* True if `exported` is set and some row has an object as its value. */
     char warning[FILE_MESSAGE_BYTES]; /* For spell_options(), or "". */
     char message[FILE_MESSAGE_BYTES]; /* The reason for a failure. */
 };

@@ -111,13 +111,13 @@ static bool load_parse_file(struct load_call *call, PyObject *source)
     struct csv_options *csv = &input->csv;
     PyObject *comments = NULL, *missing = NULL;
     const char *separator = NULL, *decimal = NULL, *quote = NULL;
-    int format = 0, order = 0, tabs = 0, sheet = 0, short_rows = 0, spreadsheet = 0;
+    int format = 0, order = 0, tabs = 0, sheet = 0, short_rows = 0, spreadsheet = 0, exported = 0;
     long long skip_lines = 0;
     size_t count = 0;
-    if (!PyArg_ParseTuple(source, "iippzzssLOsppOiOO!", &input->fd, &format, &tabs, &sheet,
+    if (!PyArg_ParseTuple(source, "iippzzssLOsppOiOO!p", &input->fd, &format, &tabs, &sheet,
                           &input->encoding, &input->list, &separator, &decimal, &skip_lines,
                           &comments, &quote, &short_rows, &spreadsheet, &missing, &order,
-                          &call->key_function, &PyList_Type, &call->warnings)) {
+                          &call->key_function, &PyList_Type, &call->warnings, &exported)) {
         return false;
     }
     if (input->encoding != NULL && !source_supports(input->encoding)) {
@@ -142,6 +142,7 @@ static bool load_parse_file(struct load_call *call, PyObject *source)
                           .date_order = (enum date_order)order,
                           .missing = missing == Py_None ? NULL : load_texts(call, missing, &count)};
     call->file.key_fn = call->key_function == Py_None ? NULL : load_key;
+    call->file.exported = exported;
     input->format = (enum file_format)format;
     input->spelling = SPELLING_KEYWORDS;
     input->sheet = sheet;
@@ -169,6 +170,26 @@ static PyObject *load_raise(meshsync_status status, const meshsync_error *error,
     return NULL;
 }
 
+/* In a file that has only plain values, "value" is an ordinary column. */
+static meshsync_status load_rows(struct load_call *call)
+{
+    struct file_load *file = &call->file;
+    const meshsync_status status = file_load(file, call->handle, &call->options, &call->report);
+    if (!file->plain_values) {
+        return status;
+    }
+    if (file->wrapped) {
+        (void)snprintf(
+            file->message, sizeof file->message,
+            "the file has exported rows together with plain values, expiry times or "
+            "other members: use 'meshnode import', or pass key=\"key\" to load \"value\" "
+            "as a column; nothing was written");
+        return status;
+    }
+    file->exported = false;
+    return file_load(file, call->handle, &call->options, &call->report);
+}
+
 static void load_file(struct load_call *call)
 {
     struct core_space *space = call->table->space;
@@ -190,8 +211,7 @@ static void load_file(struct load_call *call)
                                          &call->file.table, &error);
     }
     const bool described = status == MESHSYNC_OK;
-    status =
-        described ? file_load(&call->file, call->handle, &call->options, &call->report) : status;
+    status = described ? load_rows(call) : status;
     meshsync_snapshot_close(own);
     core_acquire_gil(space->node, call->state);
     core_table_return(call->table, description);

@@ -36,6 +36,8 @@ class Target:
     """The input columns that form the key. For a key function, the names of its results."""
     function: KeyFunction | None
     cleanup: ExitStack
+    default_key: bool
+    """Whether the key is the one that the rows of an exported file have."""
 
     def check_names(self, names: Iterable[str]) -> None:
         """Refuse an input that would give the table no columns at all."""

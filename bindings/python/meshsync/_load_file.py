@@ -60,6 +60,7 @@ class TextFile(NamedTuple):
     date_order: int
     key_function: Any
     warnings: list[str]
+    exported: bool
 
 
 _VALUES = {"decimal", "date_order", "missing"}
@@ -192,7 +193,8 @@ def _text_file(file: IO[bytes], found: str, tabs: bool, options: FileOptions, ta
         _arguments.flag("spreadsheet", options.get("spreadsheet", False)),
         None if missing is None else tuple(_arguments.texts("missing", missing)),
         choice("date_order", options.get("date_order"), (None, "dmy", "mdy")),
-        None if target.function is None else key, warnings)
+        None if target.function is None else key, warnings,
+        target.default_key and found in ("json", "jsonl"))
 
 
 def from_file(source: Any, options: FileOptions, target: Target, warnings: list[str]) -> Source:

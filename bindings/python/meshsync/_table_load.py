@@ -130,7 +130,8 @@ class LoadMixin(_core.Table):
         elif not (names := _arguments.texts("key", key)):
             raise Invalid("key is empty, so all rows would get the same key: name a column")
         return Target(dict(table.columns_kinds or ()), tuple(kind for _, kind in typed), names,
-                      key if callable(key) else None, cleanup)
+                      key if callable(key) else None, cleanup,
+                      key is None or names == tuple(name for name, _ in typed))
 
     def load(self, frame: Any, key: str | Sequence[str] | KeyFunction | None = None, *,
              mode: Literal["update", "replace"] = "update",

@@ -29,8 +29,20 @@ def test_export_and_import_keep_keys(tmp_path, form):
     with ms.open(folder, network=False) as node:
         space = node.space("lab")
         assert dict(space.table("b")) == dict(space.table("a"))
+        for copy in space.table("declared", {"s": "str"}), space.table("new"):
+            copy.load(file)
+            assert dict(copy) == dict(space.table("a"))
 
 
 def test_a_key_that_export_would_not_encode_is_kept(space):
     space.table("t").load(io.StringIO("key,v\nb64:YQ,1\nb64:!,2\n"))
     assert set(space.table("t")) == {"b64:YQ", "b64:!"}
+
+
+def test_value_is_a_column_unless_it_holds_exported_rows(space):
+    space.table("a").load(io.StringIO('{"key":"k","value":5}\n'))
+    assert space.table("a")["k"] == {"value": 5}
+    space.table("b").load(io.StringIO('{"key":"k","value":{"x":1}}\n'), key="key")
+    assert space.table("b")["k"] == {"value": {"x": 1}}
+    with pytest.raises(ms.Invalid, match="meshnode import"):
+        space.table("c").load(io.StringIO('{"key":"k","value":{"x":1},"due_ms":9}\n'))
