@@ -204,6 +204,25 @@ static bool load_start(struct load *load)
     return problem == NULL || load_fail(load, load->rows.line, NULL, problem);
 }
 
+/* pandas writes the id 1 as 1.0 if its column holds floats. */
+static void load_note_float_key(struct load *load, const struct field *field)
+{
+    char *warning = load->file->warnings[FILE_WARNING_FLOAT_KEY];
+    char shown[CELL_SHOWN_BYTES];
+    if (field->form != FIELD_TEXT || load->file->table.key_count > 0 || warning[0] != '\0') {
+        return;
+    }
+    const char *number = field->text + (field->text[0] == '-' ? 1 : 0);
+    const size_t digits = strspn(number, "0123456789");
+    if (digits > 0 && strcmp(number + digits, ".0") == 0) {
+        (void)snprintf(warning, FILE_MESSAGE_BYTES,
+                       "the key '%s' in line %" PRIu64 " is kept as written, but the same number "
+                       "in a frame or in JSON gives a key without '.0': if the keys are numbers, "
+                       "give the table a typed key",
+                       cell_show(field->text, field->len, shown), load->rows.line);
+    }
+}
+
 static bool load_observe(struct load *load)
 {
     struct notation *notation = &load->file->notation;
@@ -225,6 +244,9 @@ static bool load_observe(struct load *load)
             notation->empty_strings = notation->empty_strings || (field->form == FIELD_ABSENT &&
                                                                   load->columns[i].name[0] != '\0');
             column_observe(&load->columns[i], notation, field, load->rows.line);
+            if (load->columns[i].key) {
+                load_note_float_key(load, field);
+            }
         }
         load->rows_count++;
     }
@@ -267,13 +289,25 @@ static void load_note_stray(struct load *load, const struct column *column)
 {
     const struct column_sample *stray = column_stray(column);
     char shown[CELL_SHOWN_BYTES];
-    if (stray != NULL && load->file->warning[0] == '\0') {
+    if (stray != NULL && load->file->warnings[FILE_WARNING_STRAY][0] == '\0') {
         (void)snprintf(
-            load->file->warning, FILE_MESSAGE_BYTES,
+            load->file->warnings[FILE_WARNING_STRAY], FILE_MESSAGE_BYTES,
             "column '%s' has mostly numbers, but was loaded as text because of '%s' in %s %" PRIu64
             "; " OPTION("missing TEXT") " reads such a value as missing",
             cell_show(column->name, strlen(column->name), shown), stray->text,
             load->file->input.sheet ? "row" : "line", stray->line);
+    }
+}
+
+static void load_note_empty(struct load *load, const struct column *column)
+{
+    char *warning = load->file->warnings[FILE_WARNING_EMPTY];
+    char shown[CELL_SHOWN_BYTES];
+    if (!column->declared && column->values == 0 && load->rows_count > 0 && warning[0] == '\0') {
+        (void)snprintf(warning, FILE_MESSAGE_BYTES,
+                       "column '%s' has no values, so its type is now str, also for later loads: "
+                       "to get another type, declare the column before the first load",
+                       cell_show(column->name, strlen(column->name), shown));
     }
 }
 
@@ -291,6 +325,7 @@ static bool load_decide(struct load *load)
             return load_fail(load, line, column->name, message);
         }
         load_note_stray(load, column);
+        load_note_empty(load, column);
         load->fields[i] =
             (struct batch_field){column->name, column->type, column_cell_kind(column)};
     }

@@ -217,8 +217,10 @@ static void load_file(struct load_call *call)
     core_table_return(call->table, description);
     (void)load_raise(status, &error, described ? call->file.message : error.message);
     csv_notes_warn(&call->file.notes, load_warn, call->warnings);
-    if (call->file.warning[0] != '\0') {
-        load_warn(call->warnings, call->file.warning);
+    for (int i = 0; i < FILE_WARNINGS; i++) {
+        if (call->file.warnings[i][0] != '\0') {
+            load_warn(call->warnings, call->file.warnings[i]);
+        }
     }
     if (call->file.notes.sums) {
         load_warn(call->warnings, "the last row looks like a total, but was loaded as a row");

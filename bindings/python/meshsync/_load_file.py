@@ -161,8 +161,8 @@ def _encoding(name: str | None) -> str | None:
     return re.sub(r"-(?=[lb]e$|roman)", "", str(known)).replace("_", "-").replace("macroman", "mac")
 
 
-def _text_file(file: IO[bytes], found: str, tabs: bool, options: FileOptions, target: Target,
-               warnings: list[str]) -> TextFile:
+def _text_file(file: IO[bytes], found: str, tabs: bool, options: FileOptions,
+               target: Target) -> TextFile:
     def key(row: dict[str, Any]) -> tuple[Any, ...]:
         parts = target.key_parts(row)
         return parts if target.key_kinds or parts[0] is None else (key_text(parts[0]),)
@@ -193,12 +193,12 @@ def _text_file(file: IO[bytes], found: str, tabs: bool, options: FileOptions, ta
         _arguments.flag("spreadsheet", options.get("spreadsheet", False)),
         None if missing is None else tuple(_arguments.texts("missing", missing)),
         choice("date_order", options.get("date_order"), (None, "dmy", "mdy")),
-        None if target.function is None else key, warnings,
+        None if target.function is None else key, target.warnings,
         target.default_key and found in ("json", "jsonl"))
 
 
-def from_file(source: Any, options: FileOptions, target: Target, warnings: list[str]) -> Source:
-    """Read a path or an open file. The load appends to `warnings`."""
+def from_file(source: Any, options: FileOptions, target: Target) -> Source:
+    """Read a path or an open file."""
     choice("format", options.get("format"), (None, *_OPTIONS))
     file = _open(source, target)
     extension = re.sub(r"\.(gz|bz2|xz)$", "", name_of(source).lower()).rpartition(".")[2]
@@ -211,5 +211,5 @@ def from_file(source: Any, options: FileOptions, target: Target, warnings: list[
         return (from_parquet if found == "parquet" else from_feather)(file, target)
     if found == "xlsx":
         file = _workbook(file, options.get("sheet"), target)
-    text = _text_file(file, found, extension in ("tsv", "tab"), options, target, warnings)
+    text = _text_file(file, found, extension in ("tsv", "tab"), options, target)
     return Source(lambda: text)

@@ -83,9 +83,9 @@ def _is_arrow_backed(frame: Any) -> bool:
                     for name, dtype in frame.dtypes.items()))
 
 
-def _source(frame: Any, options: FileOptions, target: Target, warnings: list[str]) -> Source:
+def _source(frame: Any, options: FileOptions, target: Target) -> Source:
     if _is_file(frame):
-        return from_file(frame, options, target, warnings)
+        return from_file(frame, options, target)
     for name, value in options.items():
         if value is not None and value is not False:
             raise Invalid(f"{name} applies only to a file: leave it out")
@@ -131,7 +131,7 @@ class LoadMixin(_core.Table):
             raise Invalid("key is empty, so all rows would get the same key: name a column")
         return Target(dict(table.columns_kinds or ()), tuple(kind for _, kind in typed), names,
                       key if callable(key) else None, cleanup,
-                      key is None or names == tuple(name for name, _ in typed))
+                      key is None or names == tuple(name for name, _ in typed), [])
 
     def load(self, frame: Any, key: str | Sequence[str] | KeyFunction | None = None, *,
              mode: Literal["update", "replace"] = "update",
@@ -184,11 +184,10 @@ class LoadMixin(_core.Table):
         lineage = (why, job, run, tuple(inputs),
                    tuple(text for pair in (notes or {}).items() for text in pair))
         reports: list[tuple[int, int, str, str]] = []
-        warnings: list[str] = []
         try:
             with ExitStack() as cleanup:
                 target = self._target(key, cleanup)
-                source = _source(frame, of_file, target, warnings)
+                source = _source(frame, of_file, target)
                 report = cleanup.enter_context(_reporter(progress, source.total))
                 if self.space._in_txn():
                     cleanup.enter_context(txn)  # If the load fails, the outer block cannot commit.
@@ -207,6 +206,7 @@ class LoadMixin(_core.Table):
                                f"space.undo(load={reports[0][2]!r})")
             raise
         cast(Any, self)._columns_added()
-        for warning in warnings:
-            _arguments.warn(f"{name_of(frame) or 'the file'}: {warning}")
+        for warning in target.warnings:
+            _arguments.warn(f"{name_of(frame) or 'the file'}: {warning}" if _is_file(frame) else
+                            warning)
         return result

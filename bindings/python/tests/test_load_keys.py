@@ -46,3 +46,16 @@ def test_value_is_a_column_unless_it_holds_exported_rows(space):
     assert space.table("b")["k"] == {"value": {"x": 1}}
     with pytest.raises(ms.Invalid, match="meshnode import"):
         space.table("c").load(io.StringIO('{"key":"k","value":{"x":1},"due_ms":9}\n'))
+
+
+def test_a_column_without_values_warns(space):
+    for name, source in ("a", [{"id": 1, "v": None}]), ("b", io.StringIO("id,v\n1,\n")):
+        with pytest.warns(ms.ArgumentWarning, match="column 'v' has no values"):
+            space.table(name).load(source, key="id")
+        assert space.table(name)["1"] == {"v": None}
+
+
+def test_a_whole_float_as_a_csv_key_warns(space):
+    with pytest.warns(ms.ArgumentWarning, match="'1.0' in line 3.*typed key"):
+        space.table("t").load(io.StringIO("id,v\n2.5,1\n1.0,2\n"), key="id")
+    assert set(space.table("t")) == {"1.0", "2.5"}

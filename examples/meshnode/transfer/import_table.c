@@ -182,8 +182,10 @@ static int typed_load(struct typed_import *typed, const char *format)
         import->input = io_input(&import->ctx->io);
         return code;
     }
-    if (status == MESHSYNC_OK && typed->load.warning[0] != '\0') {
-        import_warning(import->ctx, typed->load.warning);
+    for (int i = 0; status == MESHSYNC_OK && i < FILE_WARNINGS; i++) {
+        if (typed->load.warnings[i][0] != '\0') {
+            import_warning(import->ctx, typed->load.warnings[i]);
+        }
     }
     import->rows = report.rows;
     import->txns = report.commits;
