@@ -183,7 +183,9 @@ typedef struct meshsync_load_report {
  * Rows are checked and sorted in groups of up to two million, before any row of the group is
  * written. Errors identify a row by its line, or else by its position, counted from 0.
  *
- * @param[in] stream  The input. The call consumes it but does not release it.
+ * @param[in]  stream   The input. The call consumes it but does not release it.
+ * @param[in]  options  The options, or NULL for the defaults, which need a table with a typed key.
+ * @param[out] report   Receives the result. May be NULL.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID    A key is missing or repeated, a column is unknown, or the stream

@@ -93,8 +93,12 @@ meshsync_status meshsync_cell_text(const meshsync_cell *cell, char *out, size_t 
 meshsync_status meshsync_cell_parse(meshsync_bytes text, const meshsync_type *type, uint8_t *digits,
                                     meshsync_cell *cell, meshsync_error *error)
 {
-    if (type == NULL || digits == NULL || cell == NULL || (text.data == NULL && text.len > 0)) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "text, type, digits and cell must not be NULL");
+    if (type == NULL || digits == NULL || cell == NULL) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "type, digits and cell must not be NULL");
+    }
+    if (text.data == NULL && text.len > 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "text has a length of %zu but no data",
+                        text.len);
     }
     if (!msy_type_valid(type) || !msy_type_is_scalar(type)) {
         return msy_fail(error, MESHSYNC_E_INVALID,

@@ -19,8 +19,9 @@ import support
 
 BUILD = os.environ.get("MESHSYNC_BUILD", os.path.join(support.ROOT, "build"))
 INVALID, CANCELLED = -1, -12
+KIND_NULL, KIND_I8, KIND_F4 = 0, 5, 11
 HANDLES = ("node", "space", "txn", "snapshot", "scan", "feed", "watch", "queue",
-           "history", "diff")
+           "history", "diff", "table")
 
 # What may be NULL, as the headers say.
 MAY_BE_NULL = """
@@ -40,6 +41,8 @@ wait_queued:token wait_peer:token wait_peer_queued:token wait_agreed:token
 collection_ensure:merge_name txn_commit_queued:options
 space_create_with:plan space_create_with:key access_recover:instead
 space_compact:options space_compact:report
+table_open:options table_close:table table_decode:snapshot table_drop:options table_drop:token
+table_to_arrow:options table_load:options table_load:report set_interrupt:handler
 """.split()
 
 
@@ -55,6 +58,62 @@ class Value(ctypes.Structure):
 class Error(ctypes.Structure):
     _fields_ = [("status", ctypes.c_int32), ("system_errno", ctypes.c_int32),
                 ("message", ctypes.c_char * 248)]
+
+
+class Type(ctypes.Structure):
+    _fields_ = [("shape", ctypes.c_uint32 * 4), ("kind", ctypes.c_int32),
+                ("modifiers", ctypes.c_uint8 * 4)]
+
+
+class Cell(ctypes.Structure):
+    _fields_ = [("name", ctypes.c_char_p), ("type", Type), ("integer", ctypes.c_int64),
+                ("real", ctypes.c_double), ("bytes", Bytes), ("items", ctypes.c_void_p),
+                ("items_count", ctypes.c_size_t)]
+
+
+class Column(ctypes.Structure):
+    _fields_ = [("name", ctypes.c_char_p), ("type", Type)]
+
+
+class TableOptions(ctypes.Structure):
+    _fields_ = [("size", ctypes.c_size_t), ("columns", ctypes.POINTER(Column)),
+                ("columns_count", ctypes.c_size_t), ("key", ctypes.POINTER(Column)),
+                ("key_count", ctypes.c_size_t), ("create", ctypes.c_int32)]
+
+
+class ArrowSchema(ctypes.Structure):
+    _fields_ = [("format", ctypes.c_char_p), ("name", ctypes.c_char_p),
+                ("metadata", ctypes.c_char_p), ("flags", ctypes.c_int64),
+                ("n_children", ctypes.c_int64), ("children", ctypes.c_void_p),
+                ("dictionary", ctypes.c_void_p), ("release", ctypes.c_void_p),
+                ("private_data", ctypes.c_void_p)]
+
+
+class EmptyStream:
+    """An Arrow stream with the int64 column "id" and no rows."""
+
+    def __init__(self):
+        getter = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)
+        self.callbacks = [getter(self.get_schema), getter(self.get_next),
+                          ctypes.CFUNCTYPE(ctypes.c_void_p, ctypes.c_void_p)(lambda _: None),
+                          ctypes.CFUNCTYPE(None, ctypes.c_void_p)(lambda _: None)]
+        pointers = [ctypes.cast(one, ctypes.c_void_p) for one in self.callbacks]
+        self.struct = (ctypes.c_void_p * 5)(*pointers)
+        self.column = ArrowSchema(b"l", b"id", release=pointers[3])
+        self.children = ctypes.pointer(self.column)
+        self.schema = ArrowSchema(b"+s", b"", n_children=1, release=pointers[3],
+                                  children=ctypes.addressof(self.children))
+
+    def get_schema(self, _, out):
+        ctypes.memmove(out, ctypes.byref(self.schema), ctypes.sizeof(self.schema))
+        return 0
+
+    def get_next(self, _, out):
+        ctypes.memset(out, 0, 80)  # A released ArrowArray ends the stream.
+        return 0
+
+
+STRUCT_RESULTS = {"meshsync_bytes": Bytes, "meshsync_value": Value, "meshsync_cell": Cell}
 
 
 def functions():
@@ -105,6 +164,10 @@ class Guest:
         for at, name in enumerate((b"register", b"counter", b"set", b"map")):
             self.done("collection_create", self.space, name, at + 1, 1, None, 0,
                       ctypes.byref(self.error))
+        self.stream = EmptyStream()
+        key, column = (ctypes.pointer(Column(name, Type(kind=KIND_I8))) for name in (b"id", b"n"))
+        rows = TableOptions(TableOptions.create.offset + 4, column, 1, key, 1, 1)
+        lib.meshsync_table_close(self.make("table_open", self.space, b"rows", ctypes.byref(rows)))
         self.watch = self.make("watch_start", self.space, None, self.callback, None)
 
     def done(self, name, *arguments):
@@ -135,6 +198,8 @@ class Guest:
             return self.make("history_open", self.space, b"register", self.path())
         if kind == "diff":
             return self.make("diff_open", self.space, None, None, None)
+        if kind == "table":
+            return self.make("table_open", self.space, b"rows", None)
         return self.make("queue_open", self.node, self.space, None)
 
     def path(self):
@@ -155,6 +220,16 @@ class Guest:
             return self.callback
         if kind == "const meshsync_path *":
             return self.path()
+        if kind == "struct ArrowArrayStream *":
+            return self.stream.struct
+        if kind == "const meshsync_type *":
+            return ctypes.pointer(Type(kind=KIND_I8))
+        if kind == "const meshsync_cell *":
+            return ctypes.pointer(Cell(b"n", Type(kind=KIND_I8), 1))
+        if kind == "const meshsync_sibling *":
+            return ctypes.create_string_buffer(8192)
+        if kind == "double":
+            return ctypes.c_double(1)
         if kind == "const char *":
             types = {"txn_add": b"counter", "txn_touch": b"map", "txn_set_add": b"set",
                      "txn_set_remove": b"set", "add": b"counter", "put_field": b"map",
@@ -176,8 +251,8 @@ class Guest:
             function.restype = None
         elif result.startswith("const char"):
             function.restype = ctypes.c_char_p
-        elif result in ("meshsync_bytes", "meshsync_value"):
-            function.restype = Bytes if result == "meshsync_bytes" else Value
+        elif result in STRUCT_RESULTS:
+            function.restype = STRUCT_RESULTS[result]
         else:
             function.restype = ctypes.c_int
         shown = ", ".join("NULL" if one is None else ".." for one in arguments)
@@ -195,7 +270,9 @@ def refused(checks, guest, function, at, mistake, wanted, word):
             arguments[-1] = None
         got = guest.call(name, result, arguments)
         what = f"{name}: {parameters[at][1]}: {word}"
-        if result != "meshsync_status":
+        if name == "type_format":
+            checks.equal(got, b"invalid" if at == 0 else b"", what)
+        elif result != "meshsync_status":
             checks.that(got in (None, -1, b""), what, got)
         else:
             checks.that(got == wanted, what, f"{got} {guest.words()}")
@@ -206,13 +283,55 @@ def refused(checks, guest, function, at, mistake, wanted, word):
                         what + ", in words", guest.words())
 
 
+def call_with(guest, function, given):
+    """Calls a function with the given arguments, by name, and valid ones for the rest."""
+    name, result, parameters = function
+    return guest.call(name, result, [given[one] if one in given else guest.good(name, kind, one)
+                                     for kind, one in parameters])
+
+
+def try_null_in_cell(checks, guest, function, parameter):
+    """A cell's constructor cannot fail, so the cell must be harmless or be refused when used."""
+    cell = call_with(guest, function, {parameter: None, "kind": KIND_F4})
+    what = f"{function[0]}: {parameter}: NULL"
+    status = guest.call("cell_json", "meshsync_status",
+                        [ctypes.byref(cell), ctypes.create_string_buffer(64),
+                         ctypes.byref(ctypes.c_size_t(64)), ctypes.byref(guest.error)])
+    if parameter == "name":
+        checks.equal((status, cell.name), (0, None), what + " gives a cell without a name")
+    elif parameter == "text":
+        checks.equal((status, cell.type.kind), (0, KIND_NULL), what + " gives a missing value")
+    else:
+        checks.that(status == INVALID and "malformed" in guest.words(), what, guest.words())
+
+
+def try_tables(checks, guest, listed):
+    """Passes a closed table and a table as another handle, and NULL where tables allow it."""
+    closed = guest.handle("table")
+    guest.lib.meshsync_table_close(closed)
+    for function in listed:
+        for at, (kind, _) in enumerate(function[2]):
+            if handle_of(kind) == "table":
+                refused(checks, guest, function, at, closed, CANCELLED, "this table was closed")
+            elif handle_of(kind) is not None and function[0].startswith("table_"):
+                refused(checks, guest, function, at, guest.handle("table"), INVALID, "got a table")
+    by_name = {function[0]: function for function in listed}
+    for name, nulls in (("table_open", ["options"]), ("table_decode", ["snapshot"]),
+                        ("table_to_arrow", ["options"]), ("table_load", ["options", "report"]),
+                        ("table_drop", ["options", "token"])):
+        status = call_with(guest, by_name[name], dict.fromkeys(nulls))
+        checks.that(status == 0, f"{name} accepts NULL for {nulls}", guest.words())
+
+
 def try_null(checks, guest, function):
     name, result, parameters = function
     for at, (kind, parameter) in enumerate(parameters):
         if f"{name}:{parameter}" in MAY_BE_NULL:
-            if result in ("void", "meshsync_bytes", "meshsync_value"):
-                guest.call(name, result, [None if i == at else guest.good(name, *one)
-                                          for i, one in enumerate(parameters)])
+            if result == "void" or result in STRUCT_RESULTS:
+                call_with(guest, function, {parameter: None})
+        elif result == "meshsync_cell":
+            if is_pointer(kind):
+                try_null_in_cell(checks, guest, function, parameter)
         elif kind == "meshsync_bytes":
             refused(checks, guest, function, at, Bytes(None, 5), INVALID, "no data")
         elif is_pointer(kind) and parameter not in ("error", "user"):
@@ -335,6 +454,7 @@ def program():
         guest = Guest(lib, os.path.join(folder, "b"))
         for function in listed:
             try_closed(checks, guest, late, function)
+        try_tables(checks, guest, listed)
         guest.done("node_close", guest.node)
         try_throwing(checks, folder)
     return checks.end()
