@@ -327,6 +327,8 @@ int core_table_refresh_now(struct core_table *table);
 PyObject *core_key_pack(struct core_table *table, PyObject *key, bool whole);
 /* Encodes a key or a (key, column) pair, for core_path_from(). */
 PyObject *core_path_pack(struct core_table *table, PyObject *key);
+/* Decodes a key of `count` columns. Returns false unless those cells encode to the same key. */
+bool core_key_read(meshsync_table *handle, meshsync_bytes key, size_t count, meshsync_cell *cells);
 /* `handle` is borrowed from the table. It may be NULL if the table has no typed key. */
 PyObject *core_key_unpack(struct core_table *table, meshsync_table *handle, meshsync_bytes key);
 PyObject *core_path_unpack(struct core_table *table, const meshsync_path *path);

@@ -3,9 +3,39 @@
  * Converts between Python's keys and a table's typed keys.
  *
  * A key of one column is a value, and a key of several is a tuple. A table can also hold keys that
- * were written without its key type, for example by an earlier release. Those are bytes.
+ * were written with another key type or with none, for example by an earlier release. Those are
+ * bytes. Where bytes would be taken for a value of the key's first column, they are a StoredKey.
  */
 #include "core.h"
+
+#include <string.h>
+
+/* Returns true if `key` is already in its stored form. */
+static bool key_is_stored(const struct core_table *table, PyObject *key, bool whole)
+{
+    if (!PyBytes_Check(key)) {
+        return false;
+    }
+    if (table->key_types[0].kind != MESHSYNC_KIND_BYTES || (whole && table->key_count > 1)) {
+        return true;
+    }
+    PyObject *stored =
+        PyBytes_CheckExact(key) ? NULL : PyObject_GetAttrString(core.cells, "StoredKey");
+    const bool marked = stored == (PyObject *)Py_TYPE(key);
+    Py_XDECREF(stored);
+    PyErr_Clear();
+    return marked;
+}
+
+bool core_key_read(meshsync_table *handle, meshsync_bytes key, size_t count, meshsync_cell *cells)
+{
+    meshsync_bytes packed;
+    size_t found = 0;
+    return meshsync_table_key_read(handle, key, cells, &found, NULL) == MESHSYNC_OK &&
+           found == count &&
+           meshsync_table_key_pack(handle, cells, count, &packed, NULL) == MESHSYNC_OK &&
+           packed.len == key.len && memcmp(packed.data, key.data, key.len) == 0;
+}
 
 static PyObject *key_encode(struct core_table *table, const meshsync_cell *cells, size_t count)
 {
@@ -29,8 +59,7 @@ PyObject *core_key_pack(struct core_table *table, PyObject *key, bool whole)
     meshsync_cell cells[MESHSYNC_KEY_COLUMNS_MAX];
     struct core_cells arena = {NULL};
     const size_t wanted = table->key_count;
-    if (wanted == 0 || (PyBytes_Check(key) && (table->key_types[0].kind != MESHSYNC_KIND_BYTES ||
-                                               (whole && wanted > 1)))) {
+    if (wanted == 0 || key_is_stored(table, key, whole)) {
         return Py_NewRef(key);
     }
     const bool several = PyTuple_Check(key);
@@ -61,7 +90,8 @@ PyObject *core_path_pack(struct core_table *table, PyObject *key)
     }
     const bool pair = PyTuple_Check(key) && PyTuple_Size(key) == 2;
     PyObject *row = pair ? PyTuple_GetItem(key, 0) : NULL;
-    if (!pair || !table->by_column || (table->key_count > 1 && !PyTuple_Check(row))) {
+    if (!pair || !table->by_column ||
+        (table->key_count > 1 && !PyTuple_Check(row) && !key_is_stored(table, row, false))) {
         return core_key_pack(table, key, true);
     }
     return Py_BuildValue("NO", core_key_pack(table, row, true), PyTuple_GetItem(key, 1));
@@ -70,12 +100,15 @@ PyObject *core_path_pack(struct core_table *table, PyObject *key)
 PyObject *core_key_unpack(struct core_table *table, meshsync_table *handle, meshsync_bytes key)
 {
     meshsync_cell cells[MESHSYNC_KEY_COLUMNS_MAX];
-    size_t count = 0;
-    if (table->key_count == 0) {
+    const size_t count = table->key_count;
+    if (count == 0) {
         return core_text(key);
     }
-    if (meshsync_table_key_read(handle, key, cells, &count, NULL) != MESHSYNC_OK) {
-        return PyBytes_FromStringAndSize((const char *)key.data, (Py_ssize_t)key.len);
+    if (!core_key_read(handle, key, count, cells)) {
+        const char *data = (const char *)key.data;
+        return table->key_types[0].kind == MESHSYNC_KIND_BYTES
+                   ? PyObject_CallMethod(core.cells, "StoredKey", "y#", data, (Py_ssize_t)key.len)
+                   : PyBytes_FromStringAndSize(data, (Py_ssize_t)key.len);
     }
     PyObject *found = count == 1 ? core_cell_to(&cells[0]) : PyTuple_New((Py_ssize_t)count);
     for (size_t i = 0; count > 1 && found != NULL && i < count; i++) {

@@ -34,6 +34,21 @@ class OutOfRange(Invalid, OverflowError):
     """A value is outside the range of its column's type, or of the Python type that reads it."""
 
 
+class StoredKey(bytes):
+    """A key of another type in a table whose key is bytes. It differs from the same plain bytes."""
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, StoredKey) and bytes(self) == bytes(other)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    __hash__ = bytes.__hash__
+
+    def __repr__(self) -> str:
+        return f"StoredKey({bytes(self)!r})"
+
+
 class Described(NamedTuple):
     """The columns and the key of a table, as one Table object sees them.
 

@@ -15,7 +15,7 @@ from ._arguments import flag, warn
 from ._buffers import split_kind
 from ._columns import Columns
 from ._errors import Conflict, Error, Invalid, Limit, NotFound, Unsupported, WrongType
-from ._history import HistoryMixin, stored_prefix
+from ._history import HistoryMixin, converter, stored_prefix
 from ._policy import Span
 from ._schema import Schema
 from ._space_base import SnapshotBase
@@ -150,8 +150,21 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
 
     @property
     def clashes(self) -> dict[str, tuple[str, ...]]:
-        """The columns to which nodes concurrently gave different types, with those types."""
-        return dict(self._describe()[0].clashes)
+        """The columns that have several types, with those types. This reads all rows.
+
+        If the table has keys of several types, "key" maps to the types of the key in use.
+        """
+        described = self._describe()[0]
+        kinds = dict(described.kinds)
+        clashes = dict(described.clashes)
+        # Only the rows show the types of columns from before a drop.
+        written, other_keys = converter(self.space, self.name, self._snapshot)._survey()
+        for name, kind in sorted(written):
+            if name not in described.clashes and kinds.get(name, kind) != kind:
+                clashes[name] = tuple(sorted((*clashes.get(name, (kinds[name],)), kind)))
+        if other_keys:
+            clashes["key"] = tuple(kind for _, kind in described.key)
+        return clashes
 
     def _columns_added(self) -> None:
         """Let assignments replace the columns that this object has just added."""
