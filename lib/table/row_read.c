@@ -119,6 +119,17 @@ static meshsync_status read_misfit(const struct msy_row_reader *reader, meshsync
     return MESHSYNC_OK;
 }
 
+/* Handles a cell that does not fit its column. It may be from before a drop. */
+static meshsync_status read_other_type(const struct msy_row_reader *reader, meshsync_cell *cell,
+                                       meshsync_status status, const char *cause,
+                                       meshsync_error *error)
+{
+    meshsync_error advice;
+    (void)msy_fail(&advice, status, "%s%s", cause,
+                   reader->catalog->generation > 0 ? "; rewrite or delete the row" : "");
+    return read_misfit(reader, cell, status, advice.message, error);
+}
+
 /* Converts a cell that was written with its own type to the type that the handle declared. Unlike a
  * write, this does not round floats. */
 static meshsync_status read_as_declared(struct msy_row_reader *reader, uint32_t place,
@@ -144,7 +155,7 @@ static meshsync_status read_as_declared(struct msy_row_reader *reader, uint32_t 
         }
     }
     if (status != MESHSYNC_OK) {
-        return read_misfit(reader, cell, status, inner.message, error);
+        return read_other_type(reader, cell, status, inner.message, error);
     }
     *cell = converted;
     return MESHSYNC_OK;
@@ -167,10 +178,14 @@ static meshsync_status read_untyped(struct msy_row_reader *reader, uint32_t plac
             return MESHSYNC_OK;
         }
     }
-    if (status == MESHSYNC_OK || (reader->as_written && status != MESHSYNC_E_NO_MEMORY)) {
+    /* A field that outlived a drop may have the type that its column had before. */
+    const bool keeps = reader->as_written || (catalog->generation > 0 && reader->from_fields &&
+                                              slot != NULL && !slot->declared);
+    if (status == MESHSYNC_OK || (keeps && status != MESHSYNC_E_NO_MEMORY)) {
         status = msy_cell_infer(cell, &reader->arena, &inner);
     }
-    return status == MESHSYNC_OK ? status : read_misfit(reader, cell, status, inner.message, error);
+    return status == MESHSYNC_OK ? status
+                                 : read_other_type(reader, cell, status, inner.message, error);
 }
 
 /* ---- Stored rows ---- */

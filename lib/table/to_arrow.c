@@ -212,6 +212,10 @@ static meshsync_status export_append(struct exporter *at, struct export_column *
     if (validate || !msy_type_equal(&cell->type, &column->type)) {
         const meshsync_status status =
             msy_cell_convert(cell, &column->type, &at->scratch, &converted, &at->error);
+        if (status == MESHSYNC_E_TYPE && !validate) {
+            const meshsync_error cause = at->error;
+            return msy_fail(&at->error, status, "%s; rewrite or delete the row", cause.message);
+        }
         if (status != MESHSYNC_OK || msy_cell_is_null(&converted)) {
             return status;
         }
@@ -284,7 +288,8 @@ static meshsync_status export_key(struct exporter *at, meshsync_bytes key)
     meshsync_status status = msy_key_decode(key, &at->scratch, at->key, &count);
     if (status == MESHSYNC_E_TYPE || (status == MESHSYNC_OK && count != at->key_count)) {
         status = msy_fail(&at->error, MESHSYNC_E_TYPE,
-                          "the row was not written with this typed key: delete or rewrite it");
+                          "the row was not written with this typed key: delete it, or move it to a "
+                          "key of this type");
     }
     for (uint32_t i = 0; i < at->key_count && status == MESHSYNC_OK && !at->inferring; i++) {
         column = &at->columns[i];

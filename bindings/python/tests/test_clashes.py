@@ -44,3 +44,42 @@ def test_every_key_of_a_clash_can_be_passed_back(sites):
         for key in list(table):
             del table[key]
         assert len(table) == 0
+
+
+def test_a_row_that_survives_a_drop_is_a_reported_clash(sites):
+    names = {"rows": False, "columns": True}
+    for name, by_column in names.items():
+        sites.spaces[0].table(name, {"x": int}, by_column=by_column)["a"] = {"x": 1}
+    sites.sync()
+    for name, by_column in names.items():
+        sites.spaces[0].drop(name)
+        sites.spaces[0].table(name, {"x": str}, by_column=by_column)["a"] = {"x": "new"}
+        sites.spaces[1].table(name)["b"] = {"x": 3}
+    sites.sync()
+    for space in sites.spaces:
+        for name in names:
+            table = space.table(name)
+            assert table.clashes == {"x": ("i8", "str")}
+            assert dict(table) == {"a": {"x": "new"}, "b": {"x": 3}}
+            with pytest.raises(ms.WrongType, match=r'key "b".*rewrite or delete the row'):
+                table.columns()
+            with pytest.raises(ms.WrongType, match=r'key "b".*rewrite or delete the row'):
+                space.table(name, {"x": str}).columns()
+            table["b"] = {"x": "3"}
+            assert table.clashes == {} and table.columns().rows == 2
+
+
+def test_rows_that_an_undo_restores_across_a_drop_are_a_reported_clash(lab):
+    lab.table("u", {"a": int})["1"] = {"a": 5}
+    lab.tag("v1")
+    lab.drop("u")
+    lab.table("u", {"a": str}, key={"id": int})[1] = {"a": "z"}
+    lab.undo(to="v1")
+    table = lab.table("u")
+    assert table.clashes == {"a": ("i8", "str"), "key": ("i8",)}
+    assert dict(table) == {b"1": {"a": 5}}
+    assert lab.at("v1")["u"].clashes == {}
+    with pytest.raises(ms.WrongType, match="move it to a key of this type"):
+        table.columns()
+    table[1] = {"a": str(table.pop(b"1")["a"])}
+    assert table.clashes == {} and table.columns().rows == 1
