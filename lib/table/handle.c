@@ -195,6 +195,13 @@ static meshsync_status table_refresh_now(meshsync_table *table, bool *has_rows,
     return status;
 }
 
+bool msy_table_has_only_columns(meshsync_table *table)
+{
+    bool has_rows = false;
+    return table_refresh_now(table, &has_rows, NULL) == MESHSYNC_OK && !has_rows &&
+           table->catalog.recorded_count > 0;
+}
+
 meshsync_status msy_table_learn(meshsync_table *table, meshsync_error *error)
 {
     const meshsync_status status = table_refresh_now(table, NULL, error);

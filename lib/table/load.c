@@ -237,6 +237,22 @@ static meshsync_status load_guard(struct msy_load *load, struct msy_load_place a
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
+/* Columns outlive their rows, for example if the load that added them is undone. */
+static void load_suggest_drop(struct msy_load *load)
+{
+    const meshsync_error cause = load->error;
+    meshsync_table *table = NULL;
+    if (load->options.txn != NULL || msy_table_acquire(load->table, &table, NULL) != MESHSYNC_OK) {
+        return;
+    }
+    if (msy_table_has_only_columns(table)) {
+        (void)msy_fail(&load->error, cause.status,
+                       "%s; the table has no rows, so you can drop it to change its types",
+                       cause.message);
+    }
+    (void)msy_table_release(table, MESHSYNC_OK);
+}
+
 static meshsync_status load_check_row(struct msy_load *load, struct msy_load_place at)
 {
     size_t bytes = 0;
@@ -252,6 +268,9 @@ static meshsync_status load_check_row(struct msy_load *load, struct msy_load_pla
             status =
                 msy_fail(&load->error, MESHSYNC_E_LIMIT,
                          "the row is larger than %u bytes: split it", MESHSYNC_VALUE_BYTES_MAX);
+        }
+        if (status == MESHSYNC_E_TYPE) {
+            load_suggest_drop(load);
         }
         if (status != MESHSYNC_OK) {
             return msy_load_fail(load, status, at, msy_buf_bytes(&load->key),

@@ -19,6 +19,8 @@ const char *msy_table_name(const meshsync_table *table);
 const struct msy_layout *msy_table_declared(const meshsync_table *table);
 /* Returns the columns that the handle knows, in the order in which it stores them. */
 const struct msy_layout *msy_table_known(const meshsync_table *table);
+/* Returns true if the table has recorded columns, but currently no rows. */
+bool msy_table_has_only_columns(meshsync_table *table);
 /* Makes a handle that was opened without columns know the table's current columns. Call this after
  * a load through another handle has added columns. */
 meshsync_status msy_table_learn(meshsync_table *table, meshsync_error *error);

@@ -83,3 +83,17 @@ def test_rows_that_an_undo_restores_across_a_drop_are_a_reported_clash(lab):
         table.columns()
     table[1] = {"a": str(table.pop(b"1")["a"])}
     assert table.clashes == {} and table.columns().rows == 1
+
+
+def test_a_type_error_in_a_table_without_rows_suggests_a_drop(lab):
+    table = lab.table("t")
+    first = table.load([{"id": 1, "v": "bad"}], key="id")
+    with pytest.raises(ms.WrongType) as refused:
+        table.load([{"id": 1, "v": 2}], key="id")
+    assert "drop" not in str(refused.value)
+    lab.undo(load=first)
+    with pytest.raises(ms.WrongType, match="no rows, so you can drop it"):
+        table.load([{"id": 1, "v": 2}], key="id")
+    lab.drop("t")
+    table.load([{"id": 1, "v": 2}], key="id")
+    assert dict(table) == {"1": {"v": 2}}
