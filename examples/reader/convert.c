@@ -318,6 +318,10 @@ static bool convert_is_missing(const struct column *column, const struct notatio
                                const struct field *field)
 {
     const int32_t kind = column_cell_kind(column);
+    if (column->key && field->len == 0 &&
+        (kind == MESHSYNC_KIND_STR || kind == MESHSYNC_KIND_BYTES)) {
+        return field_is_missing(field, notation, false);
+    }
     if (column->key) {
         return field->form == FIELD_ABSENT || cell_is(field->text, field->len, "");
     }

@@ -178,7 +178,7 @@ typedef struct meshsync_load_report {
  * its Arrow type. Times without a zone are in UTC. Outside lists, nanoseconds give "time" or
  * "duration". Structs and maps give "json", and a column of the null type is not recorded. Key
  * columns are also stored as columns if the table has them. A key is missing if any part of it is
- * null, NaN or empty.
+ * null, NaN or empty, except that a "str" or "bytes" column of a typed key may be empty.
  *
  * Rows are checked and sorted in groups of up to two million, before any row of the group is
  * written. Errors identify a row by its line, or else by its position, counted from 0.

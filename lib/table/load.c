@@ -101,15 +101,18 @@ meshsync_status msy_load_progress(struct msy_load *load)
 
 /* ---- Keys ---- */
 
-static bool load_key_is_missing(const meshsync_cell *cell)
+/* `part` is the column of a typed key, or NULL. A typed key can hold an empty string. */
+static bool load_key_is_missing(const meshsync_cell *cell, const meshsync_column *part)
 {
+    const bool holds_empty = part != NULL && (part->type.kind == MESHSYNC_KIND_STR ||
+                                              part->type.kind == MESHSYNC_KIND_BYTES);
     switch (msy_type_is_scalar(&cell->type) ? cell->type.kind : -1) {
     case MESHSYNC_KIND_NULL: return true;
     case MESHSYNC_KIND_F2:
     case MESHSYNC_KIND_F4:
     case MESHSYNC_KIND_F8: return isnan(cell->real);
     case MESHSYNC_KIND_STR:
-    case MESHSYNC_KIND_BYTES: return cell->bytes.len == 0;
+    case MESHSYNC_KIND_BYTES: return cell->bytes.len == 0 && !holds_empty;
     case MESHSYNC_KIND_JSON:
         return msy_bytes_equal(cell->bytes, msy_key_name("null")) ||
                msy_bytes_equal(cell->bytes, msy_key_name("\"\""));
@@ -155,7 +158,8 @@ static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
     for (uint32_t i = 0; i < load->key_count; i++) {
         meshsync_cell *cell = &cells[typed ? i : 0];
         status = load_read(load, at, load->key_inputs[i], cell);
-        if (status == MESHSYNC_OK && load_key_is_missing(cell)) {
+        if (status == MESHSYNC_OK &&
+            load_key_is_missing(cell, typed ? &load->typed_key[i] : NULL)) {
             msy_buf_reset(&load->key);
             if (load->options.skip_missing_keys != 0) {
                 return MESHSYNC_OK;

@@ -59,3 +59,13 @@ def test_a_whole_float_as_a_csv_key_warns(space):
     with pytest.warns(ms.ArgumentWarning, match="'1.0' in line 3.*typed key"):
         space.table("t").load(io.StringIO("id,v\n2.5,1\n1.0,2\n"), key="id")
     assert set(space.table("t")) == {"1.0", "2.5"}
+
+
+def test_a_typed_key_may_hold_an_empty_string(space):
+    for at, source in enumerate([[{"s": "", "n": 1, "v": 2}], io.StringIO('s,n,v\n"",1,2\n'),
+                                 io.StringIO('{"key":["",1],"value":{"v":2}}\n')]):
+        table = space.table(f"t{at}", {"v": "i8"}, key={"s": "str", "n": "i8"})
+        table.load(source)
+        assert dict(table) == {("", 1): {"v": 2}}
+    with pytest.raises(ms.Invalid, match="the key is missing"):
+        table.load(io.StringIO("s,n,v\n,1,2\n"))
