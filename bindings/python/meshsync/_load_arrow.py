@@ -102,6 +102,29 @@ def _annotated(field: Any, observed: set[int]) -> Any:
     return field.with_metadata({**(field.metadata or {}), b"meshsync.type": kind})
 
 
+def _with_range_index(schema: Any, batches: Callable[[], Iterator[Any]], total: int | None,
+                      target: Target) -> tuple[Any, Callable[[], Iterator[Any]]]:
+    """Add a named RangeIndex as a column. pandas stores it only in the schema's metadata."""
+    pyarrow = require("pyarrow", "Arrow data")
+    index = next(iter((schema.pandas_metadata or {}).get("index_columns", ())), None)
+    if not isinstance(index, dict) or index.get("kind") != "range":
+        return schema, batches
+    name, values = index["name"], range(index["start"], index["stop"], index["step"])
+    wanted = name in target.key or name in target.columns or not target.columns
+    # Another length means that rows were removed after pandas wrote the metadata.
+    if not isinstance(name, str) or name in schema.names or not wanted or len(values) != total:
+        return schema, batches
+    extended = schema.append(pyarrow.field(name, pyarrow.int64()))
+
+    def indexed() -> Iterator[Any]:
+        start = 0
+        for batch in batches():
+            column = pyarrow.array(values[start:start + len(batch)], pyarrow.int64())
+            start += len(batch)
+            yield pyarrow.RecordBatch.from_arrays([*batch.columns, column], schema=extended)
+    return extended, indexed
+
+
 def _from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int | None,
                   target: Target) -> Source:
     """Read record batches. They are read twice if a type depends on the values."""
@@ -109,6 +132,7 @@ def _from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int 
     if len(set(schema.names)) < len(schema.names):
         name = next(name for name in schema.names if schema.names.count(name) > 1)
         raise Invalid(f"the input has several columns named {name!r}: rename or drop them")
+    schema, batches = _with_range_index(schema, batches, total, target)
     target.check_names(schema.names)
     seen: dict[str, set[int]] = {name: set() for name in _open_choices(schema, target)}
     keys: dict[str, list[Any]] = {name: [] for name in target.key if target.function is not None}
@@ -188,6 +212,8 @@ def from_parquet(file: Any, target: Target) -> Source:
 def from_feather(file: Any, target: Target) -> Source:
     """Read a file in Arrow's own format."""
     reader = require("pyarrow.ipc", "an Arrow file").open_file(file)
-    return _from_batches(reader.schema,
-                         lambda: map(reader.get_batch, range(reader.num_record_batches)), None,
-                         target)._replace(check=True)
+
+    def batches() -> Iterator[Any]:
+        return map(reader.get_batch, range(reader.num_record_batches))
+    total = sum(map(len, batches())) if reader.schema.pandas_metadata else None
+    return _from_batches(reader.schema, batches, total, target)._replace(check=True)

@@ -69,3 +69,13 @@ def test_a_typed_key_may_hold_an_empty_string(space):
         assert dict(table) == {("", 1): {"v": 2}}
     with pytest.raises(ms.Invalid, match="the key is missing"):
         table.load(io.StringIO("s,n,v\n,1,2\n"))
+
+
+def test_a_named_range_index_is_read_from_files(space, tmp_path):
+    pandas, feather = pytest.importorskip("pandas"), pytest.importorskip("pyarrow.feather")
+    frame = pandas.DataFrame({"v": [1, 2]}, index=pandas.RangeIndex(5, 9, 2, name="id"))
+    frame.to_parquet(tmp_path / "a")
+    feather.write_feather(frame, tmp_path / "b")
+    for name in "ab":
+        space.table(name).load(tmp_path / name, key="id")
+        assert dict(space.table(name)) == {"5": {"v": 1}, "7": {"v": 2}}
