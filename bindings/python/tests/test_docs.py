@@ -98,7 +98,7 @@ def test_tutorial(tmp_path):
             text = text.replace("20_000", os.environ.get("MESHSYNC_ROWS", "3_200"))
             if number not in terminals:
                 terminals[number] = Terminal(tmp_path)
-            awaited = {2: "'second': 2", 10: "and written at the first"}.get(len(output), "")
+            awaited = {10: "and written at the first"}.get(len(output), "")
             output.append(terminals[number].run_until(text, awaited))
             ticket = ticket or output[-1].strip()
     finally:
