@@ -136,6 +136,17 @@ static meshsync_status plan_new_columns(struct msy_load *load, struct plan_input
     return MESHSYNC_OK;
 }
 
+static bool plan_has_rows(struct msy_load *load, const char *table)
+{
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    const bool found =
+        meshsync_scan_open(load->snapshot, table, NULL, &scan, NULL) == MESHSYNC_OK &&
+        meshsync_scan_next(scan, &entry, NULL) == MESHSYNC_OK;
+    meshsync_scan_close(scan);
+    return found;
+}
+
 static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table,
                                     meshsync_table_info *info, struct plan_input *inputs)
 {
@@ -152,6 +163,10 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
     }
     plan_known(load, inputs, (struct msy_columns){info->columns, info->columns_count}, false);
     plan_known(load, inputs, given, true);
+    /* The rows of a table without columns may hold anything. */
+    if (info->columns_count == 0 && plan_has_rows(load, msy_table_name(table))) {
+        load->guards = load->guards || load->options.mode == MESHSYNC_ROW_REPLACE;
+    }
     status =
         plan_new_columns(load, inputs, msy_table_name(table),
                          load->options.add_columns != 0 || info->columns_count + given.count == 0);

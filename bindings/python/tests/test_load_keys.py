@@ -79,3 +79,11 @@ def test_a_named_range_index_is_read_from_files(space, tmp_path):
     for name in "ab":
         space.table(name).load(tmp_path / name, key="id")
         assert dict(space.table(name)) == {"5": {"v": 1}, "7": {"v": 2}}
+
+
+def test_replace_protects_the_members_of_dict_rows(space):
+    table = space.table("t")
+    table["1"] = {"a": 1}
+    with pytest.raises(ms.Invalid, match='column "a": the input lacks'):
+        table.load([{"id": 1, "b": 1}], key="id", mode="replace")
+    assert table["1"] == {"a": 1}
