@@ -167,7 +167,11 @@ typedef struct meshsync_load_report {
     meshsync_token version;          /**< The version after the last commit. */
     char id[MESHSYNC_LOAD_ID_BYTES]; /**< Identifies all commits of the load to meshsync_undo().
                                           Empty if the load used the caller's transaction. */
-    uint8_t reserved[7];             /**< Always 0. */
+    uint8_t ambiguous_keys;  /**< 1 if a part of a joined key contains "/", so that other parts
+                                          could give the same key. A typed key avoids this. */
+    uint8_t replaced_values; /**< 1 if a row replaced a plain value, such as a number, in a
+                                          table that had no columns. */
+    uint8_t reserved[5];     /**< Always 0. */
 } meshsync_load_report;
 
 /**

@@ -101,11 +101,15 @@ meshsync_status msy_load_progress(struct msy_load *load)
 
 /* ---- Keys ---- */
 
+static bool load_is_text(int32_t kind)
+{
+    return kind == MESHSYNC_KIND_STR || kind == MESHSYNC_KIND_BYTES;
+}
+
 /* `part` is the column of a typed key, or NULL. A typed key can hold an empty string. */
 static bool load_key_is_missing(const meshsync_cell *cell, const meshsync_column *part)
 {
-    const bool holds_empty = part != NULL && (part->type.kind == MESHSYNC_KIND_STR ||
-                                              part->type.kind == MESHSYNC_KIND_BYTES);
+    const bool holds_empty = part != NULL && load_is_text(part->type.kind);
     switch (msy_type_is_scalar(&cell->type) ? cell->type.kind : -1) {
     case MESHSYNC_KIND_NULL: return true;
     case MESHSYNC_KIND_F2:
@@ -145,6 +149,18 @@ static meshsync_status load_key_text(struct msy_load *load, meshsync_cell *cell,
     return status == MESHSYNC_E_LIMIT ? load_key_too_long(load) : status;
 }
 
+/* Only text can contain the separator, so a joined key with one text part is unambiguous. */
+static void load_note_ambiguity(struct msy_load *load, uint32_t texts)
+{
+    uint32_t separators = 0;
+    for (size_t i = 0; texts > 1 && i < load->key.len; i++) {
+        separators += load->key.data[i] == '/' ? 1 : 0;
+    }
+    if (separators >= load->key_count) {
+        load->report.ambiguous_keys = 1;
+    }
+}
+
 /* Makes a row's key in load->key. It is left empty if the key is missing and the row is skipped. */
 static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
 {
@@ -153,6 +169,7 @@ static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
     meshsync_cell cells[MESHSYNC_KEY_COLUMNS_MAX];
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t path_len = 0;
+    uint32_t texts = 0;
     meshsync_status status = MESHSYNC_OK;
     msy_buf_reset(&load->key);
     for (uint32_t i = 0; i < load->key_count; i++) {
@@ -172,7 +189,9 @@ static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
             return msy_load_fail(load, status, at, none,
                                  load->input.children[load->key_inputs[i]].name);
         }
+        texts += load_is_text(cell->type.kind) || cell->type.kind == MESHSYNC_KIND_JSON;
     }
+    load_note_ambiguity(load, typed ? 0 : texts);
     if (typed) {
         status = msy_key_encode(load->typed_key, cells, load->key_count, &load->reader.arena,
                                 &load->key, &load->error);
@@ -213,7 +232,8 @@ static void load_close_snapshot(struct msy_load *load)
     load->snapshot = NULL;
 }
 
-/* Fails if the stored row has a value that replacing the row would remove. */
+/* Fails if the stored row has a value that replacing the row would remove. Notes a
+ * plain value in the report. */
 static meshsync_status load_guard(struct msy_load *load, struct msy_load_place at)
 {
     const meshsync_bytes key = msy_buf_bytes(&load->key);
@@ -227,6 +247,12 @@ static meshsync_status load_guard(struct msy_load *load, struct msy_load_place a
     }
     if (status == MESHSYNC_OK) {
         status = meshsync_table_get(load->table, load->snapshot, key, &row, &load->error);
+    }
+    if (status == MESHSYNC_OK && row.is_row == 0) {
+        load->report.replaced_values = 1;
+    }
+    if (load->options.mode != MESHSYNC_ROW_REPLACE) {
+        return MESHSYNC_OK; /* The write decides whether an unreadable row is an error. */
     }
     for (size_t i = 0; status == MESHSYNC_OK && i < row.cells_count; i++) {
         if (!msy_cell_is_null(&row.cells[i]) &&

@@ -56,7 +56,7 @@ struct msy_load {
         typed_key[MESHSYNC_KEY_COLUMNS_MAX]; /* The first has no name if keys are text. */
     uint32_t line_input;                     /* MSY_NAME_ABSENT if there is none. */
     bool by_column;
-    bool guards; /* True if stored rows must be checked for values that the load would empty. */
+    bool guards; /* True if stored rows must be checked for values that the load would remove. */
 
     /* The current group. */
     struct msy_load_batch *batches;

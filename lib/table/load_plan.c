@@ -165,7 +165,7 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
     plan_known(load, inputs, given, true);
     /* The rows of a table without columns may hold anything. */
     if (info->columns_count == 0 && plan_has_rows(load, msy_table_name(table))) {
-        load->guards = load->guards || load->options.mode == MESHSYNC_ROW_REPLACE;
+        load->guards = true;
     }
     status =
         plan_new_columns(load, inputs, msy_table_name(table),

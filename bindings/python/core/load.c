@@ -114,10 +114,10 @@ static bool load_parse_file(struct load_call *call, PyObject *source)
     int format = 0, order = 0, tabs = 0, sheet = 0, short_rows = 0, spreadsheet = 0, exported = 0;
     long long skip_lines = 0;
     size_t count = 0;
-    if (!PyArg_ParseTuple(source, "iippzzssLOsppOiOO!p", &input->fd, &format, &tabs, &sheet,
+    if (!PyArg_ParseTuple(source, "iippzzssLOsppOiOp", &input->fd, &format, &tabs, &sheet,
                           &input->encoding, &input->list, &separator, &decimal, &skip_lines,
                           &comments, &quote, &short_rows, &spreadsheet, &missing, &order,
-                          &call->key_function, &PyList_Type, &call->warnings, &exported)) {
+                          &call->key_function, &exported)) {
         return false;
     }
     if (input->encoding != NULL && !source_supports(input->encoding)) {
@@ -295,7 +295,7 @@ static void load_report(const meshsync_load_report *report, PyObject *list)
 }
 
 /* load(table, source, key, (mode, duplicates, skip_missing_keys, add_columns, check_only, ttl_ms),
- *      (why, job, run, inputs, notes), progress, reports)
+ *      (why, job, run, inputs, notes), progress, reports, warnings)
  * The source is an Arrow stream capsule, a pair for core_load_stream(), or a text file. The report
  * is appended to `reports` even if the load fails. */
 static PyObject *load_run(PyObject *module, PyObject *args)
@@ -310,11 +310,11 @@ static PyObject *load_run(PyObject *module, PyObject *args)
                                        .lineage = &call.lineage,
                                        .progress = load_progress,
                                        .user = &call};
-    if (!PyArg_ParseTuple(args, "O!OO(iipppK)(zzzOO)OO!", core.table, &call.table, &source, &key,
+    if (!PyArg_ParseTuple(args, "O!OO(iipppK)(zzzOO)OO!O!", core.table, &call.table, &source, &key,
                           &options->mode, &options->duplicates, &options->skip_missing_keys,
                           &options->add_columns, &options->check_only, &ttl_ms, &call.lineage.why,
                           &call.lineage.job, &call.lineage.run, &inputs, &notes, &call.progress,
-                          &PyList_Type, &reports) ||
+                          &PyList_Type, &reports, &PyList_Type, &call.warnings) ||
         core_check(call.table->space->node) != 0 || core_table_writable(call.table) != 0) {
         return NULL;
     }
@@ -331,6 +331,7 @@ static PyObject *load_run(PyObject *module, PyObject *args)
         (call.txn != NULL ? load_in_txn : load_source)(&call, source);
         core_table_return(call.table, call.handle);
         load_report(&call.report, reports);
+        load_report_warn(&call.report, load_warn, call.warnings);
     }
     for (size_t i = 0; i < call.texts_count; i++) {
         PyMem_Free(call.texts[i]);

@@ -59,6 +59,7 @@ def load(table: Table, source: object, key: tuple[str, ...],
          options: tuple[int, int, int, bool, bool, int],
          lineage: tuple[str | None, str | None, str | None, tuple[str, ...], tuple[str, ...]],
          progress: Callable[[int], object], reports: list[tuple[int, int, str, str]],
+         warnings: list[str],
          /) -> None: ...
 def undo(space: Space, selection: tuple[str | None, str | None, str | None, str | None, str | None,
                                         str | None, str, str | None, bool],

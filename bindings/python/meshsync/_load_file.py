@@ -59,7 +59,6 @@ class TextFile(NamedTuple):
     missing: tuple[str, ...] | None
     date_order: int
     key_function: Any
-    warnings: list[str]
     exported: bool
 
 
@@ -193,7 +192,7 @@ def _text_file(file: IO[bytes], found: str, tabs: bool, options: FileOptions,
         _arguments.flag("spreadsheet", options.get("spreadsheet", False)),
         None if missing is None else tuple(_arguments.texts("missing", missing)),
         choice("date_order", options.get("date_order"), (None, "dmy", "mdy")),
-        None if target.function is None else key, target.warnings,
+        None if target.function is None else key,
         target.default_key and found in ("json", "jsonl"))
 
 

@@ -193,7 +193,8 @@ class LoadMixin(_core.Table):
                     cleanup.enter_context(txn)  # If the load fails, the outer block cannot commit.
                 for check in () if source.total == 0 else (True, False)[not source.check:]:
                     _core.load(self, source.open(), target.key, (*rules, check, txn._ttl_ms or 0),
-                               lineage, bool if check else report, [] if check else reports)
+                               lineage, bool if check else report, [] if check else reports,
+                               [] if check else target.warnings)
                 result = LoadResult(*reports[0]) if reports else LoadResult()
                 report(int(result))
         except BaseException as error:

@@ -87,3 +87,30 @@ def test_replace_protects_the_members_of_dict_rows(space):
     with pytest.raises(ms.Invalid, match='column "a": the input lacks'):
         table.load([{"id": 1, "b": 1}], key="id", mode="replace")
     assert table["1"] == {"a": 1}
+
+
+@pytest.mark.filterwarnings("error")
+def test_an_ambiguous_joined_key_warns(space):
+    table = space.table("t")
+    table.load([{"a": "x", "b": "y", "v": 1}], key=["a", "b"])
+    table.load([{"a": "x/y", "b": 1, "v": 1}], key=["a", "b"])
+    for source in [{"a": "x/y", "b": "z", "v": 1}], io.StringIO("a,b,v\nx,y/z,2\n"):
+        with pytest.warns(ms.ArgumentWarning, match="typed key"):
+            table.load(source, key=["a", "b"])
+    assert table["x/y/z"] == {"v": 2}
+
+
+def test_import_warns_about_an_ambiguous_key(tmp_path):
+    with ms.open(tmp_path / "node", network=False) as node:
+        node.space("lab").table("t", {"v": "i8"})
+    (tmp_path / "t.csv").write_text("a,b,v\nx,y/z,2\n")
+    done = meshnode(tmp_path / "node", "import", "lab", "t", tmp_path / "t.csv", "--key", "a,b")
+    assert b"typed key" in done.stderr
+
+
+def test_replacing_a_plain_value_warns(space):
+    table = space.table("t")
+    table["2"] = 5
+    with pytest.warns(ms.ArgumentWarning, match="plain values"):
+        table.load([{"id": 2, "b": 3}], key="id")
+    assert table["2"] == {"b": 3}

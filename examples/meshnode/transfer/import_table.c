@@ -154,6 +154,11 @@ static int typed_fail(struct typed_import *typed, meshsync_status status)
     return cli_fail(import->ctx, status, "%s", message);
 }
 
+static void typed_warn(void *ctx, const char *message)
+{
+    import_warning(ctx, message);
+}
+
 static int typed_load(struct typed_import *typed, const char *format)
 {
     struct import *import = typed->import;
@@ -186,6 +191,9 @@ static int typed_load(struct typed_import *typed, const char *format)
         if (typed->load.warnings[i][0] != '\0') {
             import_warning(import->ctx, typed->load.warnings[i]);
         }
+    }
+    if (report.rows > 0) {
+        load_report_warn(&report, typed_warn, import->ctx);
     }
     import->rows = report.rows;
     import->txns = report.commits;
