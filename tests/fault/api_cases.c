@@ -165,6 +165,24 @@ static meshsync_status case_on_loop(struct api_world *world)
     return status;
 }
 
+static int32_t case_cancel(void *user)
+{
+    (void)user;
+    return 1;
+}
+
+/* A backup that is cancelled, or that fails earlier, leaves no file. */
+static meshsync_status case_interrupt(struct api_world *world)
+{
+    case_unlink(world, world->files[1]);
+    meshsync_set_interrupt(case_cancel, NULL);
+    meshsync_status status = meshsync_node_backup(world->nodes[0], world->files[1], &world->error);
+    meshsync_set_interrupt(NULL, NULL);
+    assert_int_not_equal(status, MESHSYNC_OK);
+    assert_int_equal(access(world->files[1], F_OK), -1);
+    return status == MESHSYNC_E_CANCELLED ? MESHSYNC_OK : status;
+}
+
 static meshsync_status case_backup(struct api_world *world)
 {
     case_unlink(world, world->files[1]);
@@ -810,6 +828,7 @@ const struct api_case api_cases[] = {
      "meshsync_node_process",
      case_external},
     {"meshsync_node_start_on_loop meshsync_node_close_async", case_on_loop},
+    {"meshsync_set_interrupt", case_interrupt},
     {"meshsync_node_backup", case_backup},
     {"meshsync_restore", case_restore},
     {"meshsync_known_peers", case_known_peers},
@@ -887,6 +906,12 @@ const struct api_case api_cases[] = {
      "meshsync_table_next meshsync_table_decode meshsync_table_put meshsync_table_key_pack "
      "meshsync_table_key_read meshsync_table_drop",
      api_case_table},
+    {"meshsync_type_parse meshsync_type_format meshsync_cell_null meshsync_cell_bool "
+     "meshsync_cell_int meshsync_cell_float meshsync_cell_string meshsync_cell_vector "
+     "meshsync_cell_json meshsync_cell_text meshsync_cell_parse",
+     api_case_cells},
+    {"meshsync_table_load meshsync_table_to_arrow", api_case_arrow},
+    {"meshsync_txn_set_load", api_case_own_load},
     {"meshsync_space_compact meshsync_erase meshsync_snapshot_erased", api_case_compact},
     {"meshsync_watch_start meshsync_watch_stop", case_watch},
     {"meshsync_queue_open meshsync_queue_fd meshsync_queue_next meshsync_queue_wake "

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Cases for api_fixture.h about values, text forms and rows. */
+/* Cases for api_fixture.h about values, text forms, rows and Arrow arrays. */
 #include "fault/api_fixture.h"
 
 #include <string.h>
 
-#include <meshsync/table.h>
+#include <meshsync/arrow.h>
 
 /* These have no memory to run out of. */
 meshsync_status api_case_forms(struct api_world *world)
@@ -115,4 +115,202 @@ meshsync_status api_case_table(struct api_world *world)
     meshsync_snapshot_close(snapshot);
     meshsync_table_close(table);
     return status == MESHSYNC_OK ? meshsync_table_drop(space, "rows", NULL, NULL, error) : status;
+}
+
+/* These do not allocate, so they succeed whatever fails. */
+meshsync_status api_case_cells(struct api_world *world)
+{
+    static const uint8_t elements[] = {1, 2};
+    const struct {
+        meshsync_cell cell;
+        const char *json;
+    } cells[] = {{meshsync_cell_null("x"), "null"},
+                 {meshsync_cell_bool("x", 1), "true"},
+                 {meshsync_cell_int("x", -7), "-7"},
+                 {meshsync_cell_float("x", 1.5), "1.5"},
+                 {meshsync_cell_string("x", "a"), "\"a\""},
+                 {meshsync_cell_vector("x", MESHSYNC_KIND_U1, elements, 2), "[1,2]"}};
+    meshsync_error error = {0};
+    char text[MESHSYNC_TYPE_TEXT_BYTES_MAX];
+    uint8_t digits[16];
+    meshsync_type type;
+    meshsync_cell cell;
+    size_t len = 0;
+    (void)world;
+    for (size_t i = 0; i < sizeof cells / sizeof cells[0]; i++) {
+        len = sizeof text;
+        API_OK(meshsync_cell_json(&cells[i].cell, text, &len, &error));
+        assert_int_equal(len, strlen(cells[i].json));
+        assert_memory_equal(text, cells[i].json, len);
+    }
+    API_OK(meshsync_type_parse("decimal(5,2)", &type, &error));
+    assert_string_equal(meshsync_type_format(&type, text), "decimal(5,2)");
+    API_OK(meshsync_cell_parse(meshsync_bytes_of("1.5"), &type, digits, &cell, &error));
+    len = sizeof text;
+    API_OK(meshsync_cell_text(&cell, text, &len, &error));
+    assert_int_equal(len, 4);
+    assert_memory_equal(text, "1.50", 4);
+    return MESHSYNC_OK;
+}
+
+/* An Arrow stream of one batch, with the columns "id", "x" and "name". */
+enum { INPUT_ROWS = 2, INPUT_COLUMNS = 3 };
+struct input {
+    struct ArrowSchema schemas[INPUT_COLUMNS], *schema_list[INPUT_COLUMNS];
+    struct ArrowArray arrays[INPUT_COLUMNS], *array_list[INPUT_COLUMNS];
+    const void *buffers[INPUT_COLUMNS][3];
+    int64_t numbers[INPUT_ROWS];
+    int held; /* Number of schemas and batches that are not released. */
+    bool ended;
+};
+
+static void input_release_schema(struct ArrowSchema *schema)
+{
+    ((struct input *)schema->private_data)->held -= 1;
+    schema->release = NULL;
+}
+
+static void input_release_array(struct ArrowArray *array)
+{
+    ((struct input *)array->private_data)->held -= 1;
+    array->release = NULL;
+}
+
+static int input_schema(struct ArrowArrayStream *stream, struct ArrowSchema *out)
+{
+    static const char *const names[INPUT_COLUMNS] = {"id", "x", "name"};
+    static const char *const formats[INPUT_COLUMNS] = {"l", "l", "u"};
+    struct input *input = stream->private_data;
+    for (size_t i = 0; i < INPUT_COLUMNS; i++) {
+        input->schemas[i] = (struct ArrowSchema){.format = formats[i], .name = names[i]};
+        input->schema_list[i] = &input->schemas[i];
+    }
+    *out = (struct ArrowSchema){.format = "+s",
+                                .n_children = INPUT_COLUMNS,
+                                .children = input->schema_list,
+                                .release = input_release_schema,
+                                .private_data = input};
+    input->held += 1;
+    return 0;
+}
+
+static int input_next(struct ArrowArrayStream *stream, struct ArrowArray *out)
+{
+    static const int64_t ids[INPUT_ROWS] = {2, 1};
+    static const int32_t offsets[INPUT_ROWS + 1] = {0, 3, 6};
+    static const void *no_nulls[1];
+    struct input *input = stream->private_data;
+    *out = (struct ArrowArray){.release = NULL};
+    if (input->ended) {
+        return 0;
+    }
+    input->buffers[0][1] = ids;
+    input->buffers[1][1] = input->numbers;
+    input->buffers[2][1] = offsets;
+    input->buffers[2][2] = "twoone";
+    for (size_t i = 0; i < INPUT_COLUMNS; i++) {
+        input->arrays[i] = (struct ArrowArray){
+            .length = INPUT_ROWS, .n_buffers = i == 2 ? 3 : 2, .buffers = input->buffers[i]};
+        input->array_list[i] = &input->arrays[i];
+    }
+    *out = (struct ArrowArray){.length = INPUT_ROWS,
+                               .n_buffers = 1,
+                               .n_children = INPUT_COLUMNS,
+                               .buffers = no_nulls,
+                               .children = input->array_list,
+                               .release = input_release_array,
+                               .private_data = input};
+    input->held += 1;
+    input->ended = true;
+    return 0;
+}
+
+static const char *input_error(struct ArrowArrayStream *stream)
+{
+    (void)stream;
+    return NULL;
+}
+
+static void input_release(struct ArrowArrayStream *stream)
+{
+    (void)stream;
+    fail_msg("the load released its stream");
+}
+
+static meshsync_status arrow_read(struct api_world *world, meshsync_table *table,
+                                  const struct input *input)
+{
+    static const char *const names[] = {"x", "name"};
+    const meshsync_arrow_options options = {
+        .size = sizeof options, .columns = names, .columns_count = 2};
+    meshsync_snapshot *snapshot = NULL;
+    struct ArrowSchema schema;
+    struct ArrowArray array;
+    meshsync_status status = meshsync_snapshot_open(world->spaces[0], &snapshot, &world->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = meshsync_table_to_arrow(table, snapshot, &options, &schema, &array, &world->error);
+    meshsync_snapshot_close(snapshot);
+    if (status == MESHSYNC_OK) {
+        const int64_t sorted[INPUT_ROWS] = {input->numbers[1], input->numbers[0]};
+        assert_int_equal(array.length, INPUT_ROWS);
+        assert_int_equal(array.n_children, 3);
+        assert_memory_equal(array.children[1]->buffers[1], sorted, sizeof sorted);
+        assert_memory_equal(array.children[2]->buffers[2], "onetwo", 6);
+        schema.release(&schema);
+        array.release(&array);
+    }
+    return status;
+}
+
+/* Loads new values and reads them back. */
+meshsync_status api_case_arrow(struct api_world *world)
+{
+    static const char *const key[] = {"id"};
+    const meshsync_table_options create = {.size = sizeof create, .create = 1};
+    const meshsync_load_options options = {.size = sizeof options, .key = key, .key_count = 1};
+    meshsync_load_report report = {.size = sizeof report};
+    struct input input = {.numbers = {(int64_t)world->number++, -1}};
+    struct ArrowArrayStream stream = {input_schema, input_next, input_error, input_release, &input};
+    meshsync_error *error = &world->error;
+    meshsync_table *table = NULL;
+    meshsync_status status =
+        meshsync_table_open(world->spaces[0], "loaded", &create, &table, error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_table_load(table, &stream, &options, &report, error);
+    }
+    assert_int_equal(input.held, 0);
+    if (status == MESHSYNC_OK) {
+        assert_int_equal(report.rows, INPUT_ROWS);
+        status = arrow_read(world, table, &input);
+    }
+    meshsync_table_close(table);
+    return status;
+}
+
+/* Marks a commit as a load, and finds it by the load's id. */
+meshsync_status api_case_own_load(struct api_world *world)
+{
+    const meshsync_bytes key = meshsync_bytes_of("own load");
+    const meshsync_value value = meshsync_value_int((int64_t)world->number++);
+    char id[MESHSYNC_LOAD_ID_BYTES] = "";
+    const meshsync_undo_selection selection = {.size = sizeof selection, .load = id, .dry_run = 1};
+    meshsync_undo_report report = {.size = sizeof report};
+    meshsync_space *space = world->spaces[0];
+    meshsync_error *error = &world->error;
+    meshsync_txn *txn = NULL;
+    meshsync_status status = meshsync_txn_begin(space, &txn, error);
+    status = status == MESHSYNC_OK ? meshsync_txn_set_load(txn, id, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_put(txn, "r", &(meshsync_path){&key, 1}, &value, NULL, error);
+    }
+    if (status != MESHSYNC_OK) {
+        meshsync_txn_abort(txn);
+        return status;
+    }
+    status = meshsync_txn_commit(txn, NULL, NULL, error);
+    status = status == MESHSYNC_OK ? meshsync_undo(space, &selection, &report, error) : status;
+    assert_true(status != MESHSYNC_OK || report.changes == 1);
+    return status;
 }

@@ -54,6 +54,9 @@ struct api_case {
 meshsync_status api_case_forms(struct api_world *world);
 meshsync_status api_case_array(struct api_world *world);
 meshsync_status api_case_table(struct api_world *world);
+meshsync_status api_case_cells(struct api_world *world);
+meshsync_status api_case_arrow(struct api_world *world);
+meshsync_status api_case_own_load(struct api_world *world);
 
 extern const struct api_case api_cases[];
 extern const uint32_t api_cases_count;
