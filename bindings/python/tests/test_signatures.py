@@ -229,6 +229,7 @@ CALLS = {
     "MeshFileSystem.mv": lambda w: dict(path1="lab/files/a", path2="lab/new/b", recursive=True,
                                         maxdepth=2, options={}),
     "MeshFileSystem.ukey": lambda w: dict(path="lab/files/a"),
+    "MeshFileSystem.erase": lambda w: dict(path="lab/files/a", why="a request"),
     "MeshFileSystem.mkdir": lambda w: dict(path="new/t", create_parents=True, options={}),
     "MeshFileSystem.makedirs": lambda w: dict(path="new/t", exist_ok=True),
     "MeshFileSystem.cp_file": lambda w: dict(path1="lab/files/a", path2="lab/new/b", options={}),
