@@ -10,6 +10,7 @@ import re
 import subprocess
 import sys
 import tempfile
+import zipfile
 from pathlib import Path
 
 COMMON = Path("/usr/share/common-licenses")
@@ -65,6 +66,11 @@ def main(wheel, folder, *binaries):
         subprocess.run([*tool, "unpack", "-d", unpacked, wheel], check=True,
                        stdout=subprocess.DEVNULL)
         tree, = Path(unpacked).iterdir()
+        # Some versions of the tool drop the file modes, and meshnode must stay executable.
+        with zipfile.ZipFile(wheel) as archive:
+            for member in archive.infolist():
+                if member.external_attr >> 16 & 0o100:
+                    (tree / member.filename).chmod(0o755)
         add_licenses(tree, binaries)
         subprocess.run([*tool, "pack", "-d", folder, tree], check=True, stdout=subprocess.DEVNULL)
 

@@ -41,6 +41,11 @@ def read(view):
     return sorted({value.split()[0] for value in values}), len(values), done.stderr.decode()
 
 
+def hide(paths):
+    for path in paths:
+        subprocess.run(["mount", "--bind", "/dev/null", path], check=True)
+
+
 def test(checks):
     with Place("readers") as place:
         node = place.node("data")
@@ -54,8 +59,8 @@ def test(checks):
         subprocess.run(["mount", "--bind", node.folder, view], check=True)
         subprocess.run(["mount", "-o", "remount,ro,bind", view], check=True)
         # A reader that could ask the node would: here it has to open the store.
-        socket = os.path.join(view, "control.sock")
-        subprocess.run(["mount", "--bind", "/dev/null", socket], check=True)
+        sockets = [os.path.join(view, name) for name in ("control.sock", "commit.sock")]
+        hide(sockets)
         try:
             for generation in range(ROUNDS):
                 answer = write(node, generation)
@@ -63,10 +68,10 @@ def test(checks):
                 found = read(view)
                 checks.equal(found, ([str(generation)], KEYS, ""), f"read {generation}")
                 if generation == ROUNDS // 2:
-                    subprocess.run(["umount", socket], check=True)
+                    subprocess.run(["umount", *sockets], check=True)
                     node.kill()
                     checks.that(node.start(), "the node starts again")
-                    subprocess.run(["mount", "--bind", "/dev/null", socket], check=True)
+                    hide(sockets)
             checks.that(command(view, "put", "s", "c", "k", "v").code != 0, "no write there")
         finally:
             subprocess.run(["umount", "-R", view], check=False)
