@@ -182,7 +182,11 @@ def from_arrow(data: Any, target: Target) -> Source:
     if isinstance(data, pyarrow.RecordBatch):
         data = pyarrow.Table.from_batches([data])
     if isinstance(data, pyarrow.Table):
-        step = slice_rows(data.nbytes // 8 // max(1, len(data)))
+        try:
+            size = data.nbytes
+        except pyarrow.ArrowTypeError:  # Some versions of pyarrow cannot measure view types.
+            size = data.get_total_buffer_size()
+        step = slice_rows(size // 8 // max(1, len(data)))
         return _from_batches(data.schema, lambda: iter(data.to_batches(step)), len(data), target)
     reader = (data if isinstance(data, pyarrow.RecordBatchReader) else
               pyarrow.RecordBatchReader.from_stream(data))
