@@ -78,7 +78,7 @@ help:
 	@echo 'meshsync $(VERSION): make targets'
 	@echo '  all          build the libraries (shared, static, simulator), meshnode and examples'
 	@echo '  demo         replicate data among three nodes through partitions and crashes'
-	@echo '  check        build and run the tests, in at most seven minutes'
+	@echo '  check        build and run the tests, in at most ten minutes'
 	@echo '  campaign     run the rest of CI: sanitizers, valgrind, compatibility and lint'
 	@echo '  soak         run randomized tests and fuzzers until interrupted, or for HOURS=n'
 	@echo '  bench        run the benchmarks and update docs/reference/performance.md'

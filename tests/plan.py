@@ -366,7 +366,8 @@ def format_check(context):
 
 def clang_tidy(name, files, *options, standard="c11"):
     """Splits the files into small jobs, to balance the load between processors."""
-    flags = [f"-std={standard}", "-D_GNU_SOURCE", "-Iinclude", "-Ilib", "-Iexamples/meshnode"]
+    flags = [f"-std={standard}", "-D_GNU_SOURCE", "-Iinclude", "-Ilib", "-Iexamples",
+             "-Iexamples/meshnode"]
     return [Job(f"{name} {at // 8 + 1}", ["clang-tidy", "--quiet", *options, *files[at:at + 8],
                                           "--", *flags], 900)
             for at in range(0, len(files), 8)]
@@ -389,7 +390,7 @@ def lint(analysed_share):
                                     "--suppress=uninitDerivedMemberVar",
                                     "--suppress=duplicateAssignExpression",
                                     "-D__GNUC__=12", "-D__linux__=1", "-D__SIZEOF_POINTER__=8",
-                                    "-Iinclude", "-Ilib", "-Iexamples/meshnode",
+                                    "-Iinclude", "-Ilib", "-Iexamples", "-Iexamples/meshnode",
                                     *some], 900)
         return [*format_check(context), cppcheck,
                 *clang_tidy("clang-tidy", files, "--checks=-clang-analyzer-*"),
@@ -514,12 +515,12 @@ PLANS = {
     # Jobs begin in the order given, so the long ones come first.
     "check": Plan(30, BUILD_PLAIN,
                   Stage("tests and rules",
-                        together(python("python-check", 600), without(end_to_end, E2E_LONG),
+                        together(python("python-check", 900), without(end_to_end, E2E_LONG),
                                  without(tests("plain", effort=1, **CHECK), SIM_LONG),
                                  rules))),
     "campaign": Plan(60, BUILD_BENCHES,
                      Stage("python, earlier releases, instrumented builds",
-                           together(python("python-campaign", 1500), build_asan_sample,
+                           together(python("python-campaign", 2100), build_asan_sample,
                                     compatibility, build_tsan_sample)),
                      Stage("sanitizers, long tests, lint",
                            together(as_root, tests("plain", SIM_LONG, 900, effort=1, **CHECK),

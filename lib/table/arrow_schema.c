@@ -342,7 +342,11 @@ static meshsync_status schema_combine(struct schema_parser *parser, struct msy_a
 {
     const struct msy_arrow_field *first = field->children;
     meshsync_status status = MESHSYNC_OK;
-    if (field->form == MSY_ARROW_RUNS || field->form == MSY_ARROW_DICTIONARY) {
+    const bool encoded = field->form == MSY_ARROW_RUNS || field->form == MSY_ARROW_DICTIONARY;
+    if (first == NULL && (encoded || field->form == MSY_ARROW_MAP)) {
+        return msy_fail(parser->error, MESHSYNC_E_INVALID, "its schema lacks its children");
+    }
+    if (encoded) {
         const bool runs = field->form == MSY_ARROW_RUNS;
         field->type = first[runs ? 1 : 0].type;
         return !runs || (first->form == MSY_ARROW_NUMBER && msy_kind_is_integer(first->kind))

@@ -85,7 +85,7 @@ const char *msy_time_convert(int32_t kind, int64_t integer, meshsync_cell *cell)
 
 static bool time_skip(struct msy_cursor *text, char wanted)
 {
-    bool found = msy_cursor_left(text) > 0 && *text->at == wanted;
+    bool found = msy_cursor_left(text) > 0 && *text->at == (uint8_t)wanted;
     text->at += found;
     return found;
 }
