@@ -224,7 +224,8 @@ static bool schema_tensor(meshsync_bytes json, struct msy_arrow_field *field)
 static void schema_mark_json(struct msy_arrow_field *field)
 {
     field->type = msy_type_of(MESHSYNC_KIND_JSON);
-    if (field->form == MSY_ARROW_DICTIONARY || field->form == MSY_ARROW_RUNS) {
+    if ((field->form == MSY_ARROW_DICTIONARY || field->form == MSY_ARROW_RUNS) &&
+        field->children != NULL) {
         schema_mark_json(&field->children[field->children_count - 1]);
     } else if (field->kind == MESHSYNC_KIND_STR) {
         field->kind = MESHSYNC_KIND_JSON;
