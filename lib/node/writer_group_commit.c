@@ -174,6 +174,10 @@ static void writer_perform_one(struct msy_writer *writer, const struct msy_repli
     case MSY_REPLICA_QUEUED: return; /* Already handled by writer_early(). */
     case MSY_REPLICA_RECEIVED: writer_received(writer, effect); return;
     case MSY_REPLICA_SPACES: msy_compact_recheck(node, effect->space); break;
+    case MSY_REPLICA_SNAPSHOTS:
+        msy_compact_recheck(node, effect->space);
+        msy_progress_signal(&node->progress, MSY_PROGRESS_COMMITS);
+        break;
     case MSY_REPLICA_COMMITTED:
     case MSY_REPLICA_MISSING: break;
     case MSY_REPLICA_HELD:
@@ -431,6 +435,22 @@ static void writer_run(struct msy_writer *writer)
     writer_release(writer);
 }
 
+/* Schedules the next step of background work, if there is any. Returns true if none was scheduled
+ * before. The caller must hold the lock, and no other thread may be running the state machine. */
+static bool writer_plan_work(struct msy_writer *writer)
+{
+    const bool planned = writer->work_at_us != 0;
+    const bool due = writer->replica != NULL ? msy_replica_has_work(writer->replica)
+                                             : planned || writer->pace.failed != MESHSYNC_OK;
+    if (!due || writer->frozen != MESHSYNC_OK) {
+        msy_background_pace_idle(&writer->pace);
+        writer->work_at_us = 0;
+        return false;
+    }
+    writer->work_at_us = writer->pace.next_us + 1;
+    return !planned;
+}
+
 /* ---- Callers ---- */
 
 /*
@@ -471,7 +491,8 @@ static bool writer_lead(struct msy_writer *writer, struct msy_work *work)
     msy_thread_unguard(&guard);
     (void)pthread_mutex_lock(&writer->lock);
     writer->led = false;
-    bool wake = writer->first != NULL || writer->thread_waiting || writer->stopping;
+    bool wake = writer_plan_work(writer) || writer->first != NULL || writer->thread_waiting ||
+                writer->stopping;
     (void)pthread_mutex_unlock(&writer->lock);
     if (wake) { /* Signalling without the lock is safe, because the node is not freed until this
                    call returns. */
@@ -546,6 +567,35 @@ static void writer_tick(struct msy_writer *writer)
     }
 }
 
+/* Runs one step of background work, if one is due. */
+static void writer_work(struct msy_writer *writer)
+{
+    struct msy_background_pace *pace = &writer->pace;
+    const struct msy_replica_event work = {
+        .type = MSY_REPLICA_WORK, .limiter = &pace->limiter, .failed = pace->failed};
+    meshsync_error error;
+    if (writer->work_at_us == 0 || msy_clock_mono_us() < writer->work_at_us ||
+        writer->frozen != MESHSYNC_OK) {
+        return;
+    }
+    msy_error_clear(&error);
+    msy_background_pace_begin(pace);
+    writer->count = 0;
+    writer->quiet = false;
+    meshsync_status status =
+        writer->replica == NULL ? writer_open_machine(writer, &error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = writer_step(writer, &work, 1);
+    }
+    if (status == MESHSYNC_OK) {
+        writer_perform(writer);
+        writer_check_assertions(writer);
+    } else {
+        writer_failed(writer, status, &error);
+    }
+    msy_background_pace_end(pace, status, writer->id_first);
+}
+
 /* Waits briefly for more commits, so that they can share one disk sync (group commit). Without the
  * wait, the first commit of a burst would be synced alone and delay all the others. The caller must
  * hold the lock, and the inbox must not be empty. */
@@ -574,15 +624,18 @@ static void writer_take_turn(struct msy_writer *writer)
     writer->idle = false;
 }
 
-/* Waits for work or for the next tick, and takes the next batch. Returns false if the thread must
- * stop. */
+/* Waits for a batch, the next tick or the next step of background work, and takes the batch.
+ * Returns false if the thread must stop. */
 static bool writer_wait(struct msy_writer *writer, uint64_t tick_at_ms, bool *resume)
 {
-    struct timespec at = msy_clock_timespec(tick_at_ms);
     bool timed_out = false;
     (void)pthread_mutex_lock(&writer->lock);
+    (void)writer_plan_work(writer);
     writer->idle = true;
     while (writer->first == NULL && !writer->stopping && !timed_out) {
+        const bool works = writer->work_at_us != 0 && writer->work_at_us / 1000 < tick_at_ms;
+        const struct timespec at =
+            works ? msy_clock_timespec_us(writer->work_at_us) : msy_clock_timespec(tick_at_ms);
         timed_out = pthread_cond_timedwait(&writer->filled, &writer->lock, &at) == ETIMEDOUT;
     }
     writer_take_turn(writer);
@@ -638,6 +691,7 @@ static void *writer_main(void *user)
             writer_run(writer);
             writer->last_us = msy_clock_mono_us() - start_us;
         }
+        writer_work(writer);
         if (msy_clock_mono_ms() >= tick_at_ms) {
             writer_tick(writer);
             tick_at_ms = msy_clock_mono_ms() + MSY_WRITER_TICK_MS;

@@ -21,6 +21,7 @@
 #include <stdatomic.h>
 
 #include "base/limits.h"
+#include "node/background_pace.h"
 #include "node/hash_thread.h"
 #include "node/simulation.h"
 #include "node/wakeup.h"
@@ -79,6 +80,7 @@ struct msy_writer {
     bool refused_full; /* True if the most recent failure was a batch that failed because the store
                           or disk was full. */
     struct msy_clock_trust ticking;
+    struct msy_background_pace pace;
     uint32_t last_count; /* Number of work items in the last batch. last_us is that batch's
                             duration. */
     uint64_t last_us;
@@ -104,6 +106,7 @@ struct msy_writer {
     /* True while the writer thread waits for an application thread to finish a batch. No other
      * application thread may start a batch meanwhile. */
     bool thread_waiting;
+    uint64_t work_at_us; /* When the next step of background work is due, or 0 if none is. */
     bool stopping;
     bool paused;            /* True while the network must not read from its connections, as
                                backpressure (see msy_writer_busy()). */

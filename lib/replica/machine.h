@@ -295,6 +295,10 @@ struct msy_replica {
     bool compacted;       /* True if this batch compacted changes or recorded a peer's
                              compaction. */
     bool repaired;        /* True if this batch rewrote a record of the log or of the state. */
+    bool worked;          /* True if background work wrote to the store in this batch. */
+    uint32_t jobs_due;    /* A bit for each job that has work (replica/background.h). */
+    uint32_t job_last;    /* The job that ran last. */
+    struct msy_sealing *sealing;       /* State of signing and adopting, or NULL. Owned. */
     struct msy_compaction *compaction; /* State of the running compaction, or NULL. Owned. */
     struct msy_erasure *erasure;       /* State of the erasures in progress, or NULL. Owned. */
     uint32_t erased;                   /* Number of values redacted since the store was opened. */

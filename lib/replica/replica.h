@@ -70,9 +70,29 @@ enum msy_replica_event_type {
                                     `bytes`. Answered by RECEIVED. */
     MSY_REPLICA_ERASURE = 13,    /* Continue the erasures of `space`, as TICK also does. Answered by
                                     DONE. */
-    MSY_REPLICA_REFUSAL = 14 /* A peer refuses this device in `space`. `bytes` is a u8 reason and
-                                the peer's key. Reason 0 means that the peer admits this device. Not
-                                answered. */
+    /* A peer refuses this device in `space`. `bytes` is a u8 reason and the peer's key. Reason 0
+     * means that the peer admits this device. Not answered. */
+    MSY_REPLICA_REFUSAL = 14,
+    /* Run one step of background work, until `limiter` ends it. Send while msy_replica_has_work()
+     * is true, in a batch of its own. Not answered. */
+    MSY_REPLICA_WORK = 15,
+    /* A peer holds the signed snapshot of `space` whose encoded certificate is in `bytes`. Answered
+     * by RECEIVED, with the result in `offer`. */
+    MSY_REPLICA_OFFER = 16
+};
+
+/* The result of an OFFER event. */
+enum msy_offer_result {
+    MSY_OFFER_HELD = 1, /* A snapshot that this node holds contains it. */
+    /* This node is computing the image, or is busy with another one. Offer again after the next
+     * SNAPSHOTS effect. */
+    MSY_OFFER_ADOPTING = 2,
+    MSY_OFFER_NEEDS_CHANGES = 3, /* Offer again once the version vector covers the cut. */
+    MSY_OFFER_NEEDS_IMAGE = 4,   /* The image cannot be computed here, and must be installed. */
+    /* The image cannot be computed here, and installing it would change nothing. Offer again after
+     * access decisions (a SPACES effect). */
+    MSY_OFFER_SKIPPED = 5,
+    MSY_OFFER_REFUSED = 6 /* The snapshot is not valid. */
 };
 
 /* A work limiter: `enough` returns true when a step should end. */
@@ -88,8 +108,10 @@ struct msy_replica_event {
      * CHANGES event emits VERIFIED if all of its changes pass their checks. */
     int32_t early;
     int32_t erase;                       /* LEAVE: nonzero to erase the space's data. */
-    struct msy_replica_limiter *limiter; /* SWEEP, COMPACT: consulted after each row or change.
-                                            Borrowed. */
+    struct msy_replica_limiter *limiter; /* SWEEP, COMPACT, WORK: consulted after each row or
+                                            change. Borrowed; may be NULL. */
+    /* WORK: the status with which the previous WORK step failed, such as E_DISK_FULL, or OK. */
+    meshsync_status failed;
     /* For COMPACT, the LSN up to which to compact. For a COMMIT of access decisions, the last LSN
      * that was read to make the decisions. Such a commit fails with E_CONFLICT if this device has
      * since acknowledged later changes in a checkpoint. */
@@ -130,9 +152,12 @@ enum msy_replica_effect_type {
     MSY_REPLICA_AHEAD = 10, /* The local change `tip` in `space` is future-dated, although the
                                peers' clocks agree with the local clock. If the peers lack the
                                change, call msy_replica_recover_clock(). */
-    MSY_REPLICA_GUARD = 11  /* The peer `device` exceeded a delete guard. `lsn_first` holds the
+    MSY_REPLICA_GUARD = 11, /* The peer `device` exceeded a delete guard. `lsn_first` holds the
                                number of deleted entries. `tip` is the last change before the
                                deletions, and `error` has a message. */
+    /* The set of signed snapshots that `space` holds has changed, or an attempt to adopt one has
+     * ended. */
+    MSY_REPLICA_SNAPSHOTS = 12
 };
 
 struct msy_replica_effect {
@@ -159,6 +184,7 @@ struct msy_replica_effect {
     uint32_t duplicate; /* DONE of COMPACT: the number of changes trimmed. */
     uint32_t pending;   /* DONE of ERASURE: 1 while an erasure waits for administrators. */
     uint32_t rejected;
+    enum msy_offer_result offer; /* RECEIVED of OFFER; 0 if the space does not exist. */
     meshsync_error error;
 };
 
@@ -208,6 +234,9 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
                                  const struct msy_replica_event *events, uint32_t count,
                                  uint64_t now_ms, msy_replica_early_fn early, void *user,
                                  struct msy_replica_effects *effects);
+/* Returns true if background work is due (replica/background.h). Check after opening and after each
+ * step. */
+bool msy_replica_has_work(const struct msy_replica *replica);
 /* Returns true if the batch may use the reserved space of a full store or disk. To qualify, each
  * event must delete data, commit access decisions, or deliver only control records from a peer.
  * Decisions and control records qualify because compaction may be waiting for them. */

@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "replica/access_admit.h"
 #include "replica/access_update.h"
+#include "replica/background.h"
 #include "replica/clock_held.h"
 #include "replica/clock_recover.h"
 #include "replica/combine_commits.h"
@@ -24,6 +25,7 @@
 #include "replica/refusal_note.h"
 #include "replica/repair_state.h"
 #include "replica/save_peer_state.h"
+#include "replica/snapshot_seal.h"
 #include "replica/space_create_join_leave.h"
 #include "replica/ttl_delete_expired.h"
 #include "wire/message.h"
@@ -195,8 +197,9 @@ static meshsync_status replica_refuse_clock(struct msy_replica *replica,
 
 static bool replica_receives(const struct msy_replica_event *event)
 {
-    return event->type == MSY_REPLICA_CHANGES || event->type == MSY_REPLICA_STUBS ||
-           event->type == MSY_REPLICA_SUPERSEDED || event->type == MSY_REPLICA_RECONCILED;
+    return event->type == MSY_REPLICA_CHANGES || event->type == MSY_REPLICA_OFFER ||
+           event->type == MSY_REPLICA_STUBS || event->type == MSY_REPLICA_SUPERSEDED ||
+           event->type == MSY_REPLICA_RECONCILED;
 }
 
 static meshsync_status replica_no_space(struct msy_replica *replica,
@@ -285,6 +288,10 @@ static meshsync_status replica_event(struct msy_replica *replica,
     case MSY_REPLICA_REFUSAL:
         return open ? msy_refusal_reported(replica, space, events[0].bytes) : MESHSYNC_OK;
     case MSY_REPLICA_SWEEP: return replica_sweep(replica, &events[0]);
+    case MSY_REPLICA_WORK: return msy_background_step(replica, &events[0]);
+    case MSY_REPLICA_OFFER:
+        return open && !space->row.left ? msy_seal_offer(replica, space, &events[0])
+                                        : replica_no_space(replica, events, 1);
     case MSY_REPLICA_ERASURE:
         return open ? msy_erasure_event(replica, space, &events[0])
                     : replica_no_space(replica, events, 1);
@@ -488,7 +495,7 @@ static meshsync_status replica_run(struct msy_replica *replica,
     }
     /* A refused commit may still have assigned a collection number, which must be stored. */
     *wrote = replica->lsn_last != lsn_before || replica->spaces_changed || replica->numbers_dirty ||
-             replica->repaired || replica->swept || replica->compacted ||
+             replica->repaired || replica->swept || replica->compacted || replica->worked ||
              replica->refusal_written || msy_peers_due(replica);
     if (*wrote) {
         status = replica_flush(replica);
@@ -519,6 +526,7 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
     replica->refusal_written = false;
     replica->swept = false;
     replica->compacted = false;
+    replica->worked = false;
     effects->count = 0;
     replica->early.count = 0;
     meshsync_status status = msy_store_begin(replica->store, MSY_TXN_WRITE, &replica->txn);

@@ -58,6 +58,18 @@ struct msy_sim_hooks {
     void *user;
 };
 
+/* A step of background work processes this many rows or changes. The number is small, so that other
+ * events and faults fall between the steps of one job. */
+enum { MSY_SIM_WORK_ROWS = 32 };
+
+/* The state of a node's background work (replica/background.h). */
+struct msy_sim_background {
+    struct msy_replica_limiter limiter; /* Must be the first member. */
+    uint32_t rows;                      /* Rows that the current step has processed. */
+    uint32_t queued_in;                 /* 1 + the incarnation that has a step queued, or 0. */
+    meshsync_status failed;             /* The result of the last step. */
+};
+
 struct msy_sim_node {
     struct meshsync_sim *sim;
     uint32_t index;
@@ -101,6 +113,7 @@ struct msy_sim_node {
     struct msy_sim_work *work_first, *work_last;
     uint32_t work_count;
     uint64_t id_next;
+    struct msy_sim_background background;
     bool writer_due;
     uint64_t writer_token;                           /* Identifies the writer's latest scheduled
                                                         event. Older events are ignored. */

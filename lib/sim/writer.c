@@ -86,6 +86,7 @@ static void writer_perform(struct msy_sim_node *node, const struct msy_replica_e
         break;
     case MSY_REPLICA_MISSING: sim->stats.missing += 1; break;
     case MSY_REPLICA_SPACES:
+    case MSY_REPLICA_SNAPSHOTS:
     case MSY_REPLICA_HELD: break;
     case MSY_REPLICA_AHEAD:
         if (msy_couple_lacking(node->mesh, effect->space, &effect->tip)) {
@@ -103,6 +104,33 @@ static void writer_perform(struct msy_sim_node *node, const struct msy_replica_e
         return;
     }
     writer_notify_mesh(node, effect, NULL);
+}
+
+static bool writer_work_enough(struct msy_replica_limiter *limiter)
+{
+    struct msy_sim_background *background = (struct msy_sim_background *)limiter;
+    return ++background->rows >= MSY_SIM_WORK_ROWS;
+}
+
+/* Queues a step of background work, if the replica has any and no step is queued. After a failed
+ * step, the next one waits for a tick. */
+static void writer_plan_work(struct msy_sim_node *node, bool ticked)
+{
+    struct msy_sim_background *background = &node->background;
+    if (!node->up || background->queued_in == node->incarnation + 1 ||
+        !msy_replica_has_work(node->replica) || (background->failed != MESHSYNC_OK && !ticked)) {
+        return;
+    }
+    struct msy_sim_work *work = msy_sim_work_new(node);
+    if (work != NULL) {
+        background->limiter.enough = writer_work_enough;
+        background->rows = 0;
+        background->queued_in = node->incarnation + 1;
+        work->event.type = MSY_REPLICA_WORK;
+        work->event.limiter = &background->limiter;
+        work->event.failed = background->failed;
+        msy_sim_work_push(node, work);
+    }
 }
 
 /* Performs the effects of a commit. `batch` lists the commit's work items, and may be NULL. */
@@ -126,6 +154,11 @@ static void writer_perform_all(struct msy_sim_node *node, struct msy_sim_work **
             }
         }
     }
+    bool ticked = false;
+    for (uint32_t k = 0; k < count; k++) {
+        ticked = ticked || (batch[k] != NULL && batch[k]->event.type == MSY_REPLICA_TICK);
+    }
+    writer_plan_work(node, ticked);
 }
 
 static bool writer_may_fail(meshsync_status status)
@@ -300,7 +333,13 @@ void msy_sim_writer_run(struct msy_sim_node *node)
         return;
     }
     node->writer_due = false;
-    while (node->work_first != NULL && count < MSY_SIM_BATCH_MAX) {
+    bool works = false; /* A step of background work runs in a batch of its own. */
+    while (node->work_first != NULL && count < MSY_SIM_BATCH_MAX && !works) {
+        works = node->work_first->event.type == MSY_REPLICA_WORK;
+        if (works && count > 0) {
+            works = false;
+            break;
+        }
         batch[count] = msy_sim_work_take(node);
         events[count] = batch[count]->event;
         count += 1;
@@ -310,6 +349,10 @@ void msy_sim_writer_run(struct msy_sim_node *node)
         return;
     }
     meshsync_status status = writer_step(node, events, count, &early);
+    if (works) {
+        node->background.queued_in = 0;
+        node->background.failed = status;
+    }
     if (early.count == 0) {
         writer_end(node, batch, count, status);
         return;

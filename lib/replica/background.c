@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the replica's background jobs in turn. */
+#include "replica/background.h"
+
+#include "replica/snapshot_seal.h"
+
+static const msy_job_fn background_jobs[MSY_JOB_COUNT] = {
+    [MSY_JOB_SNAPSHOT] = msy_seal_work,
+};
+
+bool msy_replica_has_work(const struct msy_replica *replica)
+{
+    return replica->jobs_due != 0;
+}
+
+meshsync_status msy_background_step(struct msy_replica *replica,
+                                    const struct msy_replica_event *event)
+{
+    for (uint32_t i = 1; i <= MSY_JOB_COUNT; i++) {
+        const uint32_t job = (replica->job_last + i) % MSY_JOB_COUNT;
+        if ((replica->jobs_due & 1u << job) != 0) {
+            bool more = false;
+            replica->job_last = job;
+            replica->jobs_due &= ~(1u << job); /* The step may request its own job again. */
+            const meshsync_status status = background_jobs[job](replica, event, &more);
+            replica->jobs_due |= more ? 1u << job : 0;
+            return status;
+        }
+    }
+    return MESHSYNC_OK;
+}
