@@ -120,6 +120,16 @@ meshsync_status msy_history_last_lsn(struct msy_store_txn *txn, uint64_t *lsn)
     if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
         return status;
     }
+    /* The last record may have been deleted. The row lags behind the log only within a batch. */
+    status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_LSN), &value);
+    if (status == MESHSYNC_OK && value.len == 8) {
+        *lsn = msy_get_be64(value.data) > *lsn ? msy_get_be64(value.data) : *lsn;
+        return MESHSYNC_OK;
+    }
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND &&
+        status != MESHSYNC_E_STORE_CORRUPT) {
+        return status;
+    }
     uint64_t stub_lsn = 0;
     status = msy_stubs_last(txn, &stub_lsn);
     *lsn = stub_lsn > *lsn ? stub_lsn : *lsn;
@@ -262,9 +272,18 @@ meshsync_status msy_history_find(struct msy_store_txn *txn, uint32_t space,
                                  const uint8_t *hash_prefix, uint64_t *lsn)
 {
     meshsync_status status = msy_history_indexed(txn, space, actor, seq, hash_prefix, lsn);
-    return status == MESHSYNC_E_NOT_FOUND && msy_store_forked(txn)
-               ? msy_history_find_forked(txn, space, actor, seq, hash_prefix, lsn)
-               : status;
+    if (status == MESHSYNC_E_NOT_FOUND && msy_store_forked(txn)) {
+        status = msy_history_find_forked(txn, space, actor, seq, hash_prefix, lsn);
+    }
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    bool discarded = false;
+    status = msy_history_discarded(txn, space, actor, seq, &discarded);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return discarded ? MESHSYNC_E_FORGOTTEN : MESHSYNC_E_NOT_FOUND;
 }
 
 /* Reads an actor's device, epoch number and predecessor from the actor's first change. */

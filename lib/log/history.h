@@ -7,6 +7,22 @@
  * A chain is an actor's sequence of changes. Its id is the actor id, unless the actor has forked.
  * Each branch of a fork is a new chain, called a fork line. An index path is the local id under
  * which this node indexes a change. See lookup_forks.c for details.
+ *
+ * Compaction discards changes without a trace, so the log and the sequence numbers of a chain have
+ * holes. LSNs are never reused, and the changes at the tips of the version vector are always
+ * stored. How to read a change depends on what refers to it:
+ *
+ * - By actor and sequence number: msy_history_find() returns E_FORGOTTEN for a discarded change.
+ *   Such a change is a duplicate if it arrives, is satisfied as a cause, and has no live ops.
+ * - By an LSN that outlives its record, such as a link in a path history or an entry of a queue:
+ *   msy_history_follow() returns E_FORGOTTEN, or E_STORE_CORRUPT if the record must still exist.
+ * - By an LSN from the index or from a live op: the record must exist. msy_history_record() returns
+ *   E_NOT_FOUND for any hole, which the caller reports as E_STORE_CORRUPT.
+ * - In a loop: msy_history_record_from(), msy_history_stored_from() and msy_history_stored_until()
+ *   skip a hole in one step. Never count through LSNs or sequence numbers.
+ *
+ * Release 0.2 left a stub and an index row for each change that it compacted. The functions here
+ * return stubs as records (msy_record_is_stub()), except for msy_history_follow().
  */
 #ifndef MSY_LOG_HISTORY_H
 #define MSY_LOG_HISTORY_H
@@ -40,7 +56,7 @@ meshsync_status msy_history_heads(struct msy_store_txn *txn, uint32_t space,
  * of a fork keep their local ids, and are not translated to the ids that all nodes share. */
 meshsync_status msy_history_tips(struct msy_store_txn *txn, enum msy_table table, uint32_t space,
                                  struct msy_vector *vector);
-/* Gets the LSN of the last record, or 0 if the log is empty. */
+/* Gets the last LSN that was assigned, or 0. It never decreases, and its record may be gone. */
 meshsync_status msy_history_last_lsn(struct msy_store_txn *txn, uint64_t *lsn);
 /* Reads a log record and verifies its checksum. Returns E_NOT_FOUND or E_STORE_CORRUPT. */
 meshsync_status msy_history_record(struct msy_store_txn *txn, uint64_t lsn,
@@ -49,6 +65,11 @@ meshsync_status msy_history_record(struct msy_store_txn *txn, uint64_t lsn,
  * some other way. */
 meshsync_status msy_history_record_raw(struct msy_store_txn *txn, uint64_t lsn,
                                        struct msy_record *record);
+/* Reads the change of `space` that was stored at `lsn`, and verifies its checksum. Returns
+ * E_FORGOTTEN if it is a stub, or if it is missing and lies before the space's watermark. Any other
+ * missing record is E_STORE_CORRUPT. */
+meshsync_status msy_history_follow(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                   struct msy_record *record);
 /* Reads the first record at or after *lsn and sets *lsn to its LSN. Returns E_END if there is
  * none. */
 meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn,
@@ -56,15 +77,34 @@ meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn
 /*
  * Finds the LSN of a change. `actor` can be an actor id, or the shared or local id of a branch of a
  * fork. If the actor has forked, hash_prefix (8 bytes) selects among its changes with this sequence
- * number. If hash_prefix is NULL, the id alone selects the change. Returns E_NOT_FOUND if this node
- * does not have the change.
+ * number. If hash_prefix is NULL, the id alone selects the change. Returns E_FORGOTTEN if the change
+ * was discarded, whatever its hash. Returns E_NOT_FOUND if this node never had the change, which
+ * includes the case that it stores a different change with this sequence number.
  */
 meshsync_status msy_history_find(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_actor *actor, uint64_t seq,
                                  const uint8_t *hash_prefix, uint64_t *lsn);
+/* Gets the floor of a chain: the highest sequence number whose change this node has discarded or
+ * dropped ops from, or 0. Changes at or below the floor may still be stored. */
+meshsync_status msy_history_floor(struct msy_store_txn *txn, uint32_t space,
+                                  const struct msy_actor *chain, uint64_t *floor);
+/* Raises the floor of a chain to `seq`, unless it is already that high. */
+meshsync_status msy_history_raise_floor(struct msy_store_txn *txn, uint32_t space,
+                                        const struct msy_actor *chain, uint64_t seq);
+/* Checks whether `seq` is at or below the actor's floor, and no change is indexed there. */
+meshsync_status msy_history_discarded(struct msy_store_txn *txn, uint32_t space,
+                                      const struct msy_actor *actor, uint64_t seq, bool *discarded);
+/* These two functions find the first stored change at or after *seq, and the last one at or before
+ * *seq, on the index path of a chain. They update *seq, or return E_END if there is none. */
+meshsync_status msy_history_stored_from(struct msy_store_txn *txn, uint32_t space,
+                                        const struct msy_actor *chain, uint64_t *seq,
+                                        uint64_t *lsn);
+meshsync_status msy_history_stored_until(struct msy_store_txn *txn, uint32_t space,
+                                         const struct msy_actor *chain, uint64_t *seq,
+                                         uint64_t *lsn);
 /* Describes the start of a chain (a sequence of one actor's changes without a fork). The `device`
- * and `ordinal` fields come from the actor's first change. For a branch of a fork, `predecessor` is
- * the last change before the fork. */
+ * and `ordinal` fields come from the actor's first change, or from a signed snapshot if that
+ * change was discarded. For a branch of a fork, `predecessor` is the last change before the fork. */
 struct msy_epoch {
     uint8_t device[32];
     uint64_t ordinal;
@@ -100,8 +140,8 @@ meshsync_status msy_history_fork_line(struct msy_store_txn *txn, uint32_t space,
 meshsync_status msy_history_actor(struct msy_store_txn *txn, uint32_t space,
                                   const struct msy_actor *id, struct msy_actor *actor);
 /* Gets the local id (index path) under which this node indexes a change. `tip` holds the change's
- * actor or chain id, its seq, and 8 bytes of its hash. Returns E_NOT_FOUND if this node does not
- * have the change. */
+ * actor or chain id, its seq, and 8 bytes of its hash. A discarded change has its actor's id.
+ * Returns E_NOT_FOUND if this node never had the change. */
 meshsync_status msy_history_path(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_tip *tip, struct msy_actor *path);
 /* Gets the chain id, which all nodes share, of the change indexed under the local id `path` and
@@ -128,7 +168,7 @@ meshsync_status msy_history_expect(struct msy_store_txn *txn, uint32_t space,
 meshsync_status msy_history_twin(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_fork_line *fork_line, struct msy_actor *twin);
 /* Looks up a change in the BY_ACTOR table only, under the local id `path`. A NULL hash_prefix
- * matches any hash. */
+ * matches any hash. Returns E_NOT_FOUND for a discarded change. */
 meshsync_status msy_history_indexed(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_actor *path, uint64_t seq,
                                     const uint8_t *hash_prefix, uint64_t *lsn);
@@ -137,8 +177,8 @@ meshsync_status msy_history_indexed(struct msy_store_txn *txn, uint32_t space,
 meshsync_status msy_history_find_forked(struct msy_store_txn *txn, uint32_t space,
                                         const struct msy_actor *actor, uint64_t seq,
                                         const uint8_t *hash_prefix, uint64_t *lsn);
-/* Checks whether this node has a change with this actor and sequence number, on any branch of a
- * fork. */
+/* Checks whether this node has, or has discarded, a change with this actor and sequence number, on
+ * any branch of a fork. */
 meshsync_status msy_history_has(struct msy_store_txn *txn, uint32_t space,
                                 const struct msy_actor *actor, uint64_t seq, bool *has);
 

@@ -96,6 +96,7 @@ meshsync_status msy_history_has(struct msy_store_txn *txn, uint32_t space,
 {
     uint64_t lsn = 0;
     meshsync_status status = msy_history_find(txn, space, actor, seq, NULL, &lsn);
+    status = status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
     *has = status == MESHSYNC_OK;
     if (status == MESHSYNC_E_NOT_FOUND) {
         status = msy_store_forked(txn) ? forks_has_stray(txn, space, actor, seq, has) : MESHSYNC_OK;
@@ -103,8 +104,8 @@ meshsync_status msy_history_has(struct msy_store_txn *txn, uint32_t space,
     return status;
 }
 
-meshsync_status msy_history_path(struct msy_store_txn *txn, uint32_t space,
-                                 const struct msy_tip *tip, struct msy_actor *path)
+static meshsync_status forks_stored_path(struct msy_store_txn *txn, uint32_t space,
+                                         const struct msy_tip *tip, struct msy_actor *path)
 {
     uint64_t lsn = 0;
     struct msy_actor actor;
@@ -124,6 +125,19 @@ meshsync_status msy_history_path(struct msy_store_txn *txn, uint32_t space,
     return status;
 }
 
+meshsync_status msy_history_path(struct msy_store_txn *txn, uint32_t space,
+                                 const struct msy_tip *tip, struct msy_actor *path)
+{
+    bool discarded = false;
+    meshsync_status status = forks_stored_path(txn, space, tip, path);
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    status = msy_history_discarded(txn, space, &tip->actor, tip->seq, &discarded);
+    *path = tip->actor;
+    return status == MESHSYNC_OK && !discarded ? MESHSYNC_E_NOT_FOUND : status;
+}
+
 meshsync_status msy_history_find_forked(struct msy_store_txn *txn, uint32_t space,
                                         const struct msy_actor *actor, uint64_t seq,
                                         const uint8_t *hash_prefix, uint64_t *lsn)
@@ -134,7 +148,7 @@ meshsync_status msy_history_find_forked(struct msy_store_txn *txn, uint32_t spac
     if (hash_prefix != NULL) {
         struct msy_tip tip = {.actor = *actor, .seq = seq};
         memcpy(tip.hash, hash_prefix, sizeof forks_zero);
-        status = msy_history_path(txn, space, &tip, &path);
+        status = forks_stored_path(txn, space, &tip, &path);
     } else {
         status = msy_history_fork_line(txn, space, actor, &fork_line);
         if (status == MESHSYNC_OK) {

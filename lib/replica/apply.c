@@ -463,8 +463,8 @@ static meshsync_status apply_kill(const struct apply_op *at, struct msy_ws_leaf 
         if (status == MESHSYNC_E_NOT_FOUND) {
             return apply_defer_kill(at, &ref, kill->index);
         }
-        if (status != MESHSYNC_OK) {
-            return status;
+        if (status != MESHSYNC_OK) { /* A discarded change has no live ops. */
+            return status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
         }
     }
     int64_t found = msy_leaf_find(&leaf->leaf, lsn, kill->index);

@@ -5,7 +5,8 @@
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 
-/* Sets *has if the change `cause` is stored and the first `hash_len` bytes of its hash match. */
+/* Sets *has if the change `cause` was discarded, or if it is stored and the first `hash_len` bytes
+ * of its hash match. */
 static meshsync_status causes_has(struct msy_replica *replica, uint32_t space,
                                   const struct msy_tip *cause, size_t hash_len, bool *has)
 {
@@ -14,6 +15,10 @@ static meshsync_status causes_has(struct msy_replica *replica, uint32_t space,
     *has = false;
     meshsync_status status =
         msy_history_find(replica->txn, space, &cause->actor, cause->seq, cause->hash, &lsn);
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        *has = true;
+        return MESHSYNC_OK;
+    }
     if (status == MESHSYNC_OK) {
         status = msy_history_record(replica->txn, lsn, &record);
     }

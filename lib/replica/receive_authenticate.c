@@ -29,6 +29,7 @@ struct receive_item {
     struct msy_tip tip; /* Actor, sequence number and hash. */
     uint8_t prev[MSY_CHANGE_HASH_BYTES];
     bool duplicate;
+    bool discarded; /* True if it counts as a duplicate because its position was discarded. */
     bool proven;
     bool checked; /* True if the change's own signature has been checked. */
 };
@@ -79,16 +80,17 @@ static meshsync_status receive_inspect(struct msy_replica *replica, struct msy_s
     }
     meshsync_status status = msy_history_find(replica->txn, space->number, &header->actor,
                                               header->seq, item->tip.hash, &lsn);
-    item->duplicate = status == MESHSYNC_OK;
-    if (item->duplicate && msy_store_is_damaged(replica->store, lsn)) {
+    item->discarded = status == MESHSYNC_E_FORGOTTEN;
+    item->duplicate = status == MESHSYNC_OK || item->discarded;
+    if (status == MESHSYNC_OK && msy_store_is_damaged(replica->store, lsn)) {
         status = msy_repair_record(replica, space, lsn, &item->tip, bytes);
     }
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    return status == MESHSYNC_E_NOT_FOUND || item->discarded ? MESHSYNC_OK : status;
 }
 
 /* Gets the device key that must have signed a change. An actor's first change contains the key, and
  * the actor id authenticates it. For a later change, the key comes from the cache or from the
- * stored first change. */
+ * actor's epoch. */
 static meshsync_status receive_device(struct msy_replica *replica, uint32_t space,
                                       const struct msy_change_header *header, uint8_t device[32])
 {
@@ -497,20 +499,36 @@ static meshsync_status receive_gate(struct msy_replica *replica, struct msy_spac
     return MESHSYNC_OK;
 }
 
+/* Updates item->duplicate, because the changes before it in the batch may include the same change.
+ * They may also have started a branch of a fork. A change that continues such a branch is new, even
+ * if this node has discarded the other branch's change with the same sequence number. */
+static meshsync_status receive_recheck(struct msy_replica *replica, uint32_t space,
+                                       struct receive_item *item)
+{
+    struct msy_tip before = {.actor = item->tip.actor, .seq = item->tip.seq - 1};
+    struct msy_actor path;
+    uint64_t lsn = 0;
+    if (item->duplicate && !(item->discarded && msy_store_forked(replica->txn))) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_history_find(replica->txn, space, &item->tip.actor, item->tip.seq,
+                                              item->tip.hash, &lsn);
+    item->duplicate = status != MESHSYNC_E_NOT_FOUND;
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        memcpy(before.hash, item->prev, sizeof before.hash);
+        status = msy_history_path(replica->txn, space, &before, &path);
+        item->duplicate = status != MESHSYNC_OK || msy_actor_equal(&path, &before.actor);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
 static meshsync_status receive_one(struct msy_replica *replica, struct msy_space_state *space,
                                    struct receive_item *item, struct receive_counts *counts)
 {
     bool flag = false;
-    uint64_t lsn = 0;
-    meshsync_status status = MESHSYNC_OK;
-    if (!item->duplicate) { /* Check again, because a peer may send the same change twice in one
-                               batch. */
-        status = msy_history_find(replica->txn, space->number, &item->tip.actor, item->tip.seq,
-                                  item->tip.hash, &lsn);
-        item->duplicate = status == MESHSYNC_OK;
-        if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
-            return status;
-        }
+    meshsync_status status = receive_recheck(replica, space->number, item);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
     if (item->duplicate) {
         counts->duplicate += 1;

@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tells discarded changes from changes that this node never had or has lost (log/history.h). */
+#include "log/history.h"
+
+#include "log/compact_progress.h"
+#include "log/store_version.h"
+
+enum { NAME_ROW_FLOOR = 20 };
+
+static meshsync_bytes floor_key(uint8_t key[MSY_FORK_LINE_KEY_BYTES], uint32_t space,
+                                const struct msy_actor *chain)
+{
+    (void)msy_key_fork_line(key, space, chain);
+    key[4] = NAME_ROW_FLOOR;
+    return msy_bytes(key, MSY_FORK_LINE_KEY_BYTES);
+}
+
+meshsync_status msy_history_floor(struct msy_store_txn *txn, uint32_t space,
+                                  const struct msy_actor *chain, uint64_t *floor)
+{
+    uint8_t key[MSY_FORK_LINE_KEY_BYTES];
+    meshsync_bytes value;
+    *floor = 0;
+    if (!msy_store_has_compacted(txn)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_store_get(txn, MSY_TABLE_NAMES, floor_key(key, space, chain), &value);
+    if (status == MESHSYNC_OK && value.len != 8) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    *floor = status == MESHSYNC_OK ? msy_get_be64(value.data) : 0;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_history_raise_floor(struct msy_store_txn *txn, uint32_t space,
+                                        const struct msy_actor *chain, uint64_t seq)
+{
+    uint8_t key[MSY_FORK_LINE_KEY_BYTES];
+    uint8_t value[8];
+    uint64_t floor = 0;
+    meshsync_status status = msy_history_floor(txn, space, chain, &floor);
+    if (status != MESHSYNC_OK || seq <= floor) {
+        return status;
+    }
+    status = msy_log_need(txn, MSY_NEED_COMPACTED);
+    msy_put_be64(value, seq);
+    return status == MESHSYNC_OK ? msy_store_put(txn, MSY_TABLE_NAMES, floor_key(key, space, chain),
+                                                 msy_bytes(value, sizeof value), MSY_PUT_ANY)
+                                 : status;
+}
+
+meshsync_status msy_history_discarded(struct msy_store_txn *txn, uint32_t space,
+                                      const struct msy_actor *actor, uint64_t seq, bool *discarded)
+{
+    uint64_t floor = 0;
+    uint64_t lsn = 0;
+    *discarded = false;
+    meshsync_status status = msy_history_floor(txn, space, actor, &floor);
+    if (status != MESHSYNC_OK || seq == 0 || seq > floor) {
+        return status;
+    }
+    status = msy_history_indexed(txn, space, actor, seq, NULL, &lsn);
+    *discarded = status == MESHSYNC_E_NOT_FOUND;
+    return *discarded ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_history_follow(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                   struct msy_record *record)
+{
+    struct msy_watermark watermark;
+    meshsync_status status = msy_history_record(txn, lsn, record);
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status == MESHSYNC_OK && msy_record_is_stub(record) ? MESHSYNC_E_FORGOTTEN : status;
+    }
+    status = msy_watermark_read(txn, space, &watermark);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return lsn < watermark.past ? MESHSYNC_E_FORGOTTEN : MESHSYNC_E_STORE_CORRUPT;
+}
+
+/* Reads the index row that `iter` found, if it belongs to the index path in `key`. */
+static meshsync_status floor_index_row(const uint8_t *key, meshsync_bytes found,
+                                       meshsync_bytes value, uint64_t *seq, uint64_t *lsn)
+{
+    if (found.len != MSY_BY_ACTOR_KEY_BYTES || memcmp(found.data, key, MSY_CLOCK_KEY_BYTES) != 0) {
+        return MESHSYNC_E_END;
+    }
+    if (value.len != 8) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    *seq = msy_get_be64(found.data + MSY_CLOCK_KEY_BYTES);
+    *lsn = msy_get_be64(value.data);
+    return MESHSYNC_OK;
+}
+
+static meshsync_status floor_seek(struct msy_store_txn *txn, uint32_t space,
+                                  const struct msy_actor *chain, bool forward, uint64_t *seq,
+                                  uint64_t *lsn)
+{
+    static const uint8_t zero[8];
+    uint8_t key[MSY_BY_ACTOR_KEY_BYTES];
+    struct msy_fork_line fork_line;
+    struct msy_store_iter *iter = NULL;
+    meshsync_bytes found;
+    meshsync_bytes value;
+    meshsync_status status = msy_history_fork_line(txn, space, chain, &fork_line);
+    const struct msy_actor *path = status == MESHSYNC_OK ? &fork_line.path : chain;
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+        status = msy_store_iter_open(txn, MSY_TABLE_BY_ACTOR, &iter);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const uint64_t from = forward || *seq == UINT64_MAX ? *seq : *seq + 1;
+    const meshsync_bytes wanted = msy_key_by_actor(key, space, path, from, zero);
+    status = forward ? msy_store_seek(iter, wanted, &found, &value)
+                     : msy_store_seek_before(iter, wanted, &found, &value);
+    if (status == MESHSYNC_OK) {
+        status = floor_index_row(key, found, value, seq, lsn);
+    }
+    msy_store_iter_close(iter);
+    return status;
+}
+
+meshsync_status msy_history_stored_from(struct msy_store_txn *txn, uint32_t space,
+                                        const struct msy_actor *chain, uint64_t *seq, uint64_t *lsn)
+{
+    return floor_seek(txn, space, chain, true, seq, lsn);
+}
+
+meshsync_status msy_history_stored_until(struct msy_store_txn *txn, uint32_t space,
+                                         const struct msy_actor *chain, uint64_t *seq,
+                                         uint64_t *lsn)
+{
+    return floor_seek(txn, space, chain, false, seq, lsn);
+}
