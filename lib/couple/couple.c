@@ -90,30 +90,6 @@ static meshsync_status port_collection(void *user, struct msy_store_txn *txn, ui
     return status;
 }
 
-static meshsync_status port_living_owed(void *user, struct msy_store_txn *txn, uint32_t space,
-                                        struct msy_buf *owed)
-{
-    (void)user;
-    return msy_living_owed(txn, space, owed);
-}
-
-static meshsync_status port_living_write(void *user, struct msy_store_txn *txn, uint32_t space,
-                                         meshsync_bytes ask, size_t bytes_max,
-                                         struct msy_buf *answer)
-{
-    (void)user;
-    return msy_living_write(txn, space, ask, bytes_max, answer);
-}
-
-static meshsync_status port_living_compare(void *user, struct msy_store_txn *txn, uint32_t space,
-                                           meshsync_bytes answer,
-                                           const struct msy_mesh_live_set *roll)
-{
-    const struct msy_living_pass pass = {.owed = roll->owed, .dead = roll->dead, .ask = roll->ask};
-    (void)user;
-    return msy_living_compare(txn, space, answer, &pass);
-}
-
 struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *perms_cache)
 {
     return (struct msy_mesh_ports){.is_member = port_is_member,
@@ -123,9 +99,6 @@ struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *perms_cache)
                                    .may_delete = port_may_delete,
                                    .digest = port_digest,
                                    .collection = port_collection,
-                                   .living_owed = port_living_owed,
-                                   .living_write = port_living_write,
-                                   .living_compare = port_living_compare,
                                    .user = perms_cache};
 }
 
@@ -169,9 +142,6 @@ bool msy_couple_to_replica(const struct msy_mesh_effect *effect, struct msy_repl
 {
     static const enum msy_replica_event_type loads[] = {
         [MSY_MESH_LOAD_CHANGES] = MSY_REPLICA_CHANGES,
-        [MSY_MESH_LOAD_STUBS] = MSY_REPLICA_STUBS,
-        [MSY_MESH_LOAD_SUPERSEDED] = MSY_REPLICA_SUPERSEDED,
-        [MSY_MESH_LOAD_RECONCILED] = MSY_REPLICA_RECONCILED,
         [MSY_MESH_LOAD_REFUSAL] = MSY_REPLICA_REFUSAL,
     };
     bool submit = effect->type == MSY_MESH_SUBMIT;

@@ -123,7 +123,6 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
             status = MESHSYNC_E_NO_MEMORY;
             continue;
         }
-        msy_roll_look(mesh, txn, space);
         const bool ticket =
             space->joining != row.joining ||
             memcmp(space->invite_seed, row.invite_seed, sizeof row.invite_seed) != 0;

@@ -22,14 +22,6 @@ struct msy_mesh_collection {
     int32_t priority;                       /* enum meshsync_priority. */
 };
 
-/* Buffers for comparing a peer's list of live (not superseded) values with ours. See struct
- * msy_living_pass. */
-struct msy_mesh_live_set {
-    struct msy_buf *owed;
-    struct msy_buf *dead;
-    struct msy_buf *ask;
-};
-
 /* The result of evaluating a device that is not a member of the space. */
 struct msy_mesh_verdict {
     int32_t reason;      /* enum meshsync_refusal_reason, or 0 if the ticket is sufficient. */
@@ -67,13 +59,6 @@ struct msy_mesh_ports {
      * is NULL, all collections have the same priority. */
     meshsync_status (*collection)(void *user, struct msy_store_txn *txn, uint32_t space,
                                   struct msy_mesh_collection *collection);
-    /* Callbacks for live-set reconciliation, which is disabled if they are NULL. */
-    meshsync_status (*living_owed)(void *user, struct msy_store_txn *txn, uint32_t space,
-                                   struct msy_buf *owed);
-    meshsync_status (*living_write)(void *user, struct msy_store_txn *txn, uint32_t space,
-                                    meshsync_bytes ask, size_t bytes_max, struct msy_buf *answer);
-    meshsync_status (*living_compare)(void *user, struct msy_store_txn *txn, uint32_t space,
-                                      meshsync_bytes answer, const struct msy_mesh_live_set *roll);
     void *user;
 };
 
@@ -196,11 +181,7 @@ enum msy_mesh_effect_type {
 /* The kind of payload that an effect passes to the replica state machine. */
 enum msy_mesh_load {
     MSY_MESH_LOAD_CHANGES = 0, /* Changes to apply. */
-    MSY_MESH_LOAD_STUBS = 1,   /* Stubs of compacted changes to store. */
-    MSY_MESH_LOAD_SUPERSEDED =
-        2, /* Values to remove, because a compacted change superseded them. */
-    MSY_MESH_LOAD_RECONCILED = 3, /* Stubs whose live-set reconciliation is complete. */
-    MSY_MESH_LOAD_REFUSAL = 4     /* For REMEMBER: the reason why peers refuse this device. */
+    MSY_MESH_LOAD_REFUSAL = 1  /* For REMEMBER: the reason why peers refuse this device. */
 };
 
 /* One effect. `bytes` and `text` belong to the effect list and are valid until it is reset. */

@@ -19,21 +19,6 @@
 #define MSY_PEER_TIME_ASK_MS 10000u
 /* Streaming continues only while the send backlog of the session is below this size. */
 #define MSY_SERVE_OUT_BYTES_LOW (256u << 10)
-/* Timeout for a peer's reply during live-set reconciliation. */
-#define MSY_ROLL_ANSWER_MS 10000u
-/* Maximum time to keep a peer's list of live values while we wait for the changes that the list
- * depends on. */
-#define MSY_ROLL_WAIT_MS 3000u
-/* Maximum number of times a live-set request is repeated after MSY_ROLL_WAIT_MS has expired. */
-#define MSY_ROLL_REPEATS_MAX 8u
-/* Delay after new changes arrive before we check again whether a peer's saved list of live values
- * can be used. */
-#define MSY_ROLL_LOOK_MS 20u
-/* Initial backoff for a peer that could not help with reconciliation. It doubles with each
- * failure. */
-#define MSY_ROLL_REST_MS_MIN 500u
-/* Maximum backoff for a peer that could not help with reconciliation. */
-#define MSY_ROLL_REST_MS_MAX 3600000u
 /* Heartbeat interval on a metered link. Heartbeats keep NAT mappings alive. */
 #define MSY_METERED_HEARTBEAT_MS 60000u
 /* Maximum number of listening addresses that this node advertises for itself. */

@@ -193,7 +193,6 @@ struct msy_mesh_space {
     bool has_clock;
     uint8_t clock[32]; /* Cached hash of `vector`, if has_clock is set. */
     uint64_t parts_at_ms;
-    uint64_t roll_at_ms;
     uint64_t wants_at_ms;
     uint64_t note_at_ms;
     uint64_t recheck_at_ms;

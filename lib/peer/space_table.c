@@ -44,7 +44,6 @@ struct msy_mesh_space *msy_space_new(struct msy_mesh *mesh, uint32_t number)
     space->stale = true;
     space->wants_at_ms = MSY_NEVER;
     space->parts_at_ms = MSY_NEVER;
-    space->roll_at_ms = MSY_NEVER;
     space->note_at_ms = MSY_NEVER;
     space->recheck_at_ms = MSY_NEVER;
     space->digest_at_ms = MSY_NEVER;

@@ -169,8 +169,8 @@ void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
         msy_space_wake(mesh, &space->digest_at_ms, changed_ms + MSY_DIGEST_MS);
         return;
     }
-    if (!msy_want_is_idle(space) || space->stale || msy_want_unreconciled(space)) {
-        return; /* The next commit, or the end of reconciliation, sets the timer again. */
+    if (!msy_want_is_idle(space) || space->stale) {
+        return; /* The next commit sets the timer again. */
     }
     digest_compare_deferred(mesh, space);
     while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_BOTH, &at, &link)) != NULL) {
@@ -249,9 +249,7 @@ meshsync_status msy_digest_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
     memcpy(channel->compare->digest_theirs, theirs, sizeof theirs);
     channel->compare->digest_waits = true;
-    /* If stubs (compacted changes) still await reconciliation, defer the comparison. Until then,
-     * our state may include superseded values. */
-    return msy_want_unreconciled(space) ? MESHSYNC_OK : digest_compare(mesh, link, channel, space);
+    return digest_compare(mesh, link, channel, space);
 }
 
 static bool digest_agrees(const struct msy_channel *channel, uint64_t lsn)

@@ -7,7 +7,6 @@
 #include "peer/peer.h"
 
 struct msy_fetch_parallel; /* A parallel fetch; defined in fetch_parallel.c. */
-struct msy_fetch_roll;     /* A live-set reconciliation; defined in fetch_live_set.c. */
 
 /* A peer's performance in a parallel fetch. */
 struct msy_pull {
@@ -20,7 +19,6 @@ struct msy_pull {
 };
 
 struct msy_fetch_channel {
-    bool fetched_all;     /* True if nothing is left to fetch from the peer. */
     bool synced;          /* True if we have caught up with the peer and emitted SYNCED. */
     uint64_t asked;       /* Serial number of our last WANT; never decreases. */
     uint64_t window;      /* Flow-control window in bytes, or 0 before the first request. */
@@ -33,11 +31,6 @@ struct msy_fetch_channel {
     uint64_t failed_ms; /* When the peer last failed to deliver a wanted tip, or 0 if never. */
     struct msy_pull pull;
     struct msy_pruned_set pruned; /* Devices whose changes we asked the peer not to push. */
-    struct msy_buf tips;          /* Stub dependencies, saved from a NAMES message that had no new
-                                     stubs. */
-    bool rolling;                 /* True if a live-set request to the peer is outstanding. */
-    uint32_t roll_fails;   /* Number of consecutive reconciliations that failed with this peer. */
-    uint64_t roll_rest_ms; /* No live-set request is sent to the peer before this time. */
 };
 
 struct msy_fetch_link {
@@ -67,8 +60,6 @@ struct msy_fetch_space {
     uint32_t wants_cap;
     struct msy_fetch_parallel *parts; /* Owned state of the parallel fetch, or NULL. */
     uint64_t parts_backoff_ms;        /* Earliest time for the next parallel fetch. */
-    bool unreconciled;                /* True if some stubs await live-set reconciliation. */
-    struct msy_fetch_roll *roll;      /* Owned state of the running reconciliation, or NULL. */
 };
 
 /* A batch that was submitted to the replica and is not yet answered. */
@@ -83,9 +74,6 @@ struct msy_submit {
     uint32_t count; /* Number of changes in the batch. */
     bool early;     /* True if the changes may be forwarded before they are durable here. */
     enum msy_mesh_load load;
-    /* True if the batch replaces a damaged record with a partly compacted change. Live-set
-     * reconciliation may then be needed, although the log has not grown. */
-    bool may_reconcile;
 };
 
 /* The repair of one damaged log record. */

@@ -630,9 +630,6 @@ void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
     if (space != NULL) {
         want_wake_parts(mesh, space);
     }
-    if (space != NULL && space->fetch->unreconciled) {
-        msy_space_wake(mesh, &space->roll_at_ms, at_ms); /* Reconcile with another peer. */
-    }
     for (uint32_t i = 0; space != NULL && i < space->fetch->wants_count; i++) {
         struct msy_want *want = &space->fetch->wants[i];
         if (want->link != link->number) {
@@ -701,16 +698,8 @@ void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space)
             synced = space->fetch->wants[i].later_ms > mesh->now_ms ||
                      !want_advertised(channel, &space->fetch->wants[i].tip);
         }
-        channel->fetch->fetched_all = synced;
         if (synced && !space->joining && space->fetch->wants_count == 0) {
             space->newcomer = false;
-        }
-        if (synced &&
-            space->fetch->unreconciled) { /* Not synced yet: try to reconcile with this peer. */
-            synced = false;
-            if (space->fetch->roll == NULL) {
-                msy_space_wake(mesh, &space->roll_at_ms, mesh->now_ms);
-            }
         }
         if (synced && !channel->fetch->synced) {
             struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_SYNCED);
@@ -737,11 +726,6 @@ void msy_want_admitted(struct msy_mesh *mesh, const struct msy_mesh_space *space
 bool msy_want_is_synced(const struct msy_channel *channel)
 {
     return channel->fetch->synced;
-}
-
-bool msy_want_unreconciled(const struct msy_mesh_space *space)
-{
-    return space->fetch->unreconciled;
 }
 
 bool msy_want_is_idle(const struct msy_mesh_space *space)

@@ -60,8 +60,6 @@ uint64_t msy_want_alone_ms(const struct msy_mesh *mesh, uint64_t rtt_us);
 void msy_want_now(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t avoid);
 /* Returns true if the channel has caught up, as of the last msy_want_update_status(). */
 bool msy_want_is_synced(const struct msy_channel *channel);
-/* Returns true if stubs in the space await live-set reconciliation. */
-bool msy_want_unreconciled(const struct msy_mesh_space *space);
 /* Returns true if the space has no wanted tips, and the replica is not processing any batch of the
  * space. */
 bool msy_want_is_idle(const struct msy_mesh_space *space);

@@ -13,13 +13,11 @@
 #include "sync/compare_forwarded_tips.h"
 #include "sync/fetch.h"
 #include "sync/fetch_flow_control.h"
-#include "sync/fetch_live_set.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_parallel.h"
 #include "sync/fetch_prune.h"
 #include "sync/fetch_submit.h"
 #include "sync/serve_membership_notices.h"
-#include "wire/message_stubs.h"
 
 /* Maximum number of pushed bytes per session that can be queued for the replica. Further pushes are
  * dropped and fetched later. */
@@ -30,8 +28,7 @@ struct intake_list {
     struct msy_submit submit;
     bool durable; /* True if the sender stores the changes durably. */
     bool is_new;  /* True if we lack at least one of the changes. */
-    bool trimmed; /* True if the batch may contain compacted or erased changes. */
-    bool partial; /* True if ops were removed from at least one change. */
+    bool trimmed; /* True if the batch may contain redacted changes. */
 };
 
 /* Inspects one received change. Checks whether it is new, and records that the sender has it. Also
@@ -50,10 +47,9 @@ static meshsync_status intake_inspect(struct msy_mesh *mesh, struct msy_store_tx
         return MESHSYNC_E_PROTOCOL;
     }
     const enum msy_change_form form = msy_change_form_of(body);
-    if (form != MSY_FORM_FULL && !list->trimmed) {
+    if (form == MSY_FORM_PARTIAL || (form == MSY_FORM_REDACTED && !list->trimmed)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    list->partial = list->partial || form == MSY_FORM_PARTIAL;
     tip.actor = header->actor;
     tip.seq = header->seq;
     msy_change_hash(&msy_hasher_default, header_bytes, signature, tip.hash);
@@ -155,33 +151,21 @@ static void intake_refuse(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_mesh_link_close(mesh, link, MESHSYNC_E_REFUSED, "compacted data needs delete permission");
 }
 
-/* Submits a streamed batch to the replica. If ops are missing from the batch, the replica will need
- * live-set reconciliation. In that case, first submits the stub dependencies that we saved from an
- * earlier NAMES message. Only reconciliation needs those dependencies. */
+/* Submits a streamed batch to the replica. */
 static meshsync_status intake_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                   struct msy_channel *channel, struct msy_mesh_space *space,
                                   const struct intake_list *list, meshsync_bytes bytes)
 {
-    struct msy_buf *tips = &channel->fetch->tips;
-    const struct msy_submit before = {.load = MSY_MESH_LOAD_STUBS}; /* Credit already returned. */
-    uint64_t id = 0;
-    /* Accept compacted changes only from a peer with the delete permission, unless this node is
+    /* Accept redacted changes only from a peer with the delete permission, unless this node is
      * still in its initial sync. A node with an old ticket is admitted long before it receives the
      * current permissions. */
     if (list->trimmed && !space->newcomer && !msy_space_trusts(mesh, NULL, space, link->device)) {
         intake_refuse(mesh, link, space);
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_submit_is_full(mesh) ? MESHSYNC_E_LIMIT : MESHSYNC_OK;
-    if (status == MESHSYNC_OK && list->partial && tips->len > 0) {
-        status = msy_submit_load(mesh, link->number, space, &before, msy_buf_bytes(tips), &id);
-        msy_buf_reset(tips);
-    }
-    if (status == MESHSYNC_OK && msy_submit_is_full(mesh)) {
-        status = MESHSYNC_E_LIMIT;
-    }
-    return status == MESHSYNC_OK ? msy_submit_put(mesh, link, channel, space, &list->submit, bytes)
-                                 : status;
+    return msy_submit_is_full(mesh)
+               ? MESHSYNC_E_LIMIT
+               : msy_submit_put(mesh, link, channel, space, &list->submit, bytes);
 }
 
 static meshsync_status intake_stream(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -261,72 +245,6 @@ meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link
     return msy_submit_put(mesh, link, channel, space, &list.submit, bytes);
 }
 
-/* Sets *is_new if we lack the last stub of a run of consecutive stubs. If we have that stub, we
- * have the earlier ones too. */
-static meshsync_status intake_inspect_run(struct msy_store_txn *txn, struct msy_mesh_space *space,
-                                          const struct msy_names_run *run, bool *is_new)
-{
-    if (run->count == 0) {
-        return MESHSYNC_OK;
-    }
-    struct msy_tip last = {.actor = run->actor, .seq = run->first + run->count - 1};
-    memcpy(last.hash, run->hashes + (size_t)(run->count - 1) * MSY_NAMES_HASH_BYTES,
-           sizeof last.hash);
-    bool run_is_new = false;
-    meshsync_status status = msy_acks_is_new(txn, space, &last, &run_is_new);
-    *is_new = *is_new || run_is_new;
-    return status == MESHSYNC_OK ? msy_vector_raise(&space->fetch->in_flight, &last) : status;
-}
-
-meshsync_status msy_fetch_on_stubs(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                   meshsync_bytes content)
-{
-    uint32_t number = 0;
-    meshsync_bytes list;
-    struct msy_cursor cursor;
-    struct msy_names_run run;
-    struct msy_channel *channel = NULL;
-    struct msy_store_txn *txn = NULL;
-    struct intake_list stubs = {
-        .submit = {.stream = true, .load = MSY_MESH_LOAD_STUBS}, .trimmed = true, .partial = true};
-    size_t tips_len = 0;
-    if ((link->features & MSY_FEATURE_NAMES) == 0 ||
-        !msy_message_get_names(content, &number, &list)) {
-        return MESHSYNC_E_PROTOCOL;
-    }
-    meshsync_status status = msy_channel_slot(link, number, MSY_DIR_IN, &channel);
-    struct msy_mesh_space *space = channel != NULL ? msy_space_find(mesh, channel->space) : NULL;
-    if (status != MESHSYNC_OK || space == NULL) {
-        return status;
-    }
-    if (!channel->fetching || channel->fetch->fetch_credit <= 0) {
-        return MESHSYNC_E_PROTOCOL;
-    }
-    if (space->fetch->in_flight_count == 0) {
-        msy_vector_reset(&space->fetch->in_flight);
-    }
-    status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
-    if (status == MESHSYNC_OK) {
-        status = msy_space_vector(mesh, txn, space);
-    }
-    msy_cursor_init(&cursor, list);
-    while (status == MESHSYNC_OK && msy_names_next(&cursor, &run)) {
-        stubs.submit.count += run.count;
-        status = intake_inspect_run(txn, space, &run, &stubs.is_new);
-        tips_len = stubs.submit.count == 0 ? list.len - msy_cursor_left(&cursor) : tips_len;
-    }
-    msy_store_abort(txn);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    if (tips_len > 0) {
-        msy_buf_reset(&channel->fetch->tips); /* The new dependencies replace the saved ones. */
-    }
-    status =
-        stubs.is_new ? MESHSYNC_OK : msy_buf_append(&channel->fetch->tips, list.data, tips_len);
-    return status == MESHSYNC_OK ? intake_stream(mesh, link, channel, space, &stubs, list) : status;
-}
-
 static void intake_push_done(struct msy_mesh *mesh, struct msy_mesh_link *link,
                              struct msy_channel *channel, const struct msy_submit *submit,
                              const struct msy_mesh_event *event)
@@ -360,15 +278,6 @@ void msy_fetch_received(struct msy_mesh *mesh, const struct msy_mesh_event *even
         if (space->fetch->in_flight_count == 0) {
             msy_vector_reset(&space->fetch->in_flight);
         }
-    }
-    if (submit.load == MSY_MESH_LOAD_SUPERSEDED || submit.load == MSY_MESH_LOAD_RECONCILED) {
-        if (space != NULL) {
-            msy_roll_received(mesh, space, &submit, event);
-        }
-        return;
-    }
-    if (submit.may_reconcile && space != NULL) {
-        msy_roll_look_again(mesh, space);
     }
     struct msy_mesh_link *link = msy_mesh_link_find(mesh, submit.link);
     if (link == NULL || link->state != MSY_LINK_LIVE) {

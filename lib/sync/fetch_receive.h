@@ -11,9 +11,6 @@
 
 meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      meshsync_bytes content);
-/* Handles NAMES, which carries the stubs of compacted changes in a stream. */
-meshsync_status msy_fetch_on_stubs(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                   meshsync_bytes content);
 void msy_fetch_received(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 
 #endif

@@ -412,7 +412,7 @@ meshsync_status msy_fetch_repair_on_reply(struct msy_mesh *mesh, struct msy_mesh
     }
     repair->at_ms = mesh->now_ms + MSY_LOG_REPAIR_STORE_MS;
     mesh->fetch->repair_at_ms = msy_min_u64(mesh->fetch->repair_at_ms, repair->at_ms);
-    const struct msy_submit one = {.count = 1, .may_reconcile = trimmed};
+    const struct msy_submit one = {.count = 1};
     const meshsync_bytes list = {content.data + MSY_CHANGES_HEAD_BYTES,
                                  content.len - MSY_CHANGES_HEAD_BYTES};
     return msy_submit_is_full(mesh) ? MESHSYNC_OK /* We will retry. */

@@ -13,7 +13,7 @@ bool msy_submit_is_full(const struct msy_mesh *mesh)
            mesh->now_ms < mesh->fetch->full_until_ms;
 }
 
-static const char *const loads[] = {"changes", "stubs", "removals", "reconciled"};
+static const char *const loads[] = {"changes"};
 
 static meshsync_status submit_enter(struct msy_mesh *mesh, uint32_t link,
                                     struct msy_mesh_space *space, const struct msy_submit *about,
@@ -72,14 +72,6 @@ meshsync_status msy_submit_late(struct msy_mesh *mesh, uint32_t link, struct msy
 {
     const struct msy_submit part = {.bytes = 0}; /* The credit was already returned. */
     return submit_enter(mesh, link, space, &part, list);
-}
-
-meshsync_status msy_submit_load(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
-                                const struct msy_submit *about, meshsync_bytes list, uint64_t *id)
-{
-    meshsync_status status = submit_enter(mesh, link, space, about, list);
-    *id = mesh->fetch->submit_next;
-    return status;
 }
 
 static int submit_order(const void *item, const void *key)

@@ -19,10 +19,6 @@ meshsync_status msy_submit_put(struct msy_mesh *mesh, struct msy_mesh_link *link
  * ended. */
 meshsync_status msy_submit_late(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
                                 meshsync_bytes list);
-/* Submits stub dependencies, or a result of live-set reconciliation, to the replica. *id receives
- * the batch's id, which the replica's RECEIVED event will carry. */
-meshsync_status msy_submit_load(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
-                                const struct msy_submit *about, meshsync_bytes list, uint64_t *id);
 /* Removes a batch from the table when the replica has answered. Returns false if the id is
  * unknown. */
 bool msy_submit_take(struct msy_mesh *mesh, uint64_t id, struct msy_submit *out);

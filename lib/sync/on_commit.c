@@ -12,7 +12,6 @@
 #include "sync/compare_forks.h"
 #include "sync/compare_vector_advertise.h"
 #include "sync/compare_vector_delta.h"
-#include "sync/fetch_live_set.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_parallel.h"
 #include "sync/serve_priority_scan.h"
@@ -186,9 +185,6 @@ void msy_sync_committed(struct msy_mesh *mesh, const struct msy_mesh_event *even
         msy_digest_changed(mesh, space);
         if (txn != NULL) {
             msy_mesh_fail(mesh, msy_space_vector(mesh, txn, space));
-        }
-        if (txn != NULL) {
-            msy_roll_look(mesh, txn, space);
         }
         bool member = false;
         if (txn != NULL && space->joining &&

@@ -12,7 +12,6 @@
 
 #include "peer/peer.h"
 #include "sync/compare_vector_advertise.h"
-#include "sync/fetch_live_set.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_submit.h"
 #include "sync/pace.h"
@@ -87,9 +86,9 @@ static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 /* Returns true if the peer's turn in the sync round is complete. That requires that we know the
  * peer's vector on every inbound channel, and that nothing is in flight. */
-static bool round_turn_complete(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+static bool round_turn_complete(const struct msy_mesh_link *link)
 {
-    bool complete = link->pace->terms.answered && !msy_roll_is_under_way(mesh, link);
+    bool complete = link->pace->terms.answered;
     for (uint32_t i = 0; i < link->channels_count && complete; i++) {
         const struct msy_channel *channel = link->channels[i];
         complete = !channel->serving && !channel->fetching && msy_submit_is_idle(channel) &&
@@ -146,7 +145,7 @@ static bool round_try_end_turn(struct msy_mesh *mesh, bool late)
         round->link = 0;
         return true;
     }
-    if (!round_turn_complete(mesh, link)) {
+    if (!round_turn_complete(link)) {
         round->idle_ms = 0;
     } else if (round->idle_ms == 0) {
         round->idle_ms = mesh->now_ms; /* The last changes may not be committed yet. */

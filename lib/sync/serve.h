@@ -39,11 +39,7 @@ struct msy_serve_channel {
     bool order_due;                    /* True if a new priority scan is needed. */
     bool unordered;                    /* True if streaming must wait for the priority scan to
                                           end. */
-    bool cut;                          /* True if the peer needs stubs but does not support them. */
-    bool told_tips;                    /* True if we have sent the dependencies of this stream's
-                                          stubs. */
-    uint64_t told_past;                /* The compaction watermark plus the position of the last
-                                          erasure, at the time when told_tips was set. */
+    bool cut;                          /* True if a stream left out changes that the peer lacks. */
     struct msy_turns turns;            /* The channel's share of the link, for fair queuing. */
     struct msy_pruned_set pruned;      /* Devices whose changes the peer asked us not to push. */
     struct msy_compressor *compressor; /* Owned compressor for output, or NULL. */
@@ -79,9 +75,6 @@ struct msy_serve {
     struct msy_change served;     /* Scratch space for verifying a change before sending it. */
     struct msy_buf served_hashes; /* Scratch space for the op hashes of `served`. */
     struct msy_buf packing;       /* Scratch space for compressed output or decompressed input. */
-    struct msy_tip *names;        /* Owned scratch array for the stubs of one message. */
-    uint32_t names_count;
-    uint32_t names_cap;
 };
 
 #endif

@@ -13,9 +13,9 @@
 #include "sync/pace_metered.h"
 #include "sync/pace_rate_limit.h"
 #include "sync/serve.h"
+#include "sync/serve_gaps.h"
 #include "sync/serve_parallel.h"
 #include "sync/serve_priority_scan.h"
-#include "sync/serve_stubs.h"
 
 /* Maximum flow-control credit that a peer may grant on one channel. */
 #define MSY_CREDIT_BYTES_HELD_MAX (16u << 20)
@@ -255,7 +255,6 @@ static void serve_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
 {
     const uint64_t numbers[2] = {channel->ours, channel->serve->heard_want};
     channel->serving = false;
-    channel->serve->told_tips = false;
     msy_serve_order_free(mesh, channel);
     msy_vector_reset(&channel->serve->served);
     msy_stream_fini(&channel->serve->stream);
@@ -346,15 +345,12 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (msy_record_is_stub(&record)) {
-        return msy_serve_names(mesh, txn, link, channel, bytes);
+    if (!msy_serve_can_stream(mesh, txn, link, channel, &record)) {
+        msy_serve_skip_chain(mesh, link, channel);
+        *bytes = MSY_MESSAGE_HEAD_BYTES;
+        return MESHSYNC_OK;
     }
     const uint32_t trimmed = msy_record_full(&record) ? 0 : MSY_CHANGES_TRIMMED;
-    status = trimmed != 0 ? msy_serve_trimmed(mesh, txn, link, channel, &record) : MESHSYNC_OK;
-    if (status != MESHSYNC_OK) {
-        *bytes = MSY_MESSAGE_HEAD_BYTES;
-        return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
-    }
     tip.actor = channel->serve->stream.segments[0].actor;
     tip.seq = channel->serve->stream.segments[0].next_seq;
     memcpy(tip.hash, record.hash, sizeof tip.hash);

@@ -15,7 +15,6 @@
 #include "sync/compare_vector_advertise.h"
 #include "sync/compare_vector_receive.h"
 #include "sync/fetch.h"
-#include "sync/fetch_live_set.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_parallel.h"
 #include "sync/fetch_receive.h"
@@ -29,7 +28,6 @@
 #include "sync/serve_parallel.h"
 #include "sync/serve_priority_scan.h"
 #include "sync/serve_push.h"
-#include "sync/serve_stubs.h"
 
 enum { SYNC_SCRATCH_BYTES_MAX = 8 << 20 };
 
@@ -99,7 +97,6 @@ static void sync_end(struct msy_mesh *mesh)
     msy_change_fini(&made->serve.served);
     msy_buf_fini(&made->serve.served_hashes);
     msy_buf_fini(&made->serve.packing);
-    msy_free(mesh->alloc, made->serve.names, made->serve.names_cap * sizeof *made->serve.names);
     msy_free(mesh->alloc, made, sizeof *made);
     mesh->compare = NULL;
 }
@@ -139,7 +136,6 @@ void msy_sync_close_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
         return;
     }
     msy_fetch_parallel_free(mesh, space);
-    msy_roll_free(mesh, space);
     msy_vector_fini(&made->compare.fresh);
     msy_vector_fini(&made->compare.fork_tips);
     msy_vector_fini(&made->fetch.in_flight);
@@ -185,7 +181,6 @@ meshsync_status msy_sync_open_channel(struct msy_mesh *mesh, struct msy_channel 
     channel->compare = &made->compare;
     channel->fetch = &made->fetch;
     channel->serve = &made->serve;
-    msy_buf_init(&made->fetch.tips, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
     msy_vector_init(&made->compare.early, mesh->alloc);
     msy_vector_init(&made->compare.pending, mesh->alloc);
     msy_vector_init(&made->serve.served, mesh->alloc);
@@ -209,7 +204,6 @@ void msy_sync_close_channel(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_stream_fini(&made->serve.stream);
     msy_pruned_fini(mesh, &made->serve.pruned);
     msy_pruned_fini(mesh, &made->fetch.pruned);
-    msy_buf_fini(&made->fetch.tips);
     msy_sketching_free(mesh, &made->compare.learn.seeking);
     msy_sketching_free(mesh, &made->compare.show.sketching);
     msy_free(mesh->alloc, made, sizeof *made);
@@ -226,12 +220,10 @@ void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
     channel->vector_known = false;
     channel->fetching = false;
     msy_pruned_fini(mesh, &channel->fetch->pruned);
-    msy_buf_fini(&channel->fetch->tips);
     msy_sketching_free(mesh, &compare->learn.seeking);
     compare->learn = (struct msy_learning){.state = MSY_LEARN_NEW};
     /* Keep `asked`, because the serial numbers of WANT messages must never decrease. */
     *channel->fetch = (struct msy_fetch_channel){.asked = channel->fetch->asked};
-    msy_buf_init(&channel->fetch->tips, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
 }
 
 void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel)
@@ -252,7 +244,6 @@ void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel)
     msy_stream_init(&serve->stream, mesh->alloc);
     msy_pruned_fini(mesh, &serve->pruned);
     serve->credit = 0;
-    serve->told_tips = false;
 }
 
 /* --- timers ----------------------------------------------------------------------------------- */
@@ -268,9 +259,6 @@ static void sync_due_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
     if (msy_timer_expired(mesh, &space->parts_at_ms)) {
         msy_fetch_parallel_due(mesh, space);
     }
-    if (msy_timer_expired(mesh, &space->roll_at_ms)) {
-        msy_roll_due(mesh, space);
-    }
     if (msy_timer_expired(mesh, &space->digest_at_ms)) {
         msy_digest_due(mesh, space);
     }
@@ -284,7 +272,7 @@ static void sync_due_spaces(struct msy_mesh *mesh)
         sync_due_space(mesh, space);
         next_ms = msy_min_u64(next_ms, msy_min_u64(space->wants_at_ms, space->note_at_ms));
         next_ms = msy_min_u64(next_ms, msy_min_u64(space->recheck_at_ms, space->digest_at_ms));
-        next_ms = msy_min_u64(next_ms, msy_min_u64(space->parts_at_ms, space->roll_at_ms));
+        next_ms = msy_min_u64(next_ms, space->parts_at_ms);
     }
     mesh->spaces_at_ms = next_ms;
 }
@@ -353,9 +341,6 @@ const struct msy_subsystem msy_sync_subsystem = {
             [MSY_MESSAGE_PACKED] = sync_on_packed,
             [MSY_MESSAGE_END] = msy_want_on_end,
             [MSY_MESSAGE_PART] = msy_fetch_parallel_on_part,
-            [MSY_MESSAGE_NAMES] = msy_fetch_on_stubs,
-            [MSY_MESSAGE_ROLL] = msy_serve_on_roll,
-            [MSY_MESSAGE_LIVING] = msy_roll_on_answer,
             [MSY_MESSAGE_MEND] = msy_fetch_repair_on_request,
             [MSY_MESSAGE_MENDED] = msy_fetch_repair_on_reply,
             [MSY_MESSAGE_TERMS] = msy_pace_round_on_terms,

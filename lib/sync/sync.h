@@ -11,7 +11,6 @@
 #include "sync/compare_start.h"
 #include "sync/compare_vector_advertise.h"
 #include "sync/compare_vector_delta.h"
-#include "sync/fetch_live_set.h"
 #include "sync/fetch_missing.h"
 #include "sync/pace_announcements.h"
 #include "sync/pace_metered.h"

@@ -43,10 +43,8 @@ enum msy_message_type {
     MSY_MESSAGE_TERMS = 39,
     MSY_MESSAGE_SHARE = 40,
     MSY_MESSAGE_PART = 41,
-    MSY_MESSAGE_FETCH = 42,
-    MSY_MESSAGE_NAMES = 43,
-    MSY_MESSAGE_ROLL = 44,
-    MSY_MESSAGE_LIVING = 45
+    MSY_MESSAGE_FETCH = 42
+    /* Release 0.2 used 43 to 45, with feature bit 17. */
 };
 
 /* Feature bits that a node announces in the handshake. A session may use the features that both
@@ -70,9 +68,9 @@ enum msy_feature {
                                  id. */
     MSY_FEATURE_SPACE_V2 = 16384, /* Spaces of version 2. */
     MSY_FEATURE_TOTALS = 65536,   /* Spaces whose state digest hashes the total of each counter. */
-    MSY_FEATURE_NAMES = 131072,   /* NAMES, ROLL and LIVING, for compacted changes. */
-    MSY_FEATURE_TRIMMED = 262144, /* Changes with dropped or redacted ops. */
-    MSY_FEATURE_REASONS = 4194304 /* An OPEN message that refuses a space carries the current
+    MSY_FEATURE_TRIMMED = 262144, /* Redacted changes, and trimmed ones in MENDED. */
+    MSY_FEATURE_SNAPSHOTS = 524288, /* SNAPSHOT, GET_IMAGE and IMAGE. */
+    MSY_FEATURE_REASONS = 4194304   /* An OPEN message that refuses a space carries the current
                                      reason. */
 };
 
@@ -108,7 +106,7 @@ enum msy_changes_flag {
     /* Each change omits its first MSY_CHANGE_PREFIX_BYTES bytes. The receiver reconstructs these
      * bytes from the id of the channel's space. */
     MSY_CHANGES_SHORT = 8,
-    MSY_CHANGES_TRIMMED = 16 /* The changes may have dropped or redacted ops. Requires
+    MSY_CHANGES_TRIMMED = 16 /* The changes may have redacted ops. Requires
                                 MSY_CHANGES_STREAM. */
 };
 

@@ -10,7 +10,6 @@
 
 #include "wire/message.h"
 #include "wire/message_sketch.h"
-#include "wire/message_stubs.h"
 #include "wire/message_swim.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -309,41 +308,6 @@ static bool again_tally(struct msy_buf *out, meshsync_bytes content)
     return true;
 }
 
-static bool again_names(struct msy_buf *out, meshsync_bytes content)
-{
-    uint32_t channel = 0;
-    meshsync_bytes list;
-    struct msy_cursor at;
-    struct msy_names_run run;
-    if (!msy_message_get_names(content, &channel, &list)) {
-        return false;
-    }
-    must(msy_message_begin_names(out, channel) == MESHSYNC_OK);
-    msy_cursor_init(&at, list);
-    while (msy_names_next(&at, &run)) {
-        size_t start = out->len;
-        must(run.first >= 1 && run.first + run.count <= MSY_SEQ_MAX && run.count <= MSY_NAMES_MAX);
-        must(msy_message_put_run(out, 0, &run.actor, run.first, run.before) == MESHSYNC_OK);
-        for (uint32_t i = 0; i < run.count; i++) {
-            must(msy_message_put_name(
-                     out, 0, start, run.hashes + (size_t)i * MSY_NAMES_HASH_BYTES) == MESHSYNC_OK);
-        }
-    }
-    must(!at.failed && msy_cursor_left(&at) == 0);
-    return true;
-}
-
-static bool again_living(struct msy_buf *out, uint8_t type, meshsync_bytes content)
-{
-    uint64_t channel = 0;
-    meshsync_bytes bytes;
-    if (!msy_message_get_living(content, &channel, &bytes)) {
-        return false;
-    }
-    must(msy_message_put_living(out, type, channel, bytes) == MESHSYNC_OK);
-    return true;
-}
-
 static bool again(struct msy_buf *out, uint8_t type, meshsync_bytes content)
 {
     switch (type) {
@@ -367,9 +331,6 @@ static bool again(struct msy_buf *out, uint8_t type, meshsync_bytes content)
     case MSY_MESSAGE_SINCE: return again_since(out, content);
     case MSY_MESSAGE_SKETCH: return again_sketch(out, content);
     case MSY_MESSAGE_SWAP: return again_swap(out, content);
-    case MSY_MESSAGE_NAMES: return again_names(out, content);
-    case MSY_MESSAGE_ROLL:
-    case MSY_MESSAGE_LIVING: return again_living(out, type, content);
     default: return again_numbers(out, type, content);
     }
 }
@@ -417,7 +378,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     /* The first types by their remainder; those that came later by themselves. */
     uint8_t type =
-        data[0] > MSY_MESSAGE_PACKED && data[0] <= MSY_MESSAGE_LIVING ? data[0] : data[0] % 18;
+        data[0] > MSY_MESSAGE_PACKED && data[0] <= MSY_MESSAGE_FETCH ? data[0] : data[0] % 18;
     meshsync_bytes content = {data + 1, size - 1};
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_buf_init(&out, &alloc, 16 << 20);

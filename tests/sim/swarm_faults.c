@@ -505,7 +505,7 @@ static void trouble_update(struct swarm *swarm, uint32_t node)
     struct world *world = trouble_world(swarm);
     const meshsync_sim_protocol ours = {.size = sizeof ours};
     if (world->counts.forgets > 0 &&
-        (world->sim->nodes[node]->protocol.lacks & MSY_FEATURE_NAMES) != 0) {
+        (world->sim->nodes[node]->protocol.lacks & MSY_FEATURE_SNAPSHOTS) != 0) {
         trouble_speaks(world, node, &ours);
     }
 }

@@ -164,7 +164,7 @@ static void play(uint64_t seed)
     const uint32_t back_at = gone_at + draw(STEPS / 2);
     const uint32_t upgrade_at = seed % 2 == 0 ? STEPS / 2 + draw(STEPS / 2) : STEPS;
     if (old != UINT32_MAX) {
-        install(old, MSY_FEATURE_NAMES);
+        install(old, MSY_FEATURE_SNAPSHOTS);
         old_ones += 1;
     }
     for (uint32_t i = 0; i < STEPS; i++) {

@@ -13,7 +13,6 @@
 
 #include "wire/message.h"
 #include "wire/message_sketch.h"
-#include "wire/message_stubs.h"
 #include "wire/msgpack_check.h"
 
 static struct msy_alloc alloc;
@@ -580,92 +579,6 @@ static void changes_come_back(void **state)
     assert_false(get_changes((meshsync_bytes){head, 9}));
 }
 
-static bool get_names(meshsync_bytes bytes)
-{
-    uint32_t channel = 0;
-    meshsync_bytes list;
-    struct msy_names_run run;
-    struct msy_cursor cursor;
-    if (!msy_message_get_names(bytes, &channel, &list)) {
-        return false;
-    }
-    msy_cursor_init(&cursor, list);
-    while (msy_cursor_left(&cursor) > 0) {
-        assert_true(msy_names_next(&cursor, &run));
-    }
-    return true;
-}
-
-static void names_come_back(void **state)
-{
-    (void)state;
-    const struct msy_tip tips[2] = {tip_of(1, 7), tip_of(2, 1)};
-    uint8_t hashes[3][32];
-    uint32_t channel = 0;
-    meshsync_bytes list;
-    struct msy_names_run run;
-    struct msy_cursor cursor;
-    memset(hashes[0], 10, 32);
-    memset(hashes[1], 11, 32);
-    memset(hashes[2], 12, 32);
-    assert_int_equal(msy_message_begin_names(&buf, 70000), MESHSYNC_OK);
-    assert_false(get_names(content(MSY_MESSAGE_NAMES))); /* Of nothing. */
-    size_t first = buf.len;
-    assert_int_equal(msy_message_put_run(&buf, 0, &tips[0].actor, 7, hashes[0]), MESHSYNC_OK);
-    assert_int_equal(msy_message_put_name(&buf, 0, first, hashes[1]), MESHSYNC_OK);
-    assert_int_equal(msy_message_put_name(&buf, 0, first, hashes[2]), MESHSYNC_OK);
-    assert_int_equal(msy_message_put_run(&buf, 0, &tips[1].actor, 1, hashes[0]), MESHSYNC_OK);
-    meshsync_bytes bytes = content(MSY_MESSAGE_NAMES);
-    assert_true(msy_message_get_names(bytes, &channel, &list));
-    assert_int_equal(channel, 70000);
-    msy_cursor_init(&cursor, list);
-    assert_true(msy_names_next(&cursor, &run));
-    assert_memory_equal(&run.actor, &tips[0].actor, sizeof run.actor);
-    assert_int_equal(run.first, 7);
-    assert_int_equal(run.count, 2);
-    assert_memory_equal(run.before, hashes[0], 32);
-    assert_memory_equal(run.hashes, hashes[1], 64);
-    assert_true(msy_names_next(&cursor, &run));
-    assert_int_equal(run.first, 1);
-    assert_int_equal(run.count, 0);
-    assert_false(msy_names_next(&cursor, &run));
-    must_be_whole(get_names, bytes, MSY_CHANGES_HEAD_BYTES + MSY_NAMES_RUN_BYTES + 65);
-    must_bear_damage(get_names, bytes);
-
-    uint8_t wrong[MSY_CHANGES_HEAD_BYTES + MSY_NAMES_RUN_BYTES] = {0}; /* Number 0, */
-    assert_false(get_names((meshsync_bytes){wrong, sizeof wrong}));
-    msy_put_be64(wrong + 21, 1);
-    assert_true(get_names((meshsync_bytes){wrong, sizeof wrong}));
-    msy_put_be32(wrong + 61, 1); /* and names that are not there, */
-    assert_false(get_names((meshsync_bytes){wrong, sizeof wrong}));
-    msy_put_be32(wrong + 61, UINT32_MAX); /* or more than there may be. */
-    assert_false(get_names((meshsync_bytes){wrong, sizeof wrong}));
-}
-
-static bool get_living(meshsync_bytes bytes)
-{
-    uint64_t channel = 0;
-    meshsync_bytes answer;
-    return msy_message_get_living(bytes, &channel, &answer);
-}
-
-static void roll_calls_come_back(void **state)
-{
-    (void)state;
-    const uint8_t data[40] = {1, 2, 3};
-    uint64_t channel = 0;
-    meshsync_bytes back;
-    assert_int_equal(
-        msy_message_put_living(&buf, MSY_MESSAGE_LIVING, 300, (meshsync_bytes){data, sizeof data}),
-        MESHSYNC_OK);
-    meshsync_bytes bytes = content(MSY_MESSAGE_LIVING);
-    assert_true(msy_message_get_living(bytes, &channel, &back));
-    assert_int_equal(channel, 300);
-    assert_int_equal(back.len, sizeof data);
-    assert_memory_equal(back.data, data, sizeof data);
-    examine(get_living, bytes);
-}
-
 static void greetings_come_back(void **state)
 {
     (void)state;
@@ -783,8 +696,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(words_of_neighbours_come_back, set_up, tear_down),
         cmocka_unit_test_setup_teardown(goodbyes_come_back, set_up, tear_down),
         cmocka_unit_test_setup_teardown(changes_come_back, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(names_come_back, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(roll_calls_come_back, set_up, tear_down),
         cmocka_unit_test_setup_teardown(greetings_come_back, set_up, tear_down),
         cmocka_unit_test_setup_teardown(later_versions_may_say_more, set_up, tear_down),
         cmocka_unit_test_setup_teardown(without_memory_nothing_is_written, set_up, tear_down),

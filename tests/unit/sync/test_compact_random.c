@@ -68,7 +68,7 @@ static void newcomer(struct story *story)
     if (node < story->nodes) {
         story->joined += 1;
         if (story->old && node == story->nodes - 1) {
-            rig.nodes[node].lacks = MSY_FEATURE_NAMES;
+            rig.nodes[node].lacks = MSY_FEATURE_SNAPSHOTS;
             rig_restart(&rig, node);
         }
         rig_join(&rig, node);

@@ -350,7 +350,7 @@ static void an_earlier_version_asks_others(void **state)
     assert_true(rig_settle(&rig, SETTLE_MS));
     rig_forget(&rig, 0);
     assert_true(rig_names(&rig, 0) > 0);
-    rig.nodes[2].lacks = MSY_FEATURE_NAMES;
+    rig.nodes[2].lacks = MSY_FEATURE_SNAPSHOTS;
     rig_restart(&rig, 2);
     rig_break(&rig, 2, 1, true);
     join(2, 0);
