@@ -2,10 +2,12 @@
 /* Runs the replica's background jobs in turn. */
 #include "replica/background.h"
 
+#include "replica/install.h"
 #include "replica/snapshot_seal.h"
 
 static const msy_job_fn background_jobs[MSY_JOB_COUNT] = {
     [MSY_JOB_SNAPSHOT] = msy_seal_work,
+    [MSY_JOB_INSTALL] = msy_install_work,
 };
 
 bool msy_replica_has_work(const struct msy_replica *replica)

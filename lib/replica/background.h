@@ -15,6 +15,7 @@
 /* background.c has a table with the step function of each job. */
 enum msy_job {
     MSY_JOB_SNAPSHOT, /* Computes the image of a snapshot, to sign or adopt it. */
+    MSY_JOB_INSTALL,  /* Installs staged images, and deletes what that leaves behind. */
     MSY_JOB_COUNT
 };
 

@@ -4,6 +4,7 @@
 #include "replica/common.h"
 
 #include "base/dynamic_array.h"
+#include "log/space_copy.h"
 #include "state/state.h"
 
 /* ---- Effects ---- */
@@ -71,10 +72,32 @@ static int space_order(const void *space, const void *number)
 struct msy_space_state *msy_replica_space(struct msy_replica *replica, uint32_t number)
 {
     uint32_t at = 0;
-    return msy_array_find(replica->spaces, replica->spaces_count, sizeof *replica->spaces, &number,
-                          space_order, &at)
-               ? &replica->spaces[at]
-               : NULL;
+    if (msy_array_find(replica->spaces, replica->spaces_count, sizeof *replica->spaces, &number,
+                       space_order, &at)) {
+        return &replica->spaces[at];
+    }
+    if (replica->hidden != NULL && replica->hidden->number == number) {
+        return replica->hidden;
+    }
+    for (; at < replica->spaces_count; at++) { /* Later copies have higher numbers. */
+        if (replica->spaces[at].first == number) {
+            return &replica->spaces[at];
+        }
+    }
+    return NULL;
+}
+
+void msy_replica_init_space(struct msy_replica *replica, const struct msy_space_row_descriptor *row,
+                            uint32_t number, struct msy_space_state *space)
+{
+    memset(space, 0, sizeof *space);
+    space->number = number;
+    space->first = number;
+    space->controls = 1;
+    space->row = *row;
+    msy_vector_init(&space->heads, replica->alloc);
+    msy_vector_init(&space->heads_stored, replica->alloc);
+    space->ahead_hlc = UINT64_MAX; /* Not known yet. */
 }
 
 meshsync_status msy_replica_add_space(struct msy_replica *replica,
@@ -87,13 +110,7 @@ meshsync_status msy_replica_add_space(struct msy_replica *replica,
     }
     struct msy_space_state *made = &replica->spaces[replica->spaces_count];
     replica->spaces_count += 1;
-    memset(made, 0, sizeof *made);
-    made->number = number;
-    made->controls = 1;
-    made->row = *row;
-    msy_vector_init(&made->heads, replica->alloc);
-    msy_vector_init(&made->heads_stored, replica->alloc);
-    made->ahead_hlc = UINT64_MAX; /* Not known yet. */
+    msy_replica_init_space(replica, row, number, made);
     *space = made;
     replica->numbers_dirty = true;
     return MESHSYNC_OK;
@@ -101,8 +118,11 @@ meshsync_status msy_replica_add_space(struct msy_replica *replica,
 
 void msy_replica_space_changed(struct msy_replica *replica, const struct msy_space_state *space)
 {
-    bool other = replica->spaces_changed && replica->space_changed != space->number;
-    replica->space_changed = other ? 0 : space->number;
+    bool other = replica->spaces_changed && replica->space_changed != space->first;
+    if (space->hidden) {
+        return;
+    }
+    replica->space_changed = other ? 0 : space->first;
     replica->spaces_changed = true;
 }
 
@@ -119,9 +139,11 @@ meshsync_status msy_replica_put_row(struct msy_replica *replica,
     }
     if (status == MESHSYNC_OK) {
         msy_space_row_write(&space->row, &row);
-        status = msy_store_put(replica->txn, MSY_TABLE_SPACES,
-                               msy_key_space(key, space->number, MSY_SPACE_ROW_DESCRIPTOR),
-                               msy_buf_bytes(&row), MSY_PUT_ANY);
+        status = msy_store_put(
+            replica->txn, MSY_TABLE_SPACES,
+            msy_key_space(key, space->number,
+                          space->hidden ? MSY_SPACE_ROW_HIDDEN : MSY_SPACE_ROW_DESCRIPTOR),
+            msy_buf_bytes(&row), MSY_PUT_ANY);
         msy_wipe(row.data, row.len);
     }
     msy_buf_fini(&row);

@@ -6,7 +6,10 @@
 
 #include "replica/machine.h"
 
+/* Finds a space by its first number or by the number of a copy. Returns NULL if there is none. */
 struct msy_space_state *msy_replica_space(struct msy_replica *replica, uint32_t number);
+void msy_replica_init_space(struct msy_replica *replica, const struct msy_space_row_descriptor *row,
+                            uint32_t number, struct msy_space_state *space);
 meshsync_status msy_replica_add_space(struct msy_replica *replica,
                                       const struct msy_space_row_descriptor *row, uint32_t number,
                                       struct msy_space_state **space);

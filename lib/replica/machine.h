@@ -72,8 +72,10 @@ struct msy_access_slot {
 };
 
 struct msy_space_state {
-    uint32_t number;
+    uint32_t number; /* Number of the copy. */
+    uint32_t first;  /* First number of the space (log/space_copy.h). */
     struct msy_space_row_descriptor row;
+    bool hidden; /* True for a copy that is being installed. It is not in replica->spaces. */
     bool erased;
     bool admitted; /* True if this device was admitted after the last permission evaluation. */
     bool warned;   /* True if a warning that this device is not admitted has been logged. */
@@ -299,6 +301,8 @@ struct msy_replica {
     uint32_t jobs_due;    /* A bit for each job that has work (replica/background.h). */
     uint32_t job_last;    /* The job that ran last. */
     struct msy_sealing *sealing;       /* State of signing and adopting, or NULL. Owned. */
+    struct msy_install *install;       /* State of installing signed snapshots, or NULL. Owned. */
+    struct msy_space_state *hidden;    /* The copy that `install` is building, or NULL. */
     struct msy_compaction *compaction; /* State of the running compaction, or NULL. Owned. */
     struct msy_erasure *erasure;       /* State of the erasures in progress, or NULL. Owned. */
     uint32_t erased;                   /* Number of values redacted since the store was opened. */

@@ -4,6 +4,7 @@
 #include "replica/replica.h"
 
 #include "base/error.h"
+#include "log/space_copy.h"
 #include "replica/access_update.h"
 #include "replica/common.h"
 #include "replica/compact.h"
@@ -11,6 +12,7 @@
 #include "replica/digest_totals.h"
 #include "replica/drop_space.h"
 #include "replica/erasure.h"
+#include "replica/install.h"
 #include "replica/repair_state.h"
 #include "replica/supersede.h"
 #include "state/state.h"
@@ -140,6 +142,10 @@ static meshsync_status open_space(struct msy_replica *replica, uint32_t number,
     if (status != MESHSYNC_OK) {
         return status;
     }
+    status = msy_space_first(replica->txn, number, &space->first);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     status = msy_history_tips(replica->txn, MSY_TABLE_HEADS, number, &space->heads);
     if (status != MESHSYNC_OK) {
         return status;
@@ -209,6 +215,7 @@ static meshsync_status open_load(struct msy_replica *replica)
     }
     replica->numbers_dirty = false;
     status = status == MESHSYNC_E_END ? msy_sweep_next(replica) : status;
+    status = status == MESHSYNC_OK ? msy_install_open(replica) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -357,6 +364,7 @@ void msy_replica_close(struct msy_replica *replica)
     }
     struct msy_alloc *alloc = replica->alloc;
     msy_repair_drop(replica);
+    msy_install_close(replica);
     for (uint32_t i = 0; i < replica->spaces_count; i++) {
         struct msy_space_state *space = &replica->spaces[i];
         msy_vector_fini(&space->heads);

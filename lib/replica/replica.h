@@ -6,6 +6,9 @@
  * A batch is one store transaction. Effects that report the outcome of a batch are returned only
  * after the transaction is durable. Production, tests and the simulator all run the same state
  * machine.
+ *
+ * Events and effects identify a space by its first number (log/space_copy.h). An event may also
+ * give the number of the current copy.
  */
 #ifndef MSY_REPLICA_REPLICA_H
 #define MSY_REPLICA_REPLICA_H
@@ -15,6 +18,7 @@
 #include "base/metrics.h"
 #include "base/parallel_job.h"
 #include "clock/dot.h"
+#include "log/staging.h"
 #include "secure/identity.h"
 #include "secure/ticket_format.h"
 #include "state/state.h"
@@ -78,7 +82,10 @@ enum msy_replica_event_type {
     MSY_REPLICA_WORK = 15,
     /* A peer holds the signed snapshot of `space` whose encoded certificate is in `bytes`. Answered
      * by RECEIVED, with the result in `offer`. */
-    MSY_REPLICA_OFFER = 16
+    MSY_REPLICA_OFFER = 16,
+    /* Stage rows of an image of `space`. `bytes` is a struct msy_image_batch (log/staging.h).
+     * Answered by RECEIVED, with the result in `staged`. */
+    MSY_REPLICA_IMAGE = 17
 };
 
 /* The result of an OFFER event. */
@@ -157,7 +164,14 @@ enum msy_replica_effect_type {
                                deletions, and `error` has a message. */
     /* The set of signed snapshots that `space` holds has changed, or an attempt to adopt one has
      * ended. */
-    MSY_REPLICA_SNAPSHOTS = 12
+    MSY_REPLICA_SNAPSHOTS = 12,
+    /* An installed copy of `space` has replaced the old one (log/space_copy.h). `lsn_first` holds
+     * the number of the new copy, and `lsn_last` the LSN of the swap. SPACES and SNAPSHOTS
+     * effects follow. */
+    MSY_REPLICA_SWAPPED = 13,
+    /* A complete image of `space` could not be installed, and was deleted. tip.hash is the id of
+     * its certificate, and `staged` is REFUSED, LATER, RESUME or HELD. */
+    MSY_REPLICA_STAGED = 14
 };
 
 struct msy_replica_effect {
@@ -176,7 +190,7 @@ struct msy_replica_effect {
                            effects, see their descriptions above. */
     uint64_t lsn_first; /* See COMMITTED and GUARD. DONE of COMPACT: the next LSN to process. */
     uint64_t lsn_last;
-    uint8_t device[32];                           /* Used by GUARD. */
+    uint8_t device[32];                           /* Used by GUARD, and with MSY_STAGED_REFUSED. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1]; /* Used by GUARD. */
     /* RECEIVED: the number of changes accepted. DONE of COMPACT: the number of changes replaced by
      * stubs. DONE of ERASURE: the number of values redacted since the store was opened. */
@@ -184,7 +198,8 @@ struct msy_replica_effect {
     uint32_t duplicate; /* DONE of COMPACT: the number of changes trimmed. */
     uint32_t pending;   /* DONE of ERASURE: 1 while an erasure waits for administrators. */
     uint32_t rejected;
-    enum msy_offer_result offer; /* RECEIVED of OFFER; 0 if the space does not exist. */
+    enum msy_offer_result offer;   /* RECEIVED of OFFER; 0 if the space does not exist. */
+    enum msy_staged_result staged; /* RECEIVED of IMAGE, STAGED; 0 if the space does not exist. */
     meshsync_error error;
 };
 

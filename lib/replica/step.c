@@ -21,6 +21,7 @@
 #include "replica/drop_space.h"
 #include "replica/erasure.h"
 #include "replica/forks_rebuild.h"
+#include "replica/install.h"
 #include "replica/receive_authenticate.h"
 #include "replica/refusal_note.h"
 #include "replica/repair_state.h"
@@ -151,6 +152,9 @@ static meshsync_status replica_flush(struct msy_replica *replica)
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         status = replica_flush_space(replica, &replica->spaces[i]);
     }
+    if (status == MESHSYNC_OK && replica->hidden != NULL) {
+        status = replica_flush_space(replica, replica->hidden);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -198,8 +202,8 @@ static meshsync_status replica_refuse_clock(struct msy_replica *replica,
 static bool replica_receives(const struct msy_replica_event *event)
 {
     return event->type == MSY_REPLICA_CHANGES || event->type == MSY_REPLICA_OFFER ||
-           event->type == MSY_REPLICA_STUBS || event->type == MSY_REPLICA_SUPERSEDED ||
-           event->type == MSY_REPLICA_RECONCILED;
+           event->type == MSY_REPLICA_IMAGE || event->type == MSY_REPLICA_STUBS ||
+           event->type == MSY_REPLICA_SUPERSEDED || event->type == MSY_REPLICA_RECONCILED;
 }
 
 static meshsync_status replica_no_space(struct msy_replica *replica,
@@ -291,6 +295,9 @@ static meshsync_status replica_event(struct msy_replica *replica,
     case MSY_REPLICA_WORK: return msy_background_step(replica, &events[0]);
     case MSY_REPLICA_OFFER:
         return open && !space->row.left ? msy_seal_offer(replica, space, &events[0])
+                                        : replica_no_space(replica, events, 1);
+    case MSY_REPLICA_IMAGE:
+        return open && !space->row.left ? msy_install_stage(replica, space, &events[0])
                                         : replica_no_space(replica, events, 1);
     case MSY_REPLICA_ERASURE:
         return open ? msy_erasure_event(replica, space, &events[0])
@@ -511,6 +518,17 @@ static meshsync_status replica_run(struct msy_replica *replica,
     return replica_emit_committed(replica, lsn_before);
 }
 
+/* Replaces the numbers of copies, with which the handlers work, by first numbers. */
+static void replica_name_spaces(struct msy_replica *replica, struct msy_replica_effects *effects)
+{
+    for (uint32_t i = 0; i < effects->count; i++) {
+        const uint32_t number = effects->items[i].space;
+        const struct msy_space_state *space =
+            number != 0 ? msy_replica_space(replica, number) : NULL;
+        effects->items[i].space = space != NULL ? space->first : number;
+    }
+}
+
 meshsync_status msy_replica_step(struct msy_replica *replica,
                                  const struct msy_replica_event *events, uint32_t count,
                                  uint64_t now_ms, msy_replica_early_fn early, void *user,
@@ -537,6 +555,8 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
         msy_store_use_reserve(replica->txn);
     }
     status = replica_run(replica, events, count, &wrote);
+    replica_name_spaces(replica, &replica->early);
+    replica_name_spaces(replica, effects);
     if (msy_assert_failures() != replica->assertions) {
         /* After a failed assertion, memory cannot be trusted, so write nothing and report no
          * effects. */

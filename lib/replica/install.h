@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Installs signed snapshots that this node cannot compute from its own changes. */
+#ifndef MSY_REPLICA_INSTALL_H
+#define MSY_REPLICA_INSTALL_H
+
+#include "replica/machine.h"
+
+/* Handles an IMAGE event. */
+meshsync_status msy_install_stage(struct msy_replica *replica, struct msy_space_state *space,
+                                  const struct msy_replica_event *event);
+/* The step function of MSY_JOB_INSTALL. */
+meshsync_status msy_install_work(struct msy_replica *replica, const struct msy_replica_event *event,
+                                 bool *more);
+/* Requests the job if the store shows unfinished work. Writes nothing. */
+meshsync_status msy_install_open(struct msy_replica *replica);
+void msy_install_close(struct msy_replica *replica);
+
+#endif
