@@ -11,6 +11,7 @@
 #include "leaf/control.h"
 #include "leaf/leaf.h"
 #include "leaf/path_history.h"
+#include "log/space_copy.h"
 #include "secure/ticket_format.h"
 #include "wire/msgpack_check.h"
 
@@ -270,11 +271,7 @@ static meshsync_status access_see_member(void *user, const struct access_value *
 meshsync_status msy_access_row(struct msy_store_txn *txn, uint32_t space,
                                struct msy_space_row_descriptor *row)
 {
-    uint8_t key[5];
-    meshsync_bytes value;
-    meshsync_status status = msy_store_get(
-        txn, MSY_TABLE_SPACES, msy_key_space(key, space, MSY_SPACE_ROW_DESCRIPTOR), &value);
-    return status == MESHSYNC_OK ? msy_space_row_read(value, row) : status;
+    return msy_space_descriptor(txn, space, row);
 }
 
 /* Determines a device's access from its member records alone, ignoring grants and revocations. */

@@ -178,6 +178,8 @@ static void writer_perform_one(struct msy_writer *writer, const struct msy_repli
         msy_compact_recheck(node, effect->space);
         msy_progress_signal(&node->progress, MSY_PROGRESS_COMMITS);
         break;
+    case MSY_REPLICA_SWAPPED:
+    case MSY_REPLICA_STAGED:
     case MSY_REPLICA_COMMITTED:
     case MSY_REPLICA_MISSING: break;
     case MSY_REPLICA_HELD:

@@ -87,6 +87,8 @@ static void writer_perform(struct msy_sim_node *node, const struct msy_replica_e
     case MSY_REPLICA_MISSING: sim->stats.missing += 1; break;
     case MSY_REPLICA_SPACES:
     case MSY_REPLICA_SNAPSHOTS:
+    case MSY_REPLICA_SWAPPED:
+    case MSY_REPLICA_STAGED:
     case MSY_REPLICA_HELD: break;
     case MSY_REPLICA_AHEAD:
         if (msy_couple_lacking(node->mesh, effect->space, &effect->tip)) {
