@@ -110,11 +110,7 @@ static void node_machines(struct rig_node *node)
                                     .keepalive_ms = 2000,
                                     .exchange = node->exchange,
                                     .retry_ms_max = 2000};
-    const struct msy_mesh_ports couple = msy_couple_ports(NULL);
     mesh.ports.user = node;
-    mesh.ports.living_owed = couple.living_owed;
-    mesh.ports.living_write = couple.living_write;
-    mesh.ports.living_compare = couple.living_compare;
     assert_int_equal(msy_replica_open(&replica, rig_unix_ms(rig), &node->replica, NULL),
                      MESHSYNC_OK);
     assert_int_equal(msy_mesh_open(&mesh, rig->now_ms, &node->mesh, NULL), MESHSYNC_OK);

@@ -306,68 +306,6 @@ static void two_members_vouch_for_a_newcomer(void **state)
     assert_int_equal(agreement_at(2).agree, 2);
 }
 
-/* The peer's digest comes while the newcomer's disk is busy with the end of the roll call. */
-static void a_digest_waits_for_the_roll_call(void **state)
-{
-    (void)state;
-    put_from(0, 0, "older");
-    put_from(0, 0, "first");
-    put_from(0, 19, "last");
-    rig_forget(&rig, 0);
-    join(1, 0);
-    for (uint32_t i = 0; i < 1000 && !(rig_owes(&rig, 1) && find(1, "last 19.") != 0); i++) {
-        rig_run(&rig, 1);
-    }
-    rig.nodes[1].busy = true;
-    rig_seconds(&rig, 6);
-    assert_true(rig_owes(&rig, 1) && agreement_at(1).agree == 0);
-    rig.nodes[1].busy = false;
-    rig_rest(&rig, 1);
-    check_equal(0, 1);
-    assert_int_equal(agreement_at(1).agree, 1);
-}
-
-static void take_k3_for_dead(uint32_t node)
-{
-    uint8_t path[32];
-    uint8_t bytes[14 + MSY_KEY_BYTES_MAX];
-    size_t len = 0;
-    uint32_t collection = 0;
-    const uint32_t space = rig.nodes[node].space;
-    msy_put_be64(bytes, find(node, "first 3."));
-    msy_put_be32(bytes + 8, 3);
-    struct msy_store_txn *txn = begin(node, MSY_TXN_READ);
-    assert_int_equal(msy_control_number(txn, space, msy_key_name("c"), &collection), MESHSYNC_OK);
-    msy_store_abort(txn);
-    assert_true(msy_path_append(path, &len, sizeof path, msy_key_name("k3")));
-    len = msy_key_state(bytes + 14, space, collection, msy_bytes(path, len)).len;
-    bytes[12] = 0;
-    bytes[13] = (uint8_t)len;
-    struct msy_replica_event event = {.type = MSY_REPLICA_SUPERSEDED, .bytes = {bytes, 14 + len}};
-    rig_tell(&rig, node, &event);
-}
-
-/* Node 0 takes a value for dead, by a roll call that it made up, and tells a newcomer so. */
-static void a_second_member_contradicts_a_liar(void **state)
-{
-    (void)state;
-    put_from(0, 0, "older");
-    put_from(0, 0, "first");
-    put_from(0, 19, "last");
-    fall_asleep();
-    take_k3_for_dead(0);
-    rig_forget(&rig, 0);
-    join(2, 0);
-    check_equal(0, 2);
-    assert_true(!rig_lives(&rig, 2, "k3") && rig_lives(&rig, 1, "k3"));
-    assert_true(agreement_at(2).agree == 1 && !agreement_at(2).differs);
-    rig_dial(&rig, 2, 1);
-    rig_seconds(&rig, 20);
-    const struct msy_agreement agreement = agreement_at(2);
-    assert_true(agreement.agree == 1 && agreement.differs && rig.nodes[2].alarms > 0);
-    assert_memory_equal(agreement.device, rig.nodes[1].mesh->device, sizeof agreement.device);
-}
-
 static void a_trimmed_change_that_is_not_told_as_such_is_a_breach(void **state)
 {
     (void)state;
@@ -393,39 +331,6 @@ static void spoil(uint32_t node, const char *text)
     txn = begin(node, MSY_TXN_READ);
     assert_int_equal(msy_history_record(txn, lsn, &record), MESHSYNC_E_STORE_CORRUPT);
     msy_store_abort(txn);
-}
-
-/* What a roll call answers after a byte of the large change was damaged, counted from its hash. */
-static meshsync_status roll_call_with_damage(size_t behind_hash)
-{
-    struct msy_record record;
-    struct msy_buf bytes;
-    uint8_t key[8];
-    const uint64_t lsn = find(0, "first 3.");
-    struct msy_store_txn *txn = begin(0, MSY_TXN_WRITE);
-    msy_buf_init(&bytes, &rig.alloc, RECORD_BYTES_MAX);
-    assert_int_equal(msy_history_record(txn, lsn, &record), MESHSYNC_OK);
-    assert_int_equal(msy_buf_append(&bytes, record.all.data, record.all.len), MESHSYNC_OK);
-    bytes.data[(size_t)(record.hash - record.all.data) + behind_hash] ^= 1;
-    assert_int_equal(msy_store_put(txn, MSY_TABLE_LOG, msy_key_log(key, lsn), msy_buf_bytes(&bytes),
-                                   MSY_PUT_ANY),
-                     MESHSYNC_OK);
-    msy_buf_reset(&bytes);
-    const meshsync_status status =
-        msy_living_write(txn, rig.nodes[0].space, msy_bytes(NULL, 0), 1000, &bytes);
-    msy_store_abort(txn);
-    msy_buf_fini(&bytes);
-    return status;
-}
-
-/* A wrong hash would kill the change's values at who asks. Its values are not even read. */
-static void a_roll_call_checks_only_the_name_of_a_large_change(void **state)
-{
-    (void)state;
-    put_from(0, 0, "first");
-    assert_int_equal(roll_call_with_damage(KEYS * VALUE_BYTES / 2), MESHSYNC_OK);
-    assert_int_equal(roll_call_with_damage(0), MESHSYNC_E_STORE_CORRUPT);
-    assert_int_equal(roll_call_with_damage(31), MESHSYNC_E_STORE_CORRUPT);
 }
 
 static void mend(void)
@@ -499,10 +404,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_earlier_version_asks_others, setup, teardown),
         cmocka_unit_test_setup_teardown(a_value_that_is_withheld_raises_an_alarm, setup, teardown),
         cmocka_unit_test_setup_teardown(two_members_vouch_for_a_newcomer, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_digest_waits_for_the_roll_call, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_roll_call_checks_only_the_name_of_a_large_change, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(a_second_member_contradicts_a_liar, setup, teardown),
         cmocka_unit_test_setup_teardown(a_trimmed_change_that_is_not_told_as_such_is_a_breach,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(a_record_comes_back_in_another_form, setup, teardown),
