@@ -97,8 +97,9 @@ static const char create_details[] =
 static const char upgrade_details[] =
     "Only the founder can upgrade a space, and becomes its administrator. Data,\n"
     "members and permissions are preserved. The upgrade cannot be reversed and does\n"
-    "not create a recovery key. Nodes whose meshnode lacks the 'space upgrade'\n"
-    "command receive no more data until they are updated. See docs/guides/access.md.\n";
+    "not create a recovery key. Version 2 needs release 0.2 and version 3 needs\n"
+    "release 0.3. Nodes of an earlier release receive no more data until they are\n"
+    "updated. See docs/guides/access.md.\n";
 
 static const char compact_details[] =
     "The freed space is reused for new data. Current values and tagged versions are\n"
@@ -182,9 +183,10 @@ static const struct cli_command commands[] = {
     {"space compact", "NAME", "Discard obsolete history to free disk space", compact_details,
      CLI_BIT(CLI_OPT_KEEP_SPAN) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES | CLI_LONG_RUNNING, 1, 1,
      cmd_space_compact},
-    {"space upgrade", "NAME", "Upgrade a space to version 2, which can revoke devices",
-     upgrade_details, CLI_BIT(CLI_OPT_UPGRADE_ANYWAY) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES, 1, 1,
-     cmd_space_upgrade},
+    {"space upgrade", "NAME", "Upgrade a space to version 2 (revocation) or 3 (signers)",
+     upgrade_details,
+     CLI_BIT(CLI_OPT_UPGRADE_VERSION) | CLI_BIT(CLI_OPT_UPGRADE_ANYWAY) | CLI_BIT(CLI_OPT_DRY_RUN),
+     CLI_WRITES, 1, 1, cmd_space_upgrade},
     {"space invite", "NAME", "Print a ticket: a secret that lets its holder join", invite_details,
      CLI_BIT(CLI_OPT_EXPIRES) | CLI_BIT(CLI_OPT_ROLE) | CLI_BIT(CLI_OPT_USES) |
          CLI_BIT(CLI_OPT_MINE) | CLI_BIT(CLI_OPT_INVITES) | CLI_BIT(CLI_OPT_WITHDRAW),

@@ -56,6 +56,7 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
                         "create the node even if an earlier one was lost, its disk is missing, or "
                         "the file system is remote",
                         0},
+    [CLI_OPT_UPGRADE_VERSION] = {"version", "N", "the new space version: 2 (default) or 3", 0},
     [CLI_OPT_UPGRADE_ANYWAY] = {"anyway", NULL,
                                 "upgrade even if some members run a release that is too old", 0},
     [CLI_OPT_RATE] = {"rate", "BYTES", "send at most BYTES of changes per second in total", 0},

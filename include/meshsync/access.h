@@ -191,7 +191,7 @@ meshsync_space_create_with(meshsync_node *node, const char *name, const meshsync
 
 /** Whether meshsync_space_upgrade() checks the releases of connected members. */
 typedef enum meshsync_upgrade {
-    MESHSYNC_UPGRADE_IF_READY = 0, /**< Fail if a connected member does not support version 2; see
+    MESHSYNC_UPGRADE_IF_READY = 0, /**< Fail if a connected member does not support the version; see
                                         meshsync_peer_info.space_version. */
     MESHSYNC_UPGRADE_ANYWAY = 1    /**< Upgrade without checking. */
 } meshsync_upgrade;
@@ -206,7 +206,7 @@ typedef enum meshsync_upgrade {
  *
  * Let all members sync once before you revoke the first device. docs/guides/access.md explains why.
  *
- * @retval MESHSYNC_OK         The space was upgraded, or already had version 2.
+ * @retval MESHSYNC_OK         The space was upgraded, or already had version 2 or 3.
  * @retval MESHSYNC_E_REFUSED  This device is not the founder.
  * @retval MESHSYNC_E_STATE    A connected member, which @p error names, does not support version 2,
  *                             or this node has left the space.
@@ -216,6 +216,26 @@ typedef enum meshsync_upgrade {
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_upgrade(meshsync_space *space,
                                                                        meshsync_upgrade when,
                                                                        meshsync_error *error);
+
+/**
+ * Upgrade a space to @p version, which is 2 or 3, under the rules of meshsync_space_upgrade().
+ *
+ * Version 3 adds named signers (MESHSYNC_ACTION_SIGN), and lets compaction discard the increments
+ * of counters. Nodes of releases before 0.3 cannot join such a space, receive no more data from it,
+ * and cannot open a store that contains it.
+ *
+ * @retval MESHSYNC_OK         The space was upgraded, or already had at least that version.
+ * @retval MESHSYNC_E_INVALID  @p version is not 2 or 3.
+ * @retval MESHSYNC_E_REFUSED  This device is not the founder.
+ * @retval MESHSYNC_E_STATE    A connected member, which @p error names, does not support the
+ *                             version, or this node has left the space.
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_upgrade_to(meshsync_space *space,
+                                                                          uint64_t version,
+                                                                          meshsync_upgrade when,
+                                                                          meshsync_error *error);
 
 /* ---- Access decisions ---- */
 

@@ -42,7 +42,7 @@ typedef struct meshsync_space_info {
     uint64_t readable_ms;                    /**< Earliest time at which this node can read past
                                                   versions, in Unix milliseconds, or 0 if all are
                                                   readable. See compact.h. */
-    uint64_t space_version;                  /**< The space version: 1, or 2 for a space with
+    uint64_t space_version;                  /**< The space version: 1, or 2 or 3 for a space with
                                                   administrators. See access.h. */
 } meshsync_space_info;
 

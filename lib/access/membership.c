@@ -212,7 +212,7 @@ struct access_eval {
 static meshsync_status access_claim(struct access_eval *eval, const struct msy_join_claim *claim,
                                     uint64_t member_lsn)
 {
-    const bool is_v2 = eval->row.version == 2;
+    const bool is_v2 = eval->row.version >= 2;
     struct access_invitation invite = {.at_ms = claim->at_ms, .is_v2 = is_v2};
     enum msy_access_why why = MSY_ACCESS_UNINVITED;
     meshsync_status status = (is_v2 ? access_all : access_ever)(
@@ -251,7 +251,7 @@ static meshsync_status access_see_member(void *user, const struct access_value *
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_control_timestamp(eval->txn, value->lsn, &hlc);
-    if (status == MESHSYNC_OK && (value->past || eval->row.version == 2)) {
+    if (status == MESHSYNC_OK && (value->past || eval->row.version >= 2)) {
         status = msy_access_author(eval->txn, eval->space, value->lsn, author, &at_ms);
         if (status == MESHSYNC_OK && memcmp(author, eval->device, sizeof author) != 0) {
             return MESHSYNC_OK; /* Only a member record written by the device itself is valid. */
@@ -284,7 +284,7 @@ static meshsync_status access_records(struct access_eval *eval)
             .member = true, .actions = MSY_ACTIONS_ALL, .level = 1, .why = MSY_ACCESS_FOUNDER};
         return MESHSYNC_OK;
     }
-    return (eval->row.version == 2 ? access_all : access_ever)(
+    return (eval->row.version >= 2 ? access_all : access_ever)(
         eval->txn, eval->space, "member", eval->device, access_see_member, eval);
 }
 
@@ -316,7 +316,7 @@ meshsync_status msy_access_may_by(struct msy_store_txn *txn, uint32_t space,
     *access = (struct msy_access){.why = MSY_ACCESS_STRANGER};
     msy_alloc_init(&alloc, NULL, NULL, 0);
     meshsync_status status = msy_access_row(txn, space, &records.row);
-    if (status == MESHSYNC_OK && records.row.version == 2 && perms == NULL) {
+    if (status == MESHSYNC_OK && records.row.version >= 2 && perms == NULL) {
         status = msy_perms_new(&alloc, txn, space, verified, NULL, &made);
         perms = made;
     }
@@ -365,7 +365,7 @@ meshsync_status msy_access_accepts(struct msy_store_txn *txn, uint32_t space,
         .txn = txn, .space = space, .device = device, .verified = verified, .access = &access};
     *admits = false;
     meshsync_status status = msy_access_row(txn, space, &records.row);
-    const bool is_v2 = records.row.version == 2;
+    const bool is_v2 = records.row.version >= 2;
     if (status == MESHSYNC_OK) {
         status = access_records(&records);
         *admits = access.member;
@@ -473,7 +473,7 @@ meshsync_status msy_access_next(struct msy_store_txn *txn, uint32_t space, uint8
     uint8_t founder[32];
     uint8_t after[32];
     meshsync_status status = msy_access_row(txn, space, &row);
-    const bool is_v2 = status == MESHSYNC_OK && row.version == 2;
+    const bool is_v2 = status == MESHSYNC_OK && row.version >= 2;
     memcpy(founder, row.founder, sizeof founder);
     msy_wipe(&row, sizeof row);
     if (status != MESHSYNC_OK) {
@@ -539,7 +539,7 @@ static meshsync_status access_see_terms(void *user, const struct access_value *v
     }
     msy_terms_nonce(terms, nonce);
     if (memcmp(nonce, founding->nonce, sizeof nonce) == 0 && msy_terms_read(terms, &found->terms)) {
-        found->version = 2;
+        found->version = found->terms.version3 ? 3 : 2;
         *stop = true;
     }
     return MESHSYNC_OK;
@@ -577,12 +577,28 @@ static meshsync_status access_see_upgrade(void *user, const struct access_value 
     return status;
 }
 
-meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
-                                    const uint8_t founder[32], bool *upgraded)
+struct access_version {
+    struct access_upgrade upgrade;
+    uint32_t *version;
+};
+
+static meshsync_status access_see_version(void *user, const struct access_value *value, bool *stop)
 {
-    struct access_upgrade at = {txn, space, founder, upgraded};
-    *upgraded = false;
-    return access_all(txn, space, "upgrade", NULL, access_see_upgrade, &at);
+    struct access_version *at = (struct access_version *)user;
+    const uint32_t version = msy_control_upgrade_version(value->array);
+    const meshsync_status status = access_see_upgrade(&at->upgrade, value, stop);
+    *at->version = *stop && version > *at->version ? version : *at->version;
+    *stop = false;
+    return status;
+}
+
+meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
+                                    const uint8_t founder[32], uint32_t *version)
+{
+    bool upgraded = false;
+    struct access_version at = {{txn, space, founder, &upgraded}, version};
+    *version = 0;
+    return access_all(txn, space, "upgrade", NULL, access_see_version, &at);
 }
 
 struct access_totals {
@@ -632,7 +648,7 @@ meshsync_status msy_access_totals(struct msy_store_txn *txn, uint32_t space, msy
                                .user = user};
     *totals = false;
     meshsync_status status = msy_access_row(txn, space, &row);
-    if (status == MESHSYNC_OK && row.version == 2) {
+    if (status == MESHSYNC_OK && row.version >= 2) {
         memcpy(at.founding.nonce, row.nonce, sizeof at.founding.nonce);
         status = access_all(txn, space, "genesis", NULL, access_see_terms_totals, &at);
         if (status == MESHSYNC_OK && !*totals) {

@@ -100,10 +100,10 @@ struct msy_access_terms {
 };
 meshsync_status msy_access_terms(struct msy_store_txn *txn, uint32_t space,
                                  struct msy_access_terms *found);
-/* Checks whether the founder upgraded a version 1 space to version 2. The upgrade stays in effect
- * even if its record was later overwritten or deleted. */
+/* Gets the highest version to which the founder upgraded the space, or 0 for none. An upgrade stays
+ * in effect even if its record was later overwritten or deleted. */
 meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
-                                    const uint8_t founder[32], bool *upgraded);
+                                    const uint8_t founder[32], uint32_t *version);
 /* Checks whether the space's digests hash each counter's total instead of its increments
  * (replica/digest_totals.h). This format is chosen when the space is created or upgraded. If `has`
  * is not NULL, only the changes for which it returns true are considered. */

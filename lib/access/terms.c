@@ -5,7 +5,8 @@
 #include "secure/crypto.h"
 #include "wire/msgpack_check.h"
 
-enum { TERMS_VERSION = 1, TERMS_ELEMENTS = 5, TERMS_TOTALS = 1, TERMS_LENIENT = 2 };
+enum { TERMS_VERSION = 1, TERMS_ELEMENTS = 5 };
+enum { TERMS_TOTALS = 1, TERMS_LENIENT = 2, TERMS_SPACE_V3 = 8 };
 
 /* Encodes [1, recovery key or nil, sealed, old keys, random, compactable, flags]. */
 meshsync_status msy_terms_write(const struct msy_terms *terms,
@@ -22,7 +23,8 @@ meshsync_status msy_terms_write(const struct msy_terms *terms,
     (void)msy_mp_put_bin(out, msy_bytes(random, MSY_TERMS_RANDOM_BYTES));
     (void)msy_mp_put_uint(out, terms->compactable ? 1 : 0);
     (void)msy_mp_put_uint(out, (terms->totals ? TERMS_TOTALS : 0U) |
-                                   (terms->lenient ? TERMS_LENIENT : 0U));
+                                   (terms->lenient ? TERMS_LENIENT : 0U) |
+                                   (terms->version3 ? TERMS_SPACE_V3 : 0U));
     return msy_buf_end(out, start);
 }
 
@@ -60,5 +62,6 @@ bool msy_terms_read(meshsync_bytes bytes, struct msy_terms *terms)
     const bool flagged = count > TERMS_ELEMENTS + 1 && msy_mp_uint(&cursor, &flags);
     terms->totals = flagged && (flags & TERMS_TOTALS) != 0;
     terms->lenient = flagged && (flags & TERMS_LENIENT) != 0;
+    terms->version3 = flagged && (flags & TERMS_SPACE_V3) != 0;
     return true;
 }

@@ -10,6 +10,9 @@
 
 #include "base/buf.h"
 
+/* Version 2 adds administrators. Version 3 adds named signers and folded counters. */
+enum { MSY_SPACE_VERSION_DEFAULT = 2, MSY_SPACE_VERSION_MAX = 3 };
+
 enum { MSY_TERMS_NONCE_BYTES = 16, MSY_TERMS_RANDOM_BYTES = 16 };
 
 struct msy_terms {
@@ -20,6 +23,7 @@ struct msy_terms {
     bool totals;          /* True if digests hash counter totals instead of individual
                              increments. */
     bool lenient;         /* True if any device with all permissions may change policies. */
+    bool version3;        /* True if the space is created with version 3. */
 };
 
 /* Appends the encoded terms to `out`. */

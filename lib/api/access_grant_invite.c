@@ -75,6 +75,12 @@ meshsync_status meshsync_space_create_with(meshsync_node *node, const char *name
 meshsync_status meshsync_space_upgrade(meshsync_space *space, meshsync_upgrade when,
                                        meshsync_error *error)
 {
+    return meshsync_space_upgrade_to(space, 2, when, error);
+}
+
+meshsync_status meshsync_space_upgrade_to(meshsync_space *space, uint64_t version,
+                                          meshsync_upgrade when, meshsync_error *error)
+{
     meshsync_error inner;
     meshsync_space *own = NULL;
     meshsync_status status = msy_check_space(space, &own, error); /* Report a bad handle first. */
@@ -83,13 +89,18 @@ meshsync_status meshsync_space_upgrade(meshsync_space *space, meshsync_upgrade w
         status = msy_fail(error, MESHSYNC_E_INVALID, "when: %d is neither IF_READY nor ANYWAY",
                           (int)when);
     }
+    if (status == MESHSYNC_OK && (version < 2 || version > MSY_SPACE_VERSION_MAX)) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "version: %llu is not 2 or 3",
+                          (unsigned long long)version);
+    }
     if (status == MESHSYNC_OK) {
         status = decide_enter(&space, error);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_upgrade_space(space, when == MESHSYNC_UPGRADE_ANYWAY, msy_check_inner(&inner));
+    status = msy_upgrade_space(space, (uint32_t)version, when == MESHSYNC_UPGRADE_ANYWAY,
+                               msy_check_inner(&inner));
     return decide_leave(space->node, status, &inner, error);
 }
 

@@ -186,6 +186,19 @@ bool msy_control_needs_v2(meshsync_bytes path, meshsync_bytes payload)
     return msy_mp_array(&cursor, &count) && msy_mp_uint(&cursor, &version) && version > 1;
 }
 
+uint32_t msy_control_upgrade_version(meshsync_bytes array)
+{
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    uint64_t format = 0;
+    uint64_t version = 0;
+    msy_cursor_init(&cursor, array);
+    return msy_mp_array(&cursor, &count) && count >= 2 && msy_mp_uint(&cursor, &format) &&
+                   msy_mp_uint(&cursor, &version) && version == 3
+               ? 3
+               : 2;
+}
+
 meshsync_status msy_control_header(const struct msy_record *record,
                                    struct msy_change_header *header)
 {

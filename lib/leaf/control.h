@@ -68,6 +68,9 @@ bool msy_control_is_exempt(meshsync_bytes collection, meshsync_bytes path);
  * records are "access", "upgrade" and version 2 invitations. `payload` is the encoded value of the
  * op. */
 bool msy_control_needs_v2(meshsync_bytes path, meshsync_bytes payload);
+/* Returns the space version, 2 or 3, that an upgrade record selects. It is also the version of the
+ * change that holds the record, so that a release which lacks that version cannot apply it. */
+uint32_t msy_control_upgrade_version(meshsync_bytes array);
 /* Parses the change header of a log record. Returns E_STORE_CORRUPT if it does not match the
  * record's hash. */
 meshsync_status msy_control_header(const struct msy_record *record,

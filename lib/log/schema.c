@@ -7,8 +7,9 @@ enum {
     DESCRIPTOR_VERSION = 1,
     DESCRIPTOR_JOINING = 1,
     DESCRIPTOR_LEFT = 2,
-    DESCRIPTOR_SPACE_V2 = 4, /* The space has version 2. */
+    DESCRIPTOR_SPACE_V2 = 4, /* The space has version 2 or later. */
     DESCRIPTOR_TOTALS = 8,
+    DESCRIPTOR_SPACE_V3 = 16,
     RECORD_VERSION_MIN = 1
 };
 
@@ -17,7 +18,8 @@ void msy_space_row_write(const struct msy_space_row_descriptor *row, struct msy_
     /* The caller allocates enough capacity for the largest row, so no append can fail. */
     uint8_t flags =
         (uint8_t)((row->joining ? DESCRIPTOR_JOINING : 0) | (row->left ? DESCRIPTOR_LEFT : 0) |
-                  (row->version == 2 ? DESCRIPTOR_SPACE_V2 : 0) |
+                  (row->version >= 2 ? DESCRIPTOR_SPACE_V2 : 0) |
+                  (row->version >= 3 ? DESCRIPTOR_SPACE_V3 : 0) |
                   (row->totals ? DESCRIPTOR_TOTALS : 0));
     size_t name_len = strlen(row->name);
     (void)msy_buf_append_u8(out, DESCRIPTOR_VERSION);
@@ -56,7 +58,9 @@ meshsync_status msy_space_row_read(meshsync_bytes value, struct msy_space_row_de
     row->joining = (flags & DESCRIPTOR_JOINING) != 0;
     row->left = (flags & DESCRIPTOR_LEFT) != 0;
     row->totals = (flags & DESCRIPTOR_TOTALS) != 0;
-    row->version = (flags & DESCRIPTOR_SPACE_V2) != 0 ? 2 : 1;
+    row->version = (flags & DESCRIPTOR_SPACE_V3) != 0   ? 3
+                   : (flags & DESCRIPTOR_SPACE_V2) != 0 ? 2
+                                                        : 1;
     return cursor.failed ? MESHSYNC_E_STORE_CORRUPT : MESHSYNC_OK;
 }
 

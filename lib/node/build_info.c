@@ -9,12 +9,13 @@
 
 #include <uv.h>
 
+#include "access/terms.h"
 #include "secure/crypto.h"
 #include "store/store.h"
 #include "wire/change.h"
 #include "wire/msgpack_check.h"
 
-enum { BUILD_SPACE_VERSION = 2, BUILD_PROTOCOL = 1 };
+enum { BUILD_PROTOCOL = 1 };
 
 static pthread_once_t build_once = PTHREAD_ONCE_INIT;
 static char build_text[512];
@@ -32,7 +33,7 @@ static void build_compose(void)
                    ",\"store_format\":%d,\"change_format\":%d,\"space_version\":%d,\"protocol\":%d"
                    ",\"libuv\":\"%s\",\"lmdb\":\"%d.%d.%d\""
                    ",\"libsodium\":\"%s\",\"msgpack_c\":\"%s\"}",
-                   MSY_SCHEMA_VERSION_MAX, MSY_CHANGE_VERSION_MAX, BUILD_SPACE_VERSION,
+                   MSY_SCHEMA_VERSION_MAX, MSY_CHANGE_VERSION_MAX, MSY_SPACE_VERSION_MAX,
                    BUILD_PROTOCOL, uv_version_string(), major, minor, patch, msy_crypto_library(),
                    msy_mp_library());
 }

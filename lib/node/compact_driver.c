@@ -54,7 +54,7 @@ meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn 
     bool known = true;
     bool allowed = true;
     meshsync_status status = msy_access_row(txn, space->number, &row);
-    const bool version2 = status == MESHSYNC_OK && row.version == 2;
+    const bool version2 = status == MESHSYNC_OK && row.version >= 2;
     msy_wipe(&row, sizeof row); /* The row may contain a ticket's secret. */
     if (version2) {
         status = msy_checkpoint_allowed(txn, space->number, &known, &allowed);

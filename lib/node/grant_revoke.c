@@ -209,7 +209,7 @@ static meshsync_status decide_open(struct decide *decide, meshsync_space *space,
         return status;
     }
     status = msy_access_row(decide->txn, space->number, &row);
-    const bool version2 = row.version == 2;
+    const bool version2 = row.version >= 2;
     msy_wipe(&row, sizeof row);
     return status == MESHSYNC_OK && !version2 ? decide_refuse_version(decide) : status;
 }

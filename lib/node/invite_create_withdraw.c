@@ -31,7 +31,7 @@ static meshsync_status invites_read_facts(meshsync_space *space, struct msy_stor
     struct msy_access access;
     memset(facts, 0, sizeof *facts);
     meshsync_status status = msy_access_row(txn, space->number, &facts->row);
-    if (status == MESHSYNC_OK && facts->row.version == 2) {
+    if (status == MESHSYNC_OK && facts->row.version >= 2) {
         status = msy_spaces_may(space->node, txn, space->number, space->node->id, &access);
         facts->now = (struct msy_rules_answer){
             .member = access.member, .actions = access.actions, .level = access.level};
@@ -62,7 +62,7 @@ static meshsync_status invites_read(meshsync_space *space, struct invites_facts 
 static meshsync_status invites_check(const meshsync_space *space, const struct invites_facts *facts,
                                      const struct msy_invite_spec *spec, meshsync_error *error)
 {
-    if (facts->row.version != 2) {
+    if (facts->row.version < 2) {
         return spec->uses == 0 && spec->actions == MSY_ACTIONS_ALL && !spec->own
                    ? MESHSYNC_OK
                    : msy_fail(error, MESHSYNC_E_REFUSED,
@@ -92,7 +92,7 @@ static meshsync_status invites_array(uint32_t version, const struct msy_invite_s
                                                .actions = spec->actions,
                                                .own = spec->own};
     const uint64_t fields[] = {1, 0, spec->expires_ms, 0}; /* Version, role, expiry, uses. */
-    if (version == 2) {
+    if (version >= 2) {
         return msy_decision_write_invite(&invite, array);
     }
     meshsync_status status = msy_mp_put_array(array, 4);
@@ -327,7 +327,7 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (facts.row.version != 2) {
+    if (facts.row.version < 2) {
         msy_node_end_read(txn);
         return msy_fail(error, MESHSYNC_E_REFUSED,
                         "\"%s\" has space version 1, where tickets cannot be withdrawn: its "

@@ -92,7 +92,7 @@ static bool policy_refused(meshsync_space *space, struct msy_store_txn *txn)
     struct msy_space_row_descriptor row;
     struct msy_perms *perms = NULL;
     const bool version2 =
-        msy_access_row(txn, space->number, &row) == MESHSYNC_OK && row.version == 2 && !row.joining;
+        msy_access_row(txn, space->number, &row) == MESHSYNC_OK && row.version >= 2 && !row.joining;
     msy_wipe(&row, sizeof row); /* The row may contain a ticket's secret. */
     if (!version2 ||
         msy_spaces_copy_perms(space->node, txn, space->number, &perms) != MESHSYNC_OK) {

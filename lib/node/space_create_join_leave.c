@@ -64,8 +64,8 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
     if (node->client != NULL) {
         return admin_create_in_owner(node, name, plan, key, space, error);
     }
-    /* If the caller does not choose a space version, create a version 2 space whose members have
-     * the same rights as in version 1. */
+    /* If the caller does not choose a space version, create a space with administrators whose
+     * members have the same rights as in version 1. */
     const bool is_default = plan == NULL || plan->version == 0;
     const bool version2 = is_default || plan->version == 2;
     const bool keyed = version2 && key != NULL;
@@ -73,8 +73,10 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
                               .compactable = is_default || plan->compactable != 0,
                               .totals = true,
                               .lenient = is_default};
-    struct msy_replica_event event = {
-        .type = MSY_REPLICA_CREATE, .version = version2 ? 2 : 1, .terms = &terms};
+    struct msy_replica_event event = {.type = MSY_REPLICA_CREATE,
+                                      .version = is_default ? MSY_SPACE_VERSION_DEFAULT
+                                                            : (int32_t)plan->version,
+                                      .terms = &terms};
     struct msy_answer answer = {.space = 0};
     uint8_t seed[MSY_SIGN_SEED_BYTES];
     if (keyed) {

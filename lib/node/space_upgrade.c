@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks that a space can be upgraded to version 2, and commits the upgrade record. */
+/* Checks that a space can be upgraded to a higher version, and commits the upgrade record. */
 #include "node/space_upgrade.h"
 
 #include "base/path_encoding.h"
@@ -9,11 +9,10 @@
 
 /* The state that is read before the upgrade record is written. */
 struct upgrade_facts {
+    uint32_t version; /* The new version. */
     bool done, left, founder;
-    uint32_t old_count;               /* Number of connected members that do not support version
-                                         2. */
-    char old[MSY_DEVICE_LABEL_BYTES]; /* Name of one connected member that does not support version
-                                         2. */
+    uint32_t old_count;               /* Number of connected members that do not support it. */
+    char old[MSY_DEVICE_LABEL_BYTES]; /* Name of one of these members. */
 };
 
 static meshsync_status upgrade_find_old(meshsync_space *space, struct msy_store_txn *txn,
@@ -24,7 +23,7 @@ static meshsync_status upgrade_find_old(meshsync_space *space, struct msy_store_
     for (uint32_t i = 0;
          status == MESHSYNC_OK && msy_node_peer_at(space->node, i, &peer) == MESHSYNC_OK; i++) {
         struct msy_access access = {.member = false};
-        if (peer.space_version == 1) {
+        if (peer.space_version != 0 && peer.space_version < facts->version) {
             status = msy_spaces_may(space->node, txn, space->number, peer.id, &access);
         }
         if (access.member) {
@@ -46,7 +45,7 @@ static meshsync_status upgrade_read_facts(meshsync_space *space, struct upgrade_
     }
     status = msy_access_row(txn, space->number, &row);
     if (status == MESHSYNC_OK) {
-        facts->done = row.version == 2;
+        facts->done = row.version >= facts->version;
         facts->left = row.left;
         facts->founder = memcmp(row.founder, space->node->id, sizeof row.founder) == 0;
         status = upgrade_find_old(space, txn, facts);
@@ -58,14 +57,15 @@ static meshsync_status upgrade_read_facts(meshsync_space *space, struct upgrade_
                                             meshsync_strerror(status));
 }
 
-meshsync_status msy_upgrade_space(meshsync_space *space, bool anyway, meshsync_error *error)
+meshsync_status msy_upgrade_space(meshsync_space *space, uint32_t version, bool anyway,
+                                  meshsync_error *error)
 {
     /* The upgrade record as a msgpack array: [1, new space version, flag]. The flag means that
      * digests are computed from counter totals. */
-    static const uint8_t array[] = {0x93, 1, 2, 1};
+    const uint8_t array[] = {0x93, 1, (uint8_t)version, 1};
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
-    struct upgrade_facts facts = {.old_count = 0};
+    struct upgrade_facts facts = {.version = version};
     meshsync_status status = upgrade_read_facts(space, &facts, error);
     if (status != MESHSYNC_OK || facts.done) {
         return status;

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Upgrades a space from version 1 to version 2 (docs/guides/access.md). */
+/* Upgrades a space to version 2 or 3 (docs/guides/access.md). */
 #ifndef MSY_NODE_SPACE_UPGRADE_H
 #define MSY_NODE_SPACE_UPGRADE_H
 
 #include "node/common.h"
 
 /* Upgrades the space and waits for the commit. Fails with E_STATE if a connected member does not
- * support version 2, unless `anyway` is set. */
-meshsync_status msy_upgrade_space(meshsync_space *space, bool anyway, meshsync_error *error);
+ * support `version`, unless `anyway` is set. */
+meshsync_status msy_upgrade_space(meshsync_space *space, uint32_t version, bool anyway,
+                                  meshsync_error *error);
 
 #endif

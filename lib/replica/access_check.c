@@ -41,7 +41,7 @@ meshsync_status msy_permit_begin(struct msy_commit *at)
     const bool joining = at->space->row.joining;
     meshsync_status status = MESHSYNC_OK;
     at->rights = unrestricted;
-    if (at->space->row.version == 2 && (!joining || at->space->changes > 0)) {
+    if (at->space->row.version >= 2 && (!joining || at->space->changes > 0)) {
         status = msy_authz_now(at->replica, at->space, device, &at->rights);
     }
     /* A device may write while it is joining or while the control records are damaged. Whether

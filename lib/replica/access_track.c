@@ -36,14 +36,15 @@ struct msy_perms *msy_track_latest_perms(const struct msy_space_state *space)
 
 void msy_track_control(struct msy_space_state *space, meshsync_bytes path)
 {
-    if (space->row.version == 2 && !space->perms_stale) {
+    if (space->row.version >= 2 && !space->perms_stale) {
         space->perms_stale = track_affects_permissions(path);
     }
 }
 
-meshsync_status msy_track_upgrade(struct msy_replica *replica, struct msy_space_state *space)
+meshsync_status msy_track_upgrade(struct msy_replica *replica, struct msy_space_state *space,
+                                  uint32_t version)
 {
-    space->row.version = 2;
+    space->row.version = version;
     space->perms_stale = true;
     replica->upgraded = true;
     msy_replica_space_changed(replica, space);
@@ -52,7 +53,7 @@ meshsync_status msy_track_upgrade(struct msy_replica *replica, struct msy_space_
 
 void msy_track_fork(struct msy_space_state *space)
 {
-    space->perms_forked = space->row.version == 2;
+    space->perms_forked = space->row.version >= 2;
     space->perms_stale = space->perms_stale || space->perms_forked;
 }
 
@@ -79,7 +80,7 @@ static bool track_is_unrestricted(struct msy_replica *replica, const struct msy_
 meshsync_status msy_track_change(struct msy_replica *replica, struct msy_space_state *space,
                                  const uint8_t device[32], uint64_t lsn)
 {
-    if (space->row.version != 2 ||
+    if (space->row.version < 2 ||
         (!track_has_control(&replica->change) && track_is_unrestricted(replica, space, device))) {
         return MESHSYNC_OK; /* The change is authorized. It is evaluated again if the device's
                                permissions change. */

@@ -11,8 +11,9 @@ struct msy_perms *msy_track_latest_perms(const struct msy_space_state *space);
 /* Marks the permission snapshot as stale if the control record at `path` can affect permissions.
  * Call whenever a control op is applied. */
 void msy_track_control(struct msy_space_state *space, meshsync_bytes path);
-/* Switches the space to version 2. Call when the founder's "upgrade" record is applied. */
-meshsync_status msy_track_upgrade(struct msy_replica *replica, struct msy_space_state *space);
+/* Switches the space to a higher version. Call when the founder's "upgrade" record is applied. */
+meshsync_status msy_track_upgrade(struct msy_replica *replica, struct msy_space_state *space,
+                                  uint32_t version);
 /* Marks the permission snapshot as stale. Call when a fork is detected, because a fork splits an
  * actor's history into chains with new ids. */
 void msy_track_fork(struct msy_space_state *space);

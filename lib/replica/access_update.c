@@ -569,7 +569,7 @@ meshsync_status msy_authz_end(struct msy_replica *replica)
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         struct msy_space_state *space = &replica->spaces[i];
         space->perms_stale = space->perms_stale || (space->perms_unsure && replica->repaired);
-        if (space->row.version == 2 && !space->erased &&
+        if (space->row.version >= 2 && !space->erased &&
             (space->perms_stale || space->perms_next != NULL || space->unevaluated_count > 0)) {
             status = update_space(replica, space);
         }
@@ -605,7 +605,7 @@ meshsync_status msy_authz_begin(struct msy_replica *replica)
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         struct msy_space_state *space = &replica->spaces[i];
-        if (space->row.version == 2 && !space->erased && space->perms == NULL &&
+        if (space->row.version >= 2 && !space->erased && space->perms == NULL &&
             !space->perms_stale && !space->perms_unsure) {
             status = update_open(replica, space);
         }

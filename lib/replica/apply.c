@@ -245,7 +245,7 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     memcpy(tip.hash, hash, sizeof tip.hash);
     if (change->header.version > space->row.version) { /* Only an upgrade record can have a higher
                                                           version. */
-        meshsync_status raised = msy_track_upgrade(replica, space);
+        meshsync_status raised = msy_track_upgrade(replica, space, change->header.version);
         if (raised != MESHSYNC_OK) {
             return raised;
         }
@@ -257,7 +257,7 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
                                    table. */
         space->control_changed = true;
         space->controls += 1;
-        if (space->row.version == 2 && replica->decided_lsn == 0) {
+        if (space->row.version >= 2 && replica->decided_lsn == 0) {
             replica->decided_lsn = lsn;
         }
         meshsync_status flushed = msy_writeset_flush_leaves(&replica->set);

@@ -129,7 +129,7 @@ meshsync_status msy_checkpoint_limit(struct msy_replica *replica, struct msy_spa
     struct msy_access own;
     /* True if the batch has no new access decisions. */
     const bool same = !space->perms_stale && space->perms_next == NULL;
-    if (space->row.version != 2 || (same && *end <= space->stable_lsn)) {
+    if (space->row.version < 2 || (same && *end <= space->stable_lsn)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = checkpoint_own_access(replica, space, &own);
@@ -184,7 +184,7 @@ meshsync_status msy_checkpoint_ack_pass(struct msy_replica *replica)
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         struct msy_space_state *space = &replica->spaces[i];
-        if (space->row.version == 2 && !space->erased && !space->row.left && !space->row.joining &&
+        if (space->row.version >= 2 && !space->erased && !space->row.left && !space->row.joining &&
             space->checkpoint_controls != space->controls && !msy_replica_is_ahead(replica)) {
             space->checkpoint_controls = space->controls;
             status = checkpoint_acknowledge(replica, space);

@@ -146,10 +146,10 @@ meshsync_status msy_dependency_missing(struct msy_replica *replica,
         const struct msy_op *op = &replica->change.ops[i];
         if (op->kind == MSY_OP_CLEAR && status == MESHSYNC_OK) {
             status = causes_missing_seen(replica, space, op, missing);
-        } else if (header->version == 2 && op->kind == MSY_OP_VALUE && status == MESHSYNC_OK &&
+        } else if (header->version >= 2 && op->kind == MSY_OP_VALUE && status == MESHSYNC_OK &&
                    replica->change.collections[op->collection].len == 0) {
             status = causes_missing_from(replica, space, op, missing);
-        } else if (state->row.version == 2 && op->kind == MSY_OP_RESET && status == MESHSYNC_OK) {
+        } else if (state->row.version >= 2 && op->kind == MSY_OP_RESET && status == MESHSYNC_OK) {
             status = msy_rewind_is_undo(op->kind, op->kills_count, op->payload)
                          ? causes_missing_undone(replica, space, op, missing)
                          : causes_missing_seen(replica, space, op, missing);

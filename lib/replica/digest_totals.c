@@ -60,7 +60,7 @@ static meshsync_status totals_sum(struct msy_replica *replica, uint32_t space)
 meshsync_status msy_totals_settle(struct msy_replica *replica, struct msy_space_state *space)
 {
     bool due = false;
-    if (space->row.totals || space->row.version != 2 || space->erased || space->totals_asked) {
+    if (space->row.totals || space->row.version < 2 || space->erased || space->totals_asked) {
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_access_totals(replica->txn, space->number, NULL, NULL, &due);

@@ -477,7 +477,7 @@ static meshsync_status erasure_ask(struct msy_replica *replica, struct msy_space
     const uint64_t delay_ms = ERASURE_ASK_MS + msy_get_be32(self) % ERASURE_ASK_SPREAD_MS;
     struct msy_access own;
     uint64_t end = space->erasure_lsn + 1;
-    if (space->erasure_lsn == 0 || space->row.version != 2 || space->erased || space->row.left) {
+    if (space->erasure_lsn == 0 || space->row.version < 2 || space->erased || space->row.left) {
         space->erasure_since_ms = 0;
         return MESHSYNC_OK;
     }

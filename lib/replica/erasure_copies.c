@@ -256,7 +256,7 @@ static meshsync_status copies_run(struct copies *at)
     const uint64_t last = replica->lsn_last;
     uint64_t lsn = UINT64_MAX;
     meshsync_status status = copies_reach(at, &lsn);
-    if (status == MESHSYNC_OK && lsn <= last && space->row.version == 2) {
+    if (status == MESHSYNC_OK && lsn <= last && space->row.version >= 2) {
         struct msy_access own = {.member = false};
         status = msy_authz_now(replica, space, msy_identity_public(replica->identity), &own);
         const struct msy_rules_answer answer = {

@@ -252,8 +252,8 @@ static meshsync_status receive_admits_itself(struct msy_replica *replica,
     return MESHSYNC_OK;
 }
 
-/* Returns true if the change is the founder's upgrade of the space to version 2. A version 1 space
- * accepts no other version 2 change, so other such changes wait for the upgrade. */
+/* Returns true if the change is the founder's upgrade of the space. A space accepts no other change
+ * of a version above its own, so such changes wait for the upgrade. */
 static bool receive_upgrades(const struct msy_change *change, const struct msy_space_state *space,
                              const uint8_t device[32])
 {
@@ -340,7 +340,7 @@ static meshsync_status receive_apply(struct msy_replica *replica, struct msy_spa
         status = msy_trim_received(replica, space->number, replica->lsn_last,
                                    change->form == MSY_FORM_PARTIAL);
     }
-    if (status == MESHSYNC_OK && space->row.version == 2) {
+    if (status == MESHSYNC_OK && space->row.version >= 2) {
         uint8_t device[32];
         status = receive_device(replica, space->number, &change->header, device);
         if (status == MESHSYNC_OK) {
@@ -387,7 +387,7 @@ static meshsync_status receive_alarm_revoked(struct msy_replica *replica,
     (void)msy_path_append(path, &len, sizeof path, msy_key_name("access"));
     (void)msy_path_append(path, &len, sizeof path,
                           msy_bytes(msy_identity_public(replica->identity), 32));
-    for (uint32_t i = 0; i < change->ops_count && change->header.version == 2; i++) {
+    for (uint32_t i = 0; i < change->ops_count && change->header.version >= 2; i++) {
         const struct msy_op *op = &change->ops[i];
         struct msy_decision decision;
         meshsync_bytes array;

@@ -135,13 +135,14 @@ static meshsync_status spaces_choose_nonce(struct msy_replica *replica,
                                            struct msy_buf *terms)
 {
     replica->entropy.fill(replica->entropy.user, row->nonce, sizeof row->nonce);
-    row->version = event->version == 2 ? 2 : 1;
+    row->version = event->version == 2 || event->version == 3 ? (uint32_t)event->version : 1;
     if (row->version == 1) {
         return MESHSYNC_OK;
     }
-    const struct msy_terms none = {.totals = true};
-    meshsync_status status =
-        msy_terms_write(event->terms != NULL ? event->terms : &none, row->nonce, terms);
+    struct msy_terms chosen =
+        event->terms != NULL ? *event->terms : (struct msy_terms){.totals = true};
+    chosen.version3 = row->version == 3;
+    meshsync_status status = msy_terms_write(&chosen, row->nonce, terms);
     if (status == MESHSYNC_OK) {
         msy_terms_nonce(msy_buf_bytes(terms), row->nonce);
     }
@@ -338,7 +339,7 @@ meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_re
         return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
                              "a space of that name already exists: give another name");
     }
-    row.version = ticket->version == 2 ? 2 : 1;
+    row.version = ticket->version >= 2 ? ticket->version : 1;
     memcpy(row.id, ticket->space, sizeof row.id);
     memcpy(row.founder, ticket->founder, sizeof row.founder);
     memcpy(row.nonce, ticket->nonce, sizeof row.nonce);
@@ -363,12 +364,12 @@ static meshsync_status spaces_learn_version(struct msy_replica *replica,
                                             struct msy_space_state *space, bool complete)
 {
     struct msy_access_terms found;
-    bool upgraded = false;
+    uint32_t upgraded = 0;
     meshsync_status status = msy_access_terms(replica->txn, space->number, &found);
     if (status == MESHSYNC_OK) {
         status = msy_access_upgraded(replica->txn, space->number, space->row.founder, &upgraded);
     }
-    const uint32_t version = upgraded ? 2 : found.version;
+    const uint32_t version = upgraded > found.version ? upgraded : found.version;
     if (status != MESHSYNC_OK || version == 0 || version == space->row.version ||
         (version < space->row.version && !complete)) {
         return status;
@@ -391,7 +392,7 @@ meshsync_status msy_spaces_settle(struct msy_replica *replica, struct msy_space_
         return status;
     }
     const uint8_t *device = msy_identity_public(replica->identity);
-    if (space->row.version == 2) { /* In version 2, check permissions, because changes of
+    if (space->row.version >= 2) { /* In version 2, check permissions, because changes of
                                       non-members may also be stored. */
         struct msy_access access;
         status = msy_authz_now(replica, space, device, &access);

@@ -9,7 +9,10 @@
 
 enum {
     TICKET_VERSION = 1,
-    TICKET_VERSION_MAX = 2, /* Tickets for spaces of version 2, which have access control. */
+    TICKET_VERSION_MAX = 3, /* The first byte of a ticket is the version of its space. */
+    /* The prefix of a version 3 ticket is still "mst2", so that programs which look for that prefix
+     * keep working. Earlier releases refuse the ticket because of its first byte. */
+    TICKET_PREFIX_MAX = 2,
     TICKET_CHECK_BYTES = 4,
     TICKET_RANDOM_BYTES = 20, /* Random part of the seed; the rest identifies the issuer. */
     TICKET_FIXED_BYTES = 1 + MESHSYNC_SPACE_ID_BYTES + MSY_SIGN_PUBLIC_BYTES +
@@ -21,7 +24,12 @@ enum {
     JOIN_BYTES = MESHSYNC_SPACE_ID_BYTES + MSY_SIGN_PUBLIC_BYTES
 };
 
-static const char ticket_prefix[] = "mst1"; /* The digit is the version. */
+static const char ticket_prefix[] = "mst1"; /* The digit is ticket_digit(). */
+
+static int ticket_digit(uint8_t version)
+{
+    return version == TICKET_VERSION_MAX ? TICKET_PREFIX_MAX : version;
+}
 static const char join_label[] = "meshsync join 1";
 _Static_assert(TICKET_FIXED_BYTES == 145, "the layout in docs/internals/ticket.md");
 _Static_assert(sizeof ticket_prefix + (TICKET_BYTES_MAX + 2) / 3 * 4 <= MSY_TICKET_TEXT_BYTES_MAX,
@@ -147,7 +155,7 @@ meshsync_status msy_ticket_encode(const struct msy_ticket *ticket, char *text,
     const char *problem = ticket_write(ticket, bytes, &len);
     if (problem == NULL) {
         memcpy(text, ticket_prefix, sizeof ticket_prefix - 1);
-        text[sizeof ticket_prefix - 2] = (char)('0' + bytes[0]);
+        text[sizeof ticket_prefix - 2] = (char)('0' + ticket_digit(bytes[0]));
         (void)msy_base64url_encode(text + sizeof ticket_prefix - 1, bytes, len);
     }
     msy_wipe(bytes, sizeof bytes);
@@ -279,14 +287,14 @@ meshsync_status msy_ticket_decode(const char *text, size_t text_len, struct msy_
                         "invalid ticket: a ticket begins with \"mst1\" or \"mst2\"");
     }
     const int version = text[common] - '0';
-    if (version < TICKET_VERSION || version > TICKET_VERSION_MAX) {
+    if (version < TICKET_VERSION || version > TICKET_PREFIX_MAX) {
         return msy_fail(error, MESHSYNC_E_UNSUPPORTED,
                         "unsupported ticket \"%.4s\": expected \"mst%d\" to \"mst%d\"", text,
-                        (int)TICKET_VERSION, (int)TICKET_VERSION_MAX);
+                        (int)TICKET_VERSION, (int)TICKET_PREFIX_MAX);
     }
     meshsync_status status = MESHSYNC_OK;
     const char *problem = ticket_text_error(text, text_len, bytes, &len);
-    if (problem == NULL && bytes[0] != version) {
+    if (problem == NULL && ticket_digit(bytes[0]) != version) {
         status = msy_fail(error, MESHSYNC_E_UNSUPPORTED, "the ticket has version %u, not %d",
                           (unsigned)bytes[0], version);
     } else if (problem == NULL) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Invitation tickets, which hold everything that a new node needs to find and join a space. The
- * text form is "mst1" ("mst2" for a space of version 2), followed by the base64url encoding of the
+ * text form is "mst1" ("mst2" for version 2 or 3), followed by the base64url encoding of the
  * fields and a checksum. docs/internals/ticket.md describes the format. */
 #ifndef MSY_SECURE_TICKET_FORMAT_H
 #define MSY_SECURE_TICKET_FORMAT_H
@@ -18,7 +18,7 @@ enum {
 };
 
 struct msy_ticket {
-    uint32_t version; /* Space version and ticket format: 1 or 2. 0 is encoded as 1. */
+    uint32_t version; /* Space version: 1 to 3. 0 is encoded as 1. */
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
     uint8_t founder[MSY_SIGN_PUBLIC_BYTES]; /* The space id is a hash of founder and nonce. */
     uint8_t nonce[MSY_SPACE_NONCE_BYTES];

@@ -509,7 +509,7 @@ static meshsync_status living_judged_alike(struct msy_store_txn *txn, uint32_t s
     meshsync_bytes value;
     uint64_t lacks = 0;
     meshsync_status status = msy_access_row(txn, space, &row);
-    const bool judges = row.version == 2;
+    const bool judges = row.version >= 2;
     const bool joining = row.joining; /* Then what it wrote counts here alone. */
     msy_wipe(&row, sizeof row);
     if (status != MESHSYNC_OK || !judges) {

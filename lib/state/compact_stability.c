@@ -17,7 +17,7 @@ meshsync_status msy_checkpoint_allowed(struct msy_store_txn *txn, uint32_t space
     struct msy_access_terms terms = {.version = 0};
     meshsync_status status = msy_access_terms(txn, space, &terms);
     *known = terms.version != 0;
-    *allowed = terms.version != 2 || terms.terms.compactable;
+    *allowed = terms.version < 2 || terms.terms.compactable;
     return status;
 }
 

@@ -20,7 +20,7 @@
 
 enum {
     MSY_CHANGE_VERSION = 1,
-    MSY_CHANGE_VERSION_MAX = 2, /* Version 2 marks changes that a version 1 parser would
+    MSY_CHANGE_VERSION_MAX = 3, /* A higher version marks changes that an earlier release would
                                    misinterpret. */
     MSY_CHANGE_HASH_BYTES = 32,
     MSY_CHANGE_SECRET_BYTES = 16,

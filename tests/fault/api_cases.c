@@ -850,7 +850,7 @@ const struct api_case api_cases[] = {
      "meshsync_decision_next meshsync_invite_create meshsync_invite_next "
      "meshsync_invite_withdraw",
      case_decide},
-    {"meshsync_space_upgrade meshsync_access_set_name", case_upgrade},
+    {"meshsync_space_upgrade meshsync_space_upgrade_to meshsync_access_set_name", case_upgrade},
     {"meshsync_space_invite", case_invite},
     {"meshsync_collection_create meshsync_collection_set_priority meshsync_collection_at "
      "meshsync_collection_find meshsync_collection_ensure meshsync_collection_set_fields "

@@ -147,6 +147,9 @@ meshsync_status case_upgrade(struct api_world *world)
     if (status == MESHSYNC_OK) {
         status = meshsync_space_upgrade(space, MESHSYNC_UPGRADE_IF_READY, &world->error);
     }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_space_upgrade_to(space, 3, MESHSYNC_UPGRADE_IF_READY, &world->error);
+    }
     return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, &world->error)
                                  : status;
 }

@@ -235,21 +235,23 @@ static PyObject *access_create(PyObject *module, PyObject *args)
     return text;
 }
 
-/* access_upgrade(space, anyway): upgrades the space to version 2. If `anyway` is true, upgrades
+/* access_upgrade(space, version, anyway): upgrades the space. If `anyway` is true, upgrades
  * even if a connected member does not support that version. */
 static PyObject *access_upgrade(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
+    unsigned char version = 0;
     int anyway = 0;
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!p", core.space, &space, &anyway) ||
+    if (!PyArg_ParseTuple(args, "O!bp", core.space, &space, &version, &anyway) ||
         core_check(space->node) != 0) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(space->node);
-    const meshsync_status status = meshsync_space_upgrade(
-        space->handle, anyway ? MESHSYNC_UPGRADE_ANYWAY : MESHSYNC_UPGRADE_IF_READY, &error);
+    const meshsync_status status = meshsync_space_upgrade_to(
+        space->handle, version, anyway ? MESHSYNC_UPGRADE_ANYWAY : MESHSYNC_UPGRADE_IF_READY,
+        &error);
     core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }

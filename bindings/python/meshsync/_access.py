@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from . import _core
-from ._arguments import flag
+from ._arguments import flag, integer
 from ._errors import Invalid, NotFound, Refused
 from ._history import converter
 from ._log import logger
@@ -248,21 +248,22 @@ class AccessMixin(SpaceBase):
         """
         return explain(self, device, action, table, key)
 
-    def upgrade(self, *, anyway: bool = False) -> None:
-        """Upgrade a space from version 1 to 2, making the founder its administrator.
+    def upgrade(self, *, anyway: bool = False, version: int = 2) -> None:
+        """Upgrade the space. From version 2 on, the founder is its administrator.
 
         Only the founder can upgrade. Data, members and their rights are kept. The upgrade cannot be
         reversed, and the space gets no recovery key. A member whose release does not support
-        version 2 receives no more data until it is updated.
+        the version receives no more data until it is updated.
 
         Args:
-            anyway: Upgrade even if a connected member does not support version 2.
+            anyway: Upgrade even if a connected member does not support the version.
+            version: 2, or 3 for named signers and counters that can be compacted.
 
         Raises:
             Refused: This device is not the founder.
-            WrongState: A connected member does not support version 2.
+            WrongState: A connected member does not support the version.
         """
-        _core.access_upgrade(self, flag("anyway", anyway))
+        _core.access_upgrade(self, integer("version", version, 2, 3), flag("anyway", anyway))
 
     def name_device(self, name: str) -> None:
         """Set the name of this device in the space, or remove it with "".

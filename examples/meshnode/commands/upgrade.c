@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The 'space upgrade' command, which upgrades a space to version 2. It first lists the members
+/* The 'space upgrade' command, which upgrades a space to version 2 or 3. It first lists the members
  * whose software may be too old. */
 #include <string.h>
 
@@ -23,8 +23,8 @@ static uint64_t upgrade_peer_version(meshsync_node *node, const uint8_t *device)
 
 /* Prints the members whose software is too old, and adds their IDs to the `old` array. Does the
  * same for disconnected members, using the `away` array. */
-static int upgrade_members(struct cli_context *ctx, meshsync_space *space, bool upgraded,
-                           json_t *old, json_t *away)
+static int upgrade_members(struct cli_context *ctx, meshsync_space *space, uint64_t version,
+                           bool upgraded, json_t *old, json_t *away)
 {
     uint8_t own[MESHSYNC_NODE_ID_BYTES];
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -34,18 +34,18 @@ static int upgrade_members(struct cli_context *ctx, meshsync_space *space, bool 
            (status = meshsync_access_next(space, &access, &error)) == MESHSYNC_OK) {
         const uint64_t supported = upgrade_peer_version(ctx->node, access.device);
         /* The recovery key is in the access list, but it is not a device that could connect. */
-        if (access.allowed == 0 || access.reason == MESHSYNC_ACCESS_RECOVERY || supported >= 2 ||
-            memcmp(access.device, own, sizeof own) == 0) {
+        if (access.allowed == 0 || access.reason == MESHSYNC_ACCESS_RECOVERY ||
+            supported >= version || memcmp(access.device, own, sizeof own) == 0) {
             continue;
         }
-        if (json_array_append_new(supported == 1 ? old : away,
+        if (json_array_append_new(supported != 0 ? old : away,
                                   json_of_hex(access.device, sizeof access.device)) != 0) {
             return no_memory(ctx);
         }
         if (!ctx->json) {
             access_print_device(ctx, &access);
             io_text(&ctx->io,
-                    supported == 1
+                    supported != 0
                         ? " is too old: it will receive no more data until it is updated\n"
                     : upgraded ? " is not connected to this node\n"
                                : " is not connected to this node: its release may be too old\n");
@@ -63,32 +63,39 @@ static int upgrade_run(struct cli_context *ctx, const char *name, json_t *line)
     const meshsync_upgrade when = cli_given(&ctx->args, CLI_OPT_UPGRADE_ANYWAY)
                                       ? MESHSYNC_UPGRADE_ANYWAY
                                       : MESHSYNC_UPGRADE_IF_READY;
+    const char *asked = cli_text(&ctx->args, CLI_OPT_UPGRADE_VERSION);
+    uint64_t target = 2;
+    if (asked != NULL && (!parse_u64(asked, 3, &target) || target < 2)) {
+        return cli_usage(ctx, "--version takes 2 or 3, not '%.80s'", asked);
+    }
     int code = find_space(ctx, name, &space);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     meshsync_status status = meshsync_space_get_info(space, &info, &error);
     code = status == MESHSYNC_OK
-               ? upgrade_members(ctx, space, info.space_version > 1,
+               ? upgrade_members(ctx, space, target, info.space_version >= target,
                                  json_object_get(line, "too_old"), json_object_get(line, "away"))
                : cli_error(ctx, status, &error);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    const bool raises = !dry && info.space_version == 1;
+    const bool raises = !dry && info.space_version < target;
     if (raises) {
-        status = meshsync_space_upgrade(space, when, &error);
+        status = meshsync_space_upgrade_to(space, target, when, &error);
     }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
-    const uint64_t version = raises ? 2 : info.space_version;
+    const uint64_t version = raises ? target : info.space_version;
     if (!ctx->json) {
         io_printf(&ctx->io, "'%s' has version %u%s\n", name, (unsigned)version,
-                  raises ? " now, and this device is its administrator. Let the members sync once "
-                           "before you revoke any of them"
-                  : version > 1 ? " already; there is nothing to upgrade"
-                                : "");
+                  raises && info.space_version > 1 ? " now"
+                  : raises
+                      ? " now, and this device is its administrator. Let the members sync once "
+                        "before you revoke any of them"
+                  : version >= target ? " already; there is nothing to upgrade"
+                                      : "");
     }
     return json_put(line, "space_version", json_of_u64(version)) ? CLI_EXIT_DONE : no_memory(ctx);
 }
