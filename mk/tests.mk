@@ -159,7 +159,6 @@ TESTS := \
     tests/unit/replica/test_clock_held.c \
     tests/unit/replica/test_compact.c \
     tests/unit/replica/test_compact_damage.c \
-    tests/unit/replica/test_compact_stubs.c \
     tests/unit/replica/test_cost.c \
     tests/unit/replica/test_digest_totals.c \
     tests/unit/replica/test_early_push.c \

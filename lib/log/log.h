@@ -4,7 +4,6 @@
 #define MSY_LOG_LOG_H
 
 #include "log/compact_collections.h"
-#include "log/compact_pending.h"
 #include "log/compact_progress.h"
 #include "log/compact_stubs.h"
 #include "log/excluded.h"
@@ -12,5 +11,6 @@
 #include "log/schema.h"
 #include "log/store_version.h"
 #include "log/ttl_queue.h"
+#include "log/unreconciled.h"
 
 #endif

@@ -432,8 +432,8 @@ static meshsync_status update_exclude(struct update_scan *scan)
         }
     }
     meshsync_status status = msy_exclude(scan->replica, scan->space, scan->marks, kept);
-    return status == MESHSYNC_OK ? msy_owing_again(scan->replica->txn, scan->space->number,
-                                                   scan->marks[0].lsn, scan->replica->lsn_last)
+    return status == MESHSYNC_OK ? msy_unreconciled_after_decision(
+                                       scan->replica->txn, scan->space->number, scan->marks[0].lsn)
                                  : status;
 }
 

@@ -289,63 +289,6 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     return MESHSYNC_OK;
 }
 
-/* Deletes the stored kill references that are waiting for ops of the change `tip`. That change
- * arrived as a stub, so its ops will never arrive. */
-static meshsync_status apply_drop_kills(struct msy_replica *replica, uint32_t space,
-                                        const struct msy_tip *tip)
-{
-    uint8_t prefix[MSY_KILL_KEY_BYTES];
-    uint8_t key[MSY_KILL_KEY_BYTES];
-    bool found = replica->kills_count > 0;
-    meshsync_status status = MESHSYNC_OK;
-    msy_put_be32(prefix, space);
-    memcpy(prefix + 4, tip->actor.id, sizeof tip->actor.id);
-    msy_put_be64(prefix + 20, tip->seq);
-    while (found && status == MESHSYNC_OK) { /* Deleting a row invalidates the cursor. */
-        struct msy_store_each row = {
-            .txn = replica->txn, .table = MSY_TABLE_KILLS, .prefix = msy_bytes(prefix, 28)};
-        found = false;
-        while (msy_store_each(&row)) {
-            found = row.key.len == sizeof key && memcmp(row.key.data + 32, tip->hash, 8) == 0;
-            if (found) {
-                memcpy(key, row.key.data, sizeof key);
-                row.status = MESHSYNC_E_END;
-            }
-        }
-        status = row.status;
-        if (status == MESHSYNC_OK && found) {
-            status = msy_store_del(replica->txn, MSY_TABLE_KILLS, msy_bytes(key, sizeof key));
-            replica->kills_count -= 1;
-        }
-    }
-    return status;
-}
-
-meshsync_status msy_apply_stub(struct msy_replica *replica, struct msy_space_state *space,
-                               const struct msy_change_header *header, const struct msy_tip *tip)
-{
-    const uint64_t lsn = replica->lsn_last + 1;
-    struct msy_place place;
-    meshsync_status status = msy_forks_place(replica, space->number, header, tip, 0, &place);
-    if (status == MESHSYNC_OK) {
-        status = msy_watermark_accept_stub(replica->txn, space->number, lsn, tip);
-    }
-    if (status == MESHSYNC_OK) {
-        status = apply_index(replica, space, header, &place, tip);
-    }
-    if (status == MESHSYNC_OK) {
-        status = apply_drop_kills(replica, space->number, tip);
-    }
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    replica->lsn_last = lsn;
-    space->changes += 1;
-    space->dirty = true;
-    msy_pending_accepted(&replica->pending, space->number, &tip->actor, tip->seq);
-    return MESHSYNC_OK;
-}
-
 /* ---- Ops from peers ---- */
 
 struct apply_op {

@@ -19,10 +19,6 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
 meshsync_status msy_apply_change(struct msy_replica *replica, struct msy_space_state *space,
                                  const struct msy_change *change, const uint8_t *op_hashes,
                                  const uint8_t hash[MSY_CHANGE_HASH_BYTES]);
-/* Appends a stub received from a peer. `header` supplies the actor, sequence number and previous
- * hash. The preceding change must already be stored. */
-meshsync_status msy_apply_stub(struct msy_replica *replica, struct msy_space_state *space,
-                               const struct msy_change_header *header, const struct msy_tip *tip);
 /* Records that the change at `lsn` wrote the leaf, and saves the leaf's previous LSN in
  * replica->previous. */
 meshsync_status msy_apply_touch(struct msy_replica *replica, struct msy_ws_leaf *leaf,

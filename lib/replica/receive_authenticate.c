@@ -325,6 +325,8 @@ static meshsync_status receive_apply(struct msy_replica *replica, struct msy_spa
     if (status != MESHSYNC_OK) {
         return status;
     }
+    /* Dropped ops hide what they superseded. Such a change can only repair a damaged record. */
+    *good = *good && change->form != MSY_FORM_PARTIAL;
     if (*good && change->form != MSY_FORM_FULL) {
         status = msy_trim_allowed(replica, space, good);
         *good = *good && status == MESHSYNC_OK;
@@ -337,8 +339,7 @@ static meshsync_status receive_apply(struct msy_replica *replica, struct msy_spa
         status = msy_apply_change(replica, space, change, replica->hashes.data, item->tip.hash);
     }
     if (status == MESHSYNC_OK && change->form != MSY_FORM_FULL) {
-        status = msy_trim_received(replica, space->number, replica->lsn_last,
-                                   change->form == MSY_FORM_PARTIAL);
+        status = msy_trim_received(replica, space->number, replica->lsn_last, false);
     }
     if (status == MESHSYNC_OK && space->row.version >= 2) {
         uint8_t device[32];

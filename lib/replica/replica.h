@@ -62,17 +62,11 @@ enum msy_replica_event_type {
     /* Store a peer's sync state for `space`. `bytes` is the peer's key followed by the state. The
      * write can be delayed by a minute, and losing it is harmless. */
     MSY_REPLICA_SAVE_PEER = 7,
-    MSY_REPLICA_SWEEP = 8,   /* Continue deleting the rows of erased spaces, as TICK also does.
+    MSY_REPLICA_SWEEP = 8,    /* Continue deleting the rows of erased spaces, as TICK also does.
                                 Answered by DONE. */
-    MSY_REPLICA_COMPACT = 9, /* Compact the changes of `space` before `lsn`, until the work limiter
+    MSY_REPLICA_COMPACT = 9,  /* Compact the changes of `space` before `lsn`, until the work limiter
                                 ends the step. Answered by DONE. */
-    MSY_REPLICA_STUBS = 10,  /* Apply the peer's stubs in `bytes`. Answered by RECEIVED. */
-    MSY_REPLICA_SUPERSEDED =
-        11, /* Remove the values in `bytes`, which a peer reported as superseded. Answered by
-               RECEIVED. */
-    MSY_REPLICA_RECONCILED = 12, /* Record that the values have been reconciled for the stubs in
-                                    `bytes`. Answered by RECEIVED. */
-    MSY_REPLICA_ERASURE = 13,    /* Continue the erasures of `space`, as TICK also does. Answered by
+    MSY_REPLICA_ERASURE = 13, /* Continue the erasures of `space`, as TICK also does. Answered by
                                     DONE. */
     /* A peer refuses this device in `space`. `bytes` is a u8 reason and the peer's key. Reason 0
      * means that the peer admits this device. Not answered. */
@@ -125,8 +119,7 @@ struct msy_replica_event {
     uint64_t lsn;
     struct msy_request *request; /* COMMIT: borrowed for the step. */
     /* Borrowed for the step. CHANGES: a sequence of changes, each preceded by its be32 length.
-     * CREATE, JOIN: the space's name. STUBS, SUPERSEDED, RECONCILED: see
-     * replica/compact_stubs.h. */
+     * CREATE, JOIN: the space's name. */
     meshsync_bytes bytes;
     const struct msy_ticket *ticket; /* JOIN: borrowed. */
     /* For COMPACT in a version 2 space. A checkpoint is requested once the changes that need one

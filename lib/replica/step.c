@@ -14,7 +14,6 @@
 #include "replica/common.h"
 #include "replica/compact.h"
 #include "replica/compact_checkpoint.h"
-#include "replica/compact_stubs.h"
 #include "replica/confirm_schema.h"
 #include "replica/delete_guard.h"
 #include "replica/digest_totals.h"
@@ -202,8 +201,7 @@ static meshsync_status replica_refuse_clock(struct msy_replica *replica,
 static bool replica_receives(const struct msy_replica_event *event)
 {
     return event->type == MSY_REPLICA_CHANGES || event->type == MSY_REPLICA_OFFER ||
-           event->type == MSY_REPLICA_IMAGE || event->type == MSY_REPLICA_STUBS ||
-           event->type == MSY_REPLICA_SUPERSEDED || event->type == MSY_REPLICA_RECONCILED;
+           event->type == MSY_REPLICA_IMAGE;
 }
 
 static meshsync_status replica_no_space(struct msy_replica *replica,
@@ -252,20 +250,6 @@ static meshsync_status replica_sweep(struct msy_replica *replica,
                                  : status;
 }
 
-/* Dispatches the events for local compaction and for compacted data from peers. */
-static meshsync_status replica_compact(struct msy_replica *replica, struct msy_space_state *space,
-                                       const struct msy_replica_event *event)
-{
-    if (event->type == MSY_REPLICA_COMPACT) {
-        return msy_compaction(replica, space, event);
-    }
-    if (event->type == MSY_REPLICA_STUBS) {
-        return msy_names_receive(replica, space, event);
-    }
-    return event->type == MSY_REPLICA_SUPERSEDED ? msy_names_dead(replica, space, event)
-                                                 : msy_names_settled(replica, space, event);
-}
-
 static meshsync_status replica_event(struct msy_replica *replica,
                                      const struct msy_replica_event *events, uint32_t count,
                                      uint32_t *taken)
@@ -303,10 +287,7 @@ static meshsync_status replica_event(struct msy_replica *replica,
         return open ? msy_erasure_event(replica, space, &events[0])
                     : replica_no_space(replica, events, 1);
     case MSY_REPLICA_COMPACT:
-    case MSY_REPLICA_STUBS:
-    case MSY_REPLICA_SUPERSEDED:
-    case MSY_REPLICA_RECONCILED:
-        return open && !space->row.left ? replica_compact(replica, space, &events[0])
+        return open && !space->row.left ? msy_compaction(replica, space, &events[0])
                                         : replica_no_space(replica, events, 1);
     }
     return MESHSYNC_E_INTERNAL;

@@ -30,7 +30,6 @@
 #include "leaf/lww_order.h"
 #include "log/log.h"
 #include "state/collection_schema.h"
-#include "state/compact_live_set.h"
 #include "state/compact_safe_limit.h"
 #include "state/compact_stability.h"
 #include "state/cut.h"

@@ -33,10 +33,6 @@ void forget_everything(struct lab *lab, uint32_t at);
 /* Gives `to` what it lacks and `from` has, in the order of its log, and breaks off now and then.
  * Returns how much was new. */
 uint32_t forget_pull(struct lab *lab, uint32_t to, uint32_t from, uint32_t breaks_percent);
-/* `at` asks a peer what lives there. True: the pass came to its end. */
-bool forget_call(struct lab *lab, uint32_t at, uint32_t peer);
-/* A replica lacks changes that whoever gave it names had. */
-bool forget_waits(struct lab *lab, uint32_t at);
 /* How many actors a replica owes for. */
 uint32_t forget_owes(struct lab *lab, uint32_t at);
 

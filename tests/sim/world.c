@@ -408,17 +408,6 @@ bool world_owes(const struct world *world, uint32_t node)
     return owes;
 }
 
-bool world_complete(const struct world *world, uint32_t node)
-{
-    const struct msy_sim_node *at = msy_sim_node(world->sim, node);
-    struct msy_store_txn *txn = NULL;
-    bool complete = false;
-    const bool read = msy_store_begin(at->store, MSY_TXN_READ, &txn) == MESHSYNC_OK &&
-                      msy_history_complete(txn, at->spaces[world->space], &complete) == MESHSYNC_OK;
-    msy_store_abort(txn);
-    return read && complete;
-}
-
 /* The first change in a node's log that another one lacks. The product forgets nothing from there
  * on while it has met that node in the last days (state/compact_safe_limit.h), as all here have. */
 static uint64_t world_held(const struct world *world, uint32_t node)

@@ -149,8 +149,6 @@ bool world_act(struct world *world, uint32_t node);
 meshsync_status world_forget(struct world *world, uint32_t node);
 /* Has a node taken names of changes whose effect it was not told yet? It may show too much. */
 bool world_owes(const struct world *world, uint32_t node);
-/* Has it all changes that it was told of with these names? */
-bool world_complete(const struct world *world, uint32_t node);
 
 /* Takes what is new in the nodes' logs; each change must come after its causes. */
 void world_follow(struct world *world);

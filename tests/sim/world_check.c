@@ -285,8 +285,7 @@ static void world_tell(struct world *world)
                       (unsigned long long)stats.changes_pending,
                       (unsigned long long)stats.changes_held, (unsigned long long)at->alarms);
         if (world_holds(world, i) && world_owes(world, i)) {
-            print_message("  took names, and %s\n",
-                          world_complete(world, i) ? "asks what lives" : "waits for their ground");
+            print_message("  is unreconciled\n");
         }
         for (uint32_t k = 0; msy_mesh_peer_at(at->mesh, k, &info) == MESHSYNC_OK; k++) {
             print_message("  %s %s %s, spaces %llu, lag %llu, behind %llu: %s\n",
@@ -321,7 +320,7 @@ static uint32_t finish_owing(const struct world *world, bool *known, bool *stuck
         const bool owes = world_holds(world, i) && world_owes(world, i);
         owing += owes ? 1 : 0;
         *known = *known || (world_holds(world, i) && !owes);
-        *stuck = *stuck || (owes && world_complete(world, i));
+        *stuck = *stuck || owes;
     }
     return owing;
 }

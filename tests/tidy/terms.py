@@ -33,10 +33,6 @@ RETIRED = {
 
 SCOPE = ("include/", "lib/", "examples/", "bindings/", "docs/", "mk/", "Makefile", "README.md",
          "CHANGELOG.md", "CONTRIBUTING.md")
-# The stub-based catch-up protocol is due to be replaced, and keeps its old wording until then.
-UNREVISED = ("lib/log/compact_pending.", "lib/replica/compact_stubs.",
-             "lib/state/compact_live_set.", "lib/sync/fetch_live_set.", "lib/sync/serve_stubs.",
-             "lib/wire/message_stubs.")
 # Log lines that monitoring scripts match, so their wording is kept.
 KEPT = ("a newcomer is not let into",)
 
@@ -57,7 +53,7 @@ def prose(path, text):
 
 def retired(path, text):
     """Yields (line number, complaint) for each retired term in a file."""
-    if not path.startswith(SCOPE) or path.startswith(UNREVISED):
+    if not path.startswith(SCOPE):
         return
     text = prose(path, text)
     for pattern, standard in PATTERNS:

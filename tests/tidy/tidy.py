@@ -359,7 +359,7 @@ def opening_comment(source, paths):
     if not in_scope or not name.endswith((".c", ".h", ".py")):
         return
     rest = [line for line in source.lines[1:] if line.strip() and "SPDX" not in line]
-    if not source.path.startswith(terms.UNREVISED) and not "".join(rest).startswith(("/*", '"""')):
+    if not "".join(rest).startswith(("/*", '"""')):
         yield 2, "a file must start with a comment that says what it is for"
 
 

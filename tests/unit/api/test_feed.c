@@ -278,95 +278,12 @@ static void test_watches_end(void **state)
     api_remove(folder);
 }
 
-/* Does what a roll call does when a peer has deleted the value of an event, and has forgotten the
- * change that did. No record comes of it. */
-static void remove_as_dead(meshsync_node *node, const meshsync_event *event)
-{
-    struct meshsync_node *own = api_own(node);
-    struct msy_store_txn *txn = NULL;
-    struct msy_answer answer = {.space = 0};
-    struct msy_work *work = msy_work_new(own);
-    uint8_t key[MSY_KEY_BYTES_MAX];
-    uint32_t collection = 0;
-    assert_non_null(work);
-    work->event.type = MSY_REPLICA_SUPERSEDED;
-    work->event.space = msy_get_be32(event->cursor.bytes + 8);
-    assert_int_equal(msy_store_begin(own->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(
-        msy_control_number(txn, work->event.space, msy_key_name(event->collection), &collection),
-        MESHSYNC_OK);
-    msy_store_abort(txn);
-    const meshsync_bytes row = msy_key_state(key, work->event.space, collection, event->key);
-    (void)msy_buf_append_be64(&work->bytes, event->lsn);
-    (void)msy_buf_append_be32(&work->bytes, event->op_index);
-    (void)msy_buf_append_be16(&work->bytes, (uint16_t)row.len);
-    (void)msy_buf_append(&work->bytes, row.data, row.len);
-    work->event.bytes = msy_buf_bytes(&work->bytes);
-    assert_int_equal(msy_writer_call(&own->writer, work, &answer), MESHSYNC_OK);
-    assert_int_equal(answer.received.accepted, 1);
-}
-
-static void feed_expect_overflow(meshsync_feed *feed)
-{
-    meshsync_error error = {0};
-    meshsync_event event;
-    API_OK(meshsync_feed_next(feed, API_WAIT_MS, &event, &error));
-    assert_int_equal(event.type, MESHSYNC_EVENT_OVERFLOW);
-    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_feed_next(feed, 0, &event, &error));
-}
-
-/* Whoever has seen a value hears that it is gone, also when only peers knew that: a watch, which
- * waits, a feed, and one that goes on from a cursor. Whoever comes later need not hear it. */
-static void test_what_only_peers_knew_to_be_dead(void **state)
-{
-    meshsync_error error = {0};
-    char folder[API_PATH_BYTES_MAX];
-    char text[64];
-    struct watching watching = {0};
-    meshsync_feed *feeds[3] = {NULL};
-    meshsync_watch *watch = NULL;
-    meshsync_feed_options options = {.size = sizeof options};
-    meshsync_event event;
-    (void)state;
-    assert_int_equal(uv_sem_init(&watching.came, 0), 0);
-    api_folder(folder);
-    meshsync_node *node = api_open(folder);
-    meshsync_space *space = api_space(node);
-    api_put(space, "a", "1");
-    api_put(space, "b", "2");
-    API_OK(meshsync_node_start(node, &error));
-    API_OK(meshsync_watch_start(space, NULL, watched, &watching, &watch, &error));
-    API_OK(meshsync_feed_open(space, NULL, &feeds[0], &error));
-    feed_expect(feeds[0], "a", NULL);
-    API_OK(meshsync_feed_next(feeds[0], 0, &event, &error));
-    options.from = event.cursor;
-    uv_sem_wait(&watching.came);
-    uv_sem_wait(&watching.came);
-    assert_int_equal(watching.puts, 2);
-
-    remove_as_dead(node, &event);
-    api_get(space, "b", text);
-    assert_string_equal(text, "");
-    uv_sem_wait(&watching.came);
-    assert_int_equal(watching.overflows, 1);
-    feed_expect_overflow(feeds[0]);
-    API_OK(meshsync_feed_open(space, &options, &feeds[1], &error));
-    feed_expect_overflow(feeds[1]);
-    API_OK(meshsync_space_cursor(space, &options.from, &error));
-    API_OK(meshsync_feed_open(space, &options, &feeds[2], &error));
-    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_feed_next(feeds[2], 0, &event, &error));
-    API_OK(meshsync_node_close(node));
-    uv_sem_destroy(&watching.came);
-    api_remove(folder);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_resumes),
         cmocka_unit_test(test_closing_wakes_up),
         cmocka_unit_test(test_watches_end),
-        cmocka_unit_test(test_what_only_peers_knew_to_be_dead),
         cmocka_unit_test(test_prefix),
         cmocka_unit_test(test_state_and_then_changes),
         cmocka_unit_test(test_a_collection_that_must_exist),
