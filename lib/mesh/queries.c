@@ -59,7 +59,9 @@ static void query_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
         info->has_id = 1;
         const uint64_t second = MSY_FEATURE_SPACE_V2 | MSY_FEATURE_TOTALS; /* Version 2 needs
                                                                               both. */
-        info->space_version = (link->features & second) == second ? 2 : 1;
+        info->space_version = (link->features & second) != second             ? 1
+                              : (link->features & MSY_FEATURE_SNAPSHOTS) == 0 ? 2
+                                                                              : 3;
         memcpy(info->id, link->device, sizeof info->id);
     }
     for (uint32_t i = 0; i < link->channels_count; i++) {

@@ -126,8 +126,9 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
         const bool ticket =
             space->joining != row.joining ||
             memcmp(space->invite_seed, row.invite_seed, sizeof row.invite_seed) != 0;
-        const uint32_t needs =
-            (row.version == 2 ? MSY_FEATURE_SPACE_V2 : 0U) | (row.totals ? MSY_FEATURE_TOTALS : 0U);
+        const uint32_t needs = (row.version >= 2 ? MSY_FEATURE_SPACE_V2 : 0U) |
+                               (row.totals ? MSY_FEATURE_TOTALS : 0U) |
+                               (row.version >= 3 ? MSY_FEATURE_SNAPSHOTS : 0U);
         space->ticket += ticket ? 1 : 0;
         if (ticket || (space->version != 0 && space->needs != needs)) {
             msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms);
@@ -272,7 +273,7 @@ static uint64_t spaces_revocation(const struct msy_mesh *mesh, struct msy_store_
 {
     const struct msy_mesh_ports *ports = &mesh->ports;
     uint64_t lsn = 0;
-    if (space->version != 2 || ports->revocation == NULL ||
+    if (space->version < 2 || ports->revocation == NULL ||
         ports->revocation(ports->user, txn, space->number, link->device, &lsn) != MESHSYNC_OK) {
         return 0;
     }

@@ -69,7 +69,7 @@ bool msy_space_trusts(struct msy_mesh *mesh, struct msy_store_txn *txn,
     const struct msy_mesh_ports *ports = &mesh->ports;
     struct msy_store_txn *own = NULL;
     bool may = false;
-    if (space->version != 2 || space->joining || ports->may_delete == NULL) {
+    if (space->version < 2 || space->joining || ports->may_delete == NULL) {
         return true;
     }
     meshsync_status status =

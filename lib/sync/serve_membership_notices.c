@@ -208,7 +208,7 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
         msy_change_form_of(body) != MSY_FORM_FULL) {
         return MESHSYNC_E_PROTOCOL;
     }
-    if (header->version == 2) { /* A revocation notice, not an introduction. */
+    if (header->version >= 2) { /* A revocation notice, not an introduction. */
         struct msy_tip *removal = &channel->serve->revocation;
         if (removal->seq != 0 || channel->grants) {
             return MESHSYNC_OK;

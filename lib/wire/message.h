@@ -8,6 +8,7 @@
 #include "base/buf.h"
 #include "base/limits.h"
 #include "clock/dot.h"
+#include "wire/certificate.h"
 
 enum msy_message_type {
     MSY_MESSAGE_HELLO = 1,
@@ -85,7 +86,6 @@ enum {
     MSY_MESSAGE_HEAD_BYTES = 5, /* u8 type, be32 content length. */
     MSY_BLIND_BYTES = 16,       /* Length of a blinded space id: a hash of the id that only members
                                    can recognize. */
-    MSY_TIP_PREFIX_BYTES = 8,   /* Length of a change hash prefix in messages. */
     MSY_CLOCK_BYTES = 16,       /* Length of a version vector digest. */
     MSY_DEVICE_BYTES = 32,
     MSY_INSTANCE_BYTES = 16,
