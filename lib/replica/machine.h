@@ -71,6 +71,18 @@ struct msy_access_slot {
     bool unrestricted;         /* True if all data changes of the device are authorized. */
 };
 
+/* Maximum number of leases. A further one replaces the lease that has been idle longest. */
+enum { MSY_LEASES_MAX = 32 };
+
+/* A peer's lease on an image (replica/image_lease.h). */
+struct msy_lease {
+    uint32_t space; /* First number of the space, or 0 if the entry is unused. */
+    bool kept;      /* True if the snapshot is held only because of leases. */
+    uint64_t renewed_ms;
+    uint8_t device[32];
+    uint8_t digest[32];
+};
+
 struct msy_space_state {
     uint32_t number; /* Number of the copy. */
     uint32_t first;  /* First number of the space (log/space_copy.h). */
@@ -298,11 +310,13 @@ struct msy_replica {
                              compaction. */
     bool repaired;        /* True if this batch rewrote a record of the log or of the state. */
     bool worked;          /* True if background work wrote to the store in this batch. */
-    uint32_t jobs_due;    /* A bit for each job that has work (replica/background.h). */
-    uint32_t job_last;    /* The job that ran last. */
-    struct msy_sealing *sealing;       /* State of signing and adopting, or NULL. Owned. */
-    struct msy_install *install;       /* State of installing signed snapshots, or NULL. Owned. */
-    struct msy_space_state *hidden;    /* The copy that `install` is building, or NULL. */
+    struct msy_lease leases[MSY_LEASES_MAX];
+    bool leases_ended;              /* True if a contained snapshot may no longer be leased. */
+    uint32_t jobs_due;              /* A bit for each job that has work (replica/background.h). */
+    uint32_t job_last;              /* The job that ran last. */
+    struct msy_sealing *sealing;    /* State of signing and adopting, or NULL. Owned. */
+    struct msy_install *install;    /* State of installing signed snapshots, or NULL. Owned. */
+    struct msy_space_state *hidden; /* The copy that `install` is building, or NULL. */
     struct msy_compaction *compaction; /* State of the running compaction, or NULL. Owned. */
     struct msy_erasure *erasure;       /* State of the erasures in progress, or NULL. Owned. */
     uint32_t erased;                   /* Number of values redacted since the store was opened. */

@@ -79,7 +79,10 @@ enum msy_replica_event_type {
     MSY_REPLICA_OFFER = 16,
     /* Stage rows of an image of `space`. `bytes` is a struct msy_image_batch (log/staging.h).
      * Answered by RECEIVED, with the result in `staged`. */
-    MSY_REPLICA_IMAGE = 17
+    MSY_REPLICA_IMAGE = 17,
+    /* A peer is downloading an image of `space`. `bytes` is the peer's key and the image's digest,
+     * or only the key once the peer has caught up. Not answered. */
+    MSY_REPLICA_LEASE = 18
 };
 
 /* The result of an OFFER event. */

@@ -20,6 +20,7 @@
 #include "replica/drop_space.h"
 #include "replica/erasure.h"
 #include "replica/forks_rebuild.h"
+#include "replica/image_lease.h"
 #include "replica/install.h"
 #include "replica/receive_authenticate.h"
 #include "replica/refusal_note.h"
@@ -228,6 +229,7 @@ static meshsync_status replica_tick(struct msy_replica *replica)
     const uint64_t now_ms = msy_replica_accept_ms(replica);
     msy_pending_time(&replica->pending, now_ms);
     msy_held_expire(replica, now_ms);
+    msy_lease_expire(replica);
     meshsync_status status = msy_sweep_tick(replica);
     if (status == MESHSYNC_OK) {
         status = msy_clock_recover_tick(replica);
@@ -275,6 +277,11 @@ static meshsync_status replica_event(struct msy_replica *replica,
     case MSY_REPLICA_SAVE_PEER: msy_replica_save_peer(replica, &events[0]); return MESHSYNC_OK;
     case MSY_REPLICA_REFUSAL:
         return open ? msy_refusal_reported(replica, space, events[0].bytes) : MESHSYNC_OK;
+    case MSY_REPLICA_LEASE:
+        if (open) {
+            msy_lease_event(replica, space, events[0].bytes);
+        }
+        return MESHSYNC_OK;
     case MSY_REPLICA_SWEEP: return replica_sweep(replica, &events[0]);
     case MSY_REPLICA_WORK: return msy_background_step(replica, &events[0]);
     case MSY_REPLICA_OFFER:
