@@ -397,26 +397,6 @@ static meshsync_status watermark_put_number(struct msy_store_txn *txn, meshsync_
     return msy_store_put(txn, MSY_TABLE_NAMES, key, msy_bytes(value, sizeof value), MSY_PUT_ANY);
 }
 
-meshsync_status msy_history_spared(struct msy_store_txn *txn, uint32_t space,
-                                   const struct msy_actor *actor, uint64_t *lsn)
-{
-    uint8_t key[MSY_FORK_LINE_KEY_BYTES];
-    return watermark_number(txn, watermark_actor_key(key, space, MSY_NAME_ROW_SPARED, actor), lsn);
-}
-
-meshsync_status msy_watermark_spare(struct msy_store_txn *txn, uint32_t space,
-                                    const struct msy_actor *actor, uint64_t lsn)
-{
-    uint8_t bytes[MSY_FORK_LINE_KEY_BYTES];
-    const meshsync_bytes key = watermark_actor_key(bytes, space, MSY_NAME_ROW_SPARED, actor);
-    meshsync_status status = msy_log_need(txn, MSY_NEED_COMPACTED);
-    if (status == MESHSYNC_OK) {
-        status = lsn == 0 ? msy_store_del(txn, MSY_TABLE_NAMES, key)
-                          : watermark_put_number(txn, key, lsn);
-    }
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
 meshsync_status msy_history_pending(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_actor *actor, uint64_t *seq)
 {
@@ -478,12 +458,6 @@ meshsync_status msy_history_next_pending(struct msy_store_txn *txn, uint32_t spa
     return watermark_next(txn, space, MSY_NAME_ROW_PENDING, actor, seq);
 }
 
-meshsync_status msy_watermark_add_stub_dep(struct msy_store_txn *txn, uint32_t space,
-                                           const struct msy_actor *actor, uint64_t seq)
-{
-    return watermark_raise(txn, space, MSY_NAME_ROW_STUB_DEP, actor, seq);
-}
-
 meshsync_status msy_history_next_stub_dep(struct msy_store_txn *txn, uint32_t space,
                                           struct msy_actor *actor, uint64_t *seq)
 {
@@ -502,21 +476,25 @@ meshsync_status msy_watermark_reconciled(struct msy_store_txn *txn, uint32_t spa
                : status;
 }
 
-static meshsync_bytes watermark_erased_key(uint8_t key[5], uint32_t space)
+meshsync_status msy_watermark_drop_old_rows(struct msy_store_txn *txn, uint32_t space)
 {
-    msy_put_be32(key, space);
-    key[4] = MSY_NAME_ROW_ERASED;
-    return msy_bytes(key, 5);
-}
-
-meshsync_status msy_watermark_set_erased(struct msy_store_txn *txn, uint32_t space, uint64_t lsn)
-{
-    uint8_t key[5];
-    return watermark_put_number(txn, watermark_erased_key(key, space), lsn);
-}
-
-meshsync_status msy_history_erased(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn)
-{
-    uint8_t key[5];
-    return watermark_number(txn, watermark_erased_key(key, space), lsn);
+    static const enum msy_name_row kinds[] = {MSY_NAME_ROW_SPARED, MSY_NAME_ROW_STUB_DEP};
+    uint8_t key[MSY_FORK_LINE_KEY_BYTES];
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0] && status == MESHSYNC_OK; i++) {
+        struct msy_actor actor = {{0}};
+        uint64_t number = 0;
+        while (status == MESHSYNC_OK &&
+               (status = watermark_next(txn, space, kinds[i], &actor, &number)) == MESHSYNC_OK) {
+            status = msy_store_del(txn, MSY_TABLE_NAMES,
+                                   watermark_actor_key(key, space, kinds[i], &actor));
+        }
+        status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
+    if (status == MESHSYNC_OK) {
+        msy_put_be32(key, space);
+        key[4] = MSY_NAME_ROW_ERASED;
+        status = msy_store_del(txn, MSY_TABLE_NAMES, msy_bytes(key, 5));
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }

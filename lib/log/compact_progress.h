@@ -3,9 +3,7 @@
  * Stores the progress of compaction in a space. The rules for how far compaction may advance are in
  * state/compact_safe_limit.h.
  *
- * Compaction replaces a change that has no live values with a stub. A stub holds only the change's
- * actor, sequence number and hash (log/compact_stubs.h). With the stub, the node can still
- * recognize a duplicate of the change and accept changes that depend on it.
+ * Compaction discards a sealed change once it has no live values and no pin needs it (log/pins.h).
  *
  * A compacted change may have superseded ops in changes that are still in the log. Compaction marks
  * those ops as superseded ("dead" in identifiers). A log replay skips the marked ops, and so still
@@ -89,23 +87,8 @@ meshsync_status msy_watermark_dequeue_trim(struct msy_store_txn *txn, uint32_t s
 /* Gets the first change in the trim queue. Returns E_END if the queue is empty. */
 meshsync_status msy_history_next_trim(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn);
 
-/*
- * Records that compaction skipped an actor's last change, which is at `lsn`. Such a change is kept
- * even if it has no live values, because the actor's next change will build on it. Compaction
- * revisits the skipped change after it has examined the next one. If `lsn` is 0, the record is
- * removed.
- */
-meshsync_status msy_watermark_spare(struct msy_store_txn *txn, uint32_t space,
-                                    const struct msy_actor *actor, uint64_t lsn);
-meshsync_status msy_history_spared(struct msy_store_txn *txn, uint32_t space,
-                                   const struct msy_actor *actor, uint64_t *lsn);
-
-/*
- * Records that this node received an actor's changes up to `seq` in compacted form (as stubs), and
- * must still reconcile them. A stub does not say which ops the change superseded. To reconcile, the
- * node asks a peer which values are live (state/compact_live_set.h). Until the answer arrives, the
- * node does not compare the space's digests with its peers.
- */
+/* Marks the space as unreconciled (log/unreconciled.h): the ops of an actor's changes up to `seq`
+ * are incomplete here, so the state may show superseded values. */
 meshsync_status msy_watermark_set_pending(struct msy_store_txn *txn, uint32_t space,
                                           const struct msy_actor *actor, uint64_t seq);
 /* Gets the highest sequence number among an actor's compacted changes that still need to be
@@ -121,26 +104,11 @@ meshsync_status msy_history_next_pending(struct msy_store_txn *txn, uint32_t spa
 meshsync_status msy_watermark_reconciled(struct msy_store_txn *txn, uint32_t space,
                                          const struct msy_actor *actor, uint64_t seq);
 
-/*
- * Records a stub dependency that a peer reported. A stub dependency is a change that superseded the
- * values of a compacted change (a stub). A node that receives stubs must wait for their
- * dependencies (log/compact_pending.h). Reported dependencies are stored permanently, so that this
- * node can pass them on with the stubs. For changes that this node compacted itself, no record is
- * needed: their dependencies all lie before the compaction watermark.
- */
-meshsync_status msy_watermark_add_stub_dep(struct msy_store_txn *txn, uint32_t space,
-                                           const struct msy_actor *actor, uint64_t seq);
-/* Iterates over the dependencies that msy_watermark_add_stub_dep() recorded, one actor per call.
- * Start with an all-zero actor. Returns E_END after the last one. */
+/* Iterates over the dependencies that release 0.2 received with stubs, one actor per call. Start
+ * with an all-zero actor. Returns E_END after the last one. */
 meshsync_status msy_history_next_stub_dep(struct msy_store_txn *txn, uint32_t space,
                                           struct msy_actor *actor, uint64_t *seq);
-/*
- * These two functions write and read the LSN of an erasure that compacted changes depend on, or 0
- * if there is none. Compaction treats erased values as superseded even before its watermark reaches
- * the erasure. A compacted change can therefore depend on changes beyond the watermark, up to this
- * LSN.
- */
-meshsync_status msy_watermark_set_erased(struct msy_store_txn *txn, uint32_t space, uint64_t lsn);
-meshsync_status msy_history_erased(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn);
+/* Deletes the rows that release 0.2 kept for its stubs. Call once the stubs are deleted. */
+meshsync_status msy_watermark_drop_old_rows(struct msy_store_txn *txn, uint32_t space);
 
 #endif

@@ -6,6 +6,7 @@
 #include "log/compact_collections.h"
 #include "log/compact_progress.h"
 #include "log/compact_stubs.h"
+#include "log/compact_sweep.h"
 #include "log/excluded.h"
 #include "log/history.h"
 #include "log/image_read.h"

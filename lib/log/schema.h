@@ -51,6 +51,7 @@ enum msy_space_row {
     MSY_SPACE_ROW_DEAD = 4,   /* be64: number of ops that compaction marked as superseded. */
     MSY_SPACE_ROW_ACCESS = 6, /* be64: the log's last LSN at the latest access update. Version 2
                                  spaces only. */
+    MSY_SPACE_ROW_SWEEP = 13, /* struct msy_sweep_progress (log/compact_sweep.h). */
     MSY_SPACE_ROW_REFUSAL =
         7 /* struct msy_refusal_note (access/refusal_reasons.h); usually absent. */
 };

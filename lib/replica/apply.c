@@ -111,13 +111,14 @@ meshsync_status msy_apply_put_log(struct msy_replica *replica, uint32_t space, u
                          lsn > replica->lsn_last ? MSY_PUT_APPEND : MSY_PUT_ANY);
 }
 
-meshsync_status msy_apply_flag(struct msy_replica *replica, uint64_t lsn, uint32_t flags)
+meshsync_status msy_apply_flags(struct msy_replica *replica, uint64_t lsn, uint32_t set,
+                                uint32_t unset)
 {
     uint8_t key[8];
     struct msy_record record;
     struct msy_buf *value = &replica->record;
     meshsync_status status = msy_history_record(replica->txn, lsn, &record);
-    if (status != MESHSYNC_OK || (record.flags & flags) == flags) {
+    if (status != MESHSYNC_OK || ((record.flags | set) & ~unset) == record.flags) {
         return status;
     }
     const size_t seal = msy_record_has_checksum(&record) ? MSY_RECORD_CRC_BYTES : 0;
@@ -125,7 +126,7 @@ meshsync_status msy_apply_flag(struct msy_replica *replica, uint64_t lsn, uint32
     status = msy_buf_append(value, record.all.data, record.all.len - seal);
     if (status == MESHSYNC_OK) {
         value->data[0] = MSY_RECORD_VERSION;
-        value->data[1] = (uint8_t)(record.flags | flags);
+        value->data[1] = (uint8_t)((record.flags | set) & ~unset);
         status = msy_record_add_checksum(value, lsn);
     }
     return status == MESHSYNC_OK ? msy_store_put(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn),

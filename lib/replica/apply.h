@@ -38,7 +38,8 @@ int64_t msy_apply_delta(meshsync_bytes payload);
 /* Applies the payload of a RESET op to a leaf. */
 meshsync_status msy_apply_reset(struct msy_leaf *leaf, meshsync_bytes payload);
 
-/* Sets `flags` in the log record at `lsn`. */
-meshsync_status msy_apply_flag(struct msy_replica *replica, uint64_t lsn, uint32_t flags);
+/* Sets and clears flags of the log record at `lsn`. */
+meshsync_status msy_apply_flags(struct msy_replica *replica, uint64_t lsn, uint32_t set,
+                                uint32_t unset);
 
 #endif

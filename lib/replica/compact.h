@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Compaction: replaces changes that have no live ops with stubs (log/compact_progress.h). */
+/* Compaction: discards sealed changes that have no live ops (log/compact_progress.h). */
 #ifndef MSY_REPLICA_COMPACT_H
 #define MSY_REPLICA_COMPACT_H
 

@@ -73,9 +73,11 @@ void msy_liveness_begin(struct msy_liveness *cache, struct msy_space_state *spac
     cache->space = space;
     for (uint32_t i = 0; i < LIVENESS_SMALL; i++) {
         cache->small[i].counted = false;
+        cache->small[i].kept = false;
     }
     for (uint32_t i = 0; i < LIVENESS_LARGE; i++) {
         cache->large[i].counted = false;
+        cache->large[i].kept = false;
     }
     for (uint32_t i = 0; i < LIVENESS_PARTS; i++) {
         cache->parts[i].lsn = 0;
@@ -132,7 +134,6 @@ meshsync_status msy_liveness_flush(struct msy_liveness *cache)
 
 void msy_liveness_evict(struct msy_liveness *cache, struct msy_liveness_entry *entry)
 {
-    /* Discard the unwritten bitmaps of superseded ops, because a stub has no ops. */
     (void)liveness_flush_entry(cache, entry, true); /* This call writes nothing, so it cannot
                                                        fail. */
     liveness_drop(cache, entry);
@@ -154,7 +155,7 @@ static meshsync_status liveness_numbers(struct msy_liveness *cache,
             return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         }
         entry->places[entry->places_count + i] = collection->number;
-        entry->has_control = entry->has_control || name.len == 0;
+        entry->control = name.len == 0 ? collection->number : entry->control;
     }
     return MESHSYNC_OK;
 }
@@ -172,30 +173,16 @@ static meshsync_status liveness_read(struct msy_liveness *cache, struct msy_live
         entry->collections_count = 0;
         return MESHSYNC_E_NO_MEMORY;
     }
-    bool only_layouts = true;
     entry->ops = change->ops_count;
     for (uint32_t i = 0; i < change->ops_count; i++) {
-        const uint32_t kind = change->ops[i].kind;
-        const bool kept = kind == MSY_OP_ADD || kind == MSY_OP_RESET || kind == MSY_OP_CLEAR;
-        entry->stays = entry->stays || kept;
-        if (change->collections[change->ops[i].collection].len == 0) {
-            only_layouts = only_layouts && msy_control_is(change->ops[i].path, "layout");
-        }
-        const bool whole = change->ops[i].form == MSY_OP_INTACT;
-        entry->values += kept || (kind == MSY_OP_ERASE && whole) ? 0 : 1;
-        entry->dropped += change->ops[i].form == MSY_OP_DROPPED ? 1 : 0;
+        const struct msy_op *op = &change->ops[i];
+        entry->values += op->kind == MSY_OP_ERASE && op->form == MSY_OP_INTACT ? 0 : 1;
+        entry->dropped += op->form == MSY_OP_DROPPED ? 1 : 0;
         if (i % LIVENESS_STRIDE == 0) {
-            entry->places[i / LIVENESS_STRIDE] = change->ops[i].at;
+            entry->places[i / LIVENESS_STRIDE] = op->at;
         }
     }
-    meshsync_bytes note;
-    meshsync_status status = liveness_numbers(cache, entry);
-    /* A change that contains a control record is normally never trimmed. An undo may be trimmed,
-     * however, because otherwise its restored values would stay in the log forever. The same
-     * holds for the first rows of a layout. */
-    entry->stays = entry->stays || (entry->has_control && !only_layouts &&
-                                    !msy_undo_note(change->header.meta, &note));
-    return status;
+    return liveness_numbers(cache, entry);
 }
 
 static meshsync_status liveness_load(struct msy_liveness *cache, uint64_t lsn,
@@ -320,25 +307,50 @@ static meshsync_status liveness_open(struct msy_liveness *cache,
     return status;
 }
 
+meshsync_status msy_liveness_bits(struct msy_liveness *cache,
+                                  const struct msy_liveness_entry *entry, uint32_t part,
+                                  uint8_t bits[MSY_DEAD_PART_BYTES])
+{
+    struct liveness_part *found = NULL;
+    meshsync_status status = liveness_open(cache, entry, part, &found);
+    if (status == MESHSYNC_OK) {
+        memcpy(bits, found->bits, sizeof found->bits);
+    }
+    return status;
+}
+
+static meshsync_status liveness_set(struct msy_liveness *cache, struct msy_liveness_entry *entry,
+                                    uint32_t index)
+{
+    struct liveness_part *part = NULL;
+    const uint32_t bit = index % MSY_DEAD_PART_OPS;
+    meshsync_status status = liveness_open(cache, entry, index / MSY_DEAD_PART_OPS, &part);
+    if (status == MESHSYNC_OK && (part->bits[bit / 8] & (1U << (bit % 8))) == 0) {
+        part->bits[bit / 8] = (uint8_t)(part->bits[bit / 8] | (1U << (bit % 8)));
+        part->dirty = true;
+        entry->dirty = true;
+        entry->dead += 1;
+    }
+    return status;
+}
+
+meshsync_status msy_liveness_mark(struct msy_liveness *cache, uint64_t lsn, uint32_t index,
+                                  struct msy_liveness_entry **entry)
+{
+    meshsync_status status = msy_liveness_get(cache, lsn, entry);
+    if (status == MESHSYNC_OK && index >= (*entry)->ops) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    return status == MESHSYNC_OK ? liveness_set(cache, *entry, index) : status;
+}
+
 meshsync_status msy_liveness_supersede(struct msy_liveness *cache, const struct msy_liveness_op *op,
                                        struct msy_liveness_entry **entry)
 {
-    struct liveness_part *part = NULL;
     bool match = false;
-    const uint32_t bit = op->index % MSY_DEAD_PART_OPS;
     meshsync_status status = msy_liveness_get(cache, op->lsn, entry);
     if (status == MESHSYNC_OK) {
         status = liveness_match(cache, *entry, op, &match);
     }
-    if (status != MESHSYNC_OK || !match) {
-        return status;
-    }
-    status = liveness_open(cache, *entry, op->index / MSY_DEAD_PART_OPS, &part);
-    if (status == MESHSYNC_OK && (part->bits[bit / 8] & (1U << (bit % 8))) == 0) {
-        part->bits[bit / 8] = (uint8_t)(part->bits[bit / 8] | (1U << (bit % 8)));
-        part->dirty = true;
-        (*entry)->dirty = true;
-        (*entry)->dead += 1;
-    }
-    return status;
+    return status == MESHSYNC_OK && match ? liveness_set(cache, *entry, op->index) : status;
 }

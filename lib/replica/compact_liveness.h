@@ -18,11 +18,12 @@ struct msy_liveness; /* Opaque. */
 struct msy_liveness_entry {
     uint64_t lsn;    /* 0 if the slot is empty. */
     uint32_t ops;    /* Number of ops, or 0 if the change is a stub. */
-    uint32_t values; /* Number of ops that can be superseded, including ops already removed. */
+    uint32_t values; /* Number of ops that need a dead mark: all except intact deletes. */
     uint32_t dead;   /* Number of ops that are marked as superseded. */
     uint32_t dropped;
-    bool stays;       /* True if the change has ops that are kept forever. */
-    bool has_control; /* True if the change has a control op, and therefore never becomes a stub. */
+    uint32_t control; /* Local number of the control collection, if the change uses it, or 0. */
+    bool stays;       /* True if the record has the flag MSY_RECORD_RETAINED. */
+    bool kept;        /* True if this step has found that the change cannot be discarded. */
     bool listed;      /* True if the change is known to be queued for trimming. */
     /* Private to the cache: */
     bool counted;     /* True if `dead` is valid for the current compaction step. */
@@ -38,10 +39,10 @@ static inline uint32_t msy_liveness_collection(const struct msy_liveness_entry *
     return entry->places[entry->places_count + index];
 }
 
-/* Returns true if the change has no live ops and no other reason to be kept. */
+/* Returns true if the change seems to have no live ops and no other reason to be kept. */
 static inline bool msy_liveness_obsolete(const struct msy_liveness_entry *entry)
 {
-    return entry->ops > 0 && !entry->stays && !entry->has_control && entry->dead == entry->values;
+    return entry->ops > 0 && !entry->stays && !entry->kept && entry->dead >= entry->values;
 }
 
 /* Returns true if the change is worth trimming, because at most half of its remaining ops are
@@ -50,7 +51,8 @@ static inline bool msy_liveness_obsolete(const struct msy_liveness_entry *entry)
 static inline bool msy_liveness_sparse(const struct msy_liveness_entry *entry)
 {
     const uint32_t left = entry->ops - entry->dropped;
-    return left > 0 && !entry->stays && 2 * (entry->values - entry->dead) <= left;
+    const uint32_t live = entry->values > entry->dead ? entry->values - entry->dead : 0;
+    return left > 0 && !entry->stays && 2 * live <= left;
 }
 
 /* Identifies an op to be marked as superseded. The op is marked only if it is at `path` in
@@ -76,7 +78,14 @@ meshsync_status msy_liveness_get(struct msy_liveness *cache, uint64_t lsn,
  * superseded. */
 meshsync_status msy_liveness_supersede(struct msy_liveness *cache, const struct msy_liveness_op *op,
                                        struct msy_liveness_entry **entry);
-/* Discards the cache entry and the unwritten bitmaps of a change that has become a stub. */
+/* Marks op `index` of the change at `lsn`, whatever its kind and path. */
+meshsync_status msy_liveness_mark(struct msy_liveness *cache, uint64_t lsn, uint32_t index,
+                                  struct msy_liveness_entry **entry);
+/* Copies one bitmap of a change's dead marks, including those that are not written yet. */
+meshsync_status msy_liveness_bits(struct msy_liveness *cache,
+                                  const struct msy_liveness_entry *entry, uint32_t part,
+                                  uint8_t bits[MSY_DEAD_PART_BYTES]);
+/* Drops the cache entry and the unwritten bitmaps of a change that was discarded. */
 void msy_liveness_evict(struct msy_liveness *cache, struct msy_liveness_entry *entry);
 /* Writes all modified bitmaps of superseded ops to the store. */
 meshsync_status msy_liveness_flush(struct msy_liveness *cache);

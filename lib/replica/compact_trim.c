@@ -16,6 +16,10 @@ static meshsync_status trim_note(struct msy_replica *replica, uint32_t space, ui
 {
     const struct msy_change *change = &replica->change;
     meshsync_status status = msy_log_need(replica->txn, MSY_NEED_TRIMMED);
+    if (status == MESHSYNC_OK && change->form == MSY_FORM_PARTIAL) {
+        status =
+            msy_history_raise_floor(replica->txn, space, &change->header.actor, change->header.seq);
+    }
     for (uint32_t first = 0; first < change->ops_count && status == MESHSYNC_OK;
          first += MSY_DEAD_PART_OPS) {
         uint8_t bits[MSY_DEAD_PART_BYTES] = {0};

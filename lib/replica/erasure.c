@@ -396,7 +396,7 @@ static meshsync_status erasure_finish(struct msy_erasure *job)
     meshsync_status status = MESHSYNC_OK;
     job->replica->compacted = true;
     for (uint32_t i = job->lsns_count; i > job->first && status == MESHSYNC_OK; i--) {
-        status = msy_apply_flag(job->replica, job->lsns[i - 1], MSY_RECORD_ERASED);
+        status = msy_apply_flags(job->replica, job->lsns[i - 1], MSY_RECORD_ERASED, 0);
     }
     job->space->erasure_controls = 0; /* Force a new search for unfinished erasures. */
     return status;

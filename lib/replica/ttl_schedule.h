@@ -10,6 +10,11 @@
  * delay, so that usually only one node commits the delete. */
 meshsync_status msy_ttl_schedule(struct msy_replica *replica, uint64_t lsn, uint64_t due_ms,
                                  uint32_t record_flags);
+/* Returns the queue entry for the earliest expiry time in a change. Its time is 0 if no value
+ * expires. */
+struct msy_ttl_entry msy_ttl_scheduled(const struct msy_replica *replica,
+                                       const struct msy_change *change, uint64_t lsn,
+                                       uint32_t record_flags);
 /* If a new change has values with a TTL, schedules an expiry check at the earliest expiry time. */
 meshsync_status msy_ttl_schedule_change(struct msy_replica *replica,
                                         const struct msy_change *change, uint64_t lsn,

@@ -1,0 +1,318 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Discards changes, trims changes and deletes empty leaves, for the watermark and for the sweep. */
+#include "replica/compact_discard.h"
+
+#include "base/error.h"
+#include "base/path_encoding.h"
+#include "replica/compact_trim.h"
+#include "replica/ttl_schedule.h"
+
+/* ---- Per-collection watermarks ---- */
+
+meshsync_status msy_compact_owns(const struct msy_compact_step *at, uint32_t collection, bool *owns)
+{
+    bool has = false;
+    meshsync_status status =
+        at->divided && at->collection == MSY_WATERMARKS_SHARED
+            ? msy_watermarks_has(at->replica->txn, at->space->number, collection, &has)
+            : MESHSYNC_OK;
+    *owns = at->collection == MSY_WATERMARKS_SHARED ? !has : collection == at->collection;
+    return status;
+}
+
+meshsync_status msy_compact_passed(const struct msy_compact_step *at,
+                                   const struct msy_liveness_entry *target, bool own, bool *passed)
+{
+    meshsync_status status = MESHSYNC_OK;
+    *passed = true;
+    for (uint32_t i = 0;
+         at->divided && i < target->collections_count && *passed && status == MESHSYNC_OK; i++) {
+        const uint32_t collection = msy_liveness_collection(target, i);
+        struct msy_watermark watermark = {.lsn = 0};
+        *passed = collection == target->control; /* Every watermark processes control records. */
+        status = own && !*passed ? msy_compact_owns(at, collection, passed) : MESHSYNC_OK;
+        if (status == MESHSYNC_OK && !*passed) {
+            status =
+                msy_watermarks_read(at->replica->txn, at->space->number, collection, &watermark);
+            *passed = target->lsn < watermark.lsn;
+        }
+    }
+    return status;
+}
+
+/* ---- Changes that must be kept ---- */
+
+static meshsync_status discard_is_tip(const struct msy_compact_step *at, const struct msy_tip *tip,
+                                      bool *is)
+{
+    uint8_t key[MSY_CLOCK_KEY_BYTES];
+    meshsync_bytes value;
+    meshsync_status status =
+        msy_store_get(at->replica->txn, MSY_TABLE_CLOCK,
+                      msy_key_clock(key, at->space->number, &tip->actor), &value);
+    *is = status == MESHSYNC_OK && value.len == MSY_TIP_VALUE_BYTES &&
+          msy_get_be64(value.data) <= tip->seq;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* Sets *forked if the actor has forked. One lookup suffices, because an actor's first fork is
+ * always recorded under the actor's own id. */
+static meshsync_status discard_forked(const struct msy_compact_step *at,
+                                      const struct msy_actor *actor, bool *forked)
+{
+    uint8_t key[MSY_POINT_KEY_BYTES];
+    struct msy_store_each row = {.txn = at->replica->txn, .table = MSY_TABLE_NAMES};
+    *forked = false;
+    if (!msy_store_forked(at->replica->txn)) {
+        return MESHSYNC_OK;
+    }
+    row.prefix = msy_key_point(key, at->space->number, actor, 0);
+    row.prefix.len -= 8;
+    while (msy_store_each(&row)) {
+        *forked = true;
+        row.status = MESHSYNC_E_END;
+    }
+    return row.status;
+}
+
+/* Sets *needed if an op of own->other is neither dead nor a plain delete. The counts in the
+ * liveness cache only suggest this, because deletes can have dead marks too. */
+static meshsync_status discard_has_value(const struct msy_compact_step *at,
+                                         const struct msy_liveness_entry *target, bool *needed)
+{
+    const struct msy_change *change = &at->own->other;
+    uint8_t dead[MSY_DEAD_PART_BYTES];
+    meshsync_status status = MESHSYNC_OK;
+    *needed = false;
+    for (uint32_t i = 0; i < change->ops_count && !*needed && status == MESHSYNC_OK; i++) {
+        const uint32_t bit = i % MSY_DEAD_PART_OPS;
+        if (bit == 0) {
+            status = msy_liveness_bits(at->own->liveness, target, i / MSY_DEAD_PART_OPS, dead);
+        }
+        *needed = status == MESHSYNC_OK && change->ops[i].kind != MSY_OP_ERASE &&
+                  (dead[bit / 8] & (1U << (bit % 8))) == 0;
+    }
+    return status;
+}
+
+/* ---- Discarding ---- */
+
+static meshsync_status discard_unindex(const struct msy_compact_step *at, const struct msy_tip *tip)
+{
+    uint8_t key[MSY_BY_ACTOR_KEY_BYTES];
+    struct msy_store_txn *txn = at->replica->txn;
+    const uint32_t space = at->space->number;
+    meshsync_status status = msy_history_raise_floor(txn, space, &tip->actor, tip->seq);
+    if (status == MESHSYNC_OK) {
+        status = msy_store_del(txn, MSY_TABLE_BY_ACTOR,
+                               msy_key_by_actor(key, space, &tip->actor, tip->seq, tip->hash));
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* Sets *stays if the change `tip` must remain in the log whatever its ops are. */
+static meshsync_status discard_stays(const struct msy_compact_step *at, const struct msy_tip *tip,
+                                     bool *stays)
+{
+    meshsync_status status =
+        msy_pins_union(at->replica->txn, at->space->number, tip, &at->own->pinned);
+    *stays = status == MESHSYNC_OK && at->own->pinned.present;
+    if (status == MESHSYNC_OK && !*stays) {
+        status = discard_is_tip(at, tip, stays);
+    }
+    return status == MESHSYNC_OK && !*stays ? discard_forked(at, &tip->actor, stays) : status;
+}
+
+meshsync_status msy_compact_drop_stub(struct msy_compact_step *at, uint64_t lsn,
+                                      const struct msy_record *record)
+{
+    struct msy_tip tip;
+    bool stays = false;
+    msy_record_stub_tip(record, &tip);
+    meshsync_status status = discard_stays(at, &tip, &stays);
+    if (status != MESHSYNC_OK || stays) {
+        return status;
+    }
+    status = discard_unindex(at, &tip);
+    return status == MESHSYNC_OK ? msy_stubs_del(at->replica->txn, lsn) : status;
+}
+
+/* Discards a change, unless something still needs it. In that case, sets target->kept. */
+static meshsync_status discard_change(struct msy_compact_step *at,
+                                      struct msy_liveness_entry *target)
+{
+    struct msy_store_txn *txn = at->replica->txn;
+    struct msy_change *change = &at->own->other;
+    const uint64_t lsn = target->lsn;
+    struct msy_record record;
+    uint8_t key[8];
+    meshsync_status status = msy_history_record_raw(txn, lsn, &record);
+    if (status == MESHSYNC_OK) {
+        status = msy_change_parse(change, record.change, NULL);
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_PROTOCOL
+                   ? MESHSYNC_E_STORE_CORRUPT
+                   : status;
+    }
+    struct msy_tip tip = {.actor = change->header.actor, .seq = change->header.seq};
+    const struct msy_ttl_entry expiry = msy_ttl_scheduled(at->replica, change, lsn, record.flags);
+    memcpy(tip.hash, record.hash, sizeof tip.hash);
+    status = discard_stays(at, &tip, &target->kept);
+    if (status == MESHSYNC_OK && !target->kept) {
+        status = discard_has_value(at, target, &target->kept);
+    }
+    if (status != MESHSYNC_OK || target->kept) {
+        return status;
+    }
+    status = msy_watermark_drop_dead(txn, at->space->number, lsn);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_liveness_evict(at->own->liveness, target);
+    at->discarded += 1;
+    status = discard_unindex(at, &tip);
+    if (status == MESHSYNC_OK) {
+        status = msy_store_del(txn, MSY_TABLE_LOG, msy_key_log(key, lsn));
+    }
+    if (status == MESHSYNC_OK && expiry.at_ms != 0) {
+        status = msy_ttl_queue_drop(txn, expiry);
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    /* A half-discarded change must not be committed, so fail the whole batch. */
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_E_IO : status;
+}
+
+meshsync_status msy_compact_reclaim(struct msy_compact_step *at, struct msy_liveness_entry *target,
+                                    bool own)
+{
+    bool passed = msy_liveness_obsolete(target) || (!target->listed && msy_liveness_sparse(target));
+    meshsync_status status = passed ? msy_compact_passed(at, target, own, &passed) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || !passed) {
+        return status;
+    }
+    status = msy_liveness_obsolete(target) ? discard_change(at, target) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || target->listed || !msy_liveness_sparse(target)) {
+        return status;
+    }
+    target->listed = true;
+    return msy_watermark_queue_trim(at->replica->txn, at->space->number, target->lsn);
+}
+
+/* ---- Leaves ---- */
+
+/* Reads a leaf into own->leaf. A missing leaf is empty and has no last write. */
+static meshsync_status discard_read_leaf(const struct msy_compact_step *at, meshsync_bytes key)
+{
+    struct msy_store_txn *txn = at->replica->txn;
+    meshsync_bytes value;
+    msy_leaf_reset(&at->own->leaf);
+    meshsync_status status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    return msy_store_flag_leaf(txn, key, msy_leaf_read(&at->own->leaf, key, value));
+}
+
+meshsync_status msy_compact_drop_leaf(struct msy_compact_step *at, meshsync_bytes key,
+                                      uint64_t watermark, bool *later)
+{
+    const struct msy_leaf *leaf = &at->own->leaf;
+    bool drops = false;
+    *later = false;
+    meshsync_status status = discard_read_leaf(at, key);
+    if (status == MESHSYNC_OK && leaf->entries_count == 0 && !leaf->has_counter &&
+        leaf->last_lsn != 0 && leaf->last_lsn < watermark) {
+        /* An excluded change may be reinstated, which starts from this leaf. */
+        status =
+            msy_history_authorized(at->replica->txn, at->space->number, leaf->last_lsn, &drops);
+    }
+    /* The leaf's history leads to the values that a later write to an ancestor superseded. */
+    size_t len = MSY_STATE_PREFIX_BYTES;
+    while (status == MESHSYNC_OK && drops && !*later) {
+        const size_t part = msy_path_first_bytes(msy_bytes(key.data + len, key.len - len));
+        len += part;
+        if (part == 0 || len == key.len) {
+            return msy_store_del(at->replica->txn, MSY_TABLE_STATE, key);
+        }
+        status = discard_read_leaf(at, msy_bytes(key.data, len));
+        *later = leaf->last_lsn >= watermark;
+    }
+    return status;
+}
+
+/* ---- Trimming ---- */
+
+/* Drops dead ops and deletes, unless they are pinned. A delete is no longer needed, because the ops
+ * that it removed have dead marks. */
+static meshsync_status discard_choose(const struct msy_trim_op *op, enum msy_op_form *form)
+{
+    const struct msy_pinned *pinned = (const struct msy_pinned *)op->user;
+    const bool spent =
+        (op->dead || op->op->kind == MSY_OP_ERASE) &&
+        !msy_image_op_is_permanent(op->change->collections[op->op->collection], op->op->path);
+    *form = spent && !msy_pinned_op(pinned, op->index) ? MSY_OP_DROPPED : MSY_OP_INTACT;
+    return MESHSYNC_OK;
+}
+
+/* Trims the change at `lsn`, unless it is gone or must stay whole. */
+static meshsync_status discard_trim(struct msy_compact_step *at, struct msy_trim *trim)
+{
+    struct msy_store_txn *txn = at->replica->txn;
+    struct msy_change_header *header = &at->own->header;
+    struct msy_record record;
+    bool forked = false;
+    bool sealed = false;
+    meshsync_status status = msy_history_record_raw(txn, trim->lsn, &record);
+    if (status != MESHSYNC_OK || msy_record_is_stub(&record) ||
+        (record.flags & MSY_RECORD_RETAINED) != 0) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    status = msy_control_header(&record, header);
+    struct msy_tip tip = {.actor = header->actor, .seq = header->seq};
+    memcpy(tip.hash, record.hash, sizeof tip.hash);
+    if (status == MESHSYNC_OK) {
+        status = msy_pins_union(txn, at->space->number, &tip, &at->own->pinned);
+    }
+    if (status == MESHSYNC_OK) {
+        status = discard_forked(at, &tip.actor, &forked);
+    }
+    if (status == MESHSYNC_OK) { /* Release 0.2 may have queued an unsealed change. */
+        status = msy_pins_sealed(txn, at->space->number, &tip, &sealed);
+    }
+    if (status != MESHSYNC_OK || at->own->pinned.whole || forked || !sealed) {
+        return status;
+    }
+    trim->user = &at->own->pinned;
+    return msy_trim(at->replica, at->space, trim);
+}
+
+meshsync_status msy_compact_trim_some(struct msy_compact_step *at, bool *more,
+                                      meshsync_error *error)
+{
+    struct msy_store_txn *txn = at->replica->txn;
+    uint64_t lsn = 0;
+    meshsync_status status = msy_history_next_trim(txn, at->space->number, &lsn);
+    while (status == MESHSYNC_OK && !at->enough) {
+        struct msy_trim trim = {.lsn = lsn, .choose = discard_choose, .only_smaller = true};
+        at->replica->compacted = true;
+        /* A change stays as it is if it is damaged, or if the store has no room for its copy. */
+        const meshsync_status done = discard_trim(at, &trim);
+        if (done != MESHSYNC_OK && done != MESHSYNC_E_STORE_CORRUPT && done != MESHSYNC_E_BUSY) {
+            return done;
+        }
+        at->trimmed += trim.ops > 0 ? 1 : 0;
+        (void)msy_compact_enough(at, trim.work);
+        status = msy_watermark_dequeue_trim(txn, at->space->number, lsn);
+        if (status == MESHSYNC_OK) {
+            status = done == MESHSYNC_E_STORE_CORRUPT
+                         ? done
+                         : msy_history_next_trim(txn, at->space->number, &lsn);
+        }
+    }
+    *more = status == MESHSYNC_OK;
+    if (status == MESHSYNC_E_STORE_CORRUPT) {
+        (void)msy_fail(error, status, "a damaged change was skipped: compact again");
+    }
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}

@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Turns the kill references of a sealed change into dead marks. */
+#include "replica/compact_mark.h"
+
+#include "replica/common.h"
+#include "replica/compact_clear.h"
+#include "replica/compact_discard.h"
+
+meshsync_status msy_compact_load(struct msy_compact_step *at, uint64_t lsn,
+                                 const struct msy_record *record)
+{
+    struct msy_compaction *own = at->own;
+    if (own->lsn == lsn && own->slice.collection == at->collection) {
+        return MESHSYNC_OK;
+    }
+    own->lsn = 0;
+    msy_buf_reset(&own->bytes);
+    meshsync_status status = msy_buf_append(&own->bytes, record->change.data, record->change.len);
+    if (status == MESHSYNC_OK) {
+        status = msy_change_parse(&own->change, msy_buf_bytes(&own->bytes), NULL);
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    own->lsn = lsn;
+    own->slice = (struct msy_compact_slice){.collection = at->collection};
+    own->tip = (struct msy_tip){.actor = own->change.header.actor, .seq = own->change.header.seq};
+    memcpy(own->tip.hash, record->hash, sizeof own->tip.hash);
+    return MESHSYNC_OK;
+}
+
+/* Marks the op that `kill` refers to. */
+static meshsync_status mark_kill(struct msy_compact_step *at, const struct msy_kill *kill,
+                                 struct msy_liveness_op *op, bool own)
+{
+    struct msy_liveness_entry *target = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    op->lsn = at->own->lsn;
+    op->index = kill->index;
+    if (kill->ref > 0) {
+        const struct msy_ref *ref = &at->own->change.refs[kill->ref - 1];
+        uint8_t prefix[8];
+        msy_put_be64(prefix, ref->hash_prefix);
+        status = msy_history_find(at->replica->txn, at->space->number, &ref->actor, ref->seq,
+                                  prefix, &op->lsn);
+    }
+    if (status == MESHSYNC_E_NOT_FOUND) { /* The op may still arrive. */
+        at->own->slice.incomplete = true;
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK
+                                                                                : status;
+    }
+    status = msy_liveness_supersede(at->own->liveness, op, &target);
+    return status == MESHSYNC_OK && op->lsn < at->own->lsn ? msy_compact_reclaim(at, target, own)
+                                                           : status;
+}
+
+/* Sets *has if the path holds a counter, whose history must have no holes. */
+static meshsync_status mark_has_counter(const struct msy_compact_step *at,
+                                        const struct msy_liveness_op *op, bool *has)
+{
+    struct msy_store_txn *txn = at->replica->txn;
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    meshsync_bytes value;
+    const meshsync_bytes key = msy_key_state(bytes, at->space->number, op->collection, op->path);
+    msy_leaf_reset(&at->own->leaf);
+    meshsync_status status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
+    if (status == MESHSYNC_OK) {
+        status = msy_store_flag_leaf(txn, key, msy_leaf_read(&at->own->leaf, key, value));
+    }
+    *has = status == MESHSYNC_OK && at->own->leaf.has_counter;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static meshsync_status mark_op(struct msy_compact_step *at, uint32_t index, uint32_t collection,
+                               bool own)
+{
+    const struct msy_change *change = &at->own->change;
+    const struct msy_op *op = &change->ops[index];
+    const meshsync_bytes name = change->collections[op->collection];
+    struct msy_liveness_op target = {.collection = collection, .path = op->path};
+    bool counter = false;
+    /* The history of permanent records stays readable, so they get no marks. The references of an
+     * undo record name changes, not superseded ops. */
+    if (msy_image_op_is_permanent(name, op->path) ||
+        (name.len == 0 && msy_control_is(op->path, "undo"))) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = mark_has_counter(at, &target, &counter);
+    if (status != MESHSYNC_OK || counter) {
+        at->own->slice.incomplete = true;
+        return status;
+    }
+    for (uint32_t k = 0; k < op->kills_count && status == MESHSYNC_OK; k++) {
+        status = mark_kill(at, &change->kills[op->kills_first + k], &target, own);
+    }
+    return status == MESHSYNC_OK && op->kind == MSY_OP_CLEAR
+               ? msy_compact_clear_add(at, collection, index)
+               : status;
+}
+
+static meshsync_status mark_passed(const struct msy_compact_step *at, uint32_t collection,
+                                   bool *passed)
+{
+    struct msy_watermark watermark = {.lsn = 0};
+    meshsync_status status =
+        msy_watermarks_read(at->replica->txn, at->space->number, collection, &watermark);
+    *passed = at->own->lsn < watermark.lsn;
+    return status;
+}
+
+meshsync_status msy_compact_mark(struct msy_compact_step *at, bool own)
+{
+    const struct msy_change *change = &at->own->change;
+    struct msy_compact_slice *slice = &at->own->slice;
+    uint32_t asked = UINT32_MAX; /* The collection that `number` and `owns` describe. */
+    uint32_t number = 0;
+    bool owns = true;
+    meshsync_status status = MESHSYNC_OK;
+    while (slice->next < change->ops_count && status == MESHSYNC_OK) {
+        const struct msy_op *op = &change->ops[slice->next];
+        if (op->form != MSY_OP_DROPPED && asked != op->collection) {
+            const meshsync_bytes name = change->collections[op->collection];
+            struct msy_collection_state *collection = NULL;
+            status = msy_replica_collection(at->replica, at->space, name, false, &collection);
+            number = status == MESHSYNC_OK ? collection->number : 0;
+            owns = true;
+            if (status == MESHSYNC_OK && name.len > 0) {
+                status = own ? msy_compact_owns(at, number, &owns) : mark_passed(at, number, &owns);
+            }
+            asked = op->collection;
+        }
+        if (status == MESHSYNC_OK && op->form != MSY_OP_DROPPED && owns) {
+            status = mark_op(at, slice->next, number, own);
+        }
+        slice->next += status == MESHSYNC_OK ? 1 : 0;
+        if (slice->next % MSY_COMPACT_SLICE_OPS == 0 && slice->next < change->ops_count &&
+            msy_compact_enough(at, MSY_COMPACT_SLICE_OPS)) {
+            break;
+        }
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+}
