@@ -282,7 +282,7 @@ static meshsync_status build_column(struct catalog_build *build, const meshsync_
         catalog->clashes += catalog->slots[at].types_count == 2 ? 1 : 0;
         return MESHSYNC_OK;
     }
-    catalog->slots[catalog->slots_count] = (struct msy_slot){
+    catalog->slots[catalog->slots_count] = (struct msy_field){
         .name = column->name, .type = column->type, .first = next, .types_count = 1, .old = old};
     return msy_name_index_add(&catalog->index, catalog->alloc, name, catalog->slots_count++);
 }
@@ -495,7 +495,7 @@ static meshsync_status build_layouts(struct catalog_build *build, struct catalog
 
 /* ---- The declared columns ---- */
 
-bool msy_catalog_has_type(const struct msy_catalog *catalog, const struct msy_slot *slot,
+bool msy_catalog_has_type(const struct msy_catalog *catalog, const struct msy_field *slot,
                           const meshsync_type *type)
 {
     bool has = false;
@@ -570,7 +570,7 @@ static void declared_apply(struct msy_catalog *catalog)
 {
     for (uint32_t i = 0; i < catalog->declared->columns_count; i++) {
         const meshsync_column *column = &catalog->declared->columns[i];
-        struct msy_slot *slot =
+        struct msy_field *slot =
             &catalog->slots[msy_name_index_find(&catalog->index, msy_key_name(column->name))];
         if (!msy_catalog_has_type(catalog, slot, &column->type)) {
             char text[16 + MESHSYNC_TYPE_TEXT_BYTES_MAX];

@@ -19,7 +19,7 @@ struct msy_table_view {
 };
 
 /* One column name. Its position is that of its cell in a row. */
-struct msy_slot {
+struct msy_field {
     const char *name;
     meshsync_type type; /* The declared type, or else the first one. */
     uint32_t first;     /* Position of the name's first type in msy_catalog.columns. */
@@ -51,7 +51,7 @@ struct msy_catalog {
     uint64_t first_generation;   /* Layouts recorded before this generation do not count. */
     meshsync_column *columns;    /* Owned. Each name with each of its types, grouped by name. */
     uint32_t columns_count, columns_cap;
-    struct msy_slot *slots; /* Owned. */
+    struct msy_field *slots; /* Owned. */
     uint32_t slots_count, slots_cap;
     uint32_t recorded_count; /* The slots from here on are only declared. */
     struct msy_name_index index;
@@ -87,7 +87,7 @@ meshsync_status msy_catalog_layout(struct msy_catalog *catalog, struct msy_table
 const struct msy_layout *msy_catalog_key(const struct msy_catalog *catalog);
 bool msy_catalog_same_key(const struct msy_layout *a, const struct msy_layout *b);
 /* Returns true if a slot's name has this type in the table. */
-bool msy_catalog_has_type(const struct msy_catalog *catalog, const struct msy_slot *slot,
+bool msy_catalog_has_type(const struct msy_catalog *catalog, const struct msy_field *slot,
                           const meshsync_type *type);
 
 #endif

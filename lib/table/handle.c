@@ -110,7 +110,7 @@ meshsync_status msy_table_check_space(const meshsync_table *table, const meshsyn
 /* ---- The known columns ---- */
 
 /* Returns true if a slot belongs in the handle's layout. `before` limits it to those names. */
-static bool known_includes(const meshsync_table *table, const struct msy_slot *slot,
+static bool known_includes(const meshsync_table *table, const struct msy_field *slot,
                            const struct msy_layout *before)
 {
     const struct msy_layout *key = msy_catalog_key(&table->catalog);
@@ -142,7 +142,7 @@ meshsync_status msy_table_update_known(meshsync_table *table, bool all, meshsync
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     for (uint32_t i = 0; i < catalog->slots_count && count < MSY_LAYOUT_COLUMNS_MAX; i++) {
-        const struct msy_slot *slot = &catalog->slots[i];
+        const struct msy_field *slot = &catalog->slots[i];
         if (known_includes(table, slot, all ? NULL : table->known)) {
             columns[count++] = (meshsync_column){slot->name, slot->type};
             clashes = clashes || (slot->types_count > 1 && !slot->declared);

@@ -143,7 +143,7 @@ meshsync_status msy_table_record_known(meshsync_table *table, meshsync_error *er
 
 /* Converts a cell to its column's type. A name with several types takes the one that the cell has,
  * or else the first that holds it. */
-static meshsync_status put_convert_slot(meshsync_table *table, const struct msy_slot *slot,
+static meshsync_status put_convert_slot(meshsync_table *table, const struct msy_field *slot,
                                         const meshsync_cell *cell, meshsync_cell *out,
                                         meshsync_error *error)
 {

@@ -166,7 +166,7 @@ static meshsync_status read_untyped(struct msy_row_reader *reader, uint32_t plac
                                     meshsync_error *error)
 {
     const struct msy_catalog *catalog = reader->catalog;
-    const struct msy_slot *slot = place < catalog->slots_count ? &catalog->slots[place] : NULL;
+    const struct msy_field *slot = place < catalog->slots_count ? &catalog->slots[place] : NULL;
     meshsync_cell *cell = &reader->cells[place];
     meshsync_error inner;
     meshsync_cell converted;
@@ -378,7 +378,7 @@ static meshsync_status read_clashing_field(struct msy_row_reader *reader, uint32
                                            meshsync_error *error)
 {
     const struct msy_catalog *catalog = reader->catalog;
-    const struct msy_slot *slot = &catalog->slots[place];
+    const struct msy_field *slot = &catalog->slots[place];
     meshsync_cell *cell = &reader->cells[place];
     const bool integer = cell->type.kind == MESHSYNC_KIND_I8 && msy_type_is_scalar(&cell->type);
     bool time = false;
@@ -422,7 +422,7 @@ meshsync_status msy_row_from_field(struct msy_row_reader *reader, meshsync_bytes
     if (status != MESHSYNC_OK) {
         return read_misfit(reader, cell, status, inner.message, error);
     }
-    const struct msy_slot *slot = place < catalog->slots_count ? &catalog->slots[place] : NULL;
+    const struct msy_field *slot = place < catalog->slots_count ? &catalog->slots[place] : NULL;
     if (slot != NULL && slot->types_count > 1 && value->type != MESHSYNC_VALUE_JSON) {
         return read_clashing_field(reader, place, error);
     }

@@ -501,7 +501,7 @@ static meshsync_status fields_add(struct fields_batch *batch, enum msy_intent_ty
     }
     if (status == MESHSYNC_OK && cell != NULL && type == MSY_INTENT_PUT) {
         const uint32_t at = msy_name_index_find(&table->catalog.index, msy_key_name(cell->name));
-        const struct msy_slot *slot = at == MSY_NAME_ABSENT ? NULL : &table->catalog.slots[at];
+        const struct msy_field *slot = at == MSY_NAME_ABSENT ? NULL : &table->catalog.slots[at];
         const int32_t kind = msy_type_is_scalar(&cell->type) ? cell->type.kind : MESHSYNC_KIND_NULL;
         /* Nodes of release 0.2 can keep reading the columns that they defined. */
         const bool as_integer =
