@@ -563,16 +563,20 @@ static meshsync_status update_space(struct msy_replica *replica, struct msy_spac
     return update_put_row(replica, space->number, space->perms_unsure ? 0 : replica->lsn_last);
 }
 
+meshsync_status msy_authz_update(struct msy_replica *replica, struct msy_space_state *space)
+{
+    space->perms_stale = space->perms_stale || (space->perms_unsure && replica->repaired);
+    const bool due =
+        space->perms_stale || space->perms_next != NULL || space->unevaluated_count > 0;
+    return space->row.version >= 2 && !space->erased && due ? update_space(replica, space)
+                                                            : MESHSYNC_OK;
+}
+
 meshsync_status msy_authz_end(struct msy_replica *replica)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
-        struct msy_space_state *space = &replica->spaces[i];
-        space->perms_stale = space->perms_stale || (space->perms_unsure && replica->repaired);
-        if (space->row.version >= 2 && !space->erased &&
-            (space->perms_stale || space->perms_next != NULL || space->unevaluated_count > 0)) {
-            status = update_space(replica, space);
-        }
+        status = msy_authz_update(replica, &replica->spaces[i]);
     }
     return status;
 }

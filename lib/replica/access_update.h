@@ -23,6 +23,8 @@ meshsync_status msy_authz_alarm_guest(struct msy_replica *replica, struct msy_sp
 /* Updates the stored list of excluded (unauthorized) changes. Call after a batch, before the final
  * flush of its leaves. */
 meshsync_status msy_authz_end(struct msy_replica *replica);
+/* Does the same for one space, which may be a hidden copy. */
+meshsync_status msy_authz_update(struct msy_replica *replica, struct msy_space_state *space);
 void msy_authz_fini(struct msy_replica *replica, struct msy_space_state *space);
 /* Discards the permission state of a space. Call if the ticket said that the space is version 2,
  * but the space turns out to be version 1. */

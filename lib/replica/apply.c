@@ -214,14 +214,14 @@ void msy_apply_timestamp(struct msy_replica *replica, struct msy_space_state *sp
     }
 }
 
-/* Adds a change to the actor index, the version vector and the heads. */
-static meshsync_status apply_index(struct msy_replica *replica, struct msy_space_state *space,
-                                   const struct msy_change_header *header,
-                                   const struct msy_place *place, const struct msy_tip *tip)
+meshsync_status msy_apply_index(struct msy_replica *replica, struct msy_space_state *space,
+                                const struct msy_change_header *header,
+                                const struct msy_place *place, const struct msy_tip *tip,
+                                uint64_t lsn)
 {
     uint8_t key[MSY_BY_ACTOR_KEY_BYTES];
     uint8_t value[8];
-    msy_put_be64(value, replica->lsn_last + 1);
+    msy_put_be64(value, lsn);
     meshsync_status status =
         msy_store_put(replica->txn, MSY_TABLE_BY_ACTOR,
                       msy_key_by_actor(key, space->number, &place->path, tip->seq, tip->hash),
@@ -240,7 +240,14 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
                                  const struct msy_change *change,
                                  const uint8_t hash[MSY_CHANGE_HASH_BYTES], uint32_t flags)
 {
-    uint64_t lsn = replica->lsn_last + 1;
+    return msy_apply_record_at(replica, space, change, hash, flags, replica->lsn_last + 1);
+}
+
+meshsync_status msy_apply_record_at(struct msy_replica *replica, struct msy_space_state *space,
+                                    const struct msy_change *change,
+                                    const uint8_t hash[MSY_CHANGE_HASH_BYTES], uint32_t flags,
+                                    uint64_t lsn)
+{
     struct msy_place place;
     struct msy_tip tip = {.actor = change->header.actor, .seq = change->header.seq};
     memcpy(tip.hash, hash, sizeof tip.hash);
@@ -275,14 +282,14 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = apply_index(replica, space, &change->header, &place, &tip);
+    status = msy_apply_index(replica, space, &change->header, &place, &tip, lsn);
     if (status == MESHSYNC_OK) {
         status = msy_ttl_schedule_change(replica, change, lsn, flags);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    replica->lsn_last = lsn;
+    replica->lsn_last = lsn > replica->lsn_last ? lsn : replica->lsn_last;
     space->changes += 1;
     space->dirty = true;
     msy_apply_timestamp(replica, space, change->header.hlc);
@@ -623,18 +630,15 @@ static meshsync_status apply_find_collection(struct apply_op *at)
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_apply_change(struct msy_replica *replica, struct msy_space_state *space,
-                                 const struct msy_change *change, const uint8_t *op_hashes,
-                                 const uint8_t hash[MSY_CHANGE_HASH_BYTES])
+meshsync_status msy_apply_ops(struct msy_replica *replica, struct msy_space_state *space,
+                              const struct msy_change *change, const uint8_t *op_hashes,
+                              const uint8_t hash[MSY_CHANGE_HASH_BYTES], struct msy_op_range range)
 {
-    struct apply_op at = {.replica = replica,
-                          .space = space,
-                          .change = change,
-                          .hash = hash,
-                          .lsn = replica->lsn_last + 1};
+    struct apply_op at = {
+        .replica = replica, .space = space, .change = change, .hash = hash, .lsn = range.lsn};
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < change->ops_count; i++) {
-        const bool same = i > 0 && change->ops[i].collection == at.op->collection;
+    for (uint32_t i = range.first; i < range.end && status == MESHSYNC_OK; i++) {
+        const bool same = i > range.first && change->ops[i].collection == at.op->collection;
         at.op = &change->ops[i];
         at.index = i;
         at.op_hash = op_hashes + (size_t)i * MSY_CHANGE_HASH_BYTES;
@@ -642,11 +646,19 @@ meshsync_status msy_apply_change(struct msy_replica *replica, struct msy_space_s
         if (status == MESHSYNC_OK) {
             status = apply_op(&at);
         }
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
     }
-    status = msy_apply_record(replica, space, change, hash, 0);
+    return status;
+}
+
+meshsync_status msy_apply_change(struct msy_replica *replica, struct msy_space_state *space,
+                                 const struct msy_change *change, const uint8_t *op_hashes,
+                                 const uint8_t hash[MSY_CHANGE_HASH_BYTES])
+{
+    const struct msy_op_range all = {.lsn = replica->lsn_last + 1, .end = change->ops_count};
+    meshsync_status status = msy_apply_ops(replica, space, change, op_hashes, hash, all);
+    if (status == MESHSYNC_OK) {
+        status = msy_apply_record(replica, space, change, hash, 0);
+    }
     if (status == MESHSYNC_OK) {
         status = msy_reset_recompute(replica, space, change, false);
     }

@@ -4,7 +4,7 @@
 #ifndef MSY_REPLICA_APPLY_H
 #define MSY_REPLICA_APPLY_H
 
-#include "replica/machine.h"
+#include "replica/forks_detect.h"
 
 /* Adds a dot to the digest of a collection, or removes it if `add` is false. */
 meshsync_status msy_apply_digest(struct msy_replica *replica, uint32_t space, uint32_t collection,
@@ -15,6 +15,25 @@ meshsync_status msy_apply_digest(struct msy_replica *replica, uint32_t space, ui
 meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_state *space,
                                  const struct msy_change *change,
                                  const uint8_t hash[MSY_CHANGE_HASH_BYTES], uint32_t flags);
+/* Like msy_apply_record(), for a change whose LSN was assigned in an earlier batch. */
+meshsync_status msy_apply_record_at(struct msy_replica *replica, struct msy_space_state *space,
+                                    const struct msy_change *change,
+                                    const uint8_t hash[MSY_CHANGE_HASH_BYTES], uint32_t flags,
+                                    uint64_t lsn);
+/* Adds a change to the actor index, the version vector and the heads. */
+meshsync_status msy_apply_index(struct msy_replica *replica, struct msy_space_state *space,
+                                const struct msy_change_header *header,
+                                const struct msy_place *place, const struct msy_tip *tip,
+                                uint64_t lsn);
+/* The ops from `first` up to, but excluding, `end` of the change that will be stored at `lsn`. */
+struct msy_op_range {
+    uint64_t lsn;
+    uint32_t first, end;
+};
+/* Applies some ops of a verified change to the leaves, and fills in replica->previous for them. */
+meshsync_status msy_apply_ops(struct msy_replica *replica, struct msy_space_state *space,
+                              const struct msy_change *change, const uint8_t *op_hashes,
+                              const uint8_t hash[MSY_CHANGE_HASH_BYTES], struct msy_op_range range);
 /* Applies all ops of a verified change from a peer and appends the change to the log. */
 meshsync_status msy_apply_change(struct msy_replica *replica, struct msy_space_state *space,
                                  const struct msy_change *change, const uint8_t *op_hashes,

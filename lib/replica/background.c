@@ -18,9 +18,16 @@ bool msy_replica_has_work(const struct msy_replica *replica)
 meshsync_status msy_background_step(struct msy_replica *replica,
                                     const struct msy_replica_event *event)
 {
+    if (event->failed != MESHSYNC_OK && (replica->jobs_due & 1u << MSY_JOB_INSTALL) != 0) {
+        /* Installing is the job that can fill the store, and that can give its space back. */
+        replica->job_last = (MSY_JOB_INSTALL + MSY_JOB_COUNT - 1) % MSY_JOB_COUNT;
+    }
     for (uint32_t i = 1; i <= MSY_JOB_COUNT; i++) {
         const uint32_t job = (replica->job_last + i) % MSY_JOB_COUNT;
-        if ((replica->jobs_due & 1u << job) != 0) {
+        /* The other jobs would change the snapshots and the log that a hidden copy is built
+         * from. */
+        const bool may = replica->hidden == NULL || job == MSY_JOB_INSTALL;
+        if (may && (replica->jobs_due & 1u << job) != 0) {
             bool more = false;
             replica->job_last = job;
             replica->jobs_due &= ~(1u << job); /* The step may request its own job again. */

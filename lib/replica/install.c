@@ -37,3 +37,18 @@ void msy_install_close(struct msy_replica *replica)
 {
     (void)replica;
 }
+
+meshsync_status msy_install_tick(struct msy_replica *replica)
+{
+    (void)replica;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_install_leave(struct msy_replica *replica, struct msy_space_state *space,
+                                  bool erase)
+{
+    (void)replica;
+    (void)space;
+    (void)erase;
+    return MESHSYNC_OK;
+}

@@ -11,6 +11,12 @@ meshsync_status msy_install_stage(struct msy_replica *replica, struct msy_space_
 /* The step function of MSY_JOB_INSTALL. */
 meshsync_status msy_install_work(struct msy_replica *replica, const struct msy_replica_event *event,
                                  bool *more);
+/* Deletes staged images that have waited too long or are no longer needed. Call on each tick. */
+meshsync_status msy_install_tick(struct msy_replica *replica);
+/* Deletes the staged images and the hidden copy of a space. With `erase`, also deletes a copy that
+ * was kept for export, and the mapping of the space's first number. */
+meshsync_status msy_install_leave(struct msy_replica *replica, struct msy_space_state *space,
+                                  bool erase);
 /* Requests the job if the store shows unfinished work. Writes nothing. */
 meshsync_status msy_install_open(struct msy_replica *replica);
 void msy_install_close(struct msy_replica *replica);

@@ -244,6 +244,24 @@ void msy_pending_drop_space(struct msy_pending *pending, uint32_t space)
     pending_drop_list(pending, &pending->waiting, space);
 }
 
+void msy_pending_move_space(struct msy_pending *pending, uint32_t from, uint32_t to)
+{
+    for (uint32_t i = 0; i <= MSY_PENDING_BUCKETS; i++) {
+        struct msy_pending_item **link =
+            i < MSY_PENDING_BUCKETS ? &pending->buckets[i] : &pending->waiting;
+        while (*link != NULL) {
+            if ((*link)->space == from) {
+                pending_ready(pending, link);
+            } else {
+                link = &(*link)->next;
+            }
+        }
+    }
+    for (struct msy_pending_item *item = pending->ready; item != NULL; item = item->next) {
+        item->space = item->space == from ? to : item->space;
+    }
+}
+
 struct msy_pending_item *msy_pending_take(struct msy_pending *pending)
 {
     struct msy_pending_item *item = pending->ready;

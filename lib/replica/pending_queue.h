@@ -85,6 +85,9 @@ void msy_pending_members(struct msy_pending *pending, uint32_t space);
 void msy_pending_time(struct msy_pending *pending, uint64_t now_ms);
 /* Discards the waiting changes of a space. */
 void msy_pending_drop_space(struct msy_pending *pending, uint32_t space);
+/* Gives the waiting changes of the copy `from` to the copy `to`, and schedules a retry of all of
+ * them. */
+void msy_pending_move_space(struct msy_pending *pending, uint32_t from, uint32_t to);
 /* Removes and returns the next ready item, or NULL if there is none. The caller frees the item. */
 struct msy_pending_item *msy_pending_take(struct msy_pending *pending);
 void msy_pending_free(struct msy_pending *pending, struct msy_pending_item *item);

@@ -147,6 +147,9 @@ static meshsync_status ttl_select_space(struct ttl_run *at, struct msy_space_sta
     struct msy_access access = {.member = true, .actions = MSY_ACTIONS_ALL};
     meshsync_status status = space != at->space ? ttl_commit(at) : MESHSYNC_OK;
     at->space = space;
+    if (space->hidden) { /* Its values expire after the swap. */
+        return status == MESHSYNC_OK ? MESHSYNC_E_REFUSED : status;
+    }
     if (status == MESHSYNC_OK && space->row.version >= 2) {
         status =
             msy_authz_now(at->replica, space, msy_identity_public(at->replica->identity), &access);

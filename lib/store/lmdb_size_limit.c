@@ -2,6 +2,8 @@
 /* Enforces the size limit of an LMDB store, and estimates its remaining capacity. */
 #include "store/lmdb_size_limit.h"
 
+#include "store/free_bytes.h"
+
 /*
  * Weight of free disk space in msy_lmdb_capacity(), which determines how large the memtable may
  * grow. Free disk space is multiplied by this factor, but the room below the size limit is not. The
@@ -62,6 +64,22 @@ uint64_t msy_lmdb_spare(struct msy_store_txn *base)
         return 0;
     }
     uint64_t left = msy_lmdb_disk_left(txn->store, used, true) / LIMIT_COPY_SHARE;
+    return left < cap - used ? left : cap - used;
+}
+
+uint64_t msy_store_free_bytes(struct msy_store_txn *base)
+{
+    struct msy_store_txn *tree = msy_store_on_disk(base);
+    if (tree->ops->spare != msy_lmdb_spare) {
+        return UINT64_MAX;
+    }
+    struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)tree;
+    const uint64_t cap = txn->store->bytes_max - txn->store->bytes_max / 20;
+    uint64_t used = 0;
+    if (msy_lmdb_used_bytes(txn, &used) != MESHSYNC_OK || used >= cap) {
+        return 0;
+    }
+    const uint64_t left = msy_lmdb_disk_left(txn->store, used, false);
     return left < cap - used ? left : cap - used;
 }
 
