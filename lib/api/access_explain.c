@@ -68,7 +68,7 @@ static void access_format_reason(struct msy_store_txn *txn, const meshsync_space
     char who[MSY_DEVICE_LABEL_BYTES];
     if (access->reason == MESHSYNC_ACCESS_INVITED &&
         memcmp(access->inviter, nobody, sizeof nobody) != 0) {
-        (void)msy_device_label(txn, space->number, access->inviter, who);
+        (void)msy_device_label(txn, msy_space_in(txn, space->number), access->inviter, who);
         (void)snprintf(out, size, "it joined with a ticket of %s%s", who,
                        access->rights == ACCESS_ALL ? ", which gives all rights" : "");
         return;
@@ -79,7 +79,7 @@ static void access_format_reason(struct msy_store_txn *txn, const meshsync_space
                        : reasons[access->reason]);
     if (access->decided_ms != 0 && access->reason >= MESHSYNC_ACCESS_DECIDED &&
         access->reason <= MESHSYNC_ACCESS_LET_IN) {
-        (void)msy_device_label(txn, space->number, access->author, who);
+        (void)msy_device_label(txn, msy_space_in(txn, space->number), access->author, who);
         (void)snprintf(out, size, "%s %s", who, decided[access->reason]);
     }
 }
@@ -96,7 +96,7 @@ static void access_format(struct msy_store_txn *txn, const meshsync_space *space
     const char *may = access->allowed != 0 || action == 0 ? "may" : "may not";
     const char *verb =
         action != 0 ? access_verb(action) : access_verbs(access->rights, verbs, sizeof verbs);
-    (void)msy_device_label(txn, space->number, access->device, device);
+    (void)msy_device_label(txn, msy_space_in(txn, space->number), access->device, device);
     access_format_reason(txn, space, access, why, sizeof why);
     if (collection != NULL && action != MESHSYNC_ACTION_TAG && action != MESHSYNC_ACTION_INVITE) {
         (void)snprintf(where, sizeof where, "in \"%s\" of", collection);
@@ -191,11 +191,11 @@ meshsync_status meshsync_access_next(meshsync_space *space, meshsync_access *acc
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_access_next(txn, space->number, full.device);
+    status = msy_access_next(txn, msy_space_in(txn, space->number), full.device);
     if (status == MESHSYNC_OK) {
         uint8_t device[MESHSYNC_NODE_ID_BYTES];
         memcpy(device, full.device, sizeof device);
-        status = access_read(space->node, txn, space->number, device, &full);
+        status = access_read(space->node, txn, msy_space_in(txn, space->number), device, &full);
     }
     if (status == MESHSYNC_OK) {
         full.allowed = full.rights != 0;
@@ -261,7 +261,7 @@ meshsync_status meshsync_access_explain(meshsync_space *space,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = access_read(space->node, txn, space->number, asked.device, &full);
+    status = access_read(space->node, txn, msy_space_in(txn, space->number), asked.device, &full);
     if (status == MESHSYNC_OK) {
         full.allowed = (full.rights & asked.action) != 0;
         access_format(txn, space, asked.collection, asked.action, &full);

@@ -298,7 +298,7 @@ meshsync_status meshsync_decision_next(meshsync_space *space, meshsync_decision 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = decide_next(txn, space->number, &full, &past);
+    status = decide_next(txn, msy_space_in(txn, space->number), &full, &past);
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "listing the decisions in \"%s\": %s", space->name,

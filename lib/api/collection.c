@@ -144,10 +144,11 @@ static meshsync_status collection_find(meshsync_space *space, struct msy_store_t
     }
     (void)pthread_mutex_unlock(lock);
     while (at.next <= index && status == MESHSYNC_OK) {
-        status = msy_schema_next(txn, space->number, msy_key_name(at.name), schema);
+        status =
+            msy_schema_next(txn, msy_space_in(txn, space->number), msy_key_name(at.name), schema);
         if (status == MESHSYNC_OK) {
             memcpy(at.name, schema->name, sizeof at.name);
-            status = msy_schema_check_exists(txn, space->number, schema);
+            status = msy_schema_check_exists(txn, msy_space_in(txn, space->number), schema);
             at.next += status == MESHSYNC_OK ? 1 : 0;
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
         }
@@ -179,7 +180,7 @@ meshsync_status meshsync_collection_at(meshsync_space *space, uint32_t index,
     }
     status = collection_find(space, txn, index, generation, &schema);
     if (status == MESHSYNC_OK) {
-        status = msy_collection_describe(txn, space->number, &schema, &full);
+        status = msy_collection_describe(txn, msy_space_in(txn, space->number), &schema, &full);
     }
     msy_node_end_read(txn);
     if (status == MESHSYNC_OK) {
@@ -212,12 +213,13 @@ meshsync_status meshsync_collection_find(meshsync_space *space, const char *coll
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_schema_find(txn, space->number, msy_key_name(collection), &schema);
+    status =
+        msy_schema_find(txn, msy_space_in(txn, space->number), msy_key_name(collection), &schema);
     if (status == MESHSYNC_OK) {
-        status = msy_schema_check_exists(txn, space->number, &schema);
+        status = msy_schema_check_exists(txn, msy_space_in(txn, space->number), &schema);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_collection_describe(txn, space->number, &schema, &full);
+        status = msy_collection_describe(txn, msy_space_in(txn, space->number), &schema, &full);
     }
     msy_node_end_read(txn);
     if (status == MESHSYNC_OK) {

@@ -115,8 +115,7 @@ static meshsync_status diff_start(meshsync_diff *diff, const char *before, const
     if (!msy_path_append_prefix(diff->prefix, &prefix_len, sizeof diff->prefix, options->prefix)) {
         return msy_fail(error, MESHSYNC_E_LIMIT, "the prefix is longer than any key");
     }
-    struct msy_diff_params of = {.space = space->number,
-                                 .collection = msy_key_name(diff->collection),
+    struct msy_diff_params of = {.collection = msy_key_name(diff->collection),
                                  .prefix = msy_bytes(diff->prefix, prefix_len),
                                  .before = &diff->before,
                                  .after = &diff->after,
@@ -125,12 +124,13 @@ static meshsync_status diff_start(meshsync_diff *diff, const char *before, const
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = diff_collection(txn, space->number, of.collection, &collection, error);
+    of.space = msy_space_in(txn, space->number);
+    status = diff_collection(txn, of.space, of.collection, &collection, error);
     if (status == MESHSYNC_OK) {
-        status = diff_resolve(txn, space->number, collection, before, &diff->before, error);
+        status = diff_resolve(txn, of.space, collection, before, &diff->before, error);
     }
     if (status == MESHSYNC_OK) {
-        status = diff_resolve(txn, space->number, collection, after, &diff->after, error);
+        status = diff_resolve(txn, of.space, collection, after, &diff->after, error);
     }
     msy_node_end_read(txn);
     msy_diff_init(&diff->diff, &space->node->alloc, &of);

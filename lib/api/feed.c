@@ -71,8 +71,8 @@ meshsync_status msy_feed_start(struct msy_feed_reader *reader, meshsync_space *s
     if (full.from_now != 0 && full.from.len > 0) {
         msy_check_warn(space->node, MSY_WARN_FROM_NOW);
     }
-    status = msy_feed_init(reader, &space->node->alloc, txn, space->number, &full,
-                           msy_check_inner(&inner));
+    status = msy_feed_init(reader, &space->node->alloc, txn, msy_space_in(txn, space->number),
+                           &full, msy_check_inner(&inner));
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         msy_feed_fini(reader); /* Also frees a partly opened reader. */
@@ -127,7 +127,7 @@ meshsync_status meshsync_space_cursor(meshsync_space *space, meshsync_cursor *cu
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_feed_end(txn, space->number, cursor);
+    status = msy_feed_end(txn, msy_space_in(txn, space->number), cursor);
     msy_node_end_read(txn);
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
 }
@@ -144,9 +144,12 @@ meshsync_status meshsync_snapshot_cursor(meshsync_snapshot *snapshot, meshsync_c
         status = msy_check_given(cursor, "cursor", error);
     }
     if (status == MESHSYNC_OK) {
-        status = snapshot->past ? msy_feed_after(snapshot->txn, snapshot->space->number,
-                                                 snapshot->cut.from - 1, cursor)
-                                : msy_feed_end(snapshot->txn, snapshot->space->number, cursor);
+        status = snapshot->past
+                     ? msy_feed_after(snapshot->txn,
+                                      msy_space_in(snapshot->txn, snapshot->space->number),
+                                      snapshot->cut.from - 1, cursor)
+                     : msy_feed_end(snapshot->txn,
+                                    msy_space_in(snapshot->txn, snapshot->space->number), cursor);
         status = status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
     }
     return msy_read_release(snapshot, status);

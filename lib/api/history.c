@@ -15,7 +15,8 @@ static meshsync_status version_find(meshsync_space *space, const char *version, 
     meshsync_error inner;
     meshsync_status status = msy_node_begin_long_read(space->node, &txn, error);
     if (status == MESHSYNC_OK) {
-        status = msy_resolve_version(txn, space->number, version, cut, msy_check_inner(&inner));
+        status = msy_resolve_version(txn, msy_space_in(txn, space->number), version, cut,
+                                     msy_check_inner(&inner));
         status = msy_check_forward(status, &inner, "finding the version", error);
         msy_node_end_read(txn);
     }
@@ -108,7 +109,7 @@ static meshsync_status history_start(meshsync_history *history, const char *coll
         return status;
     }
     const struct msy_keylog_query of = {
-        .txn = txn, .space = space->number, .collection = name, .path = path};
+        .txn = txn, .space = msy_space_in(txn, space->number), .collection = name, .path = path};
     status = msy_keylog_init(&history->trace, &space->node->alloc, &of, msy_check_inner(&inner));
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {

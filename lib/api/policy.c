@@ -28,9 +28,11 @@ static meshsync_status policy_read(meshsync_space *space, const char *collection
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_schema_find(txn, space->number, msy_key_name(collection), &schema);
+    status =
+        msy_schema_find(txn, msy_space_in(txn, space->number), msy_key_name(collection), &schema);
     if (status == MESHSYNC_OK) {
-        status = msy_policy_find(txn, space->number, msy_key_name(collection), &found);
+        status = msy_policy_find(txn, msy_space_in(txn, space->number), msy_key_name(collection),
+                                 &found);
         if (status == MESHSYNC_OK) {
             policy->guard_keys = found.guard.keys;
             policy->guard_percent = found.guard.percent;

@@ -138,7 +138,8 @@ static meshsync_status snapshot_version(meshsync_snapshot *snapshot, meshsync_sn
 {
     struct msy_vector heads;
     msy_vector_init(&heads, &snapshot->space->node->alloc);
-    meshsync_status status = msy_history_heads(snapshot->txn, snapshot->space->number, &heads);
+    meshsync_status status = msy_history_heads(
+        snapshot->txn, msy_space_in(snapshot->txn, snapshot->space->number), &heads);
     info->heads = heads.count;
     if (status == MESHSYNC_OK) {
         status = msy_token_make(heads.tips, heads.count, &info->version);
@@ -157,7 +158,8 @@ static meshsync_status snapshot_info(meshsync_snapshot *snapshot, meshsync_snaps
         return status;
     }
     memset(&full, 0, sizeof full);
-    status = msy_space_digest(snapshot->txn, snapshot->space->number, &digest);
+    status = msy_space_digest(snapshot->txn, msy_space_in(snapshot->txn, snapshot->space->number),
+                              &digest);
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "digest of the snapshot: %s", meshsync_strerror(status));
     }
@@ -201,12 +203,15 @@ static meshsync_status snapshot_collection(meshsync_snapshot *snapshot, const ch
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_schema_find(snapshot->txn, snapshot->space->number, name, &schema);
+    status = msy_schema_find(snapshot->txn, msy_space_in(snapshot->txn, snapshot->space->number),
+                             name, &schema);
     if (status == MESHSYNC_OK) {
-        status = msy_schema_check_exists(snapshot->txn, snapshot->space->number, &schema);
+        status = msy_schema_check_exists(
+            snapshot->txn, msy_space_in(snapshot->txn, snapshot->space->number), &schema);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_collection_describe(snapshot->txn, snapshot->space->number, &schema, &full);
+        status = msy_collection_describe(
+            snapshot->txn, msy_space_in(snapshot->txn, snapshot->space->number), &schema, &full);
     }
     if (status == MESHSYNC_OK) {
         return msy_check_write_sized(info, &full, sizeof full, "info", error);

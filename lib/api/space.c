@@ -205,7 +205,7 @@ meshsync_status meshsync_space_digest(meshsync_space *space, meshsync_digest *di
     }
     memset(&full, 0, sizeof full);
     full.size = sizeof full;
-    status = msy_space_digest(txn, space->number, &full);
+    status = msy_space_digest(txn, msy_space_in(txn, space->number), &full);
     msy_node_end_read(txn);
     return status == MESHSYNC_OK
                ? msy_check_write_sized(digest, &full, sizeof full, "digest", error)
@@ -239,8 +239,8 @@ meshsync_status meshsync_space_verify_watched(meshsync_space *space, meshsync_pr
     }
     memset(&full, 0, sizeof full);
     full.size = sizeof full;
-    status = msy_verify_watched(&space->node->alloc, txn, space->number, &watch, &full,
-                                msy_check_inner(&inner));
+    status = msy_verify_watched(&space->node->alloc, txn, msy_space_in(txn, space->number), &watch,
+                                &full, msy_check_inner(&inner));
     status = msy_check_forward(status, &inner, "verifying", error);
     msy_node_end_read(txn);
     meshsync_status copied = msy_check_write_sized(report, &full, sizeof full, "report", error);

@@ -44,7 +44,7 @@ static void draft_fini(struct tag_draft *draft)
 static meshsync_status draft_read(struct tag_draft *draft, struct msy_store_txn *txn,
                                   meshsync_error *error)
 {
-    const uint32_t space = draft->space->number;
+    const uint32_t space = msy_space_in(txn, draft->space->number);
     const meshsync_bytes name = msy_key_name(draft->name);
     msy_buf_reset(&draft->array);
     msy_buf_reset(&draft->context);
@@ -131,7 +131,7 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
                                        const char *version, struct msy_buf *out,
                                        uint8_t digest[MESHSYNC_DIGEST_BYTES], meshsync_error *error)
 {
-    const uint32_t space = draft->space->number;
+    const uint32_t space = msy_space_in(txn, draft->space->number);
     struct msy_cut cut;
     uint64_t entries = 0;
     memset(digest, 0, MESHSYNC_DIGEST_BYTES);
@@ -270,7 +270,8 @@ static meshsync_status alias_fill(struct tag_draft *draft, struct msy_store_txn 
                         "first",
                         draft->name);
     }
-    meshsync_status status = alias_check(txn, draft->space->number, draft->name, of, error);
+    meshsync_status status =
+        alias_check(txn, msy_space_in(txn, draft->space->number), draft->name, of, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -309,7 +310,8 @@ static meshsync_status delete_fill(struct tag_draft *draft, struct msy_store_txn
     while (status == MESHSYNC_OK) {
         char after[sizeof tag.name];
         memcpy(after, tag.name, sizeof after);
-        status = msy_tag_next(txn, draft->space->number, msy_key_name(after), &tag);
+        status =
+            msy_tag_next(txn, msy_space_in(txn, draft->space->number), msy_key_name(after), &tag);
         if (status == MESHSYNC_OK && strcmp(tag.of, draft->name) == 0) {
             return msy_fail(error, MESHSYNC_E_STATE,
                             "the alias \"%s\" stands for \"%s\": move it or delete it first",
@@ -381,9 +383,9 @@ meshsync_status meshsync_tag_next(meshsync_space *space, const char *after, mesh
         return status;
     }
     memset(&full, 0, sizeof full);
-    status = msy_tag_next(txn, space->number, msy_key_name(after), &found);
+    status = msy_tag_next(txn, msy_space_in(txn, space->number), msy_key_name(after), &found);
     if (status == MESHSYNC_OK) {
-        status = list_fill(txn, space->number, &found, &full);
+        status = list_fill(txn, msy_space_in(txn, space->number), &found, &full);
     }
     msy_node_end_read(txn);
     if (status == MESHSYNC_OK) {
@@ -402,15 +404,17 @@ static meshsync_status check_read(const meshsync_space *space, struct msy_store_
 {
     struct msy_tag tag;
     struct msy_cut cut;
-    meshsync_status status = msy_tag_resolve(txn, space->number, name, &tag, error);
+    meshsync_status status =
+        msy_tag_resolve(txn, msy_space_in(txn, space->number), name, &tag, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     memcpy(full->expected, tag.digest, sizeof full->expected);
     msy_cut_init(&cut, &space->node->alloc);
-    status = msy_tag_cut(txn, space->number, &tag, &cut, error);
+    status = msy_tag_cut(txn, msy_space_in(txn, space->number), &tag, &cut, error);
     if (status == MESHSYNC_OK) {
-        status = msy_cut_digest(&cut, txn, space->number, full->digest, &full->entries);
+        status = msy_cut_digest(&cut, txn, msy_space_in(txn, space->number), full->digest,
+                                &full->entries);
         if (status != MESHSYNC_OK) {
             (void)msy_fail(error, status, "the data at the tag \"%s\" cannot be read", name);
         }

@@ -174,7 +174,8 @@ static meshsync_status undo_find_guard(struct undo_run *run, struct msy_store_tx
     while (status == MESHSYNC_OK && !run->guarded && run->selection.mass == 0) {
         char after[sizeof policy.name];
         memcpy(after, policy.name, sizeof after);
-        status = msy_policy_next(txn, run->space->number, msy_key_name(after), &policy);
+        status = msy_policy_next(txn, msy_space_in(txn, run->space->number), msy_key_name(after),
+                                 &policy);
         run->guarded = status == MESHSYNC_OK && policy.guard.keys > 0;
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
@@ -190,16 +191,17 @@ static meshsync_status undo_choose(struct undo_run *run, meshsync_error *error)
         return status;
     }
     (void)msy_check_inner(&inner);
+    run->undo.space = msy_space_in(txn, space->number);
     if (run->selection.since != NULL) {
-        status = msy_resolve_check_bound(txn, space->number, run->choice.since_ms,
+        status = msy_resolve_check_bound(txn, run->undo.space, run->choice.since_ms,
                                          run->selection.device == NULL, &inner);
     }
     if (status == MESHSYNC_OK && run->selection.until != NULL) {
-        status = msy_resolve_check_bound(txn, space->number, run->choice.until_ms, true, &inner);
+        status = msy_resolve_check_bound(txn, run->undo.space, run->choice.until_ms, true, &inner);
     }
     if (status == MESHSYNC_OK && run->selection.to != NULL) {
         run->choice.cut = &run->cut;
-        status = msy_resolve_version(txn, space->number, run->selection.to, &run->cut, &inner);
+        status = msy_resolve_version(txn, run->undo.space, run->selection.to, &run->cut, &inner);
     }
     if (status == MESHSYNC_OK) {
         status = msy_undo_select(&run->undo, txn, &run->choice, &inner);
@@ -221,9 +223,14 @@ static meshsync_status undo_fill(struct undo_run *run, meshsync_txn *txn, meshsy
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_undo_step(&run->undo, read, &txn->work.request);
+    (void)msy_check_inner(&inner);
+    status = msy_space_in(read, run->space->number) == run->undo.space
+                 ? msy_undo_step(&run->undo, read, &txn->work.request)
+                 : msy_fail(&inner, MESHSYNC_E_FORGOTTEN,
+                            "this node installed a snapshot meanwhile, so it no longer has the "
+                            "history: run the undo on a node that keeps more history");
     msy_node_end_read(read);
-    return msy_check_forward(status, msy_check_inner(&inner), "computing the undo", error);
+    return msy_check_forward(status, &inner, "computing the undo", error);
 }
 
 static meshsync_status undo_explain(const struct undo_run *run, meshsync_txn *txn,

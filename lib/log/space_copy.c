@@ -40,6 +40,16 @@ meshsync_status msy_space_copy(struct msy_store_txn *txn, uint32_t first, uint32
     return status;
 }
 
+uint32_t msy_space_in(struct msy_store_txn *txn, uint32_t first)
+{
+    uint32_t number = first;
+    const meshsync_status status = msy_space_copy(txn, first, &number);
+    if (status != MESHSYNC_OK) {
+        msy_store_fail(txn, status);
+    }
+    return number;
+}
+
 meshsync_status msy_space_origin(struct msy_store_txn *txn, uint32_t number,
                                  struct msy_space_origin *origin)
 {

@@ -21,6 +21,9 @@ struct msy_space_origin {
 /* Gets the number under which `txn` sees the data of a space. The result is `first` if the space
  * was never installed or is unknown. Reads nothing in a store that was never compacted. */
 meshsync_status msy_space_copy(struct msy_store_txn *txn, uint32_t first, uint32_t *number);
+/* Like msy_space_copy(), for use in an argument list. If the read fails, so does every later read
+ * in `txn`. The number of the current copy maps to itself. */
+uint32_t msy_space_in(struct msy_store_txn *txn, uint32_t first);
 /* The inverse of msy_space_copy(). */
 meshsync_status msy_space_first(struct msy_store_txn *txn, uint32_t number, uint32_t *first);
 meshsync_status msy_space_origin(struct msy_store_txn *txn, uint32_t number,

@@ -351,7 +351,7 @@ static meshsync_status bundle_plan(struct bundle *bundle, meshsync_space *space,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = bundle_plan_in(bundle, txn, space->number, theirs, stream);
+    status = bundle_plan_in(bundle, txn, msy_space_in(txn, space->number), theirs, stream);
     msy_node_end_read(txn);
     return status == MESHSYNC_OK ? MESHSYNC_OK
                                  : msy_fail(bundle->error, status, "cannot plan the bundle: %s",
@@ -404,7 +404,8 @@ static meshsync_status bundle_check_maker(const struct bundle *base, const meshs
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_spaces_may(space->node, txn, space->number, base->info.maker, &access);
+    status = msy_spaces_may(space->node, txn, msy_space_in(txn, space->number), base->info.maker,
+                            &access);
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         return bundle_unreadable(base, status);
@@ -470,7 +471,7 @@ static meshsync_status bundle_space(const struct bundle *bundle, meshsync_node *
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_access_row(txn, (*space)->number, &row);
+    status = msy_access_row(txn, msy_space_in(txn, (*space)->number), &row);
     const bool left = status == MESHSYNC_OK && row.left;
     msy_wipe(&row, sizeof row);
     msy_node_end_read(txn);

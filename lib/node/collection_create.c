@@ -108,11 +108,12 @@ static meshsync_status admin_plan(meshsync_space *space, struct msy_store_txn *t
                                   meshsync_error *error)
 {
     struct msy_schema schema = {.last_lsn = 0};
-    meshsync_status status = msy_schema_find(txn, space->number, msy_key_name(spec->name), &schema);
+    meshsync_status status =
+        msy_schema_find(txn, msy_space_in(txn, space->number), msy_key_name(spec->name), &schema);
     const bool recorded = status == MESHSYNC_OK;
     plan->last_lsn = schema.last_lsn;
     if (recorded) {
-        status = msy_schema_check_exists(txn, space->number, &schema);
+        status = msy_schema_check_exists(txn, msy_space_in(txn, space->number), &schema);
     }
     if (status == MESHSYNC_E_NOT_FOUND) {
         const struct msy_schema next = admin_new(spec, recorded ? &schema : NULL);
@@ -191,7 +192,7 @@ meshsync_status msy_admin_priority(meshsync_space *space, const char *name, int3
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_schema_find(txn, space->number, msy_key_name(name), &schema);
+    status = msy_schema_find(txn, msy_space_in(txn, space->number), msy_key_name(name), &schema);
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         return msy_node_collection_failed(status, name, error);

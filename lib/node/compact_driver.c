@@ -53,14 +53,14 @@ meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn 
     struct msy_space_row_descriptor row;
     bool known = true;
     bool allowed = true;
-    meshsync_status status = msy_access_row(txn, space->number, &row);
+    meshsync_status status = msy_access_row(txn, msy_space_in(txn, space->number), &row);
     const bool version2 = status == MESHSYNC_OK && row.version >= 2;
     msy_wipe(&row, sizeof row); /* The row may contain a ticket's secret. */
     if (version2) {
-        status = msy_checkpoint_allowed(txn, space->number, &known, &allowed);
+        status = msy_checkpoint_allowed(txn, msy_space_in(txn, space->number), &known, &allowed);
     }
     if (status == MESHSYNC_OK && version2 && allowed && perms != NULL) {
-        status = msy_spaces_copy_perms(space->node, txn, space->number, perms);
+        status = msy_spaces_copy_perms(space->node, txn, msy_space_in(txn, space->number), perms);
     }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "space \"%s\": %s", space->name, meshsync_strerror(status));
@@ -92,24 +92,26 @@ static meshsync_status compact_limit(meshsync_space *space, struct msy_store_txn
                                      meshsync_error *error)
 {
     meshsync_node *node = space->node;
-    const struct msy_checkpoints in = {txn, &node->alloc, space->number};
+    const struct msy_checkpoints in = {txn, &node->alloc, msy_space_in(txn, space->number)};
     struct msy_watermark watermark;
-    meshsync_status status =
-        msy_limit_compute(txn, &node->alloc, space->number, spec, &plan->keep, error);
+    meshsync_status status = msy_limit_compute(txn, &node->alloc, msy_space_in(txn, space->number),
+                                               spec, &plan->keep, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     uint64_t listed = 0;
     plan->wanted = plan->keep.lsn;
-    plan->trims = msy_history_next_trim(txn, space->number, &listed) == MESHSYNC_OK;
-    status = msy_watermarks_read(txn, space->number, plan->collection, &watermark);
+    plan->trims =
+        msy_history_next_trim(txn, msy_space_in(txn, space->number), &listed) == MESHSYNC_OK;
+    status =
+        msy_watermarks_read(txn, msy_space_in(txn, space->number), plan->collection, &watermark);
     if (status == MESHSYNC_OK && spec->perms != NULL) {
         status = msy_limit_to_stable(&in, spec->perms, node->id, &plan->keep);
     }
     if (status == MESHSYNC_OK) {
         plan->from = watermark.lsn;
-        status = msy_limit_count_changes(txn, space->number, watermark.lsn, plan->keep.lsn,
-                                         &plan->looked_at);
+        status = msy_limit_count_changes(txn, msy_space_in(txn, space->number), watermark.lsn,
+                                         plan->keep.lsn, &plan->looked_at);
     }
     return status == MESHSYNC_OK
                ? MESHSYNC_OK
@@ -200,7 +202,7 @@ static meshsync_status compact_horizon(meshsync_space *space, uint64_t *ms, mesh
     struct msy_store_txn *txn = NULL;
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status == MESHSYNC_OK) {
-        status = msy_limit_horizon_ms(txn, space->number, ms);
+        status = msy_limit_horizon_ms(txn, msy_space_in(txn, space->number), ms);
         msy_node_end_read(txn);
         if (status != MESHSYNC_OK) {
             (void)msy_fail(error, status, "the log cannot be read: %s", meshsync_strerror(status));
@@ -331,7 +333,8 @@ static meshsync_status compact_recount(const struct compact_job *job, meshsync_e
     }
     /* Ignore errors, because compaction has already succeeded. A damaged log record only makes the
      * count too low. */
-    (void)msy_limit_count_changes(txn, job->space->number, job->from, job->until, &kept);
+    (void)msy_limit_count_changes(txn, msy_space_in(txn, job->space->number), job->from, job->until,
+                                  &kept);
     msy_node_end_read(txn);
     report->looked_at = report->changes + (kept > report->trimmed ? kept : report->trimmed);
     return MESHSYNC_OK;
@@ -351,14 +354,17 @@ static meshsync_status compact_next(meshsync_space *space, struct msy_schema *sc
         struct msy_policy policy = {.history_ms = 0};
         char after[sizeof schema->name];
         memcpy(after, schema->name, sizeof after);
-        status = msy_schema_next(txn, space->number, msy_key_name(after), schema);
+        status =
+            msy_schema_next(txn, msy_space_in(txn, space->number), msy_key_name(after), schema);
         if (status == MESHSYNC_OK) {
-            status = msy_policy_find(txn, space->number, msy_key_name(schema->name), &policy);
+            status = msy_policy_find(txn, msy_space_in(txn, space->number),
+                                     msy_key_name(schema->name), &policy);
             *history_ms = status == MESHSYNC_OK ? policy.history_ms : 0;
             has = *history_ms != 0;
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
             if (status == MESHSYNC_OK && !has && schema->collection != 0) {
-                status = msy_watermarks_has(txn, space->number, schema->collection, &has);
+                status = msy_watermarks_has(txn, msy_space_in(txn, space->number),
+                                            schema->collection, &has);
             }
         }
     }
@@ -497,7 +503,7 @@ static bool compact_is_wanted(meshsync_node *node, uint32_t space)
            (policy.history_ms == 0 || policy.history_ms == MESHSYNC_HISTORY_ALL)) {
         char after[sizeof policy.name];
         memcpy(after, policy.name, sizeof after);
-        status = msy_policy_next(txn, space, msy_key_name(after), &policy);
+        status = msy_policy_next(txn, msy_space_in(txn, space), msy_key_name(after), &policy);
     }
     msy_node_end_read(txn);
     return status == MESHSYNC_OK;

@@ -22,7 +22,8 @@ meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, 
     }
     status = msy_compact_allowed(space, txn, NULL, error);
     if (status == MESHSYNC_OK) {
-        status = msy_schema_find(txn, space->number, msy_key_name(collection), &schema);
+        status = msy_schema_find(txn, msy_space_in(txn, space->number), msy_key_name(collection),
+                                 &schema);
         if (status != MESHSYNC_OK) {
             (void)msy_node_collection_failed(status, collection, error);
         }
@@ -111,13 +112,13 @@ static meshsync_status erasure_report_blocker(meshsync_space *space, meshsync_er
     if (status != MESHSYNC_OK) {
         return status;
     }
-    const struct msy_checkpoints in = {txn, &space->node->alloc, space->number};
+    const struct msy_checkpoints in = {txn, &space->node->alloc, msy_space_in(txn, space->number)};
     status = msy_compact_allowed(space, txn, &perms, error);
     if (status == MESHSYNC_OK && perms != NULL) {
         status = msy_checkpoint_stable(&in, perms, NULL, &final);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_device_name(txn, space->number, final.device, report->name);
+        status = msy_device_name(txn, msy_space_in(txn, space->number), final.device, report->name);
     }
     report->held_by = MESHSYNC_HELD_BY_ADMINISTRATOR;
     memcpy(report->device, final.device, sizeof report->device);

@@ -20,7 +20,7 @@ static meshsync_status fields_schema(meshsync_space *space, const char *name,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_schema_find(*txn, space->number, msy_key_name(name), schema);
+    status = msy_schema_find(*txn, msy_space_in(*txn, space->number), msy_key_name(name), schema);
     if (status != MESHSYNC_OK) {
         msy_node_end_read(*txn);
         return msy_node_collection_failed(status, name, error);

@@ -55,7 +55,8 @@ struct decide_spec {
 static const char *decide_name(const struct decide *decide, const uint8_t device[32],
                                char name[DECIDE_LABEL_BYTES])
 {
-    return msy_device_label(decide->txn, decide->space->number, device, name);
+    return msy_device_label(decide->txn, msy_space_in(decide->txn, decide->space->number), device,
+                            name);
 }
 
 static meshsync_status decide_refuse_version(struct decide *decide)
@@ -89,8 +90,8 @@ static void decide_describe(struct decide *decide, const uint8_t device[32], cha
     text[0] = '\0';
     msy_perms_why(decide->perms, device, &access);
     if (access.decision_lsn != 0 &&
-        msy_access_author(decide->txn, decide->space->number, access.decision_lsn, by, &at_ms) ==
-            MESHSYNC_OK) {
+        msy_access_author(decide->txn, msy_space_in(decide->txn, decide->space->number),
+                          access.decision_lsn, by, &at_ms) == MESHSYNC_OK) {
         (void)snprintf(text, size, ": %s %s on %s", decide_name(decide, by, name),
                        access.why == MSY_ACCESS_REMOVED ? "removed it" : "set its rights",
                        decide_day(at_ms, day));
@@ -158,8 +159,9 @@ static meshsync_status decide_list(struct decide *decide)
         decide->devices_count = i + 1;
         msy_perms_why(decide->perms, id, &device->access);
         if (device->access.invite_lsn != 0) {
-            status = msy_access_author(decide->txn, decide->space->number,
-                                       device->access.invite_lsn, device->inviter, &invited_ms);
+            status =
+                msy_access_author(decide->txn, msy_space_in(decide->txn, decide->space->number),
+                                  device->access.invite_lsn, device->inviter, &invited_ms);
         }
     }
     return status;
@@ -208,7 +210,7 @@ static meshsync_status decide_open(struct decide *decide, meshsync_space *space,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_access_row(decide->txn, space->number, &row);
+    status = msy_access_row(decide->txn, msy_space_in(decide->txn, space->number), &row);
     const bool version2 = row.version >= 2;
     msy_wipe(&row, sizeof row);
     return status == MESHSYNC_OK && !version2 ? decide_refuse_version(decide) : status;
@@ -225,7 +227,8 @@ static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
         return status;
     }
     memcpy(decide->author, author != NULL ? author : node->id, sizeof decide->author);
-    status = msy_spaces_copy_perms(node, decide->txn, space->number, &decide->perms);
+    status = msy_spaces_copy_perms(node, decide->txn, msy_space_in(decide->txn, space->number),
+                                   &decide->perms);
     if (status == MESHSYNC_OK) {
         decide->level = msy_perms_now(decide->perms, decide->author).level;
         decide->work = msy_work_new(node);
@@ -242,10 +245,11 @@ static meshsync_status decide_put(struct decide *decide, const uint8_t device[32
 {
     const struct msy_decision decision = {
         .revokes = spec->out, .actions = spec->actions, .level = spec->level};
-    meshsync_status status =
-        msy_query_read(&decide->query, decide->txn, decide->space->number, device);
+    meshsync_status status = msy_query_read(
+        &decide->query, decide->txn, msy_space_in(decide->txn, decide->space->number), device);
     if (status == MESHSYNC_OK && !spec->always) {
-        status = msy_query_cutoff(&decide->query, decide->txn, decide->space->number, decide->perms,
+        status = msy_query_cutoff(&decide->query, decide->txn,
+                                  msy_space_in(decide->txn, decide->space->number), decide->perms,
                                   device);
     }
     if (status == MESHSYNC_OK) {
@@ -347,7 +351,8 @@ static meshsync_status decide_revoke(struct decide *decide, const uint8_t device
                         decide_name(decide, device, name), decide->space->name);
     }
     if (with_invited) {
-        status = msy_guests_find(decide->perms, decide->txn, decide->space->number,
+        status = msy_guests_find(decide->perms, decide->txn,
+                                 msy_space_in(decide->txn, decide->space->number),
                                  MSY_GUESTS_DEPENDENT, device);
     }
     for (uint32_t i = 0; with_invited && i < decide->devices_count; i++) {
@@ -510,10 +515,11 @@ meshsync_status msy_decide_next_dependent(meshsync_space *space, const uint8_t d
     const uint8_t *next = NULL;
     meshsync_status status = decide_open(&decide, space, error);
     if (status == MESHSYNC_OK) {
-        status = msy_spaces_borrow_perms(space->node, decide.txn, space->number, &perms);
+        status = msy_spaces_borrow_perms(space->node, decide.txn,
+                                         msy_space_in(decide.txn, space->number), &perms);
         if (status == MESHSYNC_OK && perms != NULL) {
-            status =
-                msy_guests_find(perms, decide.txn, space->number, MSY_GUESTS_DEPENDENT, device);
+            status = msy_guests_find(perms, decide.txn, msy_space_in(decide.txn, space->number),
+                                     MSY_GUESTS_DEPENDENT, device);
             next = msy_guests_next(perms, MSY_GUESTS_DEPENDENT, invited);
         }
         if (status == MESHSYNC_OK && next != NULL) {

@@ -30,9 +30,10 @@ static meshsync_status invites_read_facts(meshsync_space *space, struct msy_stor
 {
     struct msy_access access;
     memset(facts, 0, sizeof *facts);
-    meshsync_status status = msy_access_row(txn, space->number, &facts->row);
+    meshsync_status status = msy_access_row(txn, msy_space_in(txn, space->number), &facts->row);
     if (status == MESHSYNC_OK && facts->row.version >= 2) {
-        status = msy_spaces_may(space->node, txn, space->number, space->node->id, &access);
+        status = msy_spaces_may(space->node, txn, msy_space_in(txn, space->number), space->node->id,
+                                &access);
         facts->now = (struct msy_rules_answer){
             .member = access.member, .actions = access.actions, .level = access.level};
     }
@@ -206,11 +207,13 @@ static meshsync_status invites_used(meshsync_space *space, struct msy_store_txn 
     meshsync_node *node = space->node;
     struct msy_perms *perms = NULL;
     struct msy_perms *made = NULL;
-    meshsync_status status = msy_spaces_borrow_perms(node, txn, space->number, &perms);
+    meshsync_status status =
+        msy_spaces_borrow_perms(node, txn, msy_space_in(txn, space->number), &perms);
     invite->open = perms == NULL || msy_guests_authorized(perms, invite->id);
     if (status == MESHSYNC_OK && perms == NULL) { /* A version 1 space has no cached permissions, so
                                                      compute them. */
-        status = msy_perms_new(&node->alloc, txn, space->number, NULL, NULL, &made);
+        status =
+            msy_perms_new(&node->alloc, txn, msy_space_in(txn, space->number), NULL, NULL, &made);
         perms = made;
     }
     *last_ms = 0;
@@ -232,16 +235,18 @@ static meshsync_status invites_describe(meshsync_space *space, struct msy_store_
     struct msy_space_row_descriptor row;
     struct msy_query_invite found;
     struct msy_access inviter;
-    meshsync_status status = msy_query_invite(txn, space->number, invite->id, &found);
+    meshsync_status status =
+        msy_query_invite(txn, msy_space_in(txn, space->number), invite->id, &found);
     invite->uses = found.uses;
     if (status == MESHSYNC_OK) {
         status = invites_used(space, txn, invite, last_ms);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_spaces_may(node, txn, space->number, found.author, &inviter);
+        status =
+            msy_spaces_may(node, txn, msy_space_in(txn, space->number), found.author, &inviter);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_access_row(txn, space->number, &row);
+        status = msy_access_row(txn, msy_space_in(txn, space->number), &row);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -275,7 +280,7 @@ meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
         return status;
     }
     do { /* Skip records that are not valid invitations. */
-        status = msy_query_next(txn, space->number, "invite", invite->id);
+        status = msy_query_next(txn, msy_space_in(txn, space->number), "invite", invite->id);
         if (status == MESHSYNC_OK) {
             status = invites_describe(space, txn, invite, &last_ms);
         }
@@ -293,8 +298,10 @@ const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_spa
     struct msy_perms *perms = NULL;
     struct msy_query_invite invite;
     int32_t reason = MESHSYNC_REFUSAL_PENDING;
-    if (msy_spaces_borrow_perms(space->node, txn, space->number, &perms) != MESHSYNC_OK ||
-        perms == NULL || msy_query_invite(txn, space->number, ticket, &invite) != MESHSYNC_OK) {
+    if (msy_spaces_borrow_perms(space->node, txn, msy_space_in(txn, space->number), &perms) !=
+            MESHSYNC_OK ||
+        perms == NULL ||
+        msy_query_invite(txn, msy_space_in(txn, space->number), ticket, &invite) != MESHSYNC_OK) {
         reason = MESHSYNC_REFUSAL_TICKET_UNKNOWN;
     } else if (invite.withdrawn) {
         reason = MESHSYNC_REFUSAL_TICKET_WITHDRAWN;
@@ -337,7 +344,7 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
     meshsync_invite invite = {.uses = 0};
     uint64_t last_ms = 0;
     memcpy(invite.id, id, sizeof invite.id);
-    status = msy_query_invite(txn, space->number, id, &found);
+    status = msy_query_invite(txn, msy_space_in(txn, space->number), id, &found);
     if (status == MESHSYNC_OK) {
         invite.uses = found.uses;
         status = invites_used(space, txn, &invite, &last_ms);

@@ -92,10 +92,11 @@ static bool policy_refused(meshsync_space *space, struct msy_store_txn *txn)
     struct msy_space_row_descriptor row;
     struct msy_perms *perms = NULL;
     const bool version2 =
-        msy_access_row(txn, space->number, &row) == MESHSYNC_OK && row.version >= 2 && !row.joining;
+        msy_access_row(txn, msy_space_in(txn, space->number), &row) == MESHSYNC_OK &&
+        row.version >= 2 && !row.joining;
     msy_wipe(&row, sizeof row); /* The row may contain a ticket's secret. */
-    if (!version2 ||
-        msy_spaces_copy_perms(space->node, txn, space->number, &perms) != MESHSYNC_OK) {
+    if (!version2 || msy_spaces_copy_perms(space->node, txn, msy_space_in(txn, space->number),
+                                           &perms) != MESHSYNC_OK) {
         return false;
     }
     const struct msy_rules_answer now = msy_perms_now(perms, space->node->id);
@@ -122,7 +123,7 @@ meshsync_status msy_policy_set(meshsync_space *space, const char *collection,
         return status;
     }
     msy_buf_init(&array, &space->node->alloc, POLICY_BYTES_MAX);
-    status = policy_make(txn, space->number, name, wanted, &array);
+    status = policy_make(txn, msy_space_in(txn, space->number), name, wanted, &array);
     if (status == MESHSYNC_E_NOT_FOUND &&
         (wanted->guard_keys | wanted->ttl_ms | wanted->history_ms) != 0 &&
         policy_refused(space, txn)) {

@@ -40,12 +40,13 @@ static meshsync_status recovery_epoch(const struct msy_recovery_change *foreign,
     header->ordinal = 1;
     msy_query_init(&query, &node->alloc);
     meshsync_status status =
-        msy_query_cutoff(&query, foreign->txn, foreign->space->number, NULL, header->device);
+        msy_query_cutoff(&query, foreign->txn, msy_space_in(foreign->txn, foreign->space->number),
+                         NULL, header->device);
     if (status == MESHSYNC_OK && query.from_count > 0) {
         header->has_predecessor = true;
         header->predecessor = query.from[0];
-        status = msy_history_epoch(foreign->txn, foreign->space->number, &header->predecessor.actor,
-                                   &epoch);
+        status = msy_history_epoch(foreign->txn, msy_space_in(foreign->txn, foreign->space->number),
+                                   &header->predecessor.actor, &epoch);
         header->ordinal = status == MESHSYNC_OK ? epoch.ordinal + 1 : 1;
     }
     msy_query_fini(&query);
@@ -56,7 +57,7 @@ static meshsync_status recovery_epoch(const struct msy_recovery_change *foreign,
 static meshsync_status recovery_heads(const struct msy_recovery_change *foreign,
                                       struct msy_change_header *header)
 {
-    const uint32_t space = foreign->space->number;
+    const uint32_t space = msy_space_in(foreign->txn, foreign->space->number);
     struct msy_vector heads;
     msy_vector_init(&heads, &foreign->space->node->alloc);
     meshsync_status status = msy_history_heads(foreign->txn, space, &heads);
@@ -101,7 +102,8 @@ static meshsync_status recovery_header(const struct msy_recovery_change *foreign
                                        struct msy_change_header *header)
 {
     struct msy_space_row_descriptor row;
-    meshsync_status status = msy_access_row(foreign->txn, foreign->space->number, &row);
+    meshsync_status status =
+        msy_access_row(foreign->txn, msy_space_in(foreign->txn, foreign->space->number), &row);
     memcpy(header->space, row.id, sizeof header->space);
     msy_wipe(&row, sizeof row);
     header->version = 2; /* Grants and revocations require change format 2. */
@@ -135,7 +137,8 @@ static meshsync_status recovery_ops(const struct msy_recovery_change *foreign,
             return MESHSYNC_E_INTERNAL; /* Cannot happen, because the library built this request
                                            itself. */
         }
-        status = msy_query_supersede(foreign->txn, foreign->space->number, device.data, builder);
+        status = msy_query_supersede(
+            foreign->txn, msy_space_in(foreign->txn, foreign->space->number), device.data, builder);
         if (status == MESHSYNC_OK) {
             status = msy_builder_op(builder, msy_bytes(NULL, 0), MSY_OP_VALUE, intent.path,
                                     intent.payload, &index);

@@ -20,8 +20,9 @@ static meshsync_status snapshot_init_view(meshsync_snapshot *snapshot, struct ms
 {
     meshsync_node *node = snapshot->space->node;
     struct msy_merge_port merges = msy_node_merges(node);
-    meshsync_status status = msy_view_init(&snapshot->view, &node->alloc, snapshot->txn, over,
-                                           snapshot->space->number, &merges);
+    meshsync_status status =
+        msy_view_init(&snapshot->view, &node->alloc, snapshot->txn, over,
+                      msy_space_in(snapshot->txn, snapshot->space->number), &merges);
     if (status != MESHSYNC_OK) {
         msy_node_end_read(snapshot->txn);
         snapshot->txn = NULL;
@@ -187,7 +188,7 @@ meshsync_status msy_snapshot_new(meshsync_space *space, const meshsync_snapshot 
 static meshsync_status snapshot_apply_cut(meshsync_snapshot *snapshot, meshsync_error *error)
 {
     struct msy_alloc *alloc = &snapshot->space->node->alloc;
-    const uint32_t space = snapshot->space->number;
+    const uint32_t space = snapshot->view.space;
     snapshot->rewind = (struct msy_rewind *)msy_new(alloc, sizeof *snapshot->rewind);
     if (snapshot->rewind == NULL ||
         msy_rewind_init(snapshot->rewind, alloc, snapshot->txn, space) != MESHSYNC_OK) {

@@ -7,9 +7,10 @@
 static meshsync_status admin_row(meshsync_space *space, struct msy_store_txn *txn,
                                  struct msy_space_row_descriptor *row, meshsync_error *error)
 {
-    uint32_t number = space->number - 1;
+    const uint32_t copy = msy_space_in(txn, space->number);
+    uint32_t number = copy - 1;
     meshsync_status status = msy_history_next_space(txn, &number, row);
-    if (status == MESHSYNC_E_END || (status == MESHSYNC_OK && number != space->number)) {
+    if (status == MESHSYNC_E_END || (status == MESHSYNC_OK && number != copy)) {
         status = MESHSYNC_E_NOT_FOUND;
     }
     return status == MESHSYNC_OK ? MESHSYNC_OK
@@ -68,29 +69,30 @@ static meshsync_status admin_info_read(meshsync_space *space, struct msy_store_t
     info->left = row.left ? 1 : 0;
     info->space_version = row.version;
     msy_wipe(&row, sizeof row);
-    status = msy_space_digest(txn, space->number, &digest);
+    status = msy_space_digest(txn, msy_space_in(txn, space->number), &digest);
     if (status != MESHSYNC_OK) {
         return status;
     }
     info->changes = digest.changes;
     info->entries = digest.entries;
-    status = msy_history_vector(txn, space->number, vector);
+    status = msy_history_vector(txn, msy_space_in(txn, space->number), vector);
     if (status != MESHSYNC_OK) {
         return status;
     }
     info->tips = vector->count;
-    status = msy_history_heads(txn, space->number, vector);
+    status = msy_history_heads(txn, msy_space_in(txn, space->number), vector);
     if (status != MESHSYNC_OK) {
         return status;
     }
     info->heads = vector->count;
-    status = admin_members(space->node, txn, space->number, &info->members);
+    status = admin_members(space->node, txn, msy_space_in(txn, space->number), &info->members);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = admin_clashes(txn, space->number, &info->clashes);
-    return status == MESHSYNC_OK ? msy_limit_horizon_ms(txn, space->number, &info->readable_ms)
-                                 : status;
+    status = admin_clashes(txn, msy_space_in(txn, space->number), &info->clashes);
+    return status == MESHSYNC_OK
+               ? msy_limit_horizon_ms(txn, msy_space_in(txn, space->number), &info->readable_ms)
+               : status;
 }
 
 meshsync_status msy_admin_info(meshsync_space *space, meshsync_space_info *info,

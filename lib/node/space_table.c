@@ -72,14 +72,25 @@ void msy_spaces_return_perms(meshsync_node *node)
     (void)pthread_mutex_unlock(&node->spaces.perms_lock);
 }
 
-static meshsync_space *spaces_find(const struct msy_spaces *spaces, uint32_t number)
+/* Returns the index of the first entry whose number is at least `number`. */
+static uint32_t spaces_place(const struct msy_spaces *spaces, uint32_t number)
 {
-    for (uint32_t i = 0; i < spaces->count; i++) {
-        if (spaces->items[i]->number == number) {
-            return spaces->items[i];
+    uint32_t low = 0;
+    for (uint32_t high = spaces->count; low < high;) {
+        const uint32_t middle = low + (high - low) / 2;
+        if (spaces->items[middle]->number < number) {
+            low = middle + 1;
+        } else {
+            high = middle;
         }
     }
-    return NULL;
+    return low;
+}
+
+static meshsync_space *spaces_find(const struct msy_spaces *spaces, uint32_t number)
+{
+    const uint32_t at = spaces_place(spaces, number);
+    return at < spaces->count && spaces->items[at]->number == number ? spaces->items[at] : NULL;
 }
 
 static meshsync_status spaces_add(meshsync_node *node, uint32_t number,
@@ -106,33 +117,35 @@ static meshsync_status spaces_add(meshsync_node *node, uint32_t number,
     bool earlier = !row->joining && row->created_lsn <= spaces->lsn_opened;
     atomic_store(&space->synced,
                  earlier || memcmp(row->founder, node->id, sizeof row->founder) == 0);
-    spaces->items[spaces->count] = space; /* Appending keeps the order, because numbers ascend. */
+    const uint32_t at = spaces_place(spaces, number);
+    memmove(&spaces->items[at + 1], &spaces->items[at],
+            (spaces->count - at) * sizeof(struct meshsync_space *));
+    spaces->items[at] = space;
     spaces->count += 1;
     return MESHSYNC_OK;
 }
 
-/* Marks table entries as erased if their space is no longer in the store. `number` is the next
- * space number found in the store. Starting at index *at, every entry with a lower number is
- * marked, and *at is advanced past it. */
-static void spaces_mark_gone(struct msy_spaces *spaces, uint32_t *at, uint32_t number)
+/* Marks the entries whose space is no longer in the store as erased. */
+static meshsync_status spaces_mark_gone(struct msy_spaces *spaces, struct msy_store_txn *txn,
+                                        struct msy_space_row_descriptor *row)
 {
-    while (*at < spaces->count && spaces->items[*at]->number < number) {
-        atomic_store(&spaces->items[*at]->erased, true);
-        *at += 1;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < spaces->count && status == MESHSYNC_OK; i++) {
+        status = msy_space_descriptor(txn, msy_space_in(txn, spaces->items[i]->number), row);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            atomic_store(&spaces->items[i]->erased, true);
+            status = MESHSYNC_OK;
+        }
     }
+    return status;
 }
 
-/* Updates the table of spaces from the store. The table and the store are both ordered by space
- * number. The caller must hold the lock. */
+/* Updates the table of spaces from the store. The caller must hold the lock. */
 static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error)
 {
     struct msy_spaces *spaces = &node->spaces;
     struct msy_store_txn *txn = NULL;
     struct msy_space_row_descriptor row;
-    /* A writable node only needs to look for new spaces, which have the highest numbers. Erased
-     * spaces were already marked by msy_admin_leave(). */
-    uint32_t at = node->read_only ? 0 : spaces->count;
-    uint32_t number = at == 0 ? 0 : spaces->items[at - 1]->number;
     uint64_t generation = atomic_load(&node->schema_generation);
     /* Skip the refresh if nothing has changed. A read-only node is not notified of changes, so it
      * must always read the store. */
@@ -140,16 +153,19 @@ static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_node_begin_read(node, &txn, error);
+    /* In a writable node, msy_admin_leave() has marked the erased spaces, and new spaces and copies
+     * have numbers above every first number in the table. */
+    uint32_t copy =
+        node->read_only || spaces->count == 0 ? 0 : spaces->items[spaces->count - 1]->number;
+    if (status == MESHSYNC_OK && node->read_only) {
+        status = spaces_mark_gone(spaces, txn, &row);
+    }
     while (status == MESHSYNC_OK) {
-        status = msy_history_next_space(txn, &number, &row);
-        if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
-            spaces_mark_gone(spaces, &at, status == MESHSYNC_OK ? number : UINT32_MAX);
-        }
-        if (status == MESHSYNC_OK && at == spaces->count) {
-            status = spaces_add(node, number, &row);
-        }
-        if (status == MESHSYNC_OK && spaces->items[at]->number == number) {
-            at += 1;
+        uint32_t first = 0;
+        status = msy_history_next_space(txn, &copy, &row);
+        status = status == MESHSYNC_OK ? msy_space_first(txn, copy, &first) : status;
+        if (status == MESHSYNC_OK && spaces_find(spaces, first) == NULL) {
+            status = spaces_add(node, first, &row);
         }
     }
     msy_wipe(&row, sizeof row); /* The row may contain a ticket's secret. */
@@ -227,7 +243,7 @@ void msy_spaces_synced(meshsync_node *node, uint32_t number)
     /* The initial sync is complete only if this node has received the records that make it a
      * member. A peer that has only just joined may not have those records yet. If the membership
      * check fails, it is repeated after the next sync with a peer. */
-    (void)msy_spaces_may(node, txn, number, node->id, &access);
+    (void)msy_spaces_may(node, txn, msy_space_in(txn, number), node->id, &access);
     msy_node_end_read(txn);
     if (access.member) {
         atomic_store(&space->synced, true);

@@ -23,7 +23,7 @@ struct msy_space_cursor {
 struct meshsync_space {
     meshsync_node *node; /* Borrowed. */
     void *handle;        /* The application's handle. */
-    uint32_t number;     /* Local number of the space. */
+    uint32_t number;     /* First number of the space. To read the store, use msy_space_in(). */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     _Atomic bool synced; /* True if the initial sync is complete, that is, this node has caught up

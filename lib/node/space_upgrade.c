@@ -24,11 +24,12 @@ static meshsync_status upgrade_find_old(meshsync_space *space, struct msy_store_
          status == MESHSYNC_OK && msy_node_peer_at(space->node, i, &peer) == MESHSYNC_OK; i++) {
         struct msy_access access = {.member = false};
         if (peer.space_version != 0 && peer.space_version < facts->version) {
-            status = msy_spaces_may(space->node, txn, space->number, peer.id, &access);
+            status = msy_spaces_may(space->node, txn, msy_space_in(txn, space->number), peer.id,
+                                    &access);
         }
         if (access.member) {
             facts->old_count += 1;
-            msy_device_label(txn, space->number, peer.id, facts->old);
+            msy_device_label(txn, msy_space_in(txn, space->number), peer.id, facts->old);
         }
     }
     return status;
@@ -43,7 +44,7 @@ static meshsync_status upgrade_read_facts(meshsync_space *space, struct upgrade_
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_access_row(txn, space->number, &row);
+    status = msy_access_row(txn, msy_space_in(txn, space->number), &row);
     if (status == MESHSYNC_OK) {
         facts->done = row.version >= facts->version;
         facts->left = row.left;

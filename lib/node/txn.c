@@ -162,7 +162,8 @@ static meshsync_status txn_read_ttl(meshsync_txn *txn, struct msy_store_txn *rea
                                     meshsync_bytes collection)
 {
     struct msy_policy policy;
-    meshsync_status status = msy_policy_find(read, txn->space->number, collection, &policy);
+    meshsync_status status =
+        msy_policy_find(read, msy_space_in(read, txn->space->number), collection, &policy);
     txn->policy_ttl_ms = status == MESHSYNC_OK ? policy.ttl_ms : 0;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
@@ -190,7 +191,7 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_schema_find(read, txn->space->number, collection, &schema);
+    status = msy_schema_find(read, msy_space_in(read, txn->space->number), collection, &schema);
     if (status == MESHSYNC_OK) {
         status = txn_read_ttl(txn, read, collection);
     }

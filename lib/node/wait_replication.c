@@ -26,6 +26,7 @@ static meshsync_status wait_here(meshsync_node *node, uint32_t space, const stru
         return status;
     }
     msy_vector_init(&own, &node->alloc);
+    space = msy_space_in(txn, space);
     status = msy_history_vector(txn, space, &own);
     *here = status == MESHSYNC_OK;
     for (uint32_t i = 0; i < wait->count && status == MESHSYNC_OK && *here; i++) {
@@ -51,7 +52,8 @@ static meshsync_status wait_agreement(meshsync_node *node, uint32_t space,
     }
     for (uint32_t i = 0; i < wait->count && status == MESHSYNC_OK; i++) {
         uint64_t lsn = 0;
-        status = msy_history_find(txn, space, &wait->tips[i].actor, wait->tips[i].seq, NULL, &lsn);
+        status = msy_history_find(txn, msy_space_in(txn, space), &wait->tips[i].actor,
+                                  wait->tips[i].seq, NULL, &lsn);
         last = lsn > last ? lsn : last;
     }
     msy_node_end_read(txn);
@@ -136,7 +138,7 @@ meshsync_status msy_wait_refusal(meshsync_node *node, uint32_t space, meshsync_r
     }
     (void)pthread_mutex_lock(&spaces->perms_lock);
     spaces->perms_cache.alloc = &node->alloc;
-    status = msy_refusal_own(&spaces->perms_cache, txn, space, &self, refusal);
+    status = msy_refusal_own(&spaces->perms_cache, txn, msy_space_in(txn, space), &self, refusal);
     (void)pthread_mutex_unlock(&spaces->perms_lock);
     msy_node_end_read(txn);
     return status;
@@ -326,7 +328,7 @@ meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_history_heads(txn, space->number, heads);
+    status = msy_history_heads(txn, msy_space_in(txn, space->number), heads);
     msy_node_end_read(txn);
     return status == MESHSYNC_OK ? MESHSYNC_OK
                                  : msy_fail(error, status, "cannot read the heads of \"%s\": %s",

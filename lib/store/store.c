@@ -140,6 +140,11 @@ void msy_store_allow_interrupt(struct msy_store_txn *txn)
     txn->until_poll = STORE_POLL_READS;
 }
 
+void msy_store_fail(struct msy_store_txn *txn, meshsync_status status)
+{
+    txn->failed = txn->failed == MESHSYNC_OK ? status : txn->failed;
+}
+
 bool msy_store_read_fails(struct msy_store_txn *txn)
 {
     if (txn->until_poll != 0 && --txn->until_poll == 0 && txn->failed == MESHSYNC_OK) {

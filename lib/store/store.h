@@ -137,6 +137,8 @@ void msy_store_expect_many(struct msy_store_txn *txn);
 /* Makes a read transaction poll the thread's interrupt handler, so that its reads may fail with
  * E_CANCELLED. The caller must hold no lock while it reads. */
 void msy_store_allow_interrupt(struct msy_store_txn *txn);
+/* Makes all later calls on the transaction fail with `status`. */
+void msy_store_fail(struct msy_store_txn *txn, meshsync_status status);
 /* For the backends: counts a read, and returns true if it must fail with txn->failed. */
 bool msy_store_read_fails(struct msy_store_txn *txn);
 

@@ -183,10 +183,12 @@ static meshsync_status table_refresh_now(meshsync_table *table, bool *has_rows,
     status =
         msy_catalog_refresh(&table->catalog, (struct msy_table_view){&snapshot->view, NULL}, error);
     if (status == MESHSYNC_OK && has_rows != NULL && table->catalog.exists) {
-        status = msy_schema_find(snapshot->txn, table->space->number, msy_key_name(table->name),
-                                 &schema);
+        status = msy_schema_find(snapshot->txn, msy_space_in(snapshot->txn, table->space->number),
+                                 msy_key_name(table->name), &schema);
         if (status == MESHSYNC_OK) {
-            status = msy_schema_has_data(snapshot->txn, table->space->number, &schema, has_rows);
+            status = msy_schema_has_data(snapshot->txn,
+                                         msy_space_in(snapshot->txn, table->space->number), &schema,
+                                         has_rows);
         }
         status =
             status == MESHSYNC_OK ? status : msy_node_collection_failed(status, table->name, error);

@@ -35,7 +35,8 @@ meshsync_status msy_txn_rows_open(meshsync_txn *txn, const struct msy_txn_hooks 
     }
     if (!rows->has_view) {
         const struct msy_merge_port merges = msy_node_merges(node);
-        status = msy_view_init(&rows->view, &node->alloc, read, NULL, txn->space->number, &merges);
+        status = msy_view_init(&rows->view, &node->alloc, read, NULL,
+                               msy_space_in(read, txn->space->number), &merges);
         rows->has_view = status == MESHSYNC_OK;
     }
     /* The view keeps its stamp and its schema, which need not be more recent than the transaction.
