@@ -9,7 +9,6 @@
 #include "log/compact_sweep.h"
 #include "log/excluded.h"
 #include "log/history.h"
-#include "log/image_read.h"
 #include "log/pins.h"
 #include "log/schema.h"
 #include "log/space_copy.h"

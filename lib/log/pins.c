@@ -510,24 +510,32 @@ static meshsync_status pins_seals_excluded(const struct msy_pins *held, const st
     }
 }
 
-meshsync_status msy_pins_contains(const struct msy_pins *held, const struct msy_cert *offered,
-                                  bool *contains)
+meshsync_status msy_pins_seals_all(const struct msy_pins *held, const struct msy_cert *offered,
+                                   bool *all)
 {
     struct msy_slot slot;
     bool seals = false;
     meshsync_status status = msy_pins_get_slot(held, &slot);
-    *contains = status == MESHSYNC_OK;
+    *all = status == MESHSYNC_OK;
+    if (!*all || slot.cert.excluded.len == 0 ||
+        msy_bytes_equal(slot.cert.excluded, offered->excluded)) {
+        return status;
+    }
+    for (uint32_t i = 0; i < msy_cert_tips_count(offered) && *all; i++) {
+        status = pins_seals_excluded(held, &slot.cert, offered, msy_cert_tip(offered, i), &seals);
+        *all = status == MESHSYNC_OK && !seals;
+    }
+    return status;
+}
+
+meshsync_status msy_pins_contains(const struct msy_pins *held, const struct msy_cert *offered,
+                                  bool *contains)
+{
+    meshsync_status status = MESHSYNC_OK;
+    *contains = true;
     for (uint32_t i = 0; i < msy_cert_tips_count(offered) && *contains; i++) {
         const struct msy_tip tip = msy_cert_tip(offered, i);
         status = msy_pins_covers(held, &tip, contains);
     }
-    if (!*contains || slot.cert.excluded.len == 0 ||
-        msy_bytes_equal(slot.cert.excluded, offered->excluded)) {
-        return status;
-    }
-    for (uint32_t i = 0; i < msy_cert_tips_count(offered) && *contains; i++) {
-        status = pins_seals_excluded(held, &slot.cert, offered, msy_cert_tip(offered, i), &seals);
-        *contains = status == MESHSYNC_OK && !seals;
-    }
-    return status;
+    return *contains ? msy_pins_seals_all(held, offered, contains) : status;
 }

@@ -127,6 +127,10 @@ static inline bool msy_pinned_op(const struct msy_pinned *pinned, uint32_t index
  * `offered` and seals every change that `offered` seals. */
 meshsync_status msy_pins_contains(const struct msy_pins *held, const struct msy_cert *offered,
                                   bool *contains);
+/* The second half of msy_pins_contains(), for a slot that covers the cut of `offered`. It needs
+ * only EPOCH rows. */
+meshsync_status msy_pins_seals_all(const struct msy_pins *held, const struct msy_cert *offered,
+                                   bool *all);
 /* Sets *excludes if a certificate lists the change as excluded. */
 meshsync_status msy_pins_cert_excludes(struct msy_store_txn *txn, uint32_t space,
                                        const struct msy_cert *cert, const struct msy_tip *tip,

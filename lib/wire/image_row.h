@@ -17,7 +17,8 @@ enum msy_image_row_type {
     MSY_IMAGE_CHANGE = 2, /* A change that the image needs. */
     MSY_IMAGE_SUM = 3,    /* One actor's increments of one counter. */
     /* The remaining types are not part of the image: they are neither hashed nor pinned. */
-    MSY_IMAGE_EXTRA = 4, /* A sealed change that a policy retains, or an erasure outside the image.
+    MSY_IMAGE_EXTRA =
+        4, /* A change that a policy retains, or that an erasure outside the cut needs.
                             Without a body, the row only advances the position. */
     MSY_IMAGE_END = 5
 };
@@ -75,6 +76,18 @@ struct msy_image_row {
     struct msy_image_change change; /* CHANGE. For EXTRA, only the tip with its hash prefix. */
     struct msy_image_sum sum;       /* SUM */
 };
+
+/* The key of the last row that was read. A download starts with len 0. */
+struct msy_image_position {
+    uint8_t len;
+    uint8_t key[MSY_IMAGE_KEY_BYTES_MAX];
+};
+
+/* True once the END row has been read. */
+static inline bool msy_image_at_end(const struct msy_image_position *position)
+{
+    return position->len > 0 && position->key[0] >= MSY_IMAGE_END;
+}
 
 static inline bool msy_image_live(meshsync_bytes live, uint32_t index)
 {

@@ -1,21 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads a held image for a download or a bundle. It needs only a read transaction. */
-#ifndef MSY_LOG_IMAGE_READ_H
-#define MSY_LOG_IMAGE_READ_H
+#ifndef MSY_STATE_IMAGE_READ_H
+#define MSY_STATE_IMAGE_READ_H
 
-#include "log/pins.h"
-
-/* The key of the last row that was read. A download starts with len 0. */
-struct msy_image_position {
-    uint8_t len;
-    uint8_t key[MSY_IMAGE_KEY_BYTES_MAX];
-};
-
-/* True once the END row has been read. */
-static inline bool msy_image_at_end(const struct msy_image_position *position)
-{
-    return position->len > 0 && position->key[0] >= MSY_IMAGE_END;
-}
+#include "log/log.h"
 
 /*
  * Appends the encoded rows that follow *position to `out`, and advances the position. Appends at
