@@ -126,13 +126,19 @@ struct guests_trace {
     struct msy_change_header header;
 };
 
+/* Marks `tip`, a dependency of the change at LSN `of`. */
 static meshsync_status guests_trace_tip(const struct guests *at, struct guests_trace *trace,
-                                        const struct msy_tip *tip)
+                                        uint64_t of, const struct msy_tip *tip)
 {
+    struct msy_watermark watermark;
     uint64_t lsn = 0;
     meshsync_status status =
         msy_history_find(at->txn, at->space, &tip->actor, tip->seq, tip->hash, &lsn);
-    if (status == MESHSYNC_OK && trace->top - lsn < GUESTS_TRACE_MAX) {
+    if (status == MESHSYNC_E_FORGOTTEN) { /* It may have depended on any record before it. */
+        status = msy_watermark_read(at->txn, at->space, &watermark);
+        lsn = watermark.past < of ? watermark.past : of;
+        trace->oldest = lsn > trace->oldest ? lsn - 1 : trace->oldest;
+    } else if (status == MESHSYNC_OK && trace->top - lsn < GUESTS_TRACE_MAX) {
         trace->cause[trace->top - lsn] = true;
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -153,7 +159,7 @@ static meshsync_status guests_trace_change(const struct guests *at, struct guest
     /* If the change is local, it depends on every earlier log record. The same is assumed for a
      * stub (a compacted change), because a stub does not list its dependencies. */
     if ((record.flags & MSY_RECORD_LOCAL) != 0 || msy_record_is_stub(&record)) {
-        trace->oldest = lsn;
+        trace->oldest = lsn > trace->oldest ? lsn : trace->oldest;
         return MESHSYNC_OK;
     }
     if (msy_change_parse_header(record.change, header, &unused, &signature, &unused) !=
@@ -165,10 +171,10 @@ static meshsync_status guests_trace_change(const struct guests *at, struct guest
         memcpy(header->predecessor.hash, header->prev, sizeof header->prev);
     }
     if (header->seq > 1 || header->has_predecessor) {
-        status = guests_trace_tip(at, trace, &header->predecessor);
+        status = guests_trace_tip(at, trace, lsn, &header->predecessor);
     }
     for (uint32_t i = 0; i < header->heads_count && status == MESHSYNC_OK; i++) {
-        status = guests_trace_tip(at, trace, &header->heads[i]);
+        status = guests_trace_tip(at, trace, lsn, &header->heads[i]);
     }
     return status;
 }

@@ -197,7 +197,7 @@ static meshsync_status perms_position(struct msy_perms *perms, struct msy_store_
 {
     uint64_t lsn = 0;
     meshsync_status status = msy_history_find(txn, space, &tip.actor, tip.seq, tip.hash, &lsn);
-    if (status != MESHSYNC_OK) {
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_FORGOTTEN) {
         return status;
     }
     status = msy_history_resolve_tip(txn, space, &tip);

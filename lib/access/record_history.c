@@ -43,47 +43,75 @@ static meshsync_status query_add(struct msy_query *query, const struct msy_tip *
 
 /* ---- The last changes of a device ---- */
 
-/* Gets the id (as a tip) and the timestamp of an actor's change number `seq`. */
-static meshsync_status query_tip(struct msy_store_txn *txn, uint32_t space,
-                                 const struct msy_actor *actor, uint64_t seq, struct msy_tip *tip,
-                                 uint64_t *hlc)
+/* Gets the timestamp of an actor's change number `seq`. A discarded change counts as being as old
+ * as the last stored change before it. */
+static meshsync_status query_timestamp(struct msy_store_txn *txn, uint32_t space,
+                                       const struct msy_actor *actor, uint64_t seq, uint64_t *hlc)
 {
-    struct msy_record record;
     uint64_t lsn = 0;
-    *tip = (struct msy_tip){.actor = *actor, .seq = seq};
+    *hlc = 0;
     meshsync_status status = msy_history_find(txn, space, actor, seq, NULL, &lsn);
-    if (status == MESHSYNC_OK) {
-        status = msy_history_record(txn, lsn, &record);
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        status = msy_history_stored_until(txn, space, actor, &seq, &lsn);
     }
     if (status == MESHSYNC_OK) {
-        memcpy(tip->hash, record.hash, sizeof tip->hash);
         status = msy_control_timestamp(txn, lsn, hlc);
     }
+    status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Moves `tip` back to the last change with a timestamp of at most hlc_max, or sets tip->seq to 0 if
- * there is none. Uses binary search, since timestamps increase along a chain. */
+/* Moves `tip` back in its chain to the last change with a timestamp of at most hlc_max, or sets
+ * tip->seq to 0. Uses binary search, since timestamps increase along a chain. */
+static meshsync_status query_search(struct msy_store_txn *txn, uint32_t space, uint64_t hlc_max,
+                                    struct msy_tip *tip)
+{
+    uint64_t hlc = 0;
+    uint64_t far = tip->seq;
+    meshsync_status status = query_timestamp(txn, space, &tip->actor, far, &hlc);
+    if (hlc > hlc_max) {
+        *tip = (struct msy_tip){.actor = tip->actor};
+    }
+    while (far - tip->seq > 1 && status == MESHSYNC_OK) {
+        const uint64_t middle = tip->seq + (far - tip->seq) / 2;
+        status = query_timestamp(txn, space, &tip->actor, middle, &hlc);
+        tip->seq = hlc <= hlc_max ? middle : tip->seq;
+        far = hlc <= hlc_max ? far : middle;
+    }
+    return status;
+}
+
+/* Fills in the hash of `tip` if it is zero. If the hash is no longer known, moves `tip` back to a
+ * stored change, or sets tip->seq to 0. The skipped changes are sealed, so no decision affects
+ * them. */
+static meshsync_status query_name(struct msy_store_txn *txn, uint32_t space, struct msy_tip *tip)
+{
+    uint64_t lsn = 0;
+    if (tip->seq == 0 || msy_get_be64(tip->hash) != 0) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_history_hash(txn, space, tip);
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        status = msy_history_stored_until(txn, space, &tip->actor, &tip->seq, &lsn);
+        tip->seq = status == MESHSYNC_E_END ? 0 : tip->seq;
+        status = status == MESHSYNC_OK ? msy_history_hash(txn, space, tip) : status;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Moves `tip` back to the device's last change with a timestamp of at most hlc_max, or sets
+ * tip->seq to 0 if there is none. */
 static meshsync_status query_before(struct msy_store_txn *txn, uint32_t space, uint64_t hlc_max,
                                     struct msy_tip *tip)
 {
     for (;;) {
         struct msy_epoch epoch;
-        struct msy_tip middle;
-        uint64_t hlc = 0;
-        uint64_t good = 0;
-        uint64_t far = tip->seq;
-        meshsync_status status = query_tip(txn, space, &tip->actor, far, tip, &hlc);
-        if (status != MESHSYNC_OK || hlc <= hlc_max) {
-            return status;
+        meshsync_status status = query_search(txn, space, hlc_max, tip);
+        if (status == MESHSYNC_OK) {
+            status = query_name(txn, space, tip);
         }
-        while (far - good > 1 && status == MESHSYNC_OK) {
-            status = query_tip(txn, space, &tip->actor, good + (far - good) / 2, &middle, &hlc);
-            good = hlc <= hlc_max ? middle.seq : good;
-            far = hlc <= hlc_max ? far : middle.seq;
-        }
-        if (status == MESHSYNC_OK && good > 0) {
-            return query_tip(txn, space, &tip->actor, good, tip, &hlc);
+        if (status == MESHSYNC_OK && tip->seq > 0) {
+            return MESHSYNC_OK;
         }
         status =
             status == MESHSYNC_OK ? msy_history_epoch(txn, space, &tip->actor, &epoch) : status;
@@ -107,7 +135,8 @@ static meshsync_status query_last_as_member(struct msy_store_txn *txn, uint32_t 
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         }
-        tip->seq = msy_perms_cutoff(perms, device, &tip->actor, tip->seq);
+        *tip = (struct msy_tip){.actor = tip->actor,
+                                .seq = msy_perms_cutoff(perms, device, &tip->actor, tip->seq)};
         if (tip->seq < epoch.first_seq) {
             *tip = epoch.has_predecessor ? epoch.predecessor : (struct msy_tip){.seq = 0};
         }

@@ -215,6 +215,7 @@ static meshsync_status refusal_note(struct refusal_self *at)
     if (holds && note->seq != 0) {
         status = msy_history_find(at->txn, at->space, &note->actor, note->seq, NULL, &lsn);
         holds = status == MESHSYNC_E_NOT_FOUND;
+        status = status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
         if (holds) {
             status = msy_perms_cache_may(at->cache, at->txn, at->space, note->device, &signer);
             holds = status == MESHSYNC_OK && msy_refusal_outranks(&signer, &at->access);

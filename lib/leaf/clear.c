@@ -27,14 +27,27 @@ static bool clear_has(const struct msy_clear *clear, uint64_t lsn)
     return at / 8 < clear->marks.len && (clear->marks.data[at / 8] >> (at % 8) & 1) != 0;
 }
 
+/* Notes that a cause of the change at clear->looked has no usable place in the log. It was
+ * discarded, or an installed snapshot stored it out of causal order. */
+static meshsync_status clear_lose_trail(struct msy_clear *clear)
+{
+    struct msy_watermark watermark;
+    const meshsync_status status = msy_watermark_read(clear->txn, clear->space, &watermark);
+    const uint64_t bound = watermark.past < clear->looked ? watermark.past : clear->looked;
+    clear->before = bound > clear->before ? bound : clear->before;
+    return status == MESHSYNC_OK && bound == 0 ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
 static meshsync_status clear_mark(struct msy_clear *clear, const struct msy_tip *cause)
 {
     uint64_t lsn = 0;
     meshsync_status status =
         msy_history_find(clear->txn, clear->space, &cause->actor, cause->seq, cause->hash, &lsn);
-    if (status != MESHSYNC_OK || lsn >= clear->lsn) {
-        return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT
-                                                                       : status;
+    if (status == MESHSYNC_E_FORGOTTEN || (status == MESHSYNC_OK && lsn >= clear->lsn)) {
+        return clear_lose_trail(clear);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
     }
     uint64_t at = clear->lsn - 1 - lsn;
     if (at / 8 >= clear->marks.len) {
@@ -72,8 +85,8 @@ static meshsync_status clear_mark_causes(struct msy_clear *clear,
 /*
  * Sets *reaches to true if the change at lsn is a causal ancestor of clear->header. The log is in
  * causal order, so one backward pass over the log finds all ancestors. The pass ends at the first
- * compacted ancestor, because its dependencies are no longer known. All changes before a compacted
- * ancestor are assumed to be ancestors too, since compacted changes are old.
+ * discarded ancestor, because its dependencies are no longer known. All changes that may precede it
+ * are assumed to be ancestors too, since discarded changes are old.
  */
 static meshsync_status clear_reaches(struct msy_clear *clear, uint64_t lsn, bool *reaches)
 {
@@ -90,7 +103,7 @@ static meshsync_status clear_reaches(struct msy_clear *clear, uint64_t lsn, bool
         }
         status = msy_history_record(clear->txn, clear->looked, &record);
         if (status == MESHSYNC_OK && msy_record_is_stub(&record)) {
-            clear->before = clear->looked;
+            clear->before = clear->looked > clear->before ? clear->looked : clear->before;
             continue;
         }
         if (status == MESHSYNC_OK) {
@@ -110,9 +123,13 @@ meshsync_status msy_clear_covers(struct msy_clear *clear, const struct msy_vecto
     struct msy_tip named = *tip;
     meshsync_status status = msy_history_resolve_tip(clear->txn, clear->space, &named);
     if (status == MESHSYNC_OK && !msy_actor_equal(&named.actor, &tip->actor)) {
-        return clear_reaches(clear, lsn, clears);
+        status = clear_reaches(clear, lsn, clears);
+        if (status != MESHSYNC_OK || !*clears || clear_has(clear, lsn)) {
+            return status;
+        }
     }
-    /* The change is older than every fork of its actor, so its sequence number is unambiguous. */
+    /* The change is older than every fork of its actor, so its sequence number is unambiguous. Or
+     * it is only assumed to be an ancestor, and the vector can still rule that out. */
     return status == MESHSYNC_OK ? msy_history_includes(clear->txn, clear->space, vector,
                                                         &tip->actor, tip->seq, clears)
                                  : status;

@@ -22,8 +22,8 @@ struct msy_clear {
                                                need not be in the log yet. */
     struct msy_change_header *scratch;      /* Borrowed; too large for a stack frame. */
     uint64_t looked;      /* The search for ancestors has gone back to this LSN. */
-    uint64_t before;      /* LSN of the compacted change that ended the search for ancestors, or 0.
-                             All earlier changes count as ancestors. */
+    uint64_t before;      /* Upper bound on the LSN of a discarded ancestor, or 0. The search ends
+                             there, and all earlier changes count as ancestors. */
     struct msy_buf marks; /* Bitmap of the ancestors found. Bit i stands for the change at lsn - 1 -
                              i. */
     bool begun;           /* True once the search for ancestors has started. The search runs only on

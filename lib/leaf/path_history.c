@@ -173,20 +173,6 @@ static struct msy_pathlog_change *pathlog_cache_entry(struct msy_pathlog *back)
     return change;
 }
 
-/* Loads a stub (a compacted change) as if it were a change without ops. */
-static void pathlog_load_stub(struct msy_pathlog *back, const struct msy_record *record)
-{
-    struct msy_change *parsed = back->parsed;
-    struct msy_tip name;
-    msy_record_stub_tip(record, &name);
-    parsed->header.actor = name.actor;
-    parsed->header.seq = name.seq;
-    parsed->bytes = msy_bytes(NULL, 0);
-    parsed->ops_count = 0;
-    parsed->refs_count = 0;
-    parsed->collections_count = 0;
-}
-
 static meshsync_status pathlog_parse(struct msy_pathlog *back, const struct msy_record *record)
 {
     meshsync_bytes bytes = record->change;
@@ -196,10 +182,6 @@ static meshsync_status pathlog_parse(struct msy_pathlog *back, const struct msy_
             return MESHSYNC_E_NO_MEMORY;
         }
         msy_change_init(back->parsed, back->alloc);
-    }
-    if (msy_record_is_stub(record)) {
-        pathlog_load_stub(back, record);
-        return MESHSYNC_OK;
     }
     if (back->copy != NULL) {
         msy_buf_reset(back->copy);
@@ -226,10 +208,51 @@ static meshsync_status pathlog_parse(struct msy_pathlog *back, const struct msy_
                : status;
 }
 
+static meshsync_status pathlog_load(struct msy_pathlog *back, uint64_t lsn,
+                                    struct msy_pathlog_change **out)
+{
+    struct msy_record record;
+    bool authorized = true;
+    meshsync_status status = msy_history_follow(back->txn, back->space, lsn, &record);
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        *out = (struct msy_pathlog_change *)msy_new(back->alloc, sizeof **out);
+        if (*out == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        **out = (struct msy_pathlog_change){
+            .size = sizeof **out, .authorized = true, .discarded = true};
+        (*out)->ops = (const struct msy_pathlog_op *)(void *)(*out + 1);
+        return MESHSYNC_OK;
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = pathlog_parse(back, &record);
+    if (status == MESHSYNC_OK) {
+        status = pathlog_sort(back, lsn, record.trailer);
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NO_MEMORY
+                   ? status
+                   : msy_store_suspect(back->txn, lsn, MESHSYNC_E_STORE_CORRUPT);
+    }
+    status = msy_history_authorized(back->txn, back->space, lsn, &authorized);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *out = pathlog_cache_entry(back);
+    if (*out == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    (*out)->authorized = authorized;
+    (*out)->local = (record.flags & MSY_RECORD_LOCAL) != 0;
+    memcpy((*out)->hash, record.hash, sizeof(*out)->hash);
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
                                    struct msy_pathlog_change **out)
 {
-    struct msy_record record;
     if (back->slots == NULL) {
         back->slots = (struct msy_pathlog_change **)msy_new_array(back->alloc, PATHLOG_SLOTS,
                                                                   sizeof *back->slots);
@@ -249,38 +272,23 @@ meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
     if (back->bytes_kept >= PATHLOG_BYTES_MAX || back->copy != NULL) {
         msy_pathlog_reset(back);
     }
-    meshsync_status status = msy_history_record(back->txn, lsn, &record);
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
-    }
-    status = pathlog_parse(back, &record);
-    if (status == MESHSYNC_OK) {
-        status = pathlog_sort(back, lsn, record.trailer);
-    }
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NO_MEMORY
-                   ? status
-                   : msy_store_suspect(back->txn, lsn, MESHSYNC_E_STORE_CORRUPT);
-    }
-    bool counts = true;
-    status = msy_history_authorized(back->txn, back->space, lsn, &counts);
+    const meshsync_status status = pathlog_load(back, lsn, &change);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    change = pathlog_cache_entry(back);
-    if (change == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
     change->lsn = lsn;
-    change->authorized = counts;
-    change->stub = msy_record_is_stub(&record);
-    change->local = (record.flags & MSY_RECORD_LOCAL) != 0;
-    memcpy(change->hash, record.hash, sizeof change->hash);
     back->bytes_kept += change->size;
     change->next = *slot;
     *slot = change;
     *out = change;
     return MESHSYNC_OK;
+}
+
+meshsync_status msy_pathlog_live(struct msy_pathlog *back, uint64_t lsn,
+                                 struct msy_pathlog_change **change)
+{
+    const meshsync_status status = msy_pathlog_change(back, lsn, change);
+    return status == MESHSYNC_OK && (*change)->discarded ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
 /* ---- Lookup ---- */

@@ -33,9 +33,10 @@ struct msy_pathlog_change {
     uint64_t seq;
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
     bool local;
-    bool authorized;      /* True if the change is authorized (msy_history_authorized()). */
-    bool stub;            /* True if compaction replaced the change with a stub. A stub has no ops,
-                             so a path's history ends there. */
+    bool authorized; /* True if the change is authorized (msy_history_authorized()). */
+    bool
+        discarded; /* True if compaction removed the change. It then has no actor, hash or ops, so a
+                      path's history ends there. */
     meshsync_bytes bytes; /* Borrowed from the store transaction or from the `copy` buffer. */
     const struct msy_pathlog_op *ops;
     const struct msy_ref *refs;
@@ -70,10 +71,13 @@ void msy_pathlog_reset(struct msy_pathlog *back);
  * load about ten times faster. The `user` pointer is borrowed until the next call. */
 void msy_pathlog_filter(struct msy_pathlog *back, msy_change_wants_fn wants, const void *user);
 void msy_pathlog_fini(struct msy_pathlog *back);
-/* Loads the change at an LSN. The result is valid until back->generation changes. A stub yields a
- * change without ops. Returns E_STORE_CORRUPT if the record is damaged or missing. */
+/* Loads the change at an LSN. The result is valid until back->generation changes. A discarded
+ * change is loaded without ops. Returns E_STORE_CORRUPT if the record is damaged or lost. */
 meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
                                    struct msy_pathlog_change **change);
+/* Like msy_pathlog_change(), for a change with a live op, which cannot have been discarded. */
+meshsync_status msy_pathlog_live(struct msy_pathlog *back, uint64_t lsn,
+                                 struct msy_pathlog_change **change);
 /* Finds the ops of a change at exactly this path. Returns *count entries at *ops, ascending by op
  * index. */
 void msy_pathlog_ops(const struct msy_pathlog_change *change, meshsync_bytes collection,

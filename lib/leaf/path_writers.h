@@ -3,7 +3,7 @@
  * Finds the previous write to a path when compaction has broken the path's history.
  *
  * The log normally links each op to the previous write to its path. Compaction breaks these links
- * in two ways. First, it replaces changes with stubs, which have no links
+ * in two ways. First, it discards changes, and with them their links
  * (log/compact_progress.h). Second, it deletes empty leaves, so the next write to the same path
  * finds no predecessor. The changes before a broken link can still matter. They can hold a
  * concurrent value, or a CLEAR op for a whole set or map.
@@ -43,7 +43,7 @@ struct msy_writers_query {
     bool dead_too; /* True to also find ops that were superseded by a compacted change. */
 };
 /* Sets *before to the LSN of the last change that wrote the path before lsn, or to 0 if there is
- * none. Stubs are ignored. If two paths have the same hash, the result can be a change that wrote
+ * none. If two paths have the same hash, the result can be a change that wrote
  * the other path. */
 meshsync_status msy_writers_before(struct msy_writers *writers, const struct msy_writers_query *of,
                                    uint64_t lsn, uint64_t *before);

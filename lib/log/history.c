@@ -3,6 +3,7 @@
 #include "log/history.h"
 
 #include "log/compact_stubs.h"
+#include "log/pins.h"
 #include "wire/change.h"
 
 meshsync_status msy_history_next_space(struct msy_store_txn *txn, uint32_t *space,
@@ -231,6 +232,42 @@ meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn
     return next == MESHSYNC_E_END || next == MESHSYNC_E_NOT_FOUND ? status : next;
 }
 
+meshsync_status msy_history_skip_hole(struct msy_store_txn *txn, uint64_t *lsn)
+{
+    uint8_t key[8];
+    struct msy_store_each row = {
+        .txn = txn, .table = MSY_TABLE_LOG, .from = msy_key_log(key, *lsn)};
+    *lsn = UINT64_MAX - 1;
+    while (msy_store_each(&row)) {
+        row.status = row.key.len == sizeof key ? MESHSYNC_E_END : MESHSYNC_E_STORE_CORRUPT;
+        *lsn = row.key.len == sizeof key ? msy_get_be64(row.key.data) : *lsn;
+    }
+    return row.status;
+}
+
+meshsync_status msy_history_record_until(struct msy_store_txn *txn, uint64_t *lsn,
+                                         struct msy_record *record)
+{
+    uint8_t key[8];
+    meshsync_bytes found;
+    meshsync_bytes value;
+    struct msy_store_iter *iter = NULL;
+    meshsync_status status = msy_store_get(txn, MSY_TABLE_LOG, msy_key_log(key, *lsn), &value);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        status = msy_store_iter_open(txn, MSY_TABLE_LOG, &iter);
+    }
+    if (iter != NULL) {
+        status = msy_store_seek_before(iter, msy_key_log(key, *lsn), &found, &value);
+        if (status == MESHSYNC_OK && found.len != sizeof key) {
+            status = MESHSYNC_E_STORE_CORRUPT;
+        }
+        *lsn = status == MESHSYNC_OK ? msy_get_be64(found.data) : *lsn;
+        msy_store_iter_close(iter);
+    }
+    return status == MESHSYNC_OK ? msy_store_suspect(txn, *lsn, msy_record_read(value, record))
+                                 : status;
+}
+
 meshsync_status msy_history_indexed(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_actor *path, uint64_t seq,
                                     const uint8_t *hash_prefix, uint64_t *lsn)
@@ -279,11 +316,28 @@ meshsync_status msy_history_find(struct msy_store_txn *txn, uint32_t space,
         return status;
     }
     bool discarded = false;
-    status = msy_history_discarded(txn, space, actor, seq, &discarded);
+    status = msy_history_below_floor(txn, space, actor, seq, &discarded);
     if (status != MESHSYNC_OK) {
         return status;
     }
     return discarded ? MESHSYNC_E_FORGOTTEN : MESHSYNC_E_NOT_FOUND;
+}
+
+/* Reads what a signed snapshot says about the first change of an actor. */
+static meshsync_status history_first_pinned(struct msy_store_txn *txn, uint32_t space,
+                                            const struct msy_actor *actor, struct msy_epoch *epoch)
+{
+    struct msy_image_epoch row;
+    const meshsync_status status = msy_pins_any_epoch(txn, space, actor, &row);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    memcpy(epoch->device, row.device, sizeof epoch->device);
+    epoch->ordinal = row.ordinal;
+    epoch->first_seq = 1;
+    epoch->has_predecessor = row.has_predecessor;
+    epoch->predecessor = row.predecessor;
+    return MESHSYNC_OK;
 }
 
 /* Reads an actor's device, epoch number and predecessor from the actor's first change. */
@@ -298,6 +352,9 @@ static meshsync_status history_first(struct msy_store_txn *txn, uint32_t space,
     const uint8_t *signature = NULL;
     memset(epoch, 0, sizeof *epoch);
     meshsync_status status = msy_history_find(txn, space, actor, 1, NULL, &lsn);
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        return history_first_pinned(txn, space, actor, epoch);
+    }
     if (status == MESHSYNC_OK) {
         status = msy_history_record(txn, lsn, &record);
         if (status == MESHSYNC_E_NOT_FOUND) {

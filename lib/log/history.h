@@ -18,8 +18,8 @@
  *   msy_history_follow() returns E_FORGOTTEN, or E_STORE_CORRUPT if the record must still exist.
  * - By an LSN from the index or from a live op: the record must exist. msy_history_record() returns
  *   E_NOT_FOUND for any hole, which the caller reports as E_STORE_CORRUPT.
- * - In a loop: msy_history_record_from(), msy_history_stored_from() and msy_history_stored_until()
- *   skip a hole in one step. Never count through LSNs or sequence numbers.
+ * - In a loop: the functions that end in _from and _until skip a hole in one step.
+ *   Never count through LSNs or sequence numbers.
  *
  * Release 0.2 left a stub and an index row for each change that it compacted. The functions here
  * return stubs as records (msy_record_is_stub()), except for msy_history_follow().
@@ -74,12 +74,18 @@ meshsync_status msy_history_follow(struct msy_store_txn *txn, uint32_t space, ui
  * none. */
 meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn,
                                         struct msy_record *record);
+/* Advances *lsn to the first record at or after it, or to UINT64_MAX - 1 if there is none. Skips
+ * stubs, and does not read the record. */
+meshsync_status msy_history_skip_hole(struct msy_store_txn *txn, uint64_t *lsn);
+/* Reads the last record at or before *lsn, without verifying its checksum, and sets *lsn to its
+ * LSN. Skips stubs. Returns E_END if there is none. */
+meshsync_status msy_history_record_until(struct msy_store_txn *txn, uint64_t *lsn,
+                                         struct msy_record *record);
 /*
  * Finds the LSN of a change. `actor` can be an actor id, or the shared or local id of a branch of a
  * fork. If the actor has forked, hash_prefix (8 bytes) selects among its changes with this sequence
- * number. If hash_prefix is NULL, the id alone selects the change. Returns E_FORGOTTEN if the change
- * was discarded, whatever its hash. Returns E_NOT_FOUND if this node never had the change, which
- * includes the case that it stores a different change with this sequence number.
+ * number. If hash_prefix is NULL, the id alone selects the change. If the change is not stored,
+ * returns E_FORGOTTEN at or below the actor's floor, whatever the hash, and E_NOT_FOUND above it.
  */
 meshsync_status msy_history_find(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_actor *actor, uint64_t seq,
@@ -91,9 +97,20 @@ meshsync_status msy_history_floor(struct msy_store_txn *txn, uint32_t space,
 /* Raises the floor of a chain to `seq`, unless it is already that high. */
 meshsync_status msy_history_raise_floor(struct msy_store_txn *txn, uint32_t space,
                                         const struct msy_actor *chain, uint64_t seq);
-/* Checks whether `seq` is at or below the actor's floor, and no change is indexed there. */
-meshsync_status msy_history_discarded(struct msy_store_txn *txn, uint32_t space,
-                                      const struct msy_actor *actor, uint64_t seq, bool *discarded);
+/* Deletes the record or stub at `lsn` and the index row of its change `tip`, and raises the floor.
+ * The actor must not have forked. `has_data` is false if the change has only control records. */
+meshsync_status msy_history_discard(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                    const struct msy_tip *tip, bool has_data);
+/* Gets the highest LSN that msy_history_discard() deleted, or 0. If `data_only` is set, changes
+ * that had only control records are ignored. */
+meshsync_status msy_history_last_discarded(struct msy_store_txn *txn, uint32_t space,
+                                           bool data_only, uint64_t *lsn);
+/* Fills in the hash of the change at tip->seq of the chain tip->actor. The hash of a discarded
+ * change is known only if the next change is stored. Otherwise returns E_FORGOTTEN. */
+meshsync_status msy_history_hash(struct msy_store_txn *txn, uint32_t space, struct msy_tip *tip);
+/* Checks whether `seq` is at or below the actor's floor. */
+meshsync_status msy_history_below_floor(struct msy_store_txn *txn, uint32_t space,
+                                        const struct msy_actor *actor, uint64_t seq, bool *below);
 /* These two functions find the first stored change at or after *seq, and the last one at or before
  * *seq, on the index path of a chain. They update *seq, or return E_END if there is none. */
 meshsync_status msy_history_stored_from(struct msy_store_txn *txn, uint32_t space,
@@ -104,7 +121,8 @@ meshsync_status msy_history_stored_until(struct msy_store_txn *txn, uint32_t spa
                                          uint64_t *lsn);
 /* Describes the start of a chain (a sequence of one actor's changes without a fork). The `device`
  * and `ordinal` fields come from the actor's first change, or from a signed snapshot if that
- * change was discarded. For a branch of a fork, `predecessor` is the last change before the fork. */
+ * change was discarded. The predecessor then has only 8 bytes of its hash. For a branch of a fork,
+ * `predecessor` is the last change before the fork. */
 struct msy_epoch {
     uint8_t device[32];
     uint64_t ordinal;

@@ -133,7 +133,7 @@ meshsync_status msy_history_path(struct msy_store_txn *txn, uint32_t space,
     if (status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
-    status = msy_history_discarded(txn, space, &tip->actor, tip->seq, &discarded);
+    status = msy_history_below_floor(txn, space, &tip->actor, tip->seq, &discarded);
     *path = tip->actor;
     return status == MESHSYNC_OK && !discarded ? MESHSYNC_E_NOT_FOUND : status;
 }

@@ -38,6 +38,30 @@ static meshsync_status wait_here(meshsync_node *node, uint32_t space, const stru
     return status;
 }
 
+/* Gets an LSN by which this node had a change that it has since discarded. */
+static meshsync_status wait_discarded_lsn(meshsync_node *node, struct msy_store_txn *txn,
+                                          uint32_t space, uint64_t *lsn)
+{
+    struct msy_watermark watermark;
+    struct msy_vector tips;
+    msy_vector_init(&tips, &node->alloc);
+    meshsync_status status = msy_watermark_read(txn, space, &watermark);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_tips(txn, MSY_TABLE_CLOCK, space, &tips);
+    }
+    for (uint32_t i = 0; i < tips.count && status == MESHSYNC_OK; i++) {
+        const struct msy_tip *tip = &tips.tips[i];
+        uint64_t at = 0;
+        status = msy_history_indexed(txn, space, &tip->actor, tip->seq, tip->hash, &at);
+        *lsn = at > *lsn ? at : *lsn;
+    }
+    *lsn = status == MESHSYNC_OK && watermark.past > 0 && *lsn >= watermark.past
+               ? watermark.past - 1
+               : *lsn;
+    msy_vector_fini(&tips);
+    return status;
+}
+
 /* Gets the results of comparing digests with peers. Ignores comparisons that were made before this
  * node had the changes in wait->tips. The node must have those changes by now. */
 static meshsync_status wait_agreement(meshsync_node *node, uint32_t space,
@@ -54,6 +78,9 @@ static meshsync_status wait_agreement(meshsync_node *node, uint32_t space,
         uint64_t lsn = 0;
         status = msy_history_find(txn, msy_space_in(txn, space), &wait->tips[i].actor,
                                   wait->tips[i].seq, NULL, &lsn);
+        if (status == MESHSYNC_E_FORGOTTEN) {
+            status = wait_discarded_lsn(node, txn, msy_space_in(txn, space), &lsn);
+        }
         last = lsn > last ? lsn : last;
     }
     msy_node_end_read(txn);

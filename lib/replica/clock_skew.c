@@ -27,20 +27,23 @@ uint64_t msy_skew_limit(const struct msy_replica *replica)
 
 /* ---- Finding future-dated changes ---- */
 
-/* Finds the first change of `actor` at or after *seq that is not a stub. Returns E_NOT_FOUND if
- * there is none. */
+/* Finds the first change of `actor` at or after *seq that is not a stub. For a discarded change,
+ * starts at the last stored change before it. Returns E_END if there is none. */
 static meshsync_status skew_next_full(struct msy_replica *replica, uint32_t space,
                                       const struct msy_actor *actor, uint64_t *seq, uint64_t *lsn)
 {
     struct msy_record record;
     meshsync_status status = msy_history_find(replica->txn, space, actor, *seq, NULL, lsn);
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        status = msy_history_stored_until(replica->txn, space, actor, seq, lsn);
+    }
     while (status == MESHSYNC_OK && msy_store_has_compacted(replica->txn)) {
         status = msy_history_record(replica->txn, *lsn, &record);
         if (status != MESHSYNC_OK || !msy_record_is_stub(&record)) {
             return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         }
         *seq += 1;
-        status = msy_history_find(replica->txn, space, actor, *seq, NULL, lsn);
+        status = msy_history_stored_from(replica->txn, space, actor, seq, lsn);
     }
     return status;
 }
@@ -55,8 +58,8 @@ meshsync_status msy_skew_timestamp(struct msy_replica *replica, uint32_t space,
     if (status == MESHSYNC_OK) {
         return msy_control_timestamp(replica->txn, lsn, hlc);
     }
-    if (status == MESHSYNC_E_NOT_FOUND && seq > tip->seq) {
-        return MESHSYNC_OK; /* The rest of the epoch is compacted, so the change is old. */
+    if (status == MESHSYNC_E_END) {
+        return MESHSYNC_OK; /* No timestamp is left, so the change counts as old. */
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
@@ -80,25 +83,6 @@ static meshsync_status skew_last_good(struct msy_replica *replica, uint32_t spac
         }
     }
     return status;
-}
-
-/* Builds the tip for change `seq` of `actor`. */
-static meshsync_status skew_tip(struct msy_replica *replica, uint32_t space,
-                                const struct msy_actor *actor, uint64_t seq, struct msy_tip *tip)
-{
-    uint64_t lsn = 0;
-    struct msy_record record;
-    meshsync_status status = msy_history_find(replica->txn, space, actor, seq, NULL, &lsn);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_history_record(replica->txn, lsn, &record);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    *tip = (struct msy_tip){.actor = *actor, .seq = seq};
-    memcpy(tip->hash, record.hash, sizeof tip->hash);
-    return MESHSYNC_OK;
 }
 
 /* Finds the device's last change that is not future-dated, searching backward from `tip`, and
@@ -128,7 +112,8 @@ static meshsync_status skew_chain(struct msy_replica *replica, uint32_t space, s
             return status;
         }
         if (good > 0) {
-            return skew_tip(replica, space, &tip.actor, good, last);
+            *last = (struct msy_tip){.actor = tip.actor, .seq = good};
+            return msy_history_hash(replica->txn, space, last);
         }
         status = msy_history_epoch(replica->txn, space, &tip.actor, &epoch);
         if (status != MESHSYNC_OK || !epoch.has_predecessor) {
@@ -326,6 +311,7 @@ meshsync_status msy_skew_read_vouches(struct msy_replica *replica, uint32_t spac
             status = MESHSYNC_OK;
             *missing = skew_note(replica, space, &tip)->missed ? *missing : tip;
         }
+        status = status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
     }
     return status;
 }

@@ -111,8 +111,9 @@ static meshsync_status reset_history(struct msy_commit *at, meshsync_bytes path,
     while (lsn != 0 && status == MESHSYNC_OK) {
         struct msy_record record;
         uint64_t before = 0;
-        status = msy_history_record(at->replica->txn, lsn, &record);
-        if (status == MESHSYNC_OK && msy_record_is_stub(&record)) {
+        status = msy_history_follow(at->replica->txn, at->space->number, lsn, &record);
+        if (status == MESHSYNC_E_FORGOTTEN) {
+            status = MESHSYNC_OK;
             break; /* A path's history is never compacted after its first increment. */
         }
         if (status == MESHSYNC_OK) {
@@ -121,8 +122,7 @@ static meshsync_status reset_history(struct msy_commit *at, meshsync_bytes path,
                          ? status
                          : MESHSYNC_E_STORE_CORRUPT;
         }
-        if (status != MESHSYNC_OK) { /* The history references this record, so it must exist. */
-            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        if (status != MESHSYNC_OK) {
             break;
         }
         const struct reset_place place = {.collection = at->name, .path = path, .lsn = lsn};

@@ -304,12 +304,14 @@ static meshsync_status erasure_visit(struct msy_erasure *job, uint64_t lsn)
     struct msy_record record;
     struct msy_trim trim = {.lsn = lsn, .choose = erasure_choose, .user = job};
     meshsync_status status = msy_history_record_raw(job->replica->txn, lsn, &record);
-    if (status == MESHSYNC_OK && record.space == job->number && !msy_record_is_stub(&record)) {
+    const bool stored = status == MESHSYNC_OK;
+    if (stored && record.space == job->number && !msy_record_is_stub(&record)) {
         status = msy_trim(job->replica, job->space, &trim);
     }
     job->work += 1 + trim.work;
     job->replica->erased += trim.ops;
-    return status;
+    /* Compaction may have discarded the change since it was found. */
+    return status == MESHSYNC_E_NOT_FOUND && !stored ? MESHSYNC_OK : status;
 }
 
 /* ---- Finding the values ---- */

@@ -79,7 +79,7 @@ static meshsync_status copies_trace(struct copies *at, const struct msy_pathlog_
             }
         }
     }
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
 }
 
 /* Compares one op of an erasure with the current undo. Sets COPIES_* flags on each restored value
@@ -264,9 +264,12 @@ static meshsync_status copies_run(struct copies *at)
         at->powers = msy_powers_granted(msy_track_latest_perms(space), answer);
     }
     for (; lsn <= last && status == MESHSYNC_OK && (at->powers & MSY_ACTION_DELETE) != 0; lsn++) {
-        meshsync_bytes note;
-        status =
-            msy_undo_note_at(replica->txn, space->number, lsn, &replica->scratch_header, &note);
+        meshsync_bytes note = {NULL, 0};
+        status = msy_history_skip_hole(replica->txn, &lsn);
+        if (status == MESHSYNC_OK && lsn <= last) {
+            status =
+                msy_undo_note_at(replica->txn, space->number, lsn, &replica->scratch_header, &note);
+        }
         if (status == MESHSYNC_OK && note.data != NULL) {
             if (space->row.version == 1 && replica->ticking->last_ms != 0) {
                 space->erasure_hold_ms = replica->now_ms + MSY_COPIES_HOLD_MS;

@@ -62,26 +62,80 @@ static void forks_hex(char text[FORKS_HEX_BYTES], const uint8_t *bytes)
     text[FORKS_HEX_BYTES - 1] = 0;
 }
 
+/* Raises an alarm, and returns its error for the caller to fill in, or NULL if out of memory. */
+static meshsync_error *forks_raise(struct msy_replica *replica, uint32_t space,
+                                   const struct msy_tip *tip)
+{
+    struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_ALARM);
+    if (effect == NULL) {
+        return NULL;
+    }
+    effect->space = space;
+    effect->tip = *tip;
+    replica->stats.alarms += 1;
+    return &effect->error;
+}
+
 static meshsync_status forks_alarm(struct msy_replica *replica, uint32_t space,
                                    const struct msy_tip *tip, const uint8_t *twin)
 {
     char actor[FORKS_HEX_BYTES];
     char first[FORKS_HEX_BYTES];
     char second[FORKS_HEX_BYTES];
-    struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_ALARM);
-    if (effect == NULL) {
+    meshsync_error *error = forks_raise(replica, space, tip);
+    if (error == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    effect->space = space;
-    effect->tip = *tip;
-    replica->stats.alarms += 1;
     forks_hex(actor, tip->actor.id);
     forks_hex(first, twin);
     forks_hex(second, tip->hash);
-    (void)msy_fail(&effect->error, MESHSYNC_E_STATE,
+    (void)msy_fail(error, MESHSYNC_E_STATE,
                    "actor %s signed two changes with number %llu, %s and %s: both are kept", actor,
                    (unsigned long long)tip->seq, first, second);
     return MESHSYNC_OK;
+}
+
+meshsync_status msy_forks_alarm_lost(struct msy_replica *replica, uint32_t space,
+                                     const struct msy_tip *tip)
+{
+    char actor[FORKS_HEX_BYTES];
+    meshsync_error *error = forks_raise(replica, space, tip);
+    if (error == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    forks_hex(actor, tip->actor.id);
+    (void)msy_fail(error, MESHSYNC_E_STATE,
+                   "actor %s signed two changes with number %llu, in history that is compacted "
+                   "here: the second is ignored, so stop the cloned node and repeat its writes",
+                   actor, (unsigned long long)tip->seq);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_forks_below_floor(struct msy_replica *replica, uint32_t space,
+                                      const struct msy_tip *tip, bool *contradicts)
+{
+    struct msy_tip known = *tip;
+    struct msy_image_epoch epoch;
+    uint64_t lsn = 0;
+    bool below = false;
+    *contradicts = false;
+    meshsync_status status =
+        msy_history_below_floor(replica->txn, space, &tip->actor, tip->seq, &below);
+    if (status == MESHSYNC_OK && below) {
+        status = msy_history_find(replica->txn, space, &tip->actor, tip->seq, tip->hash, &lsn);
+    }
+    if (status != MESHSYNC_E_FORGOTTEN) {
+        return status;
+    }
+    status = msy_history_hash(replica->txn, space, &known);
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        status = msy_pins_any_epoch(replica->txn, space, &tip->actor, &epoch);
+        known = status == MESHSYNC_OK && epoch.last.seq == tip->seq ? epoch.last : known;
+    }
+    *contradicts = msy_get_be64(known.hash) != msy_get_be64(tip->hash);
+    /* Damage must not make a duplicate fail its batch. */
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
+                                                                                : status;
 }
 
 /* Records a fork between the change `tip` and the stored change at `lsn`, which have the same

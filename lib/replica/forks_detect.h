@@ -18,5 +18,13 @@ struct msy_place {
 meshsync_status msy_forks_place(struct msy_replica *replica, uint32_t space,
                                 const struct msy_change_header *header, const struct msy_tip *tip,
                                 uint32_t flags, struct msy_place *place);
+/* Sets *contradicts if `tip` is at or below its actor's floor, and this node knows that it had a
+ * different change there. Such a fork cannot be recorded, because the history that it branches from
+ * is gone. */
+meshsync_status msy_forks_below_floor(struct msy_replica *replica, uint32_t space,
+                                      const struct msy_tip *tip, bool *contradicts);
+/* Raises the alarm for a fork that msy_forks_below_floor() found. */
+meshsync_status msy_forks_alarm_lost(struct msy_replica *replica, uint32_t space,
+                                     const struct msy_tip *tip);
 
 #endif

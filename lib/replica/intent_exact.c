@@ -39,7 +39,16 @@ meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *
             return msy_fail(error, MESHSYNC_E_CONFLICT, "the path was written concurrently");
         }
     }
-    return MESHSYNC_OK;
+    uint64_t lsn = 0;
+    uint32_t index = 0;
+    while (status == MESHSYNC_OK && msy_exact_dot(&exact, &lsn, &index)) {
+        struct msy_record record;
+        status =
+            lsn < watermark.lsn ? msy_history_record_raw(at->replica->txn, lsn, &record) : status;
+    }
+    return status == MESHSYNC_E_NOT_FOUND
+               ? msy_fail(error, MESHSYNC_E_CONFLICT, "the path was compacted concurrently")
+               : status;
 }
 
 /* Makes the next op reference a dot that is not in the leaf. Such a dot is already superseded, or

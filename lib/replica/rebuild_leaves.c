@@ -251,7 +251,7 @@ static meshsync_status exclude_dot_removed(struct exclude *at, meshsync_bytes ke
                                            const struct msy_leaf_entry *entry)
 {
     struct msy_pathlog_change *found = NULL;
-    meshsync_status status = msy_pathlog_change(&at->rewind.pathlog, entry->lsn, &found);
+    meshsync_status status = msy_pathlog_live(&at->rewind.pathlog, entry->lsn, &found);
     return status == MESHSYNC_OK ? exclude_digest(at, msy_get_be32(key.data + 4), found,
                                                   entry->index, entry->op_hash, false)
                                  : status;

@@ -16,6 +16,7 @@
 #include "replica/compact_trim.h"
 #include "replica/delete_guard.h"
 #include "replica/dependencies.h"
+#include "replica/forks_detect.h"
 #include "replica/refusal_note.h"
 #include "replica/repair_log.h"
 #include "state/state.h"
@@ -29,13 +30,13 @@ struct receive_item {
     struct msy_tip tip; /* Actor, sequence number and hash. */
     uint8_t prev[MSY_CHANGE_HASH_BYTES];
     bool duplicate;
-    bool discarded; /* True if it counts as a duplicate because its position was discarded. */
     bool proven;
     bool checked; /* True if the change's own signature has been checked. */
 };
 
 struct receive_counts {
     uint32_t accepted, duplicate, pending, rejected;
+    bool alarmed;
 };
 
 static meshsync_status receive_verify(struct msy_replica *replica, meshsync_bytes header_bytes,
@@ -80,12 +81,11 @@ static meshsync_status receive_inspect(struct msy_replica *replica, struct msy_s
     }
     meshsync_status status = msy_history_find(replica->txn, space->number, &header->actor,
                                               header->seq, item->tip.hash, &lsn);
-    item->discarded = status == MESHSYNC_E_FORGOTTEN;
-    item->duplicate = status == MESHSYNC_OK || item->discarded;
+    item->duplicate = status == MESHSYNC_OK || status == MESHSYNC_E_FORGOTTEN;
     if (status == MESHSYNC_OK && msy_store_is_damaged(replica->store, lsn)) {
         status = msy_repair_record(replica, space, lsn, &item->tip, bytes);
     }
-    return status == MESHSYNC_E_NOT_FOUND || item->discarded ? MESHSYNC_OK : status;
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
 }
 
 /* Gets the device key that must have signed a change. An actor's first change contains the key, and
@@ -500,34 +500,50 @@ static meshsync_status receive_gate(struct msy_replica *replica, struct msy_spac
     return MESHSYNC_OK;
 }
 
-/* Updates item->duplicate, because the changes before it in the batch may include the same change.
- * They may also have started a branch of a fork. A change that continues such a branch is new, even
- * if this node has discarded the other branch's change with the same sequence number. */
-static meshsync_status receive_recheck(struct msy_replica *replica, uint32_t space,
-                                       struct receive_item *item)
+/* Raises an alarm if an authentic change, or its predecessor, belongs to a fork in discarded
+ * history. One alarm per delivery is enough. */
+static meshsync_status receive_check_lost_fork(struct msy_replica *replica,
+                                               struct msy_space_state *space,
+                                               struct receive_item *item,
+                                               struct receive_counts *counts)
 {
-    struct msy_tip before = {.actor = item->tip.actor, .seq = item->tip.seq - 1};
-    struct msy_actor path;
-    uint64_t lsn = 0;
-    if (item->duplicate && !(item->discarded && msy_store_forked(replica->txn))) {
+    struct msy_tip tip = item->tip;
+    bool contradicts = false;
+    if (counts->alarmed || !msy_store_has_compacted(replica->txn)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_history_find(replica->txn, space, &item->tip.actor, item->tip.seq,
-                                              item->tip.hash, &lsn);
-    item->duplicate = status != MESHSYNC_E_NOT_FOUND;
-    if (status == MESHSYNC_E_FORGOTTEN) {
-        memcpy(before.hash, item->prev, sizeof before.hash);
-        status = msy_history_path(replica->txn, space, &before, &path);
-        item->duplicate = status != MESHSYNC_OK || msy_actor_equal(&path, &before.actor);
+    if (!item->duplicate) {
+        tip.seq -= 1;
+        memcpy(tip.hash, item->prev, sizeof tip.hash);
     }
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    meshsync_status status = msy_forks_below_floor(replica, space->number, &tip, &contradicts);
+    if (status == MESHSYNC_OK && contradicts) {
+        status = receive_check(replica, space, item);
+    }
+    if (status != MESHSYNC_OK || !contradicts || !item->proven) {
+        return status;
+    }
+    counts->alarmed = true;
+    status = msy_forks_alarm_lost(replica, space->number, &tip);
+    return status == MESHSYNC_OK ? msy_receive_own_epoch(replica, space, &tip.actor) : status;
 }
 
 static meshsync_status receive_one(struct msy_replica *replica, struct msy_space_state *space,
                                    struct receive_item *item, struct receive_counts *counts)
 {
     bool flag = false;
-    meshsync_status status = receive_recheck(replica, space->number, item);
+    uint64_t lsn = 0;
+    meshsync_status status = MESHSYNC_OK;
+    if (!item->duplicate) { /* Check again, because a peer may send the same change twice in one
+                               batch. */
+        status = msy_history_find(replica->txn, space->number, &item->tip.actor, item->tip.seq,
+                                  item->tip.hash, &lsn);
+        item->duplicate = status == MESHSYNC_OK || status == MESHSYNC_E_FORGOTTEN;
+        if (!item->duplicate && status != MESHSYNC_E_NOT_FOUND) {
+            return status;
+        }
+    }
+    status = receive_check_lost_fork(replica, space, item, counts);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -357,6 +357,15 @@ static meshsync_status repair_was_stub(struct msy_replica *replica, uint64_t lsn
     return *stub ? MESHSYNC_OK : status;
 }
 
+/* Returns true if too many records may precede `lsn`. Holes in the log cost nothing. */
+static bool repair_is_too_far(struct msy_replica *replica, uint64_t lsn)
+{
+    struct msy_store_stats stats;
+    return lsn > REPAIR_RECORDS_MAX &&
+           (msy_store_get_stats(replica->store, &stats) != MESHSYNC_OK ||
+            stats.entries[MSY_TABLE_LOG] > REPAIR_RECORDS_MAX);
+}
+
 static void repair_done(struct msy_replica *replica, uint64_t lsn)
 {
     replica->repaired = true;
@@ -388,7 +397,7 @@ meshsync_status msy_repair_record(struct msy_replica *replica, struct msy_space_
     if (status != MESHSYNC_OK || whole) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    if (!stub && lsn > REPAIR_RECORDS_MAX) {
+    if (!stub && repair_is_too_far(replica, lsn)) {
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
                       "damaged record %llu is too far into the log to repair: restore a backup, or "
                       "move the store aside and join again",

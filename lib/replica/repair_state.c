@@ -178,13 +178,33 @@ static meshsync_status repair_follow(struct msy_replica *replica, struct msy_rep
     return status;
 }
 
+/* Fails if changes are missing from the log, because the correct state is then unknown. The count
+ * of a space's changes includes discarded ones, but the index does not. */
+static meshsync_status repair_check_complete(struct msy_replica *replica,
+                                             const struct msy_repair *repair)
+{
+    uint8_t prefix[4];
+    uint64_t expected = repair->changes;
+    struct msy_store_each row = {.txn = replica->txn,
+                                 .table = MSY_TABLE_BY_ACTOR,
+                                 .prefix = msy_bytes(prefix, sizeof prefix)};
+    msy_put_be32(prefix, repair->space);
+    if (repair->seen != expected && msy_store_has_compacted(replica->txn)) {
+        expected = 0;
+        while (msy_store_each(&row)) {
+            expected += row.value.len != 8 || msy_get_be64(row.value.data) <= repair->until ? 1 : 0;
+        }
+    }
+    return row.status == MESHSYNC_OK && repair->seen != expected ? MESHSYNC_E_STORE_CORRUPT
+                                                                 : row.status;
+}
+
 static meshsync_status repair_replay(struct msy_replica *replica, struct msy_repair *repair,
                                      uint32_t *left)
 {
     meshsync_status status = repair_follow(replica, repair, repair->until, left);
     if (status == MESHSYNC_OK && repair->lsn > repair->until) {
-        /* Fail if changes are missing from the log, because the correct state is then unknown. */
-        status = repair->seen == repair->changes ? status : MESHSYNC_E_STORE_CORRUPT;
+        status = repair_check_complete(replica, repair);
         repair->phase = REPAIR_COUNT;
     }
     return status;

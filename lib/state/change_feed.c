@@ -194,6 +194,23 @@ void msy_feed_fini(struct msy_feed_reader *feed)
     msy_buf_fini(&feed->hashes);
 }
 
+/* Sets feed->outdated if this node has discarded a change since the feed started, and the feed has
+ * not delivered it. The change may have deleted a value that the feed has already delivered. */
+static meshsync_status feed_check_hole(struct msy_feed_reader *feed, struct msy_store_txn *txn)
+{
+    uint64_t moves = feed->moves;
+    uint64_t last = 0;
+    meshsync_status status = MESHSYNC_OK;
+    if (!feed->outdated && msy_store_has_compacted(txn)) {
+        status = msy_history_last_discarded(txn, feed->space, !feed->control, &last);
+    }
+    if (status == MESHSYNC_OK && last != 0 && last >= feed->next_lsn && last >= feed->watermark) {
+        status = msy_watermarks_progress(txn, feed->space, &moves);
+    }
+    feed->outdated = feed->outdated || moves != feed->moves;
+    return status;
+}
+
 /*
  * Sets *counts to true if the log record has events to deliver. Also sets feed->outdated if this
  * node has compacted any of the record's ops since the feed started. A compacted op may have
@@ -229,6 +246,9 @@ static meshsync_status feed_load(struct msy_feed_reader *feed, struct msy_store_
     for (;;) {
         uint64_t lsn = feed->next_lsn;
         meshsync_status status = msy_history_record_from(txn, &lsn, &record);
+        if (status == MESHSYNC_OK && lsn != feed->next_lsn) {
+            status = feed_check_hole(feed, txn);
+        }
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -391,7 +411,8 @@ meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn
             if (status != MESHSYNC_OK) {
                 return msy_fail(error, status, "the log cannot be read");
             }
-            if (!dead) {
+            /* The feed may have delivered the ops that a marked CLEAR op superseded. */
+            if (!dead || (op->kind == MSY_OP_CLEAR && op->form == MSY_OP_INTACT)) {
                 return feed_fill(feed, index, event);
             }
         }

@@ -163,6 +163,9 @@ static meshsync_status cut_touch(struct msy_cut *cut, struct msy_store_txn *txn,
     msy_change_init(change, alloc);
     memset(cut->touched.data, 0, CUT_TOUCHED_BYTES);
     for (uint64_t lsn = cut->from; lsn <= cut->last && status == MESHSYNC_OK && left > 0; lsn++) {
+        if ((lsn - cut->from) / 8 >= cut->gaps.len) {
+            break;
+        }
         if (!msy_cut_has(cut, lsn)) {
             status = cut_touch_change(cut, txn, space, lsn, change, &left);
         }
@@ -221,27 +224,118 @@ static meshsync_status cut_mark(struct msy_cut *cut, struct msy_store_txn *txn, 
     return MESHSYNC_OK;
 }
 
-/* Marks the changes up to cut->last that are not in the cut. They are found by asking the sync
- * planner what it would send to a peer that has only the cut's changes. */
-static meshsync_status cut_find_gaps(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
-                                     const struct msy_vector *tips, struct msy_vector *now)
+/* A search for the changes that a version vector does not cover. */
+struct cut_lacking {
+    struct msy_store_txn *txn;
+    uint32_t space;
+    const struct msy_vector *tips;
+    uint64_t first;      /* Lowest LSN of these changes, or UINT64_MAX if none is stored. */
+    bool forgotten;      /* True if one of them is discarded or has dropped ops. */
+    struct msy_cut *cut; /* If not NULL, receives those up to cut->last as gaps. */
+};
+
+/* Gets the highest sequence number from `low` to tip->seq that the vector covers in the chain of
+ * `tip`. Binary search works, because a vector covers a prefix of each chain. */
+static meshsync_status cut_covered(const struct cut_lacking *at, const struct msy_tip *tip,
+                                   uint64_t low, uint64_t *covered)
 {
-    struct msy_stream stream;
-    msy_stream_init(&stream, tips->alloc);
-    meshsync_status status = msy_history_vector(txn, space, now);
-    if (status == MESHSYNC_OK) {
-        status = msy_stream_plan(&stream, txn, space, tips, now->tips, now->count);
+    uint64_t high = tip->seq;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; low < high && status == MESHSYNC_OK; i++) {
+        /* Most chains are covered completely or not at all, so try both ends first. */
+        const uint64_t seq = i == 0 ? high : i == 1 ? low + 1 : low + (high - low + 1) / 2;
+        bool covers = false;
+        status = msy_history_covers(at->txn, at->space, at->tips, &tip->actor, seq, &covers);
+        low = covers ? seq : low;
+        high = covers ? high : seq - 1;
     }
-    while (status == MESHSYNC_OK && stream.count > 0 && stream.segments[0].next_lsn <= cut->last) {
-        const uint64_t lsn = stream.segments[0].next_lsn;
-        cut->from = cut->gaps.len == 0 ? lsn : cut->from;
-        status = cut_mark(cut, txn, lsn);
-        if (status == MESHSYNC_OK) {
-            status = msy_stream_advance(&stream, txn);
-        }
-    }
-    msy_stream_fini(&stream);
+    *covered = low;
     return status;
+}
+
+/* Visits the changes of a chain after sequence number `covered`, up to `tip`. */
+static meshsync_status cut_lacks(struct cut_lacking *at, const struct msy_tip *tip,
+                                 uint64_t covered)
+{
+    uint64_t floor = 0;
+    meshsync_status status = msy_history_floor(at->txn, at->space, &tip->actor, &floor);
+    at->forgotten = at->forgotten || floor > covered;
+    for (uint64_t seq = covered + 1; status == MESHSYNC_OK; seq++) {
+        uint64_t lsn = 0;
+        status = msy_history_stored_from(at->txn, at->space, &tip->actor, &seq, &lsn);
+        if (status != MESHSYNC_OK || seq > tip->seq) {
+            break;
+        }
+        at->first = lsn < at->first ? lsn : at->first;
+        if (at->cut == NULL || lsn > at->cut->last) {
+            break;
+        }
+        status = lsn >= at->cut->from ? cut_mark(at->cut, at->txn, lsn) : MESHSYNC_E_FORGOTTEN;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Follows a device's chains backwards from `tip`, until the vector covers a change. */
+static meshsync_status cut_lacks_from(struct cut_lacking *at, struct msy_tip tip)
+{
+    for (;;) {
+        struct msy_fork_line line = {.seq = 1};
+        struct msy_epoch epoch;
+        uint64_t covered = 0;
+        meshsync_status status = msy_history_fork_line(at->txn, at->space, &tip.actor, &line);
+        if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+            status = cut_covered(at, &tip, line.seq - 1, &covered);
+        }
+        if (status == MESHSYNC_OK && covered < tip.seq) {
+            status = cut_lacks(at, &tip, covered);
+        }
+        if (status != MESHSYNC_OK || covered >= line.seq) {
+            return status;
+        }
+        status = msy_history_epoch(at->txn, at->space, &tip.actor, &epoch);
+        if (status != MESHSYNC_OK || !epoch.has_predecessor) {
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
+        tip = epoch.predecessor;
+    }
+}
+
+static meshsync_status cut_find_lacking(struct cut_lacking *at)
+{
+    struct msy_vector now;
+    msy_vector_init(&now, at->tips->alloc);
+    at->first = UINT64_MAX;
+    meshsync_status status = msy_history_vector(at->txn, at->space, &now);
+    for (uint32_t i = 0; i < now.count && status == MESHSYNC_OK; i++) {
+        status = cut_lacks_from(at, now.tips[i]);
+    }
+    msy_vector_fini(&now);
+    return status;
+}
+
+/* Marks the changes up to cut->last that are not in the cut. Returns E_FORGOTTEN unless the cut has
+ * every change before the watermark. */
+static meshsync_status cut_find_gaps(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
+                                     const struct msy_vector *tips)
+{
+    struct cut_lacking at = {.txn = txn, .space = space, .tips = tips};
+    struct msy_watermark watermark;
+    meshsync_status status = msy_watermark_read(txn, space, &watermark);
+    if (status == MESHSYNC_OK) {
+        status = cut_find_lacking(&at);
+    }
+    if (status != MESHSYNC_OK || at.forgotten || at.first < watermark.lsn) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_FORGOTTEN : status;
+    }
+    if (cut->from < watermark.lsn) { /* The cut may end with discarded changes. */
+        msy_cut_until(cut, watermark.lsn - 1);
+    }
+    if (at.first > cut->last) {
+        return MESHSYNC_OK;
+    }
+    cut->from = at.first;
+    at.cut = cut;
+    return cut_find_lacking(&at);
 }
 
 /* Looks up each tip in this node's log and adds it to `tips`. If the tip's actor has forked since
@@ -258,7 +352,7 @@ static meshsync_status cut_find_tips(struct msy_store_txn *txn, uint32_t space,
             *missing += 1;
             continue;
         }
-        if (status == MESHSYNC_OK) {
+        if (status == MESHSYNC_OK || status == MESHSYNC_E_FORGOTTEN) {
             status = msy_history_resolve_tip(txn, space, &tip);
         }
         if (status == MESHSYNC_OK) {
@@ -276,27 +370,17 @@ meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uin
                              const struct msy_decision_list *tips, uint64_t *missing)
 {
     struct msy_vector named;
-    struct msy_vector now;
-    struct msy_watermark watermark;
     uint64_t last = 0;
     *missing = 0;
     msy_vector_init(&named, cut->gaps.alloc);
-    msy_vector_init(&now, cut->gaps.alloc);
     meshsync_status status = cut_find_tips(txn, space, *tips, &named, &last, missing);
     msy_cut_until(cut, last);
     if (status == MESHSYNC_OK && *missing == 0) {
-        status = cut_find_gaps(cut, txn, space, &named, &now);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_watermark_read(txn, space, &watermark);
-    }
-    if (status == MESHSYNC_OK && *missing == 0 && cut->from < watermark.lsn) {
-        status = MESHSYNC_E_FORGOTTEN;
+        status = cut_find_gaps(cut, txn, space, &named);
     }
     if (status == MESHSYNC_OK && cut->gaps.len > 0) {
         status = cut_touch(cut, txn, space);
     }
-    msy_vector_fini(&now);
     msy_vector_fini(&named);
     return status;
 }
@@ -304,21 +388,9 @@ meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uin
 meshsync_status msy_cut_first_lacking(struct msy_store_txn *txn, uint32_t space,
                                       const struct msy_vector *tips, uint64_t *lsn)
 {
-    struct msy_stream stream;
-    struct msy_vector now;
-    msy_stream_init(&stream, tips->alloc);
-    msy_vector_init(&now, tips->alloc);
-    meshsync_status status = msy_history_vector(txn, space, &now);
-    if (status == MESHSYNC_OK) {
-        status = msy_stream_plan(&stream, txn, space, tips, now.tips, now.count);
-    }
-    if (status == MESHSYNC_OK && stream.count > 0) {
-        *lsn = stream.segments[0].next_lsn;
-    } else if (status == MESHSYNC_OK) {
-        *lsn = UINT64_MAX;
-    }
-    msy_vector_fini(&now);
-    msy_stream_fini(&stream);
+    struct cut_lacking at = {.txn = txn, .space = space, .tips = tips};
+    const meshsync_status status = cut_find_lacking(&at);
+    *lsn = status == MESHSYNC_OK ? at.first : *lsn;
     return status;
 }
 
@@ -340,11 +412,21 @@ meshsync_status msy_cut_first_beyond(struct msy_store_txn *txn, struct msy_alloc
 
 /* ---- From LSNs to tips ---- */
 
-/* Gets the LSN of a change that must be in the log. */
-static meshsync_status cut_lsn(struct msy_store_txn *txn, uint32_t space,
-                               const struct msy_actor *chain, uint64_t seq, uint64_t *lsn)
+/* Sets *within if a change that this node has or had lies at or before LSN `last`. Returns
+ * E_FORGOTTEN if the change is discarded and may have come later. */
+static meshsync_status cut_within(struct msy_store_txn *txn, uint32_t space, uint64_t last,
+                                  const struct msy_actor *chain, uint64_t seq, bool *within)
 {
-    meshsync_status status = msy_history_find(txn, space, chain, seq, NULL, lsn);
+    struct msy_watermark watermark;
+    uint64_t lsn = 0;
+    meshsync_status status = msy_history_find(txn, space, chain, seq, NULL, &lsn);
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        status = msy_watermark_read(txn, space, &watermark);
+        if (status == MESHSYNC_OK && watermark.lsn > 0 && watermark.lsn - 1 > last) {
+            status = MESHSYNC_E_FORGOTTEN;
+        }
+    }
+    *within = lsn <= last;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
@@ -353,29 +435,21 @@ static meshsync_status cut_lsn(struct msy_store_txn *txn, uint32_t space,
 static meshsync_status cut_search(struct msy_store_txn *txn, uint32_t space, uint64_t last,
                                   uint64_t first_seq, struct msy_tip *tip)
 {
-    struct msy_record record;
     uint64_t low = first_seq;
-    uint64_t lsn = 0;
     while (low < tip->seq) {
         const uint64_t middle = low + (tip->seq - low + 1) / 2;
-        meshsync_status status = cut_lsn(txn, space, &tip->actor, middle, &lsn);
+        bool within = false;
+        meshsync_status status = cut_within(txn, space, last, &tip->actor, middle, &within);
         if (status != MESHSYNC_OK) {
             return status;
         }
-        if (lsn <= last) {
+        if (within) {
             low = middle;
         } else {
             tip->seq = middle - 1;
         }
     }
-    meshsync_status status = cut_lsn(txn, space, &tip->actor, tip->seq, &lsn);
-    if (status == MESHSYNC_OK) {
-        status = msy_history_record_raw(txn, lsn, &record);
-    }
-    if (status == MESHSYNC_OK) {
-        memcpy(tip->hash, record.hash, sizeof tip->hash);
-    }
-    return status;
+    return msy_history_hash(txn, space, tip);
 }
 
 /* Moves tip back to its device's last change at or before LSN `last`. That change may belong to an
@@ -385,16 +459,16 @@ static meshsync_status cut_go_back(struct msy_store_txn *txn, uint32_t space, ui
 {
     for (;;) {
         struct msy_epoch epoch;
-        uint64_t lsn = 0;
-        meshsync_status status = cut_lsn(txn, space, &tip->actor, tip->seq, &lsn);
-        if (status != MESHSYNC_OK || lsn <= last) {
+        bool within = false;
+        meshsync_status status = cut_within(txn, space, last, &tip->actor, tip->seq, &within);
+        if (status != MESHSYNC_OK || within) {
             return status;
         }
         status = msy_history_epoch(txn, space, &tip->actor, &epoch);
         if (status == MESHSYNC_OK) {
-            status = cut_lsn(txn, space, &tip->actor, epoch.first_seq, &lsn);
+            status = cut_within(txn, space, last, &tip->actor, epoch.first_seq, &within);
         }
-        if (status != MESHSYNC_OK || lsn <= last) {
+        if (status != MESHSYNC_OK || within) {
             return status == MESHSYNC_OK ? cut_search(txn, space, last, epoch.first_seq, tip)
                                          : status;
         }

@@ -62,8 +62,8 @@ bool msy_cut_parse_tips(struct msy_cursor *cursor, struct msy_decision_list *tip
  */
 meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
                              const struct msy_decision_list *tips, uint64_t *missing);
-/* Gets the LSN of the space's first change that is neither a tip nor an ancestor of a tip. The
- * result is UINT64_MAX if there is no such change. Tips that this node lacks are ignored. */
+/* Gets the LSN of the space's first stored change that is neither a tip nor an ancestor of a tip.
+ * The result is UINT64_MAX if there is no such change. Tips that this node lacks are ignored. */
 meshsync_status msy_cut_first_beyond(struct msy_store_txn *txn, struct msy_alloc *alloc,
                                      uint32_t space, const struct msy_decision_list *tips,
                                      uint64_t *lsn);
@@ -71,7 +71,7 @@ meshsync_status msy_cut_first_beyond(struct msy_store_txn *txn, struct msy_alloc
 meshsync_status msy_cut_first_lacking(struct msy_store_txn *txn, uint32_t space,
                                       const struct msy_vector *tips, uint64_t *lsn);
 /* Appends the tips of the log up to LSN `last`, in the format of a control record. Returns E_LIMIT
- * if there are more than MSY_CUT_TIPS_MAX. */
+ * if there are more than MSY_CUT_TIPS_MAX, or E_FORGOTTEN if a tip may have been discarded. */
 meshsync_status msy_cut_write(struct msy_store_txn *txn, uint32_t space, uint64_t last,
                               struct msy_buf *out);
 

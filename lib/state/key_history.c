@@ -67,11 +67,15 @@ static meshsync_status keylog_leaf(struct msy_keylog *keylog, struct msy_store_t
         status = keylog_push(keylog, leaf->last_lsn);
     }
     /* If the store is compacted, also push the change that wrote each live value. Following the
-     * path's history could miss these changes, because the history ends at the first stub. */
+     * path's history could miss these changes, because the history ends at the first discarded
+     * change. */
     const uint32_t count = msy_store_has_compacted(txn) ? leaf->entries_count : 0;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         const uint64_t lsn = leaf->entries[i].lsn;
-        status = lsn != leaf->last_lsn ? keylog_push(keylog, lsn) : status;
+        struct msy_record record;
+        status = msy_history_record_raw(txn, lsn, &record);
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        status = status == MESHSYNC_OK && lsn != leaf->last_lsn ? keylog_push(keylog, lsn) : status;
     }
     return status;
 }

@@ -136,13 +136,19 @@ static meshsync_status merge_extreme(struct msy_view *view, bool greatest, meshs
     return status;
 }
 
-/* Gets the device that an actor belongs to, by reading the actor's first change. */
+/* Gets the device that an actor belongs to, from the actor's first change if that is stored. */
 static meshsync_status merge_device(struct msy_view *view, const struct msy_actor *actor,
                                     uint8_t device[MESHSYNC_NODE_ID_BYTES])
 {
     uint64_t first_lsn = 0;
     uint64_t ignored = 0;
     meshsync_status status = msy_history_find(view->txn, view->space, actor, 1, NULL, &first_lsn);
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        struct msy_epoch epoch;
+        status = msy_history_epoch(view->txn, view->space, actor, &epoch);
+        memcpy(device, epoch.device, sizeof epoch.device);
+        return status;
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }

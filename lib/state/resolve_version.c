@@ -115,16 +115,12 @@ static meshsync_status resolve_time(struct msy_store_txn *txn, uint32_t space, u
         meshsync_bytes header_bytes;
         meshsync_bytes body;
         const uint8_t *signature = NULL;
-        status = msy_history_record_raw(txn, last, &record);
-        if (status == MESHSYNC_E_NOT_FOUND) {
-            status = MESHSYNC_OK; /* The record belonged to a space that was dropped. */
-            continue;
+        status = msy_history_record_until(txn, &last, &record);
+        if (status == MESHSYNC_E_END) {
+            return resolve_clamp_to_watermarks(txn, space, ms, 0, lsn);
         }
         if (status == MESHSYNC_OK && last < watermark.past) {
             break;
-        }
-        if (status == MESHSYNC_OK && msy_record_is_stub(&record)) {
-            continue; /* A stub has no timestamp. */
         }
         if (status == MESHSYNC_OK && msy_change_parse_header(record.change, &header, &header_bytes,
                                                              &signature, &body) != MESHSYNC_OK) {
@@ -183,10 +179,42 @@ static bool resolve_read_token(const char *version, struct msy_tip tips[RESOLVE_
     return good && msy_token_read(&token, tips, count) == MESHSYNC_OK && *count > 0;
 }
 
+/* Raises *lsn to a position at which the stored changes are those up to the discarded change `tip`.
+ * That change lay between its stored neighbours in the chain. Returns E_FORGOTTEN if another change
+ * of the space is stored there, because the order of the two is no longer known. */
+static meshsync_status resolve_discarded(struct msy_store_txn *txn, uint32_t space,
+                                         const struct msy_tip *tip, uint64_t *lsn)
+{
+    struct msy_watermark watermark;
+    struct msy_record record;
+    uint64_t seq = tip->seq;
+    uint64_t before = 0;
+    uint64_t after = UINT64_MAX;
+    meshsync_status status = msy_history_stored_until(txn, space, &tip->actor, &seq, &before);
+    seq = tip->seq;
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
+        status = msy_history_stored_from(txn, space, &tip->actor, &seq, &after);
+    }
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+        return status;
+    }
+    status = msy_watermark_read(txn, space, &watermark);
+    after = watermark.past < after ? watermark.past : after;
+    *lsn = before > *lsn ? before : *lsn;
+    for (uint64_t at = *lsn + 1; at < after && status == MESHSYNC_OK; at++) {
+        status = msy_history_record_from(txn, &at, &record);
+        if (status == MESHSYNC_OK && at < after && record.space == space) {
+            status = MESHSYNC_E_FORGOTTEN;
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 static meshsync_status resolve_token(struct msy_store_txn *txn, uint32_t space,
                                      const struct msy_tip *tips, uint32_t count, uint64_t *lsn,
                                      meshsync_error *error)
 {
+    bool discarded[RESOLVE_TIPS_MAX] = {false};
     *lsn = 0;
     for (uint32_t i = 0; i < count; i++) {
         uint64_t at = 0;
@@ -197,10 +225,20 @@ static meshsync_status resolve_token(struct msy_store_txn *txn, uint32_t space,
                             "the version includes a change that belongs to another space or has "
                             "not arrived yet; wait for the version first");
         }
-        if (status != MESHSYNC_OK) {
+        discarded[i] = status == MESHSYNC_E_FORGOTTEN;
+        if (status != MESHSYNC_OK && !discarded[i]) {
             return msy_fail(error, status, "the version's changes cannot be read");
         }
         *lsn = at > *lsn ? at : *lsn;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        const meshsync_status status =
+            discarded[i] ? resolve_discarded(txn, space, &tips[i], lsn) : MESHSYNC_OK;
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_FORGOTTEN
+                       ? msy_horizon_check(txn, space, MSY_WATERMARKS_HIGHEST, 0, error)
+                       : msy_fail(error, status, "the version's changes cannot be read");
+        }
     }
     return MESHSYNC_OK;
 }

@@ -192,7 +192,7 @@ static meshsync_status rewind_kills(struct msy_rewind *rewind,
 /* ---- Breaks in the history of a path ---- */
 
 /* Finds the previous write to a path when the change at lsn has no link to it. The link is missing
- * if the change is a stub, or if compaction had deleted the path's empty leaf. */
+ * if the change was discarded, or if compaction had deleted the path's empty leaf. */
 static meshsync_status rewind_cross_break(struct msy_rewind *rewind, meshsync_bytes path,
                                           uint64_t lsn, uint64_t *before)
 {
@@ -206,8 +206,8 @@ static meshsync_status rewind_cross_break(struct msy_rewind *rewind, meshsync_by
                                : MESHSYNC_OK;
 }
 
-/* Sets *remains to true if compaction has not removed a dot. Compaction removes a dot by replacing
- * its change with a stub, or by marking the dot as superseded. */
+/* Sets *remains to true if compaction has not removed a dot. Compaction removes a dot by discarding
+ * its change, or by marking the dot as superseded. */
 static meshsync_status rewind_dot_available(struct msy_rewind *rewind,
                                             const struct msy_rewind_dot *name, bool *remains)
 {
@@ -223,7 +223,8 @@ static meshsync_status rewind_dot_available(struct msy_rewind *rewind,
         status = msy_history_record_raw(rewind->pathlog.txn, lsn, &record);
     }
     if (status != MESHSYNC_OK || msy_record_is_stub(&record)) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+        return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK
+                                                                                : status;
     }
     status = msy_history_dead(rewind->pathlog.txn, rewind->pathlog.space, lsn, name->index, &dead);
     *remains = !dead;
@@ -485,7 +486,7 @@ static meshsync_status rewind_kill_rest(struct msy_rewind *rewind, struct msy_le
         const struct msy_leaf_entry entry = leaf->entries[i - 1];
         struct msy_pathlog_change *found = NULL;
         bool dead = false;
-        status = msy_pathlog_change(&rewind->pathlog, entry.lsn, &found);
+        status = msy_pathlog_live(&rewind->pathlog, entry.lsn, &found);
         if (status == MESHSYNC_OK) {
             const struct msy_ref ref = msy_pathlog_ref(found);
             const struct msy_tip tip = msy_rewind_tip(found);

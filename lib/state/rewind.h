@@ -22,8 +22,8 @@
  *
  * After compaction, a rewind is valid only for states at or after the compaction watermark
  * (log/compact_progress.h). The rewind never restores a dot that was superseded by a compacted
- * change. If a stub breaks the history of a path, the rewind uses leaf/path_writers.h to find the
- * previous write.
+ * change. If a discarded change breaks the history of a path, the rewind uses leaf/path_writers.h
+ * to find the previous write.
  */
 #ifndef MSY_STATE_REWIND_H
 #define MSY_STATE_REWIND_H
@@ -95,7 +95,7 @@ struct msy_rewind {
     uint64_t until;   /* The output leaf includes only changes before this LSN. */
     bool absent;      /* True to treat omitted changes as never received. Counter resets then do not
                          cover their increments. */
-    uint64_t horizon; /* Changes before this LSN may be stubs; 0 if none are. */
+    uint64_t horizon; /* Changes before this LSN may be discarded; 0 if none are. */
     uint64_t watermark; /* Compaction may have removed changes before this LSN and deleted empty
                            leaves. */
     struct msy_writers writers; /* Index of the writes that precede the LSN in the `horizon`

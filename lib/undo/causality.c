@@ -18,6 +18,8 @@ void msy_causality_fini(struct msy_causality *seen)
     msy_free(alloc, seen->line, seen->count * sizeof *seen->line);
     msy_free(alloc, seen->causes, seen->causes_cap * sizeof *seen->causes);
     msy_free(alloc, seen->tails, seen->tails_cap * sizeof *seen->tails);
+    msy_free(alloc, seen->lsns, seen->lsns_cap * sizeof *seen->lsns);
+    seen->lsns = NULL;
     seen->first = NULL;
     seen->line = NULL;
     seen->causes = NULL;
@@ -31,8 +33,47 @@ struct causality_read {
     struct msy_change_header *header; /* Owned: too large for a stack frame. */
 };
 
-/* Records a causal dependency. Sets *number to the dependency's LSN minus seen->from, or to
- * CAUSALITY_NONE if the dependency is older than seen->from. */
+static int causality_order(const void *item, const void *lsn)
+{
+    const uint64_t own = *(const uint64_t *)item;
+    return (own > *(const uint64_t *)lsn) - (own < *(const uint64_t *)lsn);
+}
+
+static bool causality_number(const struct msy_causality *seen, uint64_t lsn, uint32_t *number)
+{
+    return msy_array_find(seen->lsns, seen->count, sizeof *seen->lsns, &lsn, causality_order,
+                          number);
+}
+
+/* Lists the space's changes from an LSN on. */
+static meshsync_status causality_list(const struct causality_read *at, uint64_t from)
+{
+    struct msy_causality *seen = at->seen;
+    struct msy_record record;
+    uint8_t key[8];
+    struct msy_store_each row = {
+        .txn = at->txn, .table = MSY_TABLE_LOG, .from = msy_key_log(key, from)};
+    while (msy_store_each(&row)) {
+        const uint64_t lsn = row.key.len == sizeof key ? msy_get_be64(row.key.data) : 0;
+        row.status = lsn != 0 ? msy_store_suspect(at->txn, lsn, msy_record_read(row.value, &record))
+                              : MESHSYNC_E_STORE_CORRUPT;
+        if (row.status != MESHSYNC_OK || record.space != at->space) {
+            continue;
+        }
+        if (seen->count == UINT32_MAX - 1) {
+            row.status = MESHSYNC_E_LIMIT;
+        } else if (msy_array_grow(seen->alloc, &seen->lsns, &seen->lsns_cap, seen->count + 1,
+                                  sizeof *seen->lsns)) {
+            seen->lsns[seen->count++] = lsn;
+        } else {
+            row.status = MESHSYNC_E_NO_MEMORY;
+        }
+    }
+    return row.status;
+}
+
+/* Records a causal dependency. Sets *number to the dependency's number, or to CAUSALITY_NONE if the
+ * dependency is discarded or older than the first change. */
 static meshsync_status causality_add_dependency(const struct causality_read *at,
                                                 const struct msy_tip *cause, int64_t *number)
 {
@@ -41,15 +82,17 @@ static meshsync_status causality_add_dependency(const struct causality_read *at,
     *number = CAUSALITY_NONE;
     meshsync_status status =
         msy_history_find(at->txn, at->space, &cause->actor, cause->seq, cause->hash, &lsn);
-    if (status != MESHSYNC_OK || lsn < seen->from) {
+    uint32_t index = 0;
+    if (status != MESHSYNC_OK || !causality_number(seen, lsn, &index)) {
+        status = status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
     if (!msy_array_grow(seen->alloc, &seen->causes, &seen->causes_cap, seen->causes_count + 1,
                         sizeof *seen->causes)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    *number = (int64_t)(lsn - seen->from);
-    seen->causes[seen->causes_count] = (uint32_t)*number;
+    *number = index;
+    seen->causes[seen->causes_count] = index;
     seen->causes_count += 1;
     return MESHSYNC_OK;
 }
@@ -81,14 +124,10 @@ static meshsync_status causality_change(const struct causality_read *at, uint32_
     struct msy_record record;
     int64_t before = CAUSALITY_NONE;
     int64_t ignored = CAUSALITY_NONE;
-    meshsync_status status = msy_history_record_raw(at->txn, at->seen->from + number, &record);
-    if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && record.space != at->space)) {
-        return causality_assign_line(at->seen, number,
-                                     CAUSALITY_NONE); /* No change of this space has this LSN. */
-    }
+    const uint64_t lsn = at->seen->lsns[number];
+    meshsync_status status = msy_history_record_raw(at->txn, lsn, &record);
     if (status == MESHSYNC_OK) {
-        status = msy_store_suspect(at->txn, at->seen->from + number,
-                                   msy_control_header(&record, at->header));
+        status = msy_store_suspect(at->txn, lsn, msy_control_header(&record, at->header));
     }
     if (status == MESHSYNC_OK && header->seq > 1) {
         struct msy_tip prev = {.actor = header->actor, .seq = header->seq - 1};
@@ -107,18 +146,12 @@ meshsync_status msy_causality_init(struct msy_causality *seen, struct msy_alloc 
                                    struct msy_store_txn *txn, uint32_t space, uint64_t from)
 {
     struct causality_read at = {.seen = seen, .txn = txn, .space = space};
-    uint64_t last = 0;
     memset(seen, 0, sizeof *seen);
     seen->alloc = alloc;
-    seen->from = from;
-    meshsync_status status = msy_history_last_lsn(txn, &last);
-    if (status != MESHSYNC_OK || last < from) {
+    meshsync_status status = causality_list(&at, from);
+    if (status != MESHSYNC_OK || seen->count == 0) {
         return status;
     }
-    if (last - from >= UINT32_MAX - 1) {
-        return MESHSYNC_E_LIMIT;
-    }
-    seen->count = (uint32_t)(last - from + 1);
     seen->first = (uint32_t *)msy_new_array(alloc, (size_t)seen->count + 1, sizeof *seen->first);
     seen->line = (uint32_t *)msy_new_array(alloc, seen->count, sizeof *seen->line);
     at.header = (struct msy_change_header *)msy_new(alloc, sizeof *at.header);
@@ -175,14 +208,16 @@ meshsync_status msy_causality_follows(struct msy_causality *seen, uint64_t later
     if (later <= earlier) {
         return MESHSYNC_OK;
     }
-    if (earlier < seen->from || later - seen->from >= seen->count) {
+    uint32_t number = 0;
+    uint32_t later_number = 0;
+    if (!causality_number(seen, earlier, &number) ||
+        !causality_number(seen, later, &later_number)) {
         return MESHSYNC_E_INTERNAL;
     }
-    const uint32_t number = (uint32_t)(earlier - seen->from);
     const uint32_t *line = causality_line(seen, seen->line[number]);
     if (line == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    *follows = line[later - seen->from] > number;
+    *follows = line[later_number] > number;
     return MESHSYNC_OK;
 }

@@ -25,13 +25,13 @@ struct msy_causality_line {
 
 struct msy_causality {
     struct msy_alloc *alloc;
-    uint64_t from;
-    uint32_t count;   /* Number of changes. A change's number is its LSN minus `from`. */
+    uint64_t *lsns; /* Owned. The LSNs of the changes, ascending. A change's number is its index. */
+    uint32_t count, lsns_cap;
     uint32_t *first;  /* Owned. Start of each change's entries in `causes`, plus an end marker. */
     uint32_t *line;   /* Owned. For each change, the number of the line (per-device sequence) that
                          contains it. */
     uint32_t *causes; /* Owned. The dependencies of each change, as change numbers. Dependencies
-                         older than `from` are left out. */
+                         older than the first change are left out. */
     uint32_t causes_count, causes_cap;
     uint32_t *tails; /* Owned. The last change of each line (per-device sequence of changes). */
     uint32_t tails_count, tails_cap;
@@ -44,8 +44,8 @@ struct msy_causality {
 meshsync_status msy_causality_init(struct msy_causality *seen, struct msy_alloc *alloc,
                                    struct msy_store_txn *txn, uint32_t space, uint64_t from);
 void msy_causality_fini(struct msy_causality *seen);
-/* Sets *follows if the change at `earlier` happened before the change at `later`. Neither LSN may
- * precede `from`. */
+/* Sets *follows if the change at `earlier` happened before the change at `later`. Both must be
+ * among the changes that were read. */
 meshsync_status msy_causality_follows(struct msy_causality *seen, uint64_t later, uint64_t earlier,
                                       bool *follows);
 

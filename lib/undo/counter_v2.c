@@ -176,7 +176,7 @@ static meshsync_status refs_check_older(struct refs *refs)
             refs->needed = status != MESHSYNC_OK || lsn < at->undo->from;
         }
     }
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
 }
 
 static meshsync_status refs_find_all(struct refs *refs)

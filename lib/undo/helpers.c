@@ -23,24 +23,52 @@ meshsync_status msy_undo_poll(struct msy_undo *undo, uint64_t work)
     return undo->cancelled(undo->user) ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
 }
 
+static int undo_page_order(const void *item, const void *first_lsn)
+{
+    const uint64_t own = ((const struct msy_undo_page *)item)->first_lsn;
+    return (own < *(const uint64_t *)first_lsn) - (own > *(const uint64_t *)first_lsn);
+}
+
+static bool undo_find_page(const struct msy_undo *undo, uint64_t lsn, uint32_t *at)
+{
+    const uint64_t first_lsn = lsn - lsn % MSY_UNDO_PAGE_LSNS;
+    return msy_array_find(undo->pages, undo->pages_count, sizeof *undo->pages, &first_lsn,
+                          undo_page_order, at);
+}
+
+uint8_t *msy_undo_flags_at(const struct msy_undo *undo, uint64_t lsn)
+{
+    uint32_t at = 0;
+    return undo_find_page(undo, lsn, &at)
+               ? &undo->flags.data[undo->pages[at].at + lsn % MSY_UNDO_PAGE_LSNS]
+               : NULL;
+}
+
 uint8_t msy_undo_flags(const struct msy_undo *undo, uint64_t lsn)
 {
-    return lsn >= undo->from && lsn <= undo->last ? undo->flags.data[undo->last - lsn] : 0;
+    const uint8_t *flags = msy_undo_flags_at(undo, lsn);
+    return flags != NULL ? *flags : 0;
 }
 
 meshsync_status msy_undo_mark(struct msy_undo *undo, uint64_t lsn, uint8_t flags)
 {
-    if (lsn < undo->from) {
-        const size_t more = (size_t)(undo->last - lsn + 1) - undo->flags.len;
-        meshsync_status status = msy_buf_reserve(&undo->flags, more);
+    static const uint8_t empty[MSY_UNDO_PAGE_LSNS];
+    uint32_t at = 0;
+    if (!undo_find_page(undo, lsn, &at)) {
+        const struct msy_undo_page page = {lsn - lsn % MSY_UNDO_PAGE_LSNS, undo->flags.len};
+        const meshsync_status status = msy_array_grow(undo->alloc, &undo->pages, &undo->pages_cap,
+                                                      undo->pages_count + 1, sizeof *undo->pages)
+                                           ? msy_buf_append(&undo->flags, empty, sizeof empty)
+                                           : MESHSYNC_E_NO_MEMORY;
         if (status != MESHSYNC_OK) {
             return status;
         }
-        memset(undo->flags.data + undo->flags.len, 0, more);
-        undo->flags.len += more;
-        undo->from = lsn;
+        msy_array_open_gap(undo->pages, undo->pages_count, at, sizeof *undo->pages);
+        undo->pages[at] = page;
+        undo->pages_count += 1;
     }
-    undo->flags.data[undo->last - lsn] |= flags;
+    undo->from = lsn < undo->from ? lsn : undo->from;
+    undo->flags.data[undo->pages[at].at + lsn % MSY_UNDO_PAGE_LSNS] |= flags;
     return MESHSYNC_OK;
 }
 

@@ -25,7 +25,7 @@ struct record_read {
 };
 
 /* Adds a change to the list of changes that an earlier undo reverts. Returns E_NOT_FOUND if the
- * change is missing or is not older than that undo. */
+ * change is missing, is discarded or is not older than that undo. */
 static meshsync_status record_target(struct record_read *at, const struct msy_actor *actor,
                                      uint64_t seq, const uint8_t *hash)
 {
@@ -33,7 +33,7 @@ static meshsync_status record_target(struct record_read *at, const struct msy_ac
     uint64_t lsn = 0;
     meshsync_status status = msy_history_find(at->back->txn, undo->space, actor, seq, hash, &lsn);
     if (status != MESHSYNC_OK) {
-        return status;
+        return status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_E_NOT_FOUND : status;
     }
     /* Limit the count, because a faulty record may list the same changes many times. */
     if (lsn >= at->record.lsn || at->record.count >= at->record.lsn) {
@@ -150,15 +150,20 @@ meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_pathlog *back, u
         (struct msy_change_header *)msy_new(undo->alloc, sizeof *header);
     meshsync_status status = header != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
     for (uint64_t lsn = undo->last; lsn >= undo->from && status == MESHSYNC_OK; lsn--) {
-        meshsync_bytes note;
-        status = msy_undo_note_at(back->txn, undo->space, lsn, header, &note);
+        struct msy_record record;
+        meshsync_bytes note = {NULL, 0};
+        status = msy_history_record_until(back->txn, &lsn, &record);
+        if (status == MESHSYNC_OK && lsn >= undo->from) {
+            status = msy_undo_note_at(back->txn, undo->space, lsn, header, &note);
+        }
         if (status == MESHSYNC_OK && note.data != NULL) {
             status = record_add(undo, back, lsn, note, watermark);
         }
         status = status == MESHSYNC_OK ? msy_undo_poll(undo, 1) : status;
     }
     msy_free(undo->alloc, header, sizeof *header);
-    return status == MESHSYNC_OK ? record_erasures(undo, back->txn) : status;
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? record_erasures(undo, back->txn)
+                                                             : status;
 }
 
 /* ---- Per-path evaluation ---- */
@@ -195,9 +200,10 @@ void msy_undo_resolve(struct msy_undo_path *at)
     }
     for (uint32_t i = 0; i < undo->records_count; i++) {
         const struct msy_undo_record *record = &undo->records[i];
-        const uint8_t on = record->applies ? (uint8_t)(~flags[undo->last - record->lsn] & BOTH) : 0;
+        const uint8_t on =
+            record->applies ? (uint8_t)(~msy_undo_flags(undo, record->lsn) & BOTH) : 0;
         for (uint32_t k = 0; k < record->count; k++) {
-            uint8_t *target = &flags[undo->last - undo->targets.items[record->first + k].lsn];
+            uint8_t *target = msy_undo_flags_at(undo, undo->targets.items[record->first + k].lsn);
             *target |= on;
             /* If this undo reverts an earlier undo and thereby re-enables a change, it must write
              * an undo record. The record is needed even if a third undo still disables the

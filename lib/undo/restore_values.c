@@ -87,7 +87,8 @@ static meshsync_status values_read_referenced(struct msy_undo_path *at, struct v
     status = msy_history_find(at->txn, at->undo->space, &first->ref.actor, first->ref.seq, prefix,
                               &older->dot.lsn);
     if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+        return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK
+                                                                                : status;
     }
     return msy_undo_ops(at, at->path, older->dot.lsn, older->dot.lsn, values_read_first, older);
 }

@@ -54,6 +54,7 @@ void msy_undo_init(struct msy_undo *undo, struct msy_alloc *alloc, uint32_t spac
 void msy_undo_fini(struct msy_undo *undo)
 {
     msy_buf_fini(&undo->flags);
+    msy_free(undo->alloc, undo->pages, undo->pages_cap * sizeof *undo->pages);
     msy_buf_fini(&undo->scopes);
     msy_buf_fini(&undo->removals);
     msy_free(undo->alloc, undo->records, undo->records_cap * sizeof *undo->records);
@@ -67,9 +68,13 @@ void msy_undo_fini(struct msy_undo *undo)
 
 /* ---- Changes ---- */
 
-static meshsync_status select_put(struct msy_undo *undo, uint64_t lsn)
+/* Returns E_FORGOTTEN for a change before the compaction watermark, because the values that it
+ * replaced may be gone. */
+static meshsync_status select_put(const struct selector *at, uint64_t lsn)
 {
-    return msy_undo_mark(undo, lsn, MSY_UNDO_SELECTED | MSY_UNDO_AFFECTED);
+    return lsn < at->watermark.past
+               ? MESHSYNC_E_FORGOTTEN
+               : msy_undo_mark(at->undo, lsn, MSY_UNDO_SELECTED | MSY_UNDO_AFFECTED);
 }
 
 static meshsync_status select_commits(struct selector *at, meshsync_error *error)
@@ -80,7 +85,7 @@ static meshsync_status select_commits(struct selector *at, meshsync_error *error
         meshsync_status status =
             msy_history_find(at->txn, at->undo->space, &choice->commits[i].actor,
                              choice->commits[i].seq, NULL, &lsn);
-        status = status == MESHSYNC_OK ? select_put(at->undo, lsn) : status;
+        status = status == MESHSYNC_OK ? select_put(at, lsn) : status;
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_NOT_FOUND
                        ? msy_fail(error, status,
@@ -111,49 +116,93 @@ static meshsync_status select_matches_device(struct selector *at, bool *is)
     return MESHSYNC_OK;
 }
 
-/* Selects a stub (a compacted change) if it matches the device filter. The time filter cannot be
- * applied, because a stub has no timestamp. */
-static meshsync_status select_stub(struct selector *at, uint64_t lsn,
-                                   const struct msy_record *record)
+/* Returns E_FORGOTTEN if the chain of `tip` or an earlier chain of its device may have had a change
+ * after LSN `stop` that is now discarded. */
+static meshsync_status select_check_device(const struct selector *at, struct msy_tip tip,
+                                           uint64_t stop)
 {
-    struct msy_tip name;
-    bool is = true;
-    msy_record_stub_tip(record, &name);
-    at->header->actor = name.actor;
-    if (lsn >= at->watermark.past) {
-        return MESHSYNC_OK; /* A peer compacted the change; this node never had it. */
-    }
-    meshsync_status status =
-        at->choice->device != NULL ? select_matches_device(at, &is) : MESHSYNC_OK;
-    if (status == MESHSYNC_OK && is) {
-        status = select_put(at->undo, lsn);
+    struct msy_epoch epoch = {.has_predecessor = true, .predecessor = tip};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && epoch.has_predecessor) {
+        uint64_t seq = 0;
+        uint64_t lsn = UINT64_MAX; /* Of the first stored change from the floor on. */
+        tip = epoch.predecessor;
+        status = msy_history_floor(at->txn, at->undo->space, &tip.actor, &seq);
+        const bool discards = seq > 0;
+        if (status == MESHSYNC_OK) {
+            status = msy_history_stored_from(at->txn, at->undo->space, &tip.actor, &seq, &lsn);
+        }
+        if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+            return status;
+        }
+        if (lsn <= stop + 1 || discards) {
+            return lsn <= stop + 1 ? MESHSYNC_OK : MESHSYNC_E_FORGOTTEN;
+        }
+        status = msy_history_epoch(at->txn, at->undo->space, &tip.actor, &epoch);
     }
     return status;
 }
 
+/* Returns E_FORGOTTEN if a stub after LSN `stop` matches the device filter. */
+static meshsync_status select_check_stubs(struct selector *at, uint64_t stop)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint64_t lsn = stop + 1; status == MESHSYNC_OK; lsn++) {
+        struct msy_record record;
+        struct msy_tip tip;
+        status = msy_stubs_next(at->txn, &lsn, at->watermark.past);
+        if (status == MESHSYNC_OK) {
+            status = msy_stubs_get(at->txn, lsn, &record);
+        }
+        bool is = status == MESHSYNC_OK && record.space == at->undo->space &&
+                  (at->choice->cut == NULL || !msy_cut_has(at->choice->cut, lsn));
+        if (is && at->choice->device != NULL) {
+            msy_record_stub_tip(&record, &tip);
+            at->header->actor = tip.actor;
+            status = select_matches_device(at, &is);
+        }
+        status = status == MESHSYNC_OK && is ? MESHSYNC_E_FORGOTTEN : status;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Returns E_FORGOTTEN if the filter may match a discarded change after LSN `stop`. Such a change
+ * has no timestamp. It also has no current value that undoing a load could remove. */
+static meshsync_status select_check_discarded(struct selector *at, uint64_t stop)
+{
+    struct msy_vector tips;
+    if (stop + 1 >= at->watermark.past || at->choice->load.len > 0 ||
+        at->watermark.hlc >> SELECT_HLC_COUNTER_BITS < at->choice->since_ms) {
+        return MESHSYNC_OK;
+    }
+    msy_vector_init(&tips, at->undo->alloc);
+    meshsync_status status = msy_history_vector(at->txn, at->undo->space, &tips);
+    for (uint32_t i = 0; i < tips.count && status == MESHSYNC_OK; i++) {
+        bool is = true;
+        at->header->actor = tips.tips[i].actor;
+        status = at->choice->device != NULL ? select_matches_device(at, &is) : MESHSYNC_OK;
+        status = status == MESHSYNC_OK && is ? select_check_device(at, tips.tips[i], stop) : status;
+    }
+    msy_vector_fini(&tips);
+    return status == MESHSYNC_OK ? select_check_stubs(at, stop) : status;
+}
+
 /* Selects the change at an LSN if it matches the undo's filter. Returns E_END if no earlier change
  * can match. */
-static meshsync_status select_change(struct selector *at, uint64_t lsn)
+static meshsync_status select_change(struct selector *at, uint64_t lsn,
+                                     const struct msy_record *record)
 {
     const struct msy_undo_filter *choice = at->choice;
-    struct msy_record record;
     bool is = true;
-    meshsync_status status = msy_history_record_raw(at->txn, lsn, &record);
-    if (status != MESHSYNC_OK) { /* A missing record belonged to a space that was dropped. */
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-    }
     if (lsn < at->watermark.past &&
         at->watermark.hlc >> SELECT_HLC_COUNTER_BITS < choice->since_ms) {
         return MESHSYNC_E_END;
     }
-    if (record.space != at->undo->space) {
+    if (record->space != at->undo->space) {
         return MESHSYNC_OK;
     }
-    if (msy_record_is_stub(&record)) {
-        /* A stub has neither metadata nor a current value that undoing a load could remove. */
-        return choice->load.len > 0 ? MESHSYNC_OK : select_stub(at, lsn, &record);
-    }
-    status = msy_store_suspect(at->txn, lsn, msy_control_header(&record, at->header));
+    meshsync_status status =
+        msy_store_suspect(at->txn, lsn, msy_control_header(record, at->header));
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -161,7 +210,7 @@ static meshsync_status select_change(struct selector *at, uint64_t lsn)
     if (ms < choice->since_ms) {
         /* The change is too old. If it is local, every earlier change in the log arrived before it
          * was written and is also too old. The search then ends. */
-        return (record.flags & MSY_RECORD_LOCAL) != 0 ? MESHSYNC_E_END : MESHSYNC_OK;
+        return (record->flags & MSY_RECORD_LOCAL) != 0 ? MESHSYNC_E_END : MESHSYNC_OK;
     }
     if (choice->load.len > 0) {
         meshsync_bytes id;
@@ -174,7 +223,7 @@ static meshsync_status select_change(struct selector *at, uint64_t lsn)
         status = select_matches_device(at, &is);
     }
     if (status == MESHSYNC_OK && is && ms < choice->until_ms) {
-        status = select_put(at->undo, lsn);
+        status = select_put(at, lsn);
     }
     return status;
 }
@@ -191,13 +240,19 @@ static meshsync_status select_changes(struct selector *at, meshsync_error *error
     }
     const struct msy_cut *cut = at->choice->cut;
     const uint64_t first = cut != NULL && cut->from > 1 ? cut->from : 1;
-    for (; last >= first && status == MESHSYNC_OK; last--) {
-        if (cut == NULL || !msy_cut_has(cut, last)) {
-            status = select_change(at, last);
+    while (last >= first && status == MESHSYNC_OK) {
+        struct msy_record record;
+        status = msy_history_record_until(at->txn, &last, &record);
+        last = status == MESHSYNC_E_END ? 0 : last;
+        if (status == MESHSYNC_OK && (cut == NULL || !msy_cut_has(cut, last))) {
+            status = select_change(at, last, &record);
         }
         status = status == MESHSYNC_OK ? msy_undo_poll(at->undo, 1) : status;
+        last -= status == MESHSYNC_OK ? 1 : 0;
     }
-    status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
+        status = select_check_discarded(at, last >= first ? last : first - 1);
+    }
     if (status == MESHSYNC_OK && at->choice->load.len > 0 && at->undo->flags.len == 0) {
         return msy_fail(
             error, MESHSYNC_E_NOT_FOUND,
@@ -310,8 +365,11 @@ static meshsync_status select_ranges(struct selector *at)
     struct msy_pathlog back;
     msy_pathlog_init(&back, undo->alloc, at->txn, undo->space);
     meshsync_status status = msy_undo_load(undo, &back, at->watermark.past);
-    for (uint64_t lsn = undo->from; lsn <= undo->last && status == MESHSYNC_OK; lsn++) {
-        const uint8_t flags = msy_undo_flags(undo, lsn);
+    for (size_t i = 0; i < undo->flags.len && status == MESHSYNC_OK; i++) {
+        const struct msy_undo_page *page =
+            &undo->pages[undo->pages_count - 1 - i / MSY_UNDO_PAGE_LSNS];
+        const uint64_t lsn = page->first_lsn + i % MSY_UNDO_PAGE_LSNS;
+        const uint8_t flags = undo->flags.data[page->at + i % MSY_UNDO_PAGE_LSNS];
         struct msy_pathlog_change *change = NULL;
         bool any = (flags & MSY_UNDO_RECORDED) != 0 && at->choice->collection.len == 0 &&
                    at->prefix_len == 0;
@@ -456,16 +514,13 @@ static meshsync_status select_run(struct selector *at, meshsync_error *error)
     if (status == MESHSYNC_OK) {
         status = select_changes(at, error);
     }
+    if (status == MESHSYNC_E_FORGOTTEN) { /* Sets the error message. */
+        return msy_horizon_check(at->txn, at->undo->space, MSY_WATERMARKS_HIGHEST, 0, error);
+    }
     if (status != MESHSYNC_OK || at->undo->flags.len == 0) {
         return status;
     }
-    /* Refuse to undo changes before the compaction watermark, because the values that they replaced
-     * may be gone. */
-    status =
-        msy_horizon_check(at->txn, at->undo->space, MSY_WATERMARKS_HIGHEST, at->undo->from, error);
-    if (status == MESHSYNC_OK) {
-        status = select_ranges(at);
-    }
+    status = select_ranges(at);
     if (status == MESHSYNC_OK && at->overflows) {
         status = select_whole_collections(at);
     }

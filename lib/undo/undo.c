@@ -69,7 +69,7 @@ static meshsync_status undo_visit_kept(void *user, struct msy_undo_op *op, bool 
 static void undo_toggle_kept(struct msy_undo_path *at, uint8_t flag)
 {
     for (uint32_t i = 0; i < at->killers.count; i++) {
-        uint8_t *flags = &at->undo->flags.data[at->undo->last - at->killers.items[i].lsn];
+        uint8_t *flags = msy_undo_flags_at(at->undo, at->killers.items[i].lsn);
         *flags = (uint8_t)((*flags & ~MSY_UNDO_KEPT) | flag);
     }
 }

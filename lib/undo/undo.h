@@ -84,13 +84,25 @@ struct msy_undo_place {
     bool below;
 };
 
+enum { MSY_UNDO_PAGE_LSNS = 256 };
+
+/* Locates the flags of MSY_UNDO_PAGE_LSNS consecutive LSNs. */
+struct msy_undo_page {
+    uint64_t first_lsn;
+    size_t at; /* Offset in msy_undo.flags. */
+};
+
 struct msy_undo {
     struct msy_alloc *alloc;
     uint32_t space;
     uint64_t now_ms;      /* Current time, set by the caller. Values that have expired by this time
                              are not restored. */
-    struct msy_buf flags; /* One byte of msy_undo_flag per LSN, descending from `last`. */
-    uint64_t from, last;  /* `from` is the first LSN to replay. `last` was the end of the log when
+    struct msy_buf flags; /* One byte of msy_undo_flag per LSN, in pages. */
+    struct msy_undo_page *
+        pages; /* Owned; descending. Only ranges with a marked change have a page, so holes in the
+                  log cost nothing. */
+    uint32_t pages_count, pages_cap;
+    uint64_t from, last; /* `from` is the first LSN to replay. `last` was the end of the log when
                              the changes were selected. */
     struct msy_undo_record *records; /* Owned; newest first. */
     uint32_t records_count, records_cap;
@@ -134,6 +146,8 @@ void msy_undo_fini(struct msy_undo *undo);
  * one of the commits or the collection does not exist. */
 meshsync_status msy_undo_select(struct msy_undo *undo, struct msy_store_txn *txn,
                                 const struct msy_undo_filter *choice, meshsync_error *error);
+/* Returns the flags (enum msy_undo_flag) of the change at an LSN. */
+uint8_t msy_undo_flags(const struct msy_undo *undo, uint64_t lsn);
 /* Appends the intents of the next step to an empty request. The request stays empty when the undo
  * is complete. */
 meshsync_status msy_undo_step(struct msy_undo *undo, struct msy_store_txn *txn,

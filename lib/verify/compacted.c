@@ -41,9 +41,10 @@ static meshsync_status compacted_lacks_ops(struct msy_store_txn *txn, uint32_t s
                                            bool *name)
 {
     struct msy_record record;
-    meshsync_status status = msy_history_record(txn, lsn, &record);
-    *name = status == MESHSYNC_OK && record.space == space && msy_record_lacks_ops(&record);
-    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
+    meshsync_status status = msy_history_follow(txn, space, lsn, &record);
+    *name = status == MESHSYNC_E_FORGOTTEN ||
+            (status == MESHSYNC_OK && record.space == space && msy_record_lacks_ops(&record));
+    return status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
                                                                                 : status;
 }
 

@@ -183,7 +183,8 @@ static meshsync_status model_kill(struct msy_model *at, meshsync_bytes state,
         meshsync_status status =
             msy_history_find(at->txn, at->space, &ref->actor, ref->seq, prefix, &lsn);
         if (status != MESHSYNC_OK) {
-            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+            return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK
+                                                                                    : status;
         }
     }
     if (lsn > at->lsn) {
@@ -594,5 +595,10 @@ meshsync_status msy_model_op(struct msy_model *at, uint32_t i, uint32_t index)
             return status;
         }
     }
-    return op->kind == MSY_OP_CLEAR && counts ? model_clear(at, key, op->payload) : MESHSYNC_OK;
+    if (op->kind != MSY_OP_CLEAR || !counts) {
+        return MESHSYNC_OK;
+    }
+    bool dead = false; /* If a CLEAR op is marked, so are all ops that it superseded. */
+    const meshsync_status status = msy_history_dead(at->txn, at->space, at->lsn, index, &dead);
+    return status == MESHSYNC_OK && !dead ? model_clear(at, key, op->payload) : status;
 }

@@ -8,6 +8,8 @@
 #include "secure/crypto.h"
 #include "verify/compacted.h"
 #include "verify/compare.h"
+#include "verify/holes.h"
+#include "verify/pinned.h"
 
 struct verify_log {
     struct msy_alloc *alloc;
@@ -27,14 +29,17 @@ struct verify_log {
     struct msy_vector heads;
     struct msy_vector maybe; /* Changes that may or may not be heads, because a compacted change may
                                 have depended on them. */
+    struct msy_holes holes;
 };
 
 /* Converts errors for missing or corrupt data to MESHSYNC_OK, so that verification can report the
  * damage and continue. Any other error aborts verification. */
 static meshsync_status verify_finding(meshsync_status status)
 {
-    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
-                                                                                : status;
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ||
+                   status == MESHSYNC_E_STORE_CORRUPT
+               ? MESHSYNC_OK
+               : status;
 }
 
 static meshsync_status verify_signature(struct verify_log *at, meshsync_bytes header_bytes,
@@ -86,8 +91,8 @@ static meshsync_status verify_successors(struct verify_log *at, struct msy_tip t
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Sets *good to true if the change `cause` is in the log with the expected hash, at an LSN below
- * before_lsn. */
+/* Sets *good to true if the change `cause` was discarded, or is in the log with the expected hash,
+ * at an LSN below before_lsn. An installed snapshot is in timestamp order, which may differ. */
 static meshsync_status verify_cause(struct verify_log *at, const struct msy_tip *cause,
                                     size_t hash_len, uint64_t before_lsn, bool *good)
 {
@@ -98,9 +103,10 @@ static meshsync_status verify_cause(struct verify_log *at, const struct msy_tip 
     if (status == MESHSYNC_OK) {
         status = msy_history_record(at->txn, lsn, &record);
     }
-    *good = status == MESHSYNC_OK && lsn < before_lsn &&
-            memcmp(record.hash, cause->hash, hash_len) == 0;
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    *good = status == MESHSYNC_E_FORGOTTEN ||
+            (status == MESHSYNC_OK && (lsn < before_lsn || lsn < at->holes.until) &&
+             memcmp(record.hash, cause->hash, hash_len) == 0);
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
 }
 
 static meshsync_status verify_causes(struct verify_log *at, uint64_t lsn, bool *good)
@@ -141,8 +147,8 @@ static void verify_builds_on(struct verify_log *at, const uint8_t hash[MSY_HEAD_
 
 /* Adds a change to the expected version vector and heads. `before` is the hash of the change's
  * predecessor, or NULL. */
-static meshsync_status verify_add_tip(struct verify_log *at, const struct msy_tip *tip,
-                                      const uint8_t *before)
+static meshsync_status verify_add_tip(struct verify_log *at, uint64_t lsn,
+                                      const struct msy_tip *tip, const uint8_t *before)
 {
     struct msy_tip marked = *tip;
     if (before != NULL) {
@@ -151,12 +157,21 @@ static meshsync_status verify_add_tip(struct verify_log *at, const struct msy_ti
         verify_builds_on(at, before);
     }
     marked.actor = verify_set_key(tip->hash);
-    meshsync_status status = msy_vector_raise(&at->tips, &marked);
-    return status == MESHSYNC_OK ? msy_vector_raise(&at->heads, &marked) : status;
+    /* A discarded change may have continued this change or depended on it. */
+    const bool old = lsn < at->holes.until;
+    bool continued = false;
+    meshsync_status status = old ? msy_holes_continued(&at->holes, tip, &continued) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || continued) {
+        return verify_finding(status);
+    }
+    status = msy_vector_raise(&at->tips, &marked);
+    return status == MESHSYNC_OK ? msy_vector_raise(old ? &at->maybe : &at->heads, &marked)
+                                 : status;
 }
 
 /* Updates the expected version vector and heads, which are derived from the changes alone. */
-static meshsync_status verify_update_tips(struct verify_log *at, const struct msy_tip *tip)
+static meshsync_status verify_update_tips(struct verify_log *at, uint64_t lsn,
+                                          const struct msy_tip *tip)
 {
     const struct msy_change_header *header = &at->change->header;
     const uint8_t *before = header->seq > 1           ? header->prev
@@ -165,7 +180,7 @@ static meshsync_status verify_update_tips(struct verify_log *at, const struct ms
     for (uint32_t i = 0; i < header->heads_count; i++) {
         verify_builds_on(at, header->heads[i].hash);
     }
-    return verify_add_tip(at, tip, before);
+    return verify_add_tip(at, lsn, tip, before);
 }
 
 /* If the store has forks, checks that a change is assigned to the correct branch. The change must
@@ -277,7 +292,7 @@ static meshsync_status verify_record(struct verify_log *at, uint64_t lsn,
             return status;
         }
     }
-    status = verify_update_tips(at, &tip);
+    status = verify_update_tips(at, lsn, &tip);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -324,7 +339,7 @@ static meshsync_status verify_vector_differs(struct verify_log *at, const struct
 /* ---- Compacted changes (stubs) ---- */
 
 /* Gets the hash of the same actor's change just before the compacted change `tip`. That earlier
- * change must be in the log. */
+ * change must be in the log, or else discarded, which yields a hash of zeros. */
 static meshsync_status verify_before(struct verify_log *at, uint64_t lsn, const struct msy_tip *tip,
                                      uint8_t hash[MSY_CHANGE_HASH_BYTES], bool *good)
 {
@@ -348,6 +363,10 @@ static meshsync_status verify_before(struct verify_log *at, uint64_t lsn, const 
         return MESHSYNC_OK;
     }
     status = msy_history_indexed(at->txn, at->space, &path, tip->seq - 1, NULL, &before);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        memset(hash, 0, MSY_CHANGE_HASH_BYTES);
+        return msy_history_below_floor(at->txn, at->space, &path, tip->seq - 1, good);
+    }
     if (status == MESHSYNC_OK) {
         status = msy_history_record(at->txn, before, &record);
     }
@@ -369,7 +388,7 @@ static meshsync_status verify_stub(struct verify_log *at, uint64_t lsn,
     uint64_t indexed = 0;
     *good = false;
     msy_record_stub_tip(record, &tip);
-    if (tip.seq < 2 || tip.seq > MSY_SEQ_MAX) { /* An actor's first change is never compacted. */
+    if (tip.seq < 2 || tip.seq > MSY_SEQ_MAX) { /* An actor's first change is never a stub. */
         return MESHSYNC_OK;
     }
     meshsync_status status =
@@ -389,7 +408,7 @@ static meshsync_status verify_stub(struct verify_log *at, uint64_t lsn,
         status = msy_vector_raise(&at->maybe, &at->heads.tips[i]);
     }
     msy_vector_reset(&at->heads);
-    return status == MESHSYNC_OK ? verify_add_tip(at, &tip, before) : status;
+    return status == MESHSYNC_OK ? verify_add_tip(at, lsn, &tip, before) : status;
 }
 
 /* Checks that the log contains the change recorded as this device's last, because the device's next
@@ -451,10 +470,17 @@ static meshsync_status verify_tables(struct verify_log *at)
     if (status != MESHSYNC_OK && verify_finding(status) != MESHSYNC_OK) {
         return status;
     }
-    /* The row with the change count may be absent if the space has no changes. */
+    /* The row with the change count may be absent if the space has no changes. It includes the
+     * discarded changes. */
     uint64_t counted = status == MESHSYNC_OK && value.len == 8 ? msy_get_be64(value.data) : 0;
-    at->report->damaged_indexes += counted != at->report->changes ? 1 : 0;
-    return verify_own(at);
+    const bool discards = at->holes.until > 0;
+    at->report->damaged_indexes +=
+        counted < at->report->changes || (!discards && counted != at->report->changes) ? 1 : 0;
+    status = discards ? msy_holes_check_index(&at->holes, at->report) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = msy_pinned_check(at->txn, at->space, at->change, &at->report->damaged_indexes);
+    }
+    return status == MESHSYNC_OK ? verify_own(at) : status;
 }
 
 static void verify_damaged(struct verify_log *at, uint64_t lsn)
@@ -518,7 +544,10 @@ static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *t
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no such space");
     }
     memcpy(at->space_id, row.id, sizeof at->space_id);
-    status = verify_log(at);
+    status = msy_holes_init(&at->holes, at->alloc, txn, space, &at->report->damaged_indexes);
+    if (status == MESHSYNC_OK) {
+        status = verify_log(at);
+    }
     if (status == MESHSYNC_OK) {
         status = msy_compacted_check(txn, space, at->change, &bad_marks);
     }
@@ -575,6 +604,7 @@ static meshsync_status verify_space(struct verify_log *at, meshsync_error *error
     msy_vector_fini(&at->tips);
     msy_vector_fini(&at->heads);
     msy_vector_fini(&at->maybe);
+    msy_holes_fini(&at->holes);
     return status;
 }
 
