@@ -218,7 +218,17 @@ struct msy_stream_segment {
     uint64_t lifted[MSY_RANK_BULK]; /* For critical and for normal priority: the highest seq that is
                                        sent with at least that priority. */
 };
+/* What a stream does with discarded changes that the peer lacks. */
+enum msy_stream_gaps {
+    MSY_GAPS_FAIL = 0, /* Its functions return E_FORGOTTEN. */
+    MSY_GAPS_CUT = 1,  /* It ends the chain before the first of them. */
+    MSY_GAPS_SKIP = 2  /* It assumes that the peer has each chain up to its floor. */
+};
+
 struct msy_stream {
+    enum msy_stream_gaps gaps;
+    struct msy_tip gap;    /* A change that the stream had to leave out; seq is 0 if none. */
+    uint64_t changes_lost; /* Changes of the chains that it could not even start. */
     uint32_t space;
     struct msy_stream_segment *segments; /* Owned. A min-heap ordered by priority, then next_lsn. */
     uint32_t count;
