@@ -292,8 +292,8 @@ meshsync_status msy_watermark_drop_dead(struct msy_store_txn *txn, uint32_t spac
     return status == MESHSYNC_OK ? dead_marks_drop(txn, space, lsn, &marks) : status;
 }
 
-static meshsync_status watermark_stub(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                      const struct msy_tip *tip, uint32_t flags, bool force)
+meshsync_status msy_watermark_restore_stub(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                           const struct msy_tip *tip, uint32_t flags)
 {
     uint8_t key[8];
     struct dead_marks marks;
@@ -302,7 +302,7 @@ static meshsync_status watermark_stub(struct msy_store_txn *txn, uint32_t space,
         status = dead_marks_find(txn, space, lsn, &marks);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_stubs_put(txn, space, lsn, tip, flags, force);
+        status = msy_stubs_put(txn, space, lsn, tip, flags);
     }
     if (status == MESHSYNC_OK) {
         status = dead_marks_drop(txn, space, lsn, &marks);
@@ -311,18 +311,6 @@ static meshsync_status watermark_stub(struct msy_store_txn *txn, uint32_t space,
         status = msy_store_del(txn, MSY_TABLE_LOG, msy_key_log(key, lsn));
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
-meshsync_status msy_watermark_put_stub(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                       const struct msy_tip *tip, uint32_t flags)
-{
-    return watermark_stub(txn, space, lsn, tip, flags, false);
-}
-
-meshsync_status msy_watermark_accept_stub(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                          const struct msy_tip *tip)
-{
-    return watermark_stub(txn, space, lsn, tip, 0, true);
 }
 
 static meshsync_bytes watermark_trim_key(uint8_t key[MSY_EXCLUDED_KEY_BYTES], uint32_t space,
@@ -397,13 +385,6 @@ static meshsync_status watermark_put_number(struct msy_store_txn *txn, meshsync_
     return msy_store_put(txn, MSY_TABLE_NAMES, key, msy_bytes(value, sizeof value), MSY_PUT_ANY);
 }
 
-meshsync_status msy_history_pending(struct msy_store_txn *txn, uint32_t space,
-                                    const struct msy_actor *actor, uint64_t *seq)
-{
-    uint8_t key[MSY_FORK_LINE_KEY_BYTES];
-    return watermark_number(txn, watermark_actor_key(key, space, MSY_NAME_ROW_PENDING, actor), seq);
-}
-
 /* Raises the sequence number stored for an actor to `seq`. The stored number never decreases. */
 static meshsync_status watermark_raise(struct msy_store_txn *txn, uint32_t space,
                                        enum msy_name_row kind, const struct msy_actor *actor,
@@ -462,18 +443,6 @@ meshsync_status msy_history_next_stub_dep(struct msy_store_txn *txn, uint32_t sp
                                           struct msy_actor *actor, uint64_t *seq)
 {
     return watermark_next(txn, space, MSY_NAME_ROW_STUB_DEP, actor, seq);
-}
-
-meshsync_status msy_watermark_reconciled(struct msy_store_txn *txn, uint32_t space,
-                                         const struct msy_actor *actor, uint64_t seq)
-{
-    uint8_t key[MSY_FORK_LINE_KEY_BYTES];
-    uint64_t pending = 0;
-    meshsync_status status = msy_history_pending(txn, space, actor, &pending);
-    return status == MESHSYNC_OK && pending != 0 && pending <= seq
-               ? msy_store_del(txn, MSY_TABLE_NAMES,
-                               watermark_actor_key(key, space, MSY_NAME_ROW_PENDING, actor))
-               : status;
 }
 
 meshsync_status msy_watermark_drop_old_rows(struct msy_store_txn *txn, uint32_t space)

@@ -68,16 +68,10 @@ meshsync_status msy_watermark_mark_part(struct msy_store_txn *txn, uint32_t spac
                                         uint32_t part, const uint8_t bits[MSY_DEAD_PART_BYTES]);
 /* Deletes the bitmaps that mark a change's ops as superseded. */
 meshsync_status msy_watermark_drop_dead(struct msy_store_txn *txn, uint32_t space, uint64_t lsn);
-/* Stores the stub of a compacted change at an LSN. Deletes the full change and its superseded-op
- * bitmaps, if they exist. `tip` holds the change's actor, sequence number and hash. The BY_ACTOR
- * index is not updated, so the caller must add any row that is needed there. */
-meshsync_status msy_watermark_put_stub(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                       const struct msy_tip *tip, uint32_t flags);
-/* Stores the stub of a compacted change that was received from a peer. Unlike
- * msy_watermark_put_stub(), this succeeds even if the table row that will hold the stub is
- * corrupt. */
-meshsync_status msy_watermark_accept_stub(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                          const struct msy_tip *tip);
+/* Rewrites a damaged stub of release 0.2 (log/compact_stubs.h). Deletes any record and dead marks at
+ * the LSN. Compaction itself writes no stubs. */
+meshsync_status msy_watermark_restore_stub(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                           const struct msy_tip *tip, uint32_t flags);
 
 /* These two functions add a change to, and remove it from, the queue of changes to trim. Trimming
  * removes a change's obsolete ops. It is delayed because many queued changes soon lose their last
@@ -91,18 +85,10 @@ meshsync_status msy_history_next_trim(struct msy_store_txn *txn, uint32_t space,
  * are incomplete here, so the state may show superseded values. */
 meshsync_status msy_watermark_set_pending(struct msy_store_txn *txn, uint32_t space,
                                           const struct msy_actor *actor, uint64_t seq);
-/* Gets the highest sequence number among an actor's compacted changes that still need to be
- * reconciled with a peer, or 0 if there are none. */
-meshsync_status msy_history_pending(struct msy_store_txn *txn, uint32_t space,
-                                    const struct msy_actor *actor, uint64_t *seq);
 /* Finds the next actor after `actor` whose compacted changes still need to be reconciled with a
  * peer. Start with an all-zero actor. Returns E_END after the last one. */
 meshsync_status msy_history_next_pending(struct msy_store_txn *txn, uint32_t space,
                                          struct msy_actor *actor, uint64_t *seq);
-/* Records that an actor's compacted changes up to `seq` have been reconciled with a peer. Has no
- * effect if later changes of the actor still need to be reconciled. */
-meshsync_status msy_watermark_reconciled(struct msy_store_txn *txn, uint32_t space,
-                                         const struct msy_actor *actor, uint64_t seq);
 
 /* Iterates over the dependencies that release 0.2 received with stubs, one actor per call. Start
  * with an all-zero actor. Returns E_END after the last one. */

@@ -259,12 +259,11 @@ static uint32_t stubs_index(const struct stubs_row *row, uint64_t lsn)
 }
 
 meshsync_status msy_stubs_put(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                              const struct msy_tip *tip, uint32_t flags, bool force)
+                              const struct msy_tip *tip, uint32_t flags)
 {
     struct stubs_row row;
     meshsync_status status = stubs_load(txn, lsn, &row);
-    if (status == MESHSYNC_E_STORE_CORRUPT && force) { /* Replace the corrupt row. Peers can resend
-                                                          the stubs that it held. */
+    if (status == MESHSYNC_E_STORE_CORRUPT) {
         row.lossy = true;
     } else if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
         return status;

@@ -414,7 +414,7 @@ meshsync_status msy_repair_record(struct msy_replica *replica, struct msy_space_
     if (status == MESHSYNC_OK && good) {
         /* If the damaged record was a stub, write a stub again. Restoring its ops could resurrect
          * deleted values, because the deletes may have been compacted. */
-        status = stub ? msy_watermark_accept_stub(replica->txn, space->number, lsn, tip)
+        status = stub ? msy_watermark_restore_stub(replica->txn, space->number, lsn, tip, 0)
                       : repair_write(replica, space->number, lsn, tip->hash);
         if (status == MESHSYNC_OK) {
             repair_done(replica, lsn);

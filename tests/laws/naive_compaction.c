@@ -162,7 +162,7 @@ static bool spent_look(struct spent_work *at, struct msy_buf *copy)
         spent_note(at);
     }
     if (spent) {
-        assert_int_equal(msy_watermark_put_stub(at->txn, space, at->lsn, &at->name, at->flags),
+        assert_int_equal(msy_watermark_restore_stub(at->txn, space, at->lsn, &at->name, at->flags),
                          MESHSYNC_OK);
         spent_drop_leaves(at);
     }

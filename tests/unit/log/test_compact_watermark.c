@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests the store rows that compaction writes. Stubs must survive a round trip, dead ops must be
- * counted once per change and per space, and pending reconciliations must end at the sequence
- * number that settles them. A store that was never compacted must have none of these rows.
+ * counted once per change and per space, and the unreconciled mark must list each
+ * actor once. A store that was never compacted must have none of these rows.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -87,8 +87,6 @@ static void test_new_store(void **state)
     assert_memory_equal(&floor, &none, sizeof floor);
     assert_false(dead(world->txn, 1, 0));
     assert_int_equal(dead_of_change(world->txn, 1), 0);
-    assert_int_equal(msy_history_pending(world->txn, SPACE, &next, &seq), MESHSYNC_OK);
-    assert_int_equal(seq, 0);
     assert_int_equal(msy_history_next_pending(world->txn, SPACE, &next, &seq), MESHSYNC_E_END);
 }
 
@@ -152,7 +150,7 @@ static void test_name(void **state)
     struct msy_tip tip = {.actor = actor(1), .seq = 77, .hash = {9, 8, 7}};
     struct msy_tip read;
     struct msy_record record;
-    assert_int_equal(msy_watermark_put_stub(world->txn, SPACE, 5, &tip, MSY_RECORD_LOCAL),
+    assert_int_equal(msy_watermark_restore_stub(world->txn, SPACE, 5, &tip, MSY_RECORD_LOCAL),
                      MESHSYNC_OK);
     assert_int_equal(msy_history_record(world->txn, 5, &record), MESHSYNC_OK);
     assert_true(msy_record_is_stub(&record));
@@ -184,12 +182,6 @@ static void test_debts(void **state)
     assert_int_equal(msy_history_next_pending(world->txn, SPACE, &next, &seq), MESHSYNC_OK);
     assert_memory_equal(&next, &second, sizeof next);
     assert_int_equal(msy_history_next_pending(world->txn, SPACE, &next, &seq), MESHSYNC_E_END);
-    assert_int_equal(msy_watermark_reconciled(world->txn, SPACE, &first, 8), MESHSYNC_OK);
-    assert_int_equal(msy_history_pending(world->txn, SPACE, &first, &seq), MESHSYNC_OK);
-    assert_int_equal(seq, 9); /* Number 9 is still open. */
-    assert_int_equal(msy_watermark_reconciled(world->txn, SPACE, &first, 9), MESHSYNC_OK);
-    assert_int_equal(msy_history_pending(world->txn, SPACE, &first, &seq), MESHSYNC_OK);
-    assert_int_equal(seq, 0);
 }
 
 int main(void)
