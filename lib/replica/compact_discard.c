@@ -97,19 +97,6 @@ static meshsync_status discard_has_value(const struct msy_compact_step *at,
 
 /* ---- Discarding ---- */
 
-static meshsync_status discard_unindex(const struct msy_compact_step *at, const struct msy_tip *tip)
-{
-    uint8_t key[MSY_BY_ACTOR_KEY_BYTES];
-    struct msy_store_txn *txn = at->replica->txn;
-    const uint32_t space = at->space->number;
-    meshsync_status status = msy_history_raise_floor(txn, space, &tip->actor, tip->seq);
-    if (status == MESHSYNC_OK) {
-        status = msy_store_del(txn, MSY_TABLE_BY_ACTOR,
-                               msy_key_by_actor(key, space, &tip->actor, tip->seq, tip->hash));
-    }
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
 /* Sets *stays if the change `tip` must remain in the log whatever its ops are. */
 static meshsync_status discard_stays(const struct msy_compact_step *at, const struct msy_tip *tip,
                                      bool *stays)
@@ -133,8 +120,7 @@ meshsync_status msy_compact_drop_stub(struct msy_compact_step *at, uint64_t lsn,
     if (status != MESHSYNC_OK || stays) {
         return status;
     }
-    status = discard_unindex(at, &tip);
-    return status == MESHSYNC_OK ? msy_stubs_del(at->replica->txn, lsn) : status;
+    return msy_history_discard(at->replica->txn, at->space->number, lsn, &tip, true);
 }
 
 /* Discards a change, unless something still needs it. In that case, sets target->kept. */
@@ -145,7 +131,6 @@ static meshsync_status discard_change(struct msy_compact_step *at,
     struct msy_change *change = &at->own->other;
     const uint64_t lsn = target->lsn;
     struct msy_record record;
-    uint8_t key[8];
     meshsync_status status = msy_history_record_raw(txn, lsn, &record);
     if (status == MESHSYNC_OK) {
         status = msy_change_parse(change, record.change, NULL);
@@ -156,6 +141,7 @@ static meshsync_status discard_change(struct msy_compact_step *at,
                    : status;
     }
     struct msy_tip tip = {.actor = change->header.actor, .seq = change->header.seq};
+    const bool has_data = msy_change_has_data(record.change);
     const struct msy_ttl_entry expiry = msy_ttl_scheduled(at->replica, change, lsn, record.flags);
     memcpy(tip.hash, record.hash, sizeof tip.hash);
     status = discard_stays(at, &tip, &target->kept);
@@ -171,10 +157,7 @@ static meshsync_status discard_change(struct msy_compact_step *at,
     }
     msy_liveness_evict(at->own->liveness, target);
     at->discarded += 1;
-    status = discard_unindex(at, &tip);
-    if (status == MESHSYNC_OK) {
-        status = msy_store_del(txn, MSY_TABLE_LOG, msy_key_log(key, lsn));
-    }
+    status = msy_history_discard(txn, at->space->number, lsn, &tip, has_data);
     if (status == MESHSYNC_OK && expiry.at_ms != 0) {
         status = msy_ttl_queue_drop(txn, expiry);
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
