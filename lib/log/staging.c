@@ -4,11 +4,12 @@
 
 enum {
     STAGING_KEY_BYTES = 5 + MSY_STAGING_ID_BYTES,
-    /* u8 state, u8 mixed, be32 slot, be64 bytes, be64 time, sender 32, then the hash state. The
-     * position fills the rest of the value. */
-    STAGING_HASH_AT = 54,
-    STAGING_FIXED_BYTES = STAGING_HASH_AT + MSY_STAGING_HASH_BYTES,
-    NOTE_BYTES = 24
+    /* u8 state, u8 flags, be32 area, four be64 (bytes, hashed, stored, time), sender 32, digest 32.
+     * The position fills the rest of the value. */
+    STAGING_FIXED_BYTES = 102,
+    STAGING_MIXED = 1,
+    STAGING_WAITS = 2,
+    NOTE_BYTES = 28 + MSY_STAGING_ID_BYTES
 };
 
 static meshsync_bytes staging_prefix(uint8_t key[5], uint32_t space, uint8_t row)
@@ -35,12 +36,15 @@ static meshsync_status staging_read(const uint8_t *id, meshsync_bytes value,
     }
     memmove(staging->id, id, sizeof staging->id);
     staging->state = (enum msy_staging_state)value.data[0];
-    staging->mixed = value.data[1] != 0;
-    staging->slot = msy_get_be32(value.data + 2);
+    staging->mixed = (value.data[1] & STAGING_MIXED) != 0;
+    staging->waits = (value.data[1] & STAGING_WAITS) != 0;
+    staging->area = msy_get_be32(value.data + 2);
     staging->bytes = msy_get_be64(value.data + 6);
-    staging->active_ms = msy_get_be64(value.data + 14);
-    memcpy(staging->sender, value.data + 22, sizeof staging->sender);
-    memcpy(staging->hash, value.data + STAGING_HASH_AT, sizeof staging->hash);
+    staging->hashed = msy_get_be64(value.data + 14);
+    staging->stored = msy_get_be64(value.data + 22);
+    staging->active_ms = msy_get_be64(value.data + 30);
+    memcpy(staging->sender, value.data + 38, sizeof staging->sender);
+    memcpy(staging->digest, value.data + 70, sizeof staging->digest);
     staging->position_len = (uint32_t)(value.len - STAGING_FIXED_BYTES);
     memcpy(staging->position, value.data + STAGING_FIXED_BYTES, staging->position_len);
     return MESHSYNC_OK;
@@ -93,12 +97,15 @@ meshsync_status msy_staging_put(struct msy_store_txn *txn, uint32_t space,
         return staging_del(txn, staging_key(key, space, staging->id));
     }
     value[0] = (uint8_t)staging->state;
-    value[1] = staging->mixed ? 1 : 0;
-    msy_put_be32(value + 2, staging->slot);
+    value[1] =
+        (uint8_t)((staging->mixed ? STAGING_MIXED : 0) | (staging->waits ? STAGING_WAITS : 0));
+    msy_put_be32(value + 2, staging->area);
     msy_put_be64(value + 6, staging->bytes);
-    msy_put_be64(value + 14, staging->active_ms);
-    memcpy(value + 22, staging->sender, sizeof staging->sender);
-    memcpy(value + STAGING_HASH_AT, staging->hash, sizeof staging->hash);
+    msy_put_be64(value + 14, staging->hashed);
+    msy_put_be64(value + 22, staging->stored);
+    msy_put_be64(value + 30, staging->active_ms);
+    memcpy(value + 38, staging->sender, sizeof staging->sender);
+    memcpy(value + 70, staging->digest, sizeof staging->digest);
     memcpy(value + STAGING_FIXED_BYTES, staging->position, staging->position_len);
     return msy_store_put(txn, MSY_TABLE_NAMES, staging_key(key, space, staging->id),
                          msy_bytes(value, STAGING_FIXED_BYTES + staging->position_len),
@@ -123,6 +130,8 @@ meshsync_status msy_install_note_get(struct msy_store_txn *txn, uint32_t space,
     note->retry_ms = msy_get_be64(value.data + 8);
     note->failures = msy_get_be32(value.data + 16);
     note->kept = msy_get_be32(value.data + 20);
+    note->hidden = msy_get_be32(value.data + 24);
+    memcpy(note->id, value.data + 28, sizeof note->id);
     return MESHSYNC_OK;
 }
 
@@ -132,13 +141,15 @@ meshsync_status msy_install_note_put(struct msy_store_txn *txn, uint32_t space,
     uint8_t prefix[5];
     uint8_t value[NOTE_BYTES];
     const meshsync_bytes key = staging_prefix(prefix, space, MSY_NAME_ROW_INSTALL_NOTE);
-    if (note->failures == 0 && note->kept == 0) {
+    if (note->failures == 0 && note->kept == 0 && note->hidden == 0) {
         return staging_del(txn, key);
     }
     msy_put_be64(value, note->missing_bytes);
     msy_put_be64(value + 8, note->retry_ms);
     msy_put_be32(value + 16, note->failures);
     msy_put_be32(value + 20, note->kept);
+    msy_put_be32(value + 24, note->hidden);
+    memcpy(value + 28, note->id, sizeof note->id);
     return msy_store_put(txn, MSY_TABLE_NAMES, key, msy_bytes(value, sizeof value), MSY_PUT_ANY);
 }
 

@@ -10,11 +10,11 @@
 #define MSY_LOG_STAGING_H
 
 #include "log/schema.h"
+#include "wire/image_row.h"
 
 enum {
-    MSY_STAGING_ID_BYTES = 32,           /* The id of a certificate. */
-    MSY_STAGING_POSITION_BYTES_MAX = 96, /* Holds any position in an image. */
-    MSY_STAGING_HASH_BYTES = 384,        /* Holds the state of the image's digest. */
+    MSY_STAGING_ID_BYTES = 32, /* The id of a certificate. */
+    MSY_STAGING_POSITION_BYTES_MAX = MSY_IMAGE_KEY_BYTES_MAX,
     /* Images that a space stages at a time. A further one replaces the incomplete image that has
      * waited longest. */
     MSY_STAGING_IMAGES_MAX = 8
@@ -30,14 +30,19 @@ enum msy_staging_state {
 struct msy_staging {
     uint8_t id[MSY_STAGING_ID_BYTES];
     enum msy_staging_state state;
-    uint32_t slot;      /* Holds the rows and the certificate (log/pins.h). */
+    /* The staging area: a local space number of its own, under which the rows are stored. Its slot
+     * 1 has the certificate and the pins (log/pins.h). */
+    uint32_t area;
     uint64_t bytes;     /* Encoded rows received so far. */
+    uint64_t hashed;    /* Bytes of the keys and values in the digest. */
+    uint64_t stored;    /* Bytes of the stored changes. */
     uint64_t active_ms; /* Unix time of the last progress. */
     uint8_t sender[32]; /* The peer that sent the last rows. */
     bool mixed;         /* True if other peers sent earlier rows. */
+    bool waits; /* True if the image lacks the erasure of a value, which another image may have. */
     uint32_t position_len;
     uint8_t position[MSY_STAGING_POSITION_BYTES_MAX];
-    uint8_t hash[MSY_STAGING_HASH_BYTES];
+    uint8_t digest[MSY_IMAGE_DIGEST_BYTES]; /* Of the rows so far. */
 };
 
 /* Gets the progress of the image whose certificate has this id. The state is NONE if there is
@@ -54,10 +59,12 @@ meshsync_status msy_staging_put(struct msy_store_txn *txn, uint32_t space,
 
 /* What an operator should know about installing. All members are 0 if there is nothing to tell. */
 struct msy_install_note {
-    uint64_t missing_bytes; /* Free space that the last attempt lacked. */
-    uint64_t retry_ms;      /* No image is accepted before this Unix time. */
-    uint32_t failures;      /* Consecutive attempts that ran out of space. */
-    uint32_t kept;          /* Number of a replaced copy that is kept for export. */
+    uint64_t missing_bytes;           /* Free space that the last attempt lacked. */
+    uint64_t retry_ms;                /* That image is not accepted again before this Unix time. */
+    uint8_t id[MSY_STAGING_ID_BYTES]; /* The id of its certificate. */
+    uint32_t failures;                /* Consecutive attempts that had to be postponed. */
+    uint32_t kept;                    /* Number of a replaced copy that is kept for export. */
+    uint32_t hidden;                  /* Number of the copy that is being built. */
 };
 meshsync_status msy_install_note_get(struct msy_store_txn *txn, uint32_t space,
                                      struct msy_install_note *note);
@@ -91,10 +98,10 @@ enum msy_staged_result {
 
 /* Row types of the NAMES table (enum msy_name_row). */
 enum {
-    MSY_NAME_ROW_STAGING = 22,     /* certificate id -> struct msy_staging */
-    MSY_NAME_ROW_STAGED_BODY = 23, /* be32 slot, be64 timestamp, actor, be64 seq, hash prefix ->
-                                      change (replica/install_stage.c) */
-    MSY_NAME_ROW_INSTALL_NOTE = 24 /* -> struct msy_install_note */
+    MSY_NAME_ROW_STAGING = 22,      /* certificate id -> struct msy_staging */
+    MSY_NAME_ROW_STAGED_BODY = 23,  /* In a staging area: actor, be64 seq, hash prefix -> change */
+    MSY_NAME_ROW_INSTALL_NOTE = 24, /* -> struct msy_install_note */
+    MSY_NAME_ROW_INSTALL_TASK = 25  /* In a hidden copy; see replica/install_job.h. */
 };
 
 #endif

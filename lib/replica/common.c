@@ -76,12 +76,19 @@ struct msy_space_state *msy_replica_space(struct msy_replica *replica, uint32_t 
                        space_order, &at)) {
         return &replica->spaces[at];
     }
-    if (replica->hidden != NULL && replica->hidden->number == number) {
-        return replica->hidden;
+    return replica->hidden != NULL && replica->hidden->number == number ? replica->hidden : NULL;
+}
+
+struct msy_space_state *msy_replica_current(struct msy_replica *replica, uint32_t number)
+{
+    struct msy_space_state *space = msy_replica_space(replica, number);
+    if (space != NULL && !space->erased && !space->hidden) {
+        return space;
     }
-    for (; at < replica->spaces_count; at++) { /* Later copies have higher numbers. */
-        if (replica->spaces[at].first == number) {
-            return &replica->spaces[at];
+    const uint32_t first = space != NULL ? space->first : number;
+    for (uint32_t i = 0; i < replica->spaces_count; i++) {
+        if (replica->spaces[i].first == first && !replica->spaces[i].erased) {
+            return &replica->spaces[i];
         }
     }
     return NULL;
@@ -150,27 +157,44 @@ meshsync_status msy_replica_put_row(struct msy_replica *replica,
     return status;
 }
 
-static meshsync_status replica_new_collection(struct msy_replica *replica,
-                                              const struct msy_space_state *space,
-                                              meshsync_bytes name, uint32_t *number)
+static meshsync_status replica_put_collection(struct msy_replica *replica, uint32_t space,
+                                              meshsync_bytes name, uint32_t number)
 {
     uint8_t key[5 + MESHSYNC_NAME_BYTES_MAX];
     uint8_t value[4];
-    *number = replica->collection_next;
-    replica->collection_next += 1;
-    replica->numbers_dirty = true;
-    msy_put_be32(value, *number);
+    msy_put_be32(value, number);
     meshsync_status status =
-        msy_store_put(replica->txn, MSY_TABLE_NAMES, msy_key_collection(key, space->number, name),
+        msy_store_put(replica->txn, MSY_TABLE_NAMES, msy_key_collection(key, space, name),
                       msy_bytes(value, sizeof value), MSY_PUT_ANY);
     if (status == MESHSYNC_OK) {
         /* An empty name is stored as one zero byte, because values cannot be empty. */
         static const uint8_t none[1] = {0};
         status = msy_store_put(replica->txn, MSY_TABLE_NAMES,
-                               msy_key_collection_number(key, space->number, *number),
+                               msy_key_collection_number(key, space, number),
                                name.len == 0 ? msy_bytes(none, 1) : name, MSY_PUT_ANY);
     }
     return status;
+}
+
+/* Assigns a number to a collection. While a space has a hidden copy, both copies use the same
+ * numbers, so that handles stay valid across the swap. */
+static meshsync_status replica_new_collection(struct msy_replica *replica,
+                                              const struct msy_space_state *space,
+                                              meshsync_bytes name, uint32_t *number)
+{
+    const struct msy_space_state *hidden = replica->hidden;
+    const bool twins = hidden != NULL && !space->hidden && hidden->first == space->first;
+    meshsync_status status = twins ? msy_control_number(replica->txn, hidden->number, name, number)
+                                   : MESHSYNC_E_NOT_FOUND;
+    replica->numbers_dirty = true;
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        *number = replica->collection_next;
+        replica->collection_next += 1;
+        status =
+            twins ? replica_put_collection(replica, hidden->number, name, *number) : MESHSYNC_OK;
+    }
+    return status == MESHSYNC_OK ? replica_put_collection(replica, space->number, name, *number)
+                                 : status;
 }
 
 /* Gets the local number of a collection. Assigns a new number if `make` is set or the collection

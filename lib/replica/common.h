@@ -6,8 +6,12 @@
 
 #include "replica/machine.h"
 
-/* Finds a space by its first number or by the number of a copy. Returns NULL if there is none. */
+/* Finds a copy of a space by its own number, or returns NULL. A copy that was replaced counts as
+ * erased. */
 struct msy_space_state *msy_replica_space(struct msy_replica *replica, uint32_t number);
+/* Finds the current copy of the space that an event names. Returns NULL if there is none, or if the
+ * space is erased. */
+struct msy_space_state *msy_replica_current(struct msy_replica *replica, uint32_t number);
 void msy_replica_init_space(struct msy_replica *replica, const struct msy_space_row_descriptor *row,
                             uint32_t number, struct msy_space_state *space);
 meshsync_status msy_replica_add_space(struct msy_replica *replica,

@@ -3,7 +3,8 @@
  * Deletes all rows of a space after this node has left the space and erased its local copy. This
  * background deletion is called the sweep. The space disappears at once, but its rows are deleted
  * in batches, so that other commits can run in between. The list of erased spaces is stored, so the
- * deletion resumes after a crash.
+ * deletion resumes after a crash. Installing a signed snapshot deletes replaced copies, abandoned
+ * copies and staging areas in the same way.
  */
 #include "replica/drop_space.h"
 
@@ -79,6 +80,8 @@ meshsync_status msy_sweep_add(struct msy_replica *replica, uint32_t space)
     if (status == MESHSYNC_OK) {
         status = msy_store_del(replica->txn, MSY_TABLE_SPACES,
                                msy_key_space(key, space, MSY_SPACE_ROW_DESCRIPTOR));
+        status =
+            status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* It is not a visible copy. */
     }
     return status == MESHSYNC_OK && replica->sweep.space == 0 ? msy_sweep_next(replica) : status;
 }
@@ -168,7 +171,13 @@ meshsync_status msy_sweep_rows(struct msy_replica *replica, uint32_t rows)
 
 meshsync_status msy_sweep_tick(struct msy_replica *replica)
 {
-    meshsync_status status = msy_sweep_rows(replica, MSY_SWEEP_TICK_ROWS);
+    struct sweep_limit limit = {{sweep_enough}, MSY_SWEEP_TICK_ROWS};
+    return msy_sweep_background(replica, &limit.brake);
+}
+
+meshsync_status msy_sweep_background(struct msy_replica *replica, struct msy_replica_limiter *brake)
+{
+    meshsync_status status = msy_sweep_step(replica, brake);
     if (status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }

@@ -1,54 +1,461 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Installs signed snapshots. For now, every image is postponed. */
+/* Runs the job that installs staged images: starts it, advances it through its phases, and cleans
+ * up after a failure, a restart or the swap. */
 #include "replica/install.h"
 
+#include "log/space_copy.h"
+#include "replica/access_update.h"
+#include "replica/background.h"
 #include "replica/common.h"
+#include "replica/drop_space.h"
+#include "replica/install_job.h"
 
-meshsync_status msy_install_stage(struct msy_replica *replica, struct msy_space_state *space,
-                                  const struct msy_replica_event *event)
+enum {
+    /* The copy of a change takes up to this many times its size, with its leaves and indexes. */
+    INSTALL_SPACE_FACTOR = 3,
+    INSTALL_UNITS_PER_CHECK = 256, /* Units of work between two checks of the free space. */
+    INSTALL_CHECK_BYTES = 16 << 10 /* A larger change gets a check of its own. */
+};
+
+/* ---- Shared helpers ---- */
+
+meshsync_status msy_install_state(struct msy_replica *replica)
 {
-    struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_RECEIVED);
+    if (replica->install == NULL) {
+        replica->install = (struct msy_install *)msy_new(replica->alloc, sizeof *replica->install);
+    }
+    return replica->install != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+}
+
+uint32_t msy_install_number(struct msy_replica *replica)
+{
+    const uint32_t last = replica->spaces[replica->spaces_count - 1].number;
+    const uint32_t number = replica->space_next > last ? replica->space_next : last + 1;
+    replica->space_next = number + 1;
+    replica->numbers_dirty = true;
+    return number;
+}
+
+meshsync_status msy_install_sweep(struct msy_replica *replica, uint32_t number)
+{
+    replica->worked = true;
+    msy_store_use_reserve(replica->txn);
+    msy_background_request(replica, MSY_JOB_INSTALL);
+    return msy_sweep_add(replica, number);
+}
+
+meshsync_error *msy_install_alarm(struct msy_replica *replica, uint32_t space)
+{
+    struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_ALARM);
     if (effect == NULL) {
+        return NULL;
+    }
+    effect->space = space;
+    replica->stats.alarms += 1;
+    return &effect->error;
+}
+
+meshsync_status msy_install_problem(struct msy_install_job *job, enum msy_install_problem problem,
+                                    uint32_t culprit, const char *reason)
+{
+    if (job->problem == MSY_INSTALL_FINE) {
+        job->problem = problem;
+        job->culprit = culprit;
+        job->reason = reason;
+    }
+    return MESHSYNC_OK;
+}
+
+/* ---- Starting and ending ---- */
+
+static void install_free(struct msy_replica *replica)
+{
+    struct msy_install_job *job = replica->install != NULL ? replica->install->job : NULL;
+    if (job == NULL) {
+        return;
+    }
+    struct msy_buf *bufs[] = {&job->change.bytes,    &job->change.hashes, &job->change.dead,
+                              &job->change.previous, &job->row,           &job->merged};
+    if (replica->hidden != NULL) { /* After the swap, replica->spaces owns this state. */
+        msy_vector_fini(&job->copy.heads);
+        msy_vector_fini(&job->copy.heads_stored);
+        msy_authz_fini(replica, &job->copy);
+    }
+    for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
+        msy_buf_fini(bufs[i]);
+    }
+    for (uint32_t i = 0; i < job->images_count; i++) {
+        msy_buf_fini(&job->images[i].bytes);
+    }
+    msy_change_fini(&job->change.parsed);
+    msy_change_fini(&job->other);
+    msy_wipe(&job->copy.row, sizeof job->copy.row);
+    msy_free(replica->alloc, job->images, job->images_cap * sizeof *job->images);
+    msy_free(replica->alloc, job->stack, job->stack_cap * sizeof *job->stack);
+    msy_free(replica->alloc, job, sizeof *job);
+    replica->install->job = NULL;
+    replica->hidden = NULL;
+}
+
+/* Deletes the hidden copy of a space, if it has one. */
+static meshsync_status install_abandon(struct msy_replica *replica, uint32_t space)
+{
+    struct msy_install_note note;
+    meshsync_status status = MESHSYNC_OK;
+    if (replica->hidden != NULL && replica->install->job->old == space) {
+        /* Nothing of the copy may be written once its sweep has begun. */
+        status = msy_writeset_flush(&replica->set);
+        msy_writeset_begin(&replica->set, replica->txn);
+        msy_pending_drop_space(&replica->pending, replica->hidden->number);
+        install_free(replica);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_install_note_get(replica->txn, space, &note);
+    }
+    if (status != MESHSYNC_OK || note.hidden == 0) {
+        return status;
+    }
+    status = msy_install_sweep(replica, note.hidden);
+    note.hidden = 0;
+    return status == MESHSYNC_OK ? msy_install_note_put(replica->txn, space, &note) : status;
+}
+
+/* Gets the complete images of a space. Sets *due unless they all wait for a further one. */
+static meshsync_status install_complete(struct msy_replica *replica, uint32_t space,
+                                        struct msy_staging list[MSY_STAGING_IMAGES_MAX],
+                                        uint32_t *count, bool *due)
+{
+    uint32_t all = 0;
+    const meshsync_status status = msy_staging_list(replica->txn, space, list, &all);
+    *count = 0;
+    *due = false;
+    for (uint32_t i = 0; i < all; i++) {
+        if (list[i].state == MSY_STAGING_COMPLETE) {
+            *due = *due || !list[i].waits;
+            list[(*count)++] = list[i];
+        }
+    }
+    return status;
+}
+
+static meshsync_status install_start(struct msy_replica *replica, struct msy_space_state *old)
+{
+    struct msy_alloc *alloc = replica->alloc;
+    bool due = false;
+    struct msy_install_job *job = msy_install_state(replica) == MESHSYNC_OK
+                                      ? (struct msy_install_job *)msy_new(alloc, sizeof *job)
+                                      : NULL;
+    if (job == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    effect->id = event->id;
-    effect->space = space->number;
-    effect->staged = MSY_STAGED_LATER;
-    effect->lsn_last = 1000;
+    struct msy_buf *bufs[] = {&job->change.bytes,    &job->change.hashes, &job->change.dead,
+                              &job->change.previous, &job->row,           &job->merged};
+    for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
+        msy_buf_init(bufs[i], alloc, MSY_IMAGE_ROW_BYTES_MAX);
+    }
+    msy_change_init(&job->change.parsed, alloc);
+    msy_change_init(&job->other, alloc);
+    msy_replica_init_space(replica, &old->row, msy_install_number(replica), &job->copy);
+    job->copy.first = old->first;
+    job->copy.hidden = true;
+    job->replica = replica;
+    job->old = old->number;
+    job->lean = replica->install->lean == old->number;
+    replica->install->job = job;
+    replica->hidden = &job->copy;
+    return install_complete(replica, old->number, job->staged, &job->staged_count, &due);
+}
+
+/* Gives up the complete images of a space for now. See msy_staged_postpone(). */
+static meshsync_status install_postpone(struct msy_replica *replica, struct msy_space_state *space,
+                                        uint64_t missing_bytes)
+{
+    struct msy_staging list[MSY_STAGING_IMAGES_MAX];
+    uint32_t count = 0;
+    uint64_t delay_ms = 0;
+    bool due = false;
+    msy_store_use_reserve(replica->txn);
+    meshsync_status status = install_abandon(replica, space->number);
+    if (status == MESHSYNC_OK) {
+        status = install_complete(replica, space->number, list, &count, &due);
+    }
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        status = i == 0 ? msy_staged_postpone(replica, space, &list[i], missing_bytes, &delay_ms)
+                        : msy_staged_drop(replica, space->number, &list[i]);
+        if (status == MESHSYNC_OK) {
+            status =
+                msy_staged_report(replica, space->number, &list[i], MSY_STAGED_LATER, delay_ms);
+        }
+    }
+    return status;
+}
+
+/* Abandons the copy because of job->problem. The job starts again if images remain. */
+static meshsync_status install_fail(struct msy_install_job *job, struct msy_space_state *old)
+{
+    struct msy_replica *replica = job->replica;
+    const enum msy_install_problem problem = job->problem;
+    const char *reason = job->reason;
+    struct msy_staging culprit = job->staged[job->culprit];
+    enum msy_staged_result result = MSY_STAGED_REFUSED;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < job->staged_count && status == MESHSYNC_OK; i++) {
+        /* Only the culprit waits. The others may be installable without it. */
+        job->staged[i].waits =
+            problem == MSY_INSTALL_WAITS && (job->staged[i].waits || i == job->culprit);
+        job->staged[i].active_ms = replica->now_ms;
+        status = msy_staging_put(replica->txn, old->number, &job->staged[i]);
+    }
+    replica->install->lean = problem == MSY_INSTALL_LEAN ? old->number : replica->install->lean;
+    replica->install->review_ms = replica->now_ms;
+    status = status == MESHSYNC_OK ? install_abandon(replica, old->number) : status;
+    if (status != MESHSYNC_OK || problem != MSY_INSTALL_INVALID) {
+        return status;
+    }
+    replica->install->lean = 0;
+    status = msy_staged_refuse(replica, old, &culprit, reason, &result);
+    return status == MESHSYNC_OK ? msy_staged_report(replica, old->number, &culprit, result, 0)
+                                 : status;
+}
+
+/* ---- Advancing ---- */
+
+/* Does one unit of work. Returns E_END when the copy is ready for the swap. */
+static meshsync_status install_unit(struct msy_install_job *job)
+{
+    static meshsync_status (*const phases[])(struct msy_install_job *) = {
+        [MSY_INSTALL_ROWS] = msy_install_copy_rows,
+        [MSY_INSTALL_PINS] = msy_install_copy_pins,
+        [MSY_INSTALL_BODIES] = msy_install_queue_bodies,
+        [MSY_INSTALL_OLD] = msy_install_queue_old,
+        [MSY_INSTALL_COVERED] = msy_install_covered,
+        [MSY_INSTALL_SIGNERS] = msy_install_signers,
+        [MSY_INSTALL_REPLAY] = msy_install_replay,
+        [MSY_INSTALL_LATE] = msy_install_late,
+        [MSY_INSTALL_ACCESS] = msy_install_access,
+        [MSY_INSTALL_PROOFS] = msy_install_proofs,
+        [MSY_INSTALL_SWAP] = msy_install_replay};
+    if (job->change.stage != MSY_APPLY_IDLE) {
+        return msy_install_apply(job);
+    }
+    const meshsync_status status = phases[job->phase](job);
+    if (status != MESHSYNC_E_END || job->phase == MSY_INSTALL_SWAP) {
+        return status;
+    }
+    job->phase += 1;
+    job->item = 0;
+    job->from_len = 0;
     return MESHSYNC_OK;
+}
+
+/* Returns the free space that the rest of the copy lacks, or 0 while the next units still fit. */
+static uint64_t install_missing(const struct msy_install_job *job)
+{
+    const uint64_t now = job->change.stage != MSY_APPLY_IDLE ? job->change.bytes.len : 0;
+    const uint64_t rest =
+        job->needed_bytes > job->applied_bytes + now ? job->needed_bytes - job->applied_bytes : now;
+    return msy_staged_missing(job->replica, INSTALL_SPACE_FACTOR * now) > 0
+               ? msy_staged_missing(job->replica, INSTALL_SPACE_FACTOR * rest)
+               : 0;
+}
+
+/* Returns the LSN up to which this step must replay, whatever its limiter says. Otherwise commits
+ * that arrive faster than the steps replay them would prevent the swap. */
+static uint64_t install_quota(struct msy_install_job *job)
+{
+    const uint64_t last = job->replica->lsn_last;
+    const bool follows =
+        job->phase == MSY_INSTALL_SWAP || (job->phase == MSY_INSTALL_REPLAY && job->item > 0);
+    /* Each new record is replayed as another one, which must then be passed as well. */
+    return follows && job->seen_lsn != 0 ? job->queued_lsn + 2 * (last - job->seen_lsn) + 1 : 0;
+}
+
+static meshsync_status install_advance(struct msy_install_job *job,
+                                       struct msy_replica_limiter *limiter, uint64_t *missing)
+{
+    const uint64_t quota = install_quota(job);
+    meshsync_status status = MESHSYNC_OK;
+    bool enough = false;
+    for (uint32_t units = 0; status == MESHSYNC_OK && job->problem == 0 && !enough; units++) {
+        const bool large =
+            job->change.stage == MSY_APPLY_LOADED && job->change.bytes.len > INSTALL_CHECK_BYTES;
+        *missing = large || units % INSTALL_UNITS_PER_CHECK == 0 ? install_missing(job) : 0;
+        if (*missing > 0) {
+            return MESHSYNC_OK;
+        }
+        status = install_unit(job);
+        const bool owes = job->queued_lsn < quota && job->queued_lsn < job->replica->lsn_last;
+        enough = limiter != NULL && limiter->enough(limiter) && !owes;
+    }
+    job->seen_lsn = job->replica->lsn_last;
+    return status;
+}
+
+static meshsync_status install_step(struct msy_replica *replica,
+                                    struct msy_replica_limiter *limiter)
+{
+    struct msy_install_job *job = replica->install->job;
+    struct msy_space_state *old = msy_replica_space(replica, job->old);
+    uint64_t missing = 0;
+    replica->worked = true;
+    meshsync_status status = MESHSYNC_OK;
+    if (job->images_count == 0) {
+        missing = install_missing(job);
+        status = missing == 0 ? msy_install_begin(job) : MESHSYNC_OK;
+    }
+    if (status == MESHSYNC_OK && missing == 0) {
+        status = install_advance(job, limiter, &missing);
+    }
+    if (status == MESHSYNC_E_END) {
+        status = msy_install_swap(job); /* If it fails, the whole batch must fail. */
+        if (status != MESHSYNC_OK || job->problem == 0) {
+            replica->install->lean = 0;
+            install_free(replica);
+            return status;
+        }
+    }
+    if (missing > 0 || status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_NOT_FOUND) {
+        return install_postpone(replica, old, missing);
+    }
+    return status == MESHSYNC_OK && job->problem != 0 ? install_fail(job, old) : status;
+}
+
+/* Finds a space with images to install, or with a hidden copy from before a restart. */
+static meshsync_status install_find(struct msy_replica *replica, struct msy_space_state **found,
+                                    bool *leftover)
+{
+    struct msy_staging list[MSY_STAGING_IMAGES_MAX];
+    struct msy_install_note note;
+    uint32_t count = 0;
+    bool due = false;
+    *found = NULL;
+    for (uint32_t i = 0; i < replica->spaces_count && *found == NULL; i++) {
+        struct msy_space_state *space = &replica->spaces[i];
+        meshsync_status status = msy_install_note_get(replica->txn, space->number, &note);
+        if (status == MESHSYNC_OK) {
+            status = install_complete(replica, space->number, list, &count, &due);
+        }
+        if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_CORRUPT) {
+            return status;
+        }
+        *leftover = note.hidden != 0;
+        *found = status == MESHSYNC_OK && !space->erased && (due || *leftover) ? space : NULL;
+    }
+    return MESHSYNC_OK;
+}
+
+/* Estimates the free space that was missing when a step ran out of it. */
+static uint64_t install_lacking(struct msy_replica *replica, uint32_t space)
+{
+    struct msy_staging list[MSY_STAGING_IMAGES_MAX];
+    uint32_t count = 0;
+    uint64_t bytes = 1;
+    bool due = false;
+    (void)install_complete(replica, space, list, &count, &due);
+    for (uint32_t i = 0; i < count; i++) {
+        bytes += list[i].bytes;
+    }
+    const uint64_t missing = msy_staged_missing(replica, INSTALL_SPACE_FACTOR * bytes);
+    return missing > 0 ? missing : bytes;
+}
+
+static bool install_never(struct msy_replica_limiter *limiter)
+{
+    (void)limiter;
+    return false;
 }
 
 meshsync_status msy_install_work(struct msy_replica *replica, const struct msy_replica_event *event,
                                  bool *more)
 {
-    (void)replica;
-    (void)event;
-    *more = false;
-    return MESHSYNC_OK;
+    struct msy_replica_limiter never = {install_never};
+    struct msy_space_state *space = NULL;
+    bool leftover = false;
+    *more = true;
+    if (replica->hidden != NULL) {
+        return install_step(replica, event->limiter);
+    }
+    meshsync_status status = install_find(replica, &space, &leftover);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (space != NULL &&
+        (event->failed == MESHSYNC_E_DISK_FULL || event->failed == MESHSYNC_E_STORE_FULL)) {
+        return install_postpone(replica, space, install_lacking(replica, space->number));
+    }
+    if (space != NULL && leftover) {
+        return install_abandon(replica, space->number);
+    }
+    if (replica->sweep.space != 0) { /* First free the space that the next copy needs. */
+        msy_store_use_reserve(replica->txn);
+        return msy_sweep_background(replica, event->limiter != NULL ? event->limiter : &never);
+    }
+    *more = space != NULL;
+    status = space != NULL ? install_start(replica, space) : MESHSYNC_OK;
+    return status == MESHSYNC_OK && space != NULL ? install_step(replica, event->limiter) : status;
 }
 
-meshsync_status msy_install_open(struct msy_replica *replica)
-{
-    (void)replica;
-    return MESHSYNC_OK;
-}
+/* ---- Other events ---- */
 
-void msy_install_close(struct msy_replica *replica)
+meshsync_status msy_install_drop_kept(struct msy_replica *replica, struct msy_space_state *space)
 {
-    (void)replica;
-}
-
-meshsync_status msy_install_tick(struct msy_replica *replica)
-{
-    (void)replica;
-    return MESHSYNC_OK;
+    struct msy_install_note note;
+    meshsync_status status = msy_install_note_get(replica->txn, space->number, &note);
+    if (status != MESHSYNC_OK || note.kept == 0) {
+        return status;
+    }
+    status = msy_install_sweep(replica, note.kept);
+    note.kept = 0;
+    return status == MESHSYNC_OK ? msy_install_note_put(replica->txn, space->number, &note)
+                                 : status;
 }
 
 meshsync_status msy_install_leave(struct msy_replica *replica, struct msy_space_state *space,
                                   bool erase)
 {
-    (void)replica;
-    (void)space;
-    (void)erase;
-    return MESHSYNC_OK;
+    struct msy_staging list[MSY_STAGING_IMAGES_MAX];
+    uint32_t count = 0;
+    meshsync_status status = install_abandon(replica, space->number);
+    if (status == MESHSYNC_OK) {
+        status = msy_staging_list(replica->txn, space->number, list, &count);
+    }
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        status = msy_staged_drop(replica, space->number, &list[i]);
+        if (status == MESHSYNC_OK) {
+            status = msy_staged_report(replica, space->number, &list[i], MSY_STAGED_RESUME, 0);
+        }
+    }
+    if (status == MESHSYNC_OK && erase) {
+        status = msy_install_drop_kept(replica, space);
+    }
+    status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Leaving must work. */
+    return status == MESHSYNC_OK && erase ? msy_space_unmap(replica->txn, space->first) : status;
+}
+
+meshsync_status msy_install_open(struct msy_replica *replica)
+{
+    struct msy_staging list[MSY_STAGING_IMAGES_MAX];
+    struct msy_space_state *space = NULL;
+    uint32_t count = 0;
+    bool leftover = false;
+    meshsync_status status = install_find(replica, &space, &leftover);
+    if (space != NULL || replica->sweep.space != 0) {
+        msy_background_request(replica, MSY_JOB_INSTALL);
+    }
+    for (uint32_t i = 0; i < replica->spaces_count && count == 0 && status == MESHSYNC_OK; i++) {
+        status = msy_staging_list(replica->txn, replica->spaces[i].number, list, &count);
+        status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+    }
+    if (status == MESHSYNC_OK && count > 0 &&
+        (status = msy_install_state(replica)) == MESHSYNC_OK) {
+        replica->install->review_ms = 1;
+    }
+    return status;
+}
+
+void msy_install_close(struct msy_replica *replica)
+{
+    install_free(replica);
+    msy_free(replica->alloc, replica->install, sizeof *replica->install);
+    replica->install = NULL;
 }

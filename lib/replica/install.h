@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Installs signed snapshots that this node cannot compute from its own changes. */
+/*
+ * Installs signed snapshots that this node cannot compute from its own changes
+ * (docs/internals/installing.md). IMAGE events store an image in a staging area. A background job
+ * then builds a hidden copy of the space from the staged images and the current copy, checks it,
+ * and swaps it in. Until the swap, everything else uses the current copy.
+ */
 #ifndef MSY_REPLICA_INSTALL_H
 #define MSY_REPLICA_INSTALL_H
 
@@ -17,6 +22,8 @@ meshsync_status msy_install_tick(struct msy_replica *replica);
  * was kept for export, and the mapping of the space's first number. */
 meshsync_status msy_install_leave(struct msy_replica *replica, struct msy_space_state *space,
                                   bool erase);
+/* Deletes the copy of a space that was kept for export, if there is one. */
+meshsync_status msy_install_drop_kept(struct msy_replica *replica, struct msy_space_state *space);
 /* Requests the job if the store shows unfinished work. Writes nothing. */
 meshsync_status msy_install_open(struct msy_replica *replica);
 void msy_install_close(struct msy_replica *replica);

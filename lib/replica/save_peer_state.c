@@ -13,7 +13,8 @@ enum { PEERS_ROWS_MAX = 16384 };
 
 void msy_replica_save_peer(struct msy_replica *replica, const struct msy_replica_event *event)
 {
-    struct msy_peer_row note = {.space = event->space};
+    const struct msy_space_state *space = msy_replica_current(replica, event->space);
+    struct msy_peer_row note = {.space = space != NULL ? space->number : event->space};
     uint32_t at = 0;
     if (event->bytes.len <= sizeof note.device ||
         event->bytes.len > sizeof note.device + sizeof note.value) {

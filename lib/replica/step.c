@@ -232,6 +232,9 @@ static meshsync_status replica_tick(struct msy_replica *replica)
     msy_lease_expire(replica);
     meshsync_status status = msy_sweep_tick(replica);
     if (status == MESHSYNC_OK) {
+        status = msy_install_tick(replica);
+    }
+    if (status == MESHSYNC_OK) {
         status = msy_clock_recover_tick(replica);
     }
     if (status == MESHSYNC_OK) {
@@ -252,12 +255,32 @@ static meshsync_status replica_sweep(struct msy_replica *replica,
                                  : status;
 }
 
+/* `space` may be NULL. */
+static meshsync_status replica_leave(struct msy_replica *replica, struct msy_space_state *space,
+                                     const struct msy_replica_event *event)
+{
+    struct msy_replica_event named = *event;
+    named.space = space != NULL ? space->number : 0;
+    const meshsync_status status =
+        space != NULL ? msy_install_leave(replica, space, event->erase != 0) : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? msy_spaces_leave(replica, &named) : status;
+}
+
+/* A copy that is about to be replaced is not compacted, because the new one is built from it. */
+static meshsync_status replica_compact(struct msy_replica *replica, struct msy_space_state *space,
+                                       const struct msy_replica_event *event)
+{
+    return replica->hidden != NULL && replica->hidden->first == space->first
+               ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, 0, NULL, NULL)
+               : msy_compaction(replica, space, event);
+}
+
 static meshsync_status replica_event(struct msy_replica *replica,
                                      const struct msy_replica_event *events, uint32_t count,
                                      uint32_t *taken)
 {
-    struct msy_space_state *space = msy_replica_space(replica, events[0].space);
-    bool open = space != NULL && !space->erased;
+    struct msy_space_state *space = msy_replica_current(replica, events[0].space);
+    bool open = space != NULL;
     *taken = 1;
     if (replica_clock_off(replica, &events[0])) {
         return replica_refuse_clock(replica, &events[0]);
@@ -272,7 +295,7 @@ static meshsync_status replica_event(struct msy_replica *replica,
                                         : replica_no_space(replica, events, 1);
     case MSY_REPLICA_CREATE: return msy_spaces_create(replica, &events[0]);
     case MSY_REPLICA_JOIN: return msy_spaces_join(replica, &events[0]);
-    case MSY_REPLICA_LEAVE: return msy_spaces_leave(replica, &events[0]);
+    case MSY_REPLICA_LEAVE: return replica_leave(replica, space, &events[0]);
     case MSY_REPLICA_TICK: return replica_tick(replica);
     case MSY_REPLICA_SAVE_PEER: msy_replica_save_peer(replica, &events[0]); return MESHSYNC_OK;
     case MSY_REPLICA_REFUSAL:
@@ -294,7 +317,7 @@ static meshsync_status replica_event(struct msy_replica *replica,
         return open ? msy_erasure_event(replica, space, &events[0])
                     : replica_no_space(replica, events, 1);
     case MSY_REPLICA_COMPACT:
-        return open && !space->row.left ? msy_compaction(replica, space, &events[0])
+        return open && !space->row.left ? replica_compact(replica, space, &events[0])
                                         : replica_no_space(replica, events, 1);
     }
     return MESHSYNC_E_INTERNAL;

@@ -1,0 +1,219 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The job that builds a hidden copy, shared by the install_*.c files. It runs these phases in
+ * order, in units of work that take well under a millisecond for ordinary changes:
+ *
+ *   ROWS -> PINS -> BODIES -> OLD -> COVERED -> SIGNERS -> REPLAY -> LATE -> ACCESS -> PROOFS -> SWAP
+ *
+ * Its progress is not stored. After a restart the hidden copy is deleted, and is built again from
+ * the staged images.
+ */
+#ifndef MSY_REPLICA_INSTALL_JOB_H
+#define MSY_REPLICA_INSTALL_JOB_H
+
+#include "log/pins.h"
+#include "log/staging.h"
+#include "replica/machine.h"
+
+enum msy_install_phase {
+    MSY_INSTALL_ROWS = 0, /* Copy collection numbers, floors and the peers' rows. */
+    MSY_INSTALL_PINS,     /* Copy the pins of the staged and the held images. */
+    MSY_INSTALL_BODIES,   /* Queue the staged changes. */
+    MSY_INSTALL_OLD,      /* Queue the changes of the current copy. */
+    MSY_INSTALL_COVERED,  /* Apply the changes that a staged image covers. */
+    MSY_INSTALL_SIGNERS,  /* Check the cuts and the signers' rights. */
+    MSY_INSTALL_REPLAY,   /* Apply the other changes of the current copy. */
+    MSY_INSTALL_LATE,     /* Receive the staged changes that no image covers. */
+    MSY_INSTALL_ACCESS,   /* Hold the snapshots and evaluate permissions. */
+    MSY_INSTALL_PROOFS,   /* Check what could not be checked when a change was applied. */
+    MSY_INSTALL_SWAP      /* Apply the latest commits, and swap in the same transaction. */
+};
+
+/* The queues of the job, which are rows of the hidden copy: be32 space, u8
+ * MSY_NAME_ROW_INSTALL_TASK, u8 queue, be64 order, a change as in msy_tip_pack(). */
+enum msy_install_queue {
+    MSY_QUEUE_WANTED = 1,   /* Order 0 -> be64 LSN in the current copy, or 0. Not applied yet. */
+    MSY_QUEUE_COVERED = 2,  /* The same changes, by timestamp. */
+    MSY_QUEUE_REPLAY = 3,   /* By LSN in the current copy. */
+    MSY_QUEUE_LATE = 4,     /* By timestamp. */
+    MSY_QUEUE_UNSIGNED = 5, /* Order 0. A successor must authenticate the change. */
+    MSY_QUEUE_REDACTED = 6  /* By op index -> key of the leaf. A change must supersede the op. */
+};
+
+/* Why the job cannot go on. */
+enum msy_install_problem {
+    MSY_INSTALL_FINE = 0,
+    MSY_INSTALL_INVALID, /* The image `culprit` is not valid. */
+    MSY_INSTALL_LEAN,    /* History outside the images contradicts them. Start again without it. */
+    MSY_INSTALL_WAITS,   /* The image `culprit` has a redacted live op without its erasure. */
+    MSY_INSTALL_STALE    /* The current copy holds other snapshots now. Start again. */
+};
+
+/* An image of the hidden copy. Its slot there is its index plus 1. */
+struct msy_install_image {
+    struct msy_pins from; /* Where its pins come from; `txn` is not valid. */
+    enum msy_slot_kind kind;
+    struct msy_buf bytes; /* The encoded certificate. */
+    struct msy_cert cert;
+};
+
+/* The change that is being applied. */
+struct msy_install_change {
+    enum { MSY_APPLY_IDLE = 0, MSY_APPLY_LOADED, MSY_APPLY_OPS, MSY_APPLY_RECORD } stage;
+    struct msy_tip tip;
+    struct msy_buf bytes;
+    struct msy_change parsed; /* Dead ops are turned into MSY_OP_ERASE here. */
+    struct msy_buf hashes;
+    struct msy_buf dead;     /* A bit for each op that gets a dead mark. */
+    struct msy_buf previous; /* This change's part of replica->previous, between steps. */
+    uint64_t old_lsn;        /* In the current copy, or 0. */
+    uint32_t old_flags;
+    uint32_t source; /* Index of a staged image that supplied ops, or UINT32_MAX. */
+    uint64_t lsn;
+    uint32_t next; /* The next op to apply. */
+    bool optional; /* True if a staged image covers it, and no image pins it. */
+    bool inner;    /* True if an image covers one of its successors. */
+    bool excluded;
+};
+
+struct msy_install_job {
+    struct msy_replica *replica;
+    struct msy_space_state copy; /* replica->hidden points here. */
+    uint32_t old;                /* Number of the current copy. */
+    enum msy_install_phase phase;
+    uint32_t item;                       /* The table or image that the phase has reached. */
+    uint8_t from[MSY_KEY_BYTES_MAX + 1]; /* The next key of that table or image. */
+    size_t from_len;
+    struct msy_staging staged[MSY_STAGING_IMAGES_MAX]; /* The first images are these. */
+    uint32_t staged_count;
+    struct msy_install_image *images;
+    uint32_t images_count, images_cap;
+    uint8_t held[MSY_CERT_ID_BYTES]; /* Identifies the set of slots that the current copy held. */
+    uint64_t queued_lsn;             /* Later records of the current copy are not in a queue. */
+    uint64_t seen_lsn;               /* The end of the log after the last step. */
+    uint64_t needed_bytes;           /* Estimated size of the finished copy. */
+    uint64_t applied_bytes;
+    bool lean;   /* True to leave out the covered changes that no image pins. */
+    bool legacy; /* True if the current copy has stubs that no image covers. */
+    bool forced; /* True if a staged snapshot was signed with MSY_CERT_FORCED. */
+    bool lost;   /* True if changes of the current copy contradict the images, and were left out. */
+    enum msy_install_problem problem;
+    uint32_t culprit;
+    const char *reason;    /* For MSY_INSTALL_INVALID. */
+    struct msy_tip *stack; /* Changes that wait for their causes. */
+    uint32_t stack_count, stack_cap;
+    uint64_t wanted_count;
+    struct msy_install_change change;
+    struct msy_change other; /* A second form of the same change. */
+    struct msy_buf row;      /* A value that was copied out of the store. */
+    struct msy_buf merged;
+};
+
+struct msy_install {
+    struct msy_install_job *job; /* Owned; NULL if no copy is being built. */
+    uint64_t review_ms;          /* Time of the next review of staged images, or 0 if none exist. */
+    uint32_t lean;               /* Number of a copy whose next job must set `lean`, or 0. */
+};
+
+static inline struct msy_pins msy_install_pins(const struct msy_install_job *job, uint32_t image)
+{
+    return (struct msy_pins){job->replica->txn, job->copy.number, image + 1};
+}
+
+/* Records a problem, unless there is one already. Returns MESHSYNC_OK. */
+meshsync_status msy_install_problem(struct msy_install_job *job, enum msy_install_problem problem,
+                                    uint32_t culprit, const char *reason);
+
+/* ---- install.c ---- */
+
+/* Creates replica->install if necessary. */
+meshsync_status msy_install_state(struct msy_replica *replica);
+/* Assigns a local space number. */
+uint32_t msy_install_number(struct msy_replica *replica);
+/* Queues all rows under a number for deletion. */
+meshsync_status msy_install_sweep(struct msy_replica *replica, uint32_t number);
+/* Raises an alarm and returns its error, which the caller fills in. NULL if out of memory. */
+meshsync_error *msy_install_alarm(struct msy_replica *replica, uint32_t space);
+
+/* ---- install_stage.c ---- */
+
+enum { MSY_STAGED_KEY_BYTES = 5 + MSY_CERT_TIP_BYTES };
+meshsync_bytes msy_staged_key(uint8_t key[MSY_STAGED_KEY_BYTES], uint32_t area,
+                              const struct msy_tip *tip);
+/* Deletes a staged image, and sets its state to NONE. */
+meshsync_status msy_staged_drop(struct msy_replica *replica, uint32_t space,
+                                struct msy_staging *staging);
+/* Deletes an image that is not valid, and raises an alarm. Sets *result to REFUSED, or to RESUME if
+ * several peers sent it. */
+meshsync_status msy_staged_refuse(struct msy_replica *replica, const struct msy_space_state *space,
+                                  struct msy_staging *staging, const char *reason,
+                                  enum msy_staged_result *result);
+/* Deletes an image that cannot be installed now, and raises an alarm. The cause is a lack of
+ * `missing_bytes`, or damage if that is 0. Sets *delay_ms to the time until the next attempt. */
+meshsync_status msy_staged_postpone(struct msy_replica *replica,
+                                    const struct msy_space_state *space,
+                                    struct msy_staging *staging, uint64_t missing_bytes,
+                                    uint64_t *delay_ms);
+/* Emits a STAGED effect. */
+meshsync_status msy_staged_report(struct msy_replica *replica, uint32_t space,
+                                  const struct msy_staging *staging, enum msy_staged_result result,
+                                  uint64_t delay_ms);
+/* Returns how many bytes are missing for writing `bytes` without the reserve, or 0. */
+uint64_t msy_staged_missing(struct msy_replica *replica, uint64_t bytes);
+
+/* ---- install_plan.c ---- */
+
+struct msy_install_task {
+    enum msy_install_queue queue;
+    uint64_t order;
+    struct msy_tip tip; /* With 8 bytes of its hash. */
+};
+meshsync_status msy_task_put(struct msy_install_job *job, const struct msy_install_task *task,
+                             meshsync_bytes value);
+meshsync_status msy_task_get(struct msy_install_job *job, const struct msy_install_task *task,
+                             meshsync_bytes *value);
+meshsync_status msy_task_del(struct msy_install_job *job, const struct msy_install_task *task);
+/* Removes the first task of a queue, and copies its value to job->row. E_END if there is none. */
+meshsync_status msy_task_take(struct msy_install_job *job, enum msy_install_queue queue,
+                              struct msy_install_task *task);
+/* Sets *covers if one of the first `count` images is a snapshot that covers the change. */
+meshsync_status msy_install_covers(const struct msy_install_job *job, uint32_t count,
+                                   const struct msy_tip *tip, bool *covers);
+/* Gets the highest sequence number that the EPOCH rows of the first `count` images give. */
+meshsync_status msy_install_epoch_end(const struct msy_install_job *job, uint32_t count,
+                                      const struct msy_actor *actor, uint64_t *seq);
+/* Gets the actor, sequence number and hash of a record of the current copy. */
+meshsync_status msy_install_record_tip(struct msy_install_job *job, const struct msy_record *record,
+                                       struct msy_tip *tip);
+/* Computes the value of job->held. */
+meshsync_status msy_install_held(struct msy_install_job *job, uint8_t held[MSY_CERT_ID_BYTES]);
+/* Chooses the images, and creates the hidden copy. */
+meshsync_status msy_install_begin(struct msy_install_job *job);
+
+/* Each of the following functions does one unit of work of its phase, and returns E_END once the
+ * phase is complete. */
+meshsync_status msy_install_copy_rows(struct msy_install_job *job);
+meshsync_status msy_install_copy_pins(struct msy_install_job *job);
+meshsync_status msy_install_queue_bodies(struct msy_install_job *job);
+meshsync_status msy_install_queue_old(struct msy_install_job *job);
+
+/* ---- install_replay.c ---- */
+
+meshsync_status msy_install_covered(struct msy_install_job *job);
+meshsync_status msy_install_replay(struct msy_install_job *job);
+meshsync_status msy_install_late(struct msy_install_job *job);
+
+/* ---- install_swap.c ---- */
+
+meshsync_status msy_install_signers(struct msy_install_job *job);
+meshsync_status msy_install_access(struct msy_install_job *job);
+meshsync_status msy_install_proofs(struct msy_install_job *job);
+/* Makes the hidden copy the current one. It must have all changes of the current copy. */
+meshsync_status msy_install_swap(struct msy_install_job *job);
+
+/* ---- install_apply.c ---- */
+
+/* Does one unit of work on job->change, whose stage must not be IDLE. */
+meshsync_status msy_install_apply(struct msy_install_job *job);
+
+#endif
