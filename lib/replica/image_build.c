@@ -162,13 +162,14 @@ static meshsync_status build_queue_bases(struct msy_image_job *job)
 
 /* ---- After the visits ---- */
 
-/* An install does not keep causal order among the changes of an image. A reinstated CLEAR op may
- * thus have been visited after its targets, so all rows are visited again. */
+/* Visits all rows again if some may have been written too early: before dead marks came into use,
+ * or before a reinstated CLEAR op, because an install does not keep an image in causal order. */
 static meshsync_status build_queue_again(struct msy_image_job *job)
 {
     job->now.visit.order = 0;
-    return job->now.reinstated ? build_queue_row(job, &job->pins, MSY_IMAGE_SECOND_ROUND)
-                               : MESHSYNC_E_END;
+    return job->now.reinstated || job->now.marks_end > 0
+               ? build_queue_row(job, &job->pins, MSY_IMAGE_SECOND_ROUND)
+               : MESHSYNC_E_END;
 }
 
 static meshsync_status build_delete_scratch(struct msy_image_job *job)

@@ -203,6 +203,7 @@ static meshsync_status visit_open_body(struct msy_image_job *job, const struct m
         return visit_corrupt(job);
     }
     visit->stage = MSY_IMAGE_REFS;
+    visit->trimmed = !msy_record_full(record);
     visit->record_bytes = record->change.len;
     visit->at = (size_t)(cursor.at - record->change.data);
     visit->next = 0;
@@ -451,6 +452,7 @@ static meshsync_status visit_begin(struct msy_image_job *job, bool killed)
     visit->tip.seq = job->header.seq;
     memcpy(visit->tip.hash, record.hash, sizeof visit->tip.hash);
     visit->partial = msy_record_lacks_ops(&record);
+    visit->trimmed = !msy_record_full(&record);
     job->live_len = 0;
     status = visit_on_branch(job, &visit->tip, &visit->on_branch);
     if (status == MESHSYNC_OK) {
@@ -504,35 +506,35 @@ static meshsync_status visit_continue(struct msy_image_job *job)
     return visit_read(job, &record);
 }
 
-/* Applies the dead marks of the visited change. */
+/* Applies the dead marks of the visited change. A redacted op is marked too, although it is live at
+ * a cut that lacks the erasure. */
 static meshsync_status visit_marks(struct msy_image_job *job)
 {
     const struct msy_image_visit *visit = &job->now.visit;
+    const bool doubtful = visit->trimmed && job->now.erasure_outside;
     uint8_t bits[MSY_DEAD_PART_BYTES] = {0};
-    struct msy_record record;
-    uint8_t lost = 0;
     meshsync_status status = MESHSYNC_OK;
+    if (doubtful && visit->lsn >= job->now.marks_end) {
+        return MESHSYNC_OK;
+    }
     for (size_t i = 0; i < job->live_len && status == MESHSYNC_OK; i++) {
         if (i % sizeof bits == 0) {
             status = msy_history_dead_part(job->pins.txn, job->pins.space, visit->lsn,
                                            (uint32_t)(i / sizeof bits), bits);
         }
-        lost |= job->live[i] & bits[i % sizeof bits];
+        if (doubtful && (job->live[i] & bits[i % sizeof bits]) != 0) {
+            return MESHSYNC_E_FORGOTTEN;
+        }
         job->live[i] &= (uint8_t)~bits[i % sizeof bits];
     }
-    if (status != MESHSYNC_OK || lost == 0 || !job->now.erasure_outside) {
-        return status;
-    }
-    /* A redacted op is marked too, even if it is live at the cut. */
-    status = msy_history_record_raw(job->pins.txn, visit->lsn, &record);
-    return status == MESHSYNC_OK && !msy_record_full(&record) ? MESHSYNC_E_FORGOTTEN : status;
+    return status;
 }
 
 static meshsync_status visit_finish(struct msy_image_job *job)
 {
     uint8_t key[MSY_IMAGE_KEY_BYTES_MAX];
     struct msy_image_visit *visit = &job->now.visit;
-    const meshsync_status status = visit->lsn < job->now.marks_end ? visit_marks(job) : MESHSYNC_OK;
+    const meshsync_status status = job->now.marks_end > 0 ? visit_marks(job) : MESHSYNC_OK;
     visit->stage = MSY_IMAGE_IDLE;
     while (job->live_len > 0 && job->live[job->live_len - 1] == 0) {
         job->live_len -= 1;

@@ -59,6 +59,7 @@ struct msy_image_visit {
     uint32_t flags;      /* Of its row. */
     size_t record_bytes; /* If this changes, an erasure has rewritten the record. */
     bool partial;        /* Some ops were dropped. */
+    bool trimmed;        /* Some ops were dropped or redacted. */
     bool on_branch;      /* It follows a fork within the cut. */
     bool covered;        /* A base covers it. */
     bool sealed;         /* A base seals it. */
@@ -112,7 +113,7 @@ struct msy_image_job {
         bool clears;          /* CLEAR rows exist. */
         bool reinstated;      /* A CLEAR op that a base excluded has taken effect. */
         bool guessed;
-        uint64_t marks_end;   /* Dead marks apply to the changes before this LSN. */
+        uint64_t marks_end;   /* If dead marks are used, the end of their causes in the log. */
         bool erasure_outside; /* An erasure outside the cut may have left dead marks. */
         struct msy_image_visit visit;
         struct msy_image_actor actors[MSY_IMAGE_ACTORS_CACHED];
