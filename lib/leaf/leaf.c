@@ -7,8 +7,10 @@
 
 #include "base/dynamic_array.h"
 #include "base/error.h"
+#include "leaf/folded.h"
 
-enum { LEAF_VERSION = 1, LEAF_COUNTER = 0x80, LEAF_VERSION_MASK = 0x0f, LEAF_CRC_BYTES = 4 };
+enum { LEAF_VERSION = 1, LEAF_VERSION_MASK = 0x0f, LEAF_CRC_BYTES = 4 };
+enum { LEAF_COUNTER = 0x80, LEAF_FOLDED = 0x40 };
 
 void msy_leaf_init(struct msy_leaf *leaf, struct msy_alloc *alloc)
 {
@@ -20,6 +22,7 @@ void msy_leaf_fini(struct msy_leaf *leaf)
 {
     msy_free(leaf->alloc, leaf->entries, leaf->entries_cap * sizeof *leaf->entries);
     msy_free(leaf->alloc, leaf->resets, leaf->resets_cap * sizeof *leaf->resets);
+    msy_folded_free(leaf);
     msy_leaf_init(leaf, leaf->alloc);
 }
 
@@ -31,6 +34,9 @@ void msy_leaf_reset(struct msy_leaf *leaf)
     leaf->plus = 0;
     leaf->minus = 0;
     leaf->has_counter = false;
+    if (leaf->folded != NULL) {
+        msy_folded_clear(leaf);
+    }
 }
 
 static meshsync_status leaf_reserve_entries(struct msy_leaf *leaf, uint32_t count)
@@ -197,8 +203,11 @@ meshsync_status msy_leaf_read(struct msy_leaf *leaf, meshsync_bytes key, meshsyn
     }
     meshsync_status status = leaf_read_entries(leaf, &cursor);
     leaf->has_counter = (head & LEAF_COUNTER) != 0;
-    if (status == MESHSYNC_OK && leaf->has_counter) {
+    if (status == MESHSYNC_OK && (head & (LEAF_COUNTER | LEAF_FOLDED)) != 0) {
         status = leaf_read_counter(leaf, &cursor);
+    }
+    if (status == MESHSYNC_OK && (head & LEAF_FOLDED) != 0) {
+        status = msy_folded_read(leaf, &cursor);
     }
     if (status == MESHSYNC_OK && msy_cursor_left(&cursor) != 0) {
         status = MESHSYNC_E_STORE_CORRUPT;
@@ -246,16 +255,21 @@ static void leaf_write_counter(const struct msy_leaf *leaf, struct msy_buf *out)
 
 meshsync_status msy_leaf_write(const struct msy_leaf *leaf, meshsync_bytes key, struct msy_buf *out)
 {
+    const bool folded = msy_leaf_is_folded(leaf);
     size_t start = msy_buf_begin(out);
     (void)msy_buf_append_be32(out, 0);
-    (void)msy_buf_append_u8(out, (uint8_t)(LEAF_VERSION | (leaf->has_counter ? LEAF_COUNTER : 0)));
+    (void)msy_buf_append_u8(out, (uint8_t)(LEAF_VERSION | (leaf->has_counter ? LEAF_COUNTER : 0) |
+                                           (folded ? LEAF_FOLDED : 0)));
     (void)msy_buf_append_varint(out, leaf->last_lsn);
     (void)msy_buf_append_varint(out, leaf->entries_count);
     for (uint32_t i = 0; i < leaf->entries_count; i++) {
         leaf_write_entry(&leaf->entries[i], out);
     }
-    if (leaf->has_counter) {
+    if (leaf->has_counter || folded) {
         leaf_write_counter(leaf, out);
+    }
+    if (folded) {
+        msy_folded_write(leaf->folded, out);
     }
     meshsync_status status = msy_buf_end(out, start);
     if (status != MESHSYNC_OK) {

@@ -37,6 +37,8 @@ struct msy_leaf_reset {
     uint64_t minus;
 };
 
+struct msy_folded;
+
 struct msy_leaf {
     uint64_t last_lsn;              /* LSN of the last change that wrote the path, or 0 if there is
                                        none. */
@@ -46,6 +48,7 @@ struct msy_leaf {
     uint32_t resets_count, resets_cap;
     uint64_t plus, minus; /* Sums of the positive and of the negative increments, modulo 2^64. */
     bool has_counter;
+    struct msy_folded *folded; /* Owned, or NULL. See leaf/folded.h. */
     struct msy_alloc *alloc;
 };
 

@@ -149,6 +149,9 @@ meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
 
 /* Forks (lookup_forks.c). In a store without forks, these functions add only one comparison. */
 
+/* Sets *forked if the actor has two changes with the same sequence number. */
+meshsync_status msy_history_has_forked(struct msy_store_txn *txn, uint32_t space,
+                                       const struct msy_actor *actor, bool *forked);
 /* Finds a branch of a fork by its id. Returns E_NOT_FOUND if the id is unknown or is an actor
  * id. */
 meshsync_status msy_history_fork_line(struct msy_store_txn *txn, uint32_t space,

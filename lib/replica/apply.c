@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "replica/access_track.h"
 #include "replica/common.h"
+#include "replica/counter_fold.h"
 #include "replica/counter_reset.h"
 #include "replica/forks_detect.h"
 #include "replica/leaf_range.h"
@@ -248,6 +249,7 @@ meshsync_status msy_apply_record_at(struct msy_replica *replica, struct msy_spac
                                     const uint8_t hash[MSY_CHANGE_HASH_BYTES], uint32_t flags,
                                     uint64_t lsn)
 {
+    const uint32_t version_before = space->row.version;
     struct msy_place place;
     struct msy_tip tip = {.actor = change->header.actor, .seq = change->header.seq};
     memcpy(tip.hash, hash, sizeof tip.hash);
@@ -294,7 +296,8 @@ meshsync_status msy_apply_record_at(struct msy_replica *replica, struct msy_spac
     space->dirty = true;
     msy_apply_timestamp(replica, space, change->header.hlc);
     msy_pending_accepted(&replica->pending, space->number, &tip.actor, tip.seq);
-    return MESHSYNC_OK;
+    return change->header.version >= 3 ? msy_fold_upgrade(replica, space, change, version_before)
+                                       : MESHSYNC_OK;
 }
 
 /* ---- Ops from peers ---- */
@@ -405,18 +408,23 @@ static meshsync_status apply_kill(const struct apply_op *at, struct msy_ws_leaf 
 {
     struct msy_ref ref = {.actor = at->change->header.actor, .seq = at->change->header.seq};
     uint64_t lsn = at->lsn;
+    const bool resets = msy_ranges_listed(at->op->kind, at->op->payload);
     if (kill->ref > 0) {
         uint8_t prefix[8];
         ref = at->change->refs[kill->ref - 1];
         msy_put_be64(prefix, ref.hash_prefix);
         meshsync_status status = msy_history_find(at->replica->txn, at->space->number, &ref.actor,
                                                   ref.seq, prefix, &lsn);
-        if (status == MESHSYNC_E_NOT_FOUND) {
+        if (status == MESHSYNC_E_NOT_FOUND && !resets) {
             return apply_defer_kill(at, &ref, kill->index);
         }
         if (status != MESHSYNC_OK) { /* A discarded change has no live ops. */
-            return status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
+            return status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
+                                                                                    : status;
         }
+    }
+    if (resets) {
+        return msy_folded_set_reset(&leaf->leaf, lsn, kill->index, false);
     }
     int64_t found = msy_leaf_find(&leaf->leaf, lsn, kill->index);
     if (found < 0) {
@@ -429,7 +437,7 @@ static meshsync_status apply_kill(const struct apply_op *at, struct msy_ws_leaf 
     return msy_apply_digest(at->replica, at->space->number, at->collection, &dot, op_hash, false);
 }
 
-meshsync_status msy_apply_reset(struct msy_leaf *leaf, meshsync_bytes payload)
+static meshsync_status apply_reset(struct msy_leaf *leaf, meshsync_bytes payload)
 {
     struct msy_cursor cursor;
     uint32_t count = 0;
@@ -453,16 +461,23 @@ meshsync_status msy_apply_reset(struct msy_leaf *leaf, meshsync_bytes payload)
     return good ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL; /* The parser has checked the format. */
 }
 
-int64_t msy_apply_delta(meshsync_bytes payload)
+meshsync_status msy_apply_counter(const struct msy_space_state *space, struct msy_leaf *leaf,
+                                  const struct msy_dot *dot, uint64_t lsn, uint32_t kind,
+                                  meshsync_bytes payload)
 {
-    struct msy_cursor cursor;
-    struct msy_msgpack_head head;
-    int64_t delta = 0;
-    msy_cursor_init(&cursor, payload);
-    if (msy_mp_read(&cursor, &head)) {
-        memcpy(&delta, &head.number, sizeof delta);
+    const bool folded = space->row.version >= 3;
+    if (kind == MSY_OP_RESET) {
+        return folded ? msy_folded_set_reset(leaf, lsn, dot->index, true)
+                      : apply_reset(leaf, payload);
     }
-    return delta;
+    const struct msy_folded_sum added = {dot->actor, dot->seq, msy_totals_of_op(payload)};
+    if (folded) {
+        return msy_folded_add(leaf, &added);
+    }
+    leaf->has_counter = true;
+    leaf->plus += added.totals.plus;
+    leaf->minus += added.totals.minus;
+    return MESHSYNC_OK;
 }
 
 static meshsync_status apply_add_entry(const struct apply_op *at, struct msy_ws_leaf *leaf)
@@ -553,13 +568,18 @@ static meshsync_status apply_clear_op(const struct apply_op *at)
 
 static meshsync_status apply_effect(const struct apply_op *at, struct msy_ws_leaf *leaf)
 {
+    const struct msy_dot dot = {
+        .actor = at->change->header.actor, .seq = at->change->header.seq, .index = at->index};
     bool killed = false;
     meshsync_status status = MESHSYNC_OK;
     switch (at->op->kind) {
     case MSY_OP_ERASE: return MESHSYNC_OK;
     case MSY_OP_CLEAR: return apply_clear_op(at);
-    case MSY_OP_ADD: msy_leaf_add_delta(&leaf->leaf, msy_apply_delta(at->op->payload)); break;
-    case MSY_OP_RESET: status = msy_apply_reset(&leaf->leaf, at->op->payload); break;
+    case MSY_OP_ADD:
+    case MSY_OP_RESET:
+        status =
+            msy_apply_counter(at->space, &leaf->leaf, &dot, at->lsn, at->op->kind, at->op->payload);
+        break;
     default: /* Unknown op kinds also come here. Their dots stay live until they are superseded. */
         status = apply_was_killed(at, leaf->lsn_before, &killed);
         if (status == MESHSYNC_OK && !killed) {
@@ -569,8 +589,6 @@ static meshsync_status apply_effect(const struct apply_op *at, struct msy_ws_lea
     }
     const bool counter = at->op->kind == MSY_OP_ADD || at->op->kind == MSY_OP_RESET;
     if (status == MESHSYNC_OK && !killed && !(counter && at->space->row.totals)) {
-        const struct msy_dot dot = {
-            .actor = at->change->header.actor, .seq = at->change->header.seq, .index = at->index};
         status = msy_apply_digest(at->replica, at->space->number, at->collection, &dot, at->op_hash,
                                   true);
     }

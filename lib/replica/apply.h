@@ -52,10 +52,10 @@ meshsync_status msy_apply_put_log(struct msy_replica *replica, uint32_t space, u
 /* Advances the local HLC to the timestamp of an accepted change, unless that timestamp is too far
  * in the future. */
 void msy_apply_timestamp(struct msy_replica *replica, struct msy_space_state *space, uint64_t hlc);
-/* Decodes the payload of an ADD op. */
-int64_t msy_apply_delta(meshsync_bytes payload);
-/* Applies the payload of a RESET op to a leaf. */
-meshsync_status msy_apply_reset(struct msy_leaf *leaf, meshsync_bytes payload);
+/* Applies an ADD or RESET op to a leaf. After a RESET op, call msy_reset_recompute(). */
+meshsync_status msy_apply_counter(const struct msy_space_state *space, struct msy_leaf *leaf,
+                                  const struct msy_dot *dot, uint64_t lsn, uint32_t kind,
+                                  meshsync_bytes payload);
 
 /* Sets and clears flags of the log record at `lsn`. */
 meshsync_status msy_apply_flags(struct msy_replica *replica, uint64_t lsn, uint32_t set,

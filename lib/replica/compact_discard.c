@@ -55,26 +55,6 @@ static meshsync_status discard_is_tip(const struct msy_compact_step *at, const s
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Sets *forked if the actor has forked. One lookup suffices, because an actor's first fork is
- * always recorded under the actor's own id. */
-static meshsync_status discard_forked(const struct msy_compact_step *at,
-                                      const struct msy_actor *actor, bool *forked)
-{
-    uint8_t key[MSY_POINT_KEY_BYTES];
-    struct msy_store_each row = {.txn = at->replica->txn, .table = MSY_TABLE_NAMES};
-    *forked = false;
-    if (!msy_store_forked(at->replica->txn)) {
-        return MESHSYNC_OK;
-    }
-    row.prefix = msy_key_point(key, at->space->number, actor, 0);
-    row.prefix.len -= 8;
-    while (msy_store_each(&row)) {
-        *forked = true;
-        row.status = MESHSYNC_E_END;
-    }
-    return row.status;
-}
-
 /* Sets *needed if an op of own->other is neither dead nor a plain delete. The counts in the
  * liveness cache only suggest this, because deletes can have dead marks too. */
 static meshsync_status discard_has_value(const struct msy_compact_step *at,
@@ -107,7 +87,9 @@ static meshsync_status discard_stays(const struct msy_compact_step *at, const st
     if (status == MESHSYNC_OK && !*stays) {
         status = discard_is_tip(at, tip, stays);
     }
-    return status == MESHSYNC_OK && !*stays ? discard_forked(at, &tip->actor, stays) : status;
+    return status == MESHSYNC_OK && !*stays
+               ? msy_history_has_forked(at->replica->txn, at->space->number, &tip->actor, stays)
+               : status;
 }
 
 meshsync_status msy_compact_drop_stub(struct msy_compact_step *at, uint64_t lsn,
@@ -205,7 +187,7 @@ meshsync_status msy_compact_drop_leaf(struct msy_compact_step *at, meshsync_byte
     *later = false;
     meshsync_status status = discard_read_leaf(at, key);
     if (status == MESHSYNC_OK && leaf->entries_count == 0 && !leaf->has_counter &&
-        leaf->last_lsn != 0 && leaf->last_lsn < watermark) {
+        !msy_leaf_is_folded(leaf) && leaf->last_lsn != 0 && leaf->last_lsn < watermark) {
         /* An excluded change may be reinstated, which starts from this leaf. */
         status =
             msy_history_authorized(at->replica->txn, at->space->number, leaf->last_lsn, &drops);
@@ -258,7 +240,7 @@ static meshsync_status discard_trim(struct msy_compact_step *at, struct msy_trim
         status = msy_pins_union(txn, at->space->number, &tip, &at->own->pinned);
     }
     if (status == MESHSYNC_OK) {
-        status = discard_forked(at, &tip.actor, &forked);
+        status = msy_history_has_forked(at->replica->txn, at->space->number, &tip.actor, &forked);
     }
     if (status == MESHSYNC_OK) { /* Release 0.2 may have queued an unsealed change. */
         status = msy_pins_sealed(txn, at->space->number, &tip, &sealed);

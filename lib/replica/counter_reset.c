@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements counter resets. A reset lists the amount that each actor has added to the counter. The
+/* Implements counter resets before space version 3. A reset lists the amount that each actor has added to the counter. The
  * amounts are read from the history of the counter's path in the log. */
 #include "replica/counter_reset.h"
 
 #include "base/dynamic_array.h"
 #include "replica/apply.h"
 #include "replica/common.h"
+#include "replica/counter_fold.h"
+#include "replica/intent.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 
@@ -175,18 +177,6 @@ static meshsync_status reset_write(const struct reset_sums *sums, struct msy_buf
     return status;
 }
 
-/* Gets the actor and sequence number of the change being built. */
-static void reset_self(const struct msy_commit *at, struct msy_tip *self)
-{
-    const struct msy_change_header *header = &at->replica->header;
-    memset(self, 0, sizeof *self);
-    self->seq = header->seq;
-    self->actor = header->actor;
-    if (header->seq == 1) {
-        msy_change_actor_id(&at->replica->hasher, header, &self->actor);
-    }
-}
-
 /* Returns true if the counter totals in a leaf may omit increments that were excluded or undone. */
 static bool reset_sums_partial(const struct msy_replica *replica, bool undo_by_ref)
 {
@@ -235,8 +225,7 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
     if (status == MESHSYNC_OK && (plus != 0 || minus != 0)) {
         /* Any remaining amount was added by the change being built, so attribute it to that
          * change's actor. */
-        struct msy_tip self;
-        reset_self(at, &self);
+        const struct msy_dot self = msy_commit_dot(at, 0);
         struct msy_leaf_reset *own = reset_item(&sums, &self.actor, self.seq);
         if (own == NULL) {
             status = MESHSYNC_E_NO_MEMORY;
@@ -294,6 +283,9 @@ static meshsync_status reset_recompute_leaf(struct msy_replica *replica, struct 
 meshsync_status msy_reset_recompute(struct msy_replica *replica, struct msy_space_state *space,
                                     const struct msy_change *change, bool own)
 {
+    if (space->row.version >= 3) {
+        return msy_fold_change(replica, space, change);
+    }
     const uint32_t count =
         reset_sums_partial(replica, space->row.version > 1) ? change->ops_count : 0;
     meshsync_status status = MESHSYNC_OK;

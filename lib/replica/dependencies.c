@@ -88,8 +88,8 @@ static meshsync_status causes_missing_from(struct msy_replica *replica, uint32_t
     return status;
 }
 
-/* Finds a change whose increment `op` undoes but that is not stored yet. Without this check, an
- * increment that arrived after its undo would still take effect. */
+/* Finds a change whose op a RESET op undoes or supersedes, but that is not stored yet. Without this check, an
+ * op that arrived later would still take effect. */
 static meshsync_status causes_missing_undone(struct msy_replica *replica, uint32_t space,
                                              const struct msy_op *op, struct msy_tip *missing)
 {
@@ -150,7 +150,8 @@ meshsync_status msy_dependency_missing(struct msy_replica *replica,
                    replica->change.collections[op->collection].len == 0) {
             status = causes_missing_from(replica, space, op, missing);
         } else if (state->row.version >= 2 && op->kind == MSY_OP_RESET && status == MESHSYNC_OK) {
-            status = msy_rewind_is_undo(op->kind, op->kills_count, op->payload)
+            status = msy_rewind_is_undo(op->kind, op->kills_count, op->payload) ||
+                             msy_ranges_listed(op->kind, op->payload)
                          ? causes_missing_undone(replica, space, op, missing)
                          : causes_missing_seen(replica, space, op, missing);
         }

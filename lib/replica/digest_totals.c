@@ -30,7 +30,7 @@ static meshsync_status totals_next(struct msy_replica *replica, uint32_t space,
     while (msy_store_each(&row)) {
         row.status =
             msy_store_flag_leaf(replica->txn, row.key, msy_leaf_read(leaf, row.key, row.value));
-        if (row.status == MESHSYNC_OK && leaf->has_counter) {
+        if (row.status == MESHSYNC_OK && (leaf->has_counter || msy_leaf_is_folded(leaf))) {
             *collection = msy_get_be32(row.key.data + 4);
             found = true;
             row.status = MESHSYNC_E_END;

@@ -9,12 +9,15 @@
 #include "replica/apply.h"
 #include "replica/clock_skew.h"
 #include "replica/common.h"
+#include "replica/counter_fold.h"
 #include "replica/counter_reset.h"
 #include "replica/intent_exact.h"
 #include "replica/leaf_range.h"
 #include "replica/supersede.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
+
+enum { INTENT_ARRAY_OF_3 = 0x93 }; /* In msgpack. */
 
 /* ---- Building blocks ---- */
 
@@ -122,6 +125,16 @@ static meshsync_status intent_supersede(struct msy_commit *at, struct msy_ws_lea
     return status;
 }
 
+struct msy_dot msy_commit_dot(const struct msy_commit *at, uint32_t index)
+{
+    const struct msy_change_header *header = &at->replica->header;
+    struct msy_dot dot = {.actor = header->actor, .seq = header->seq, .index = index};
+    if (header->seq == 1) {
+        msy_change_actor_id(&at->replica->hasher, header, &dot.actor);
+    }
+    return dot;
+}
+
 meshsync_status msy_commit_op(struct msy_commit *at, struct msy_ws_leaf *leaf, uint32_t kind,
                               meshsync_bytes path, meshsync_bytes payload)
 {
@@ -147,7 +160,9 @@ meshsync_status msy_commit_op(struct msy_commit *at, struct msy_ws_leaf *leaf, u
         return status == MESHSYNC_OK ? intent_note_added(at, leaf, index, false) : status;
     }
     if (kind == MSY_OP_ADD || kind == MSY_OP_RESET) {
-        return intent_note_added(at, leaf, index, true);
+        const struct msy_dot dot = msy_commit_dot(at, index);
+        status = msy_apply_counter(at->space, &leaf->leaf, &dot, at->lsn, kind, payload);
+        return status == MESHSYNC_OK ? intent_note_added(at, leaf, index, true) : status;
     }
     return MESHSYNC_OK;
 }
@@ -332,10 +347,8 @@ static meshsync_status intent_reset(struct msy_commit *at, meshsync_bytes path)
         return status;
     }
     msy_buf_init(&payload, at->replica->alloc, MESHSYNC_VALUE_BYTES_MAX);
-    status = msy_commit_reset_payload(at, leaf, path, &payload);
-    if (status == MESHSYNC_OK) {
-        status = msy_apply_reset(&leaf->leaf, msy_buf_bytes(&payload));
-    }
+    status = at->space->row.version >= 3 ? msy_fold_reset(at, &leaf->leaf, &payload)
+                                         : msy_commit_reset_payload(at, leaf, path, &payload);
     if (status == MESHSYNC_OK) {
         status = msy_commit_op(at, leaf, MSY_OP_RESET, path, msy_buf_bytes(&payload));
     }
@@ -557,10 +570,44 @@ static meshsync_status intent_is_stored(struct msy_commit *at, const struct msy_
     return status;
 }
 
+/* Writes an upgrade record for version 3, with this node's version vector as its last element. The
+ * vector tells which counter undos of version 2 precede the upgrade. */
+static meshsync_status intent_upgrade(struct msy_commit *at,
+                                      const struct intent_selection *selection,
+                                      meshsync_bytes array)
+{
+    struct msy_buf record;
+    struct msy_buf payload;
+    msy_buf_init(&record, at->replica->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    msy_buf_init(&payload, at->replica->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    meshsync_status status = msy_buf_append(&record, array.data, array.len);
+    status = status == MESHSYNC_OK ? intent_vector_payload(at, &record) : status;
+    if (status == MESHSYNC_OK) {
+        record.data[0] += 1; /* The length of the array. */
+        const meshsync_value value = {.bytes = msy_buf_bytes(&record),
+                                      .type = MESHSYNC_VALUE_MSGPACK};
+        status = msy_value_encode(&value, &payload, NULL);
+    }
+    if (status == MESHSYNC_OK) {
+        const meshsync_bytes kept = msy_writeset_keep(&at->replica->set, msy_buf_bytes(&payload));
+        status = kept.data != NULL ? intent_replace(at, selection, MSY_OP_VALUE, kept)
+                                   : MESHSYNC_E_NO_MEMORY;
+    }
+    msy_buf_fini(&payload);
+    msy_buf_fini(&record);
+    return status;
+}
+
 static meshsync_status intent_put(struct msy_commit *at, const struct msy_intent *intent)
 {
     const struct intent_selection selection = {
         .selects = intent_select_seen, .of = intent, .intent = intent};
+    meshsync_bytes array;
+    if (at->name.len == 0 && msy_control_is(intent->path, "upgrade") &&
+        msy_control_array(intent->payload, &array) && msy_control_upgrade_version(array) >= 3 &&
+        array.data[0] == INTENT_ARRAY_OF_3) {
+        return intent_upgrade(at, &selection, array);
+    }
     if (at->name.len == 0 && msy_control_is(intent->path, "layout")) {
         /* Every transaction that began before the first one committed has the same record. */
         bool same = false;
@@ -584,9 +631,6 @@ static meshsync_status intent_put(struct msy_commit *at, const struct msy_intent
 static meshsync_status intent_add(struct msy_commit *at, const struct msy_intent *intent)
 {
     struct msy_ws_leaf *leaf = NULL;
-    struct msy_cursor cursor;
-    struct msy_msgpack_head head;
-    int64_t delta = 0;
     meshsync_status status = MESHSYNC_OK;
     if (at->collection->type == MESHSYNC_MAP) {
         status = intent_visit_ancestors(at, intent, true);
@@ -598,12 +642,6 @@ static meshsync_status intent_add(struct msy_commit *at, const struct msy_intent
     if (status != MESHSYNC_OK) {
         return status;
     }
-    msy_cursor_init(&cursor, intent->payload);
-    if (!msy_mp_read(&cursor, &head)) {
-        return MESHSYNC_E_INTERNAL; /* This cannot happen, because the library built the request. */
-    }
-    memcpy(&delta, &head.number, sizeof delta);
-    msy_leaf_add_delta(&leaf->leaf, delta);
     return msy_commit_op(at, leaf, MSY_OP_ADD, intent->path, intent->payload);
 }
 

@@ -20,5 +20,7 @@ meshsync_status msy_commit_kill(struct msy_commit *at, struct msy_ws_leaf *leaf,
 /* Gets the leaf at `path` in the current collection. */
 meshsync_status msy_commit_leaf(struct msy_commit *at, meshsync_bytes path,
                                 struct msy_ws_leaf **leaf);
+/* Returns the dot of an op of the change being built. */
+struct msy_dot msy_commit_dot(const struct msy_commit *at, uint32_t index);
 
 #endif

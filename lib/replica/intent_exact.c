@@ -5,10 +5,8 @@
 
 #include "base/error.h"
 #include "base/path_encoding.h"
-#include "replica/apply.h"
 #include "replica/common.h"
 #include "replica/intent.h"
-#include "wire/msgpack_check.h"
 
 meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *intent,
                                 meshsync_error *error)
@@ -63,23 +61,6 @@ static meshsync_status exact_reference(struct msy_commit *at, uint64_t lsn, uint
     return status;
 }
 
-static meshsync_status exact_count(struct msy_leaf *leaf, uint32_t kind, meshsync_bytes payload)
-{
-    struct msy_cursor cursor;
-    struct msy_msgpack_head head;
-    int64_t delta = 0;
-    if (kind == MSY_OP_RESET) {
-        return msy_apply_reset(leaf, payload);
-    }
-    msy_cursor_init(&cursor, payload);
-    if (!msy_mp_read(&cursor, &head)) {
-        return MESHSYNC_E_INTERNAL;
-    }
-    memcpy(&delta, &head.number, sizeof delta);
-    msy_leaf_add_delta(leaf, delta);
-    return MESHSYNC_OK;
-}
-
 meshsync_status msy_exact_commit(struct msy_commit *at, const struct msy_intent *intent)
 {
     struct msy_exact exact;
@@ -93,9 +74,9 @@ meshsync_status msy_exact_commit(struct msy_commit *at, const struct msy_intent 
         const int64_t found = msy_leaf_find(&leaf->leaf, lsn, index);
         status = found >= 0 ? msy_commit_kill(at, leaf, (uint32_t)found)
                             : exact_reference(at, lsn, index);
-    }
-    if (status == MESHSYNC_OK && (exact.kind == MSY_OP_ADD || exact.kind == MSY_OP_RESET)) {
-        status = exact_count(&leaf->leaf, exact.kind, intent->payload);
+        if (status == MESHSYNC_OK && msy_ranges_listed(exact.kind, intent->payload)) {
+            status = msy_folded_set_reset(&leaf->leaf, lsn, index, false);
+        }
     }
     return status == MESHSYNC_OK
                ? msy_commit_op(at, leaf, exact.kind, intent->path, intent->payload)

@@ -328,7 +328,9 @@ static meshsync_status exclude_leaf(struct exclude *at, meshsync_bytes key)
     if (count > 0) {
         memcpy(at->before, leaf->leaf.entries, count * sizeof *at->before);
     }
-    if (at->rebuild_only) {
+    if (at->rebuild_only && at->rewind.folded) { /* The totals include discarded increments. */
+        leaf->leaf.entries_count = 0;
+    } else if (at->rebuild_only) {
         msy_leaf_reset(&leaf->leaf);
         leaf->leaf.last_lsn = last_lsn;
     }

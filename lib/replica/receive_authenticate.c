@@ -331,6 +331,9 @@ static meshsync_status receive_apply(struct msy_replica *replica, struct msy_spa
         status = msy_trim_allowed(replica, space, good);
         *good = *good && status == MESHSYNC_OK;
     }
+    for (uint32_t i = 0; i < change->ops_count && *good && space->row.version < 3; i++) {
+        *good = !msy_ranges_listed(change->ops[i].kind, change->ops[i].payload);
+    }
     if (!*good) {
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
     }

@@ -370,16 +370,18 @@ static bool supersede_fits(const struct msy_commit *at)
            builder->refs_count + 2 * coming < MSY_CHANGE_REFS_MAX;
 }
 
-static void supersede_kill(struct msy_commit *at, const struct msy_ref *ref, uint32_t index)
+bool msy_supersede_if_room(struct msy_commit *at, const struct msy_ref *ref, uint32_t index)
 {
     struct msy_change_builder *builder = &at->replica->builder;
     const uint32_t refs = builder->refs_count;
-    if (supersede_fits(at)) {
+    const bool fits = supersede_fits(at);
+    if (fits) {
         msy_builder_kill(builder, ref, index);
         at->kill_budget.kills -= 1;
         at->kill_budget.bytes -= SUPERSEDE_KILL_BYTES;
         at->kill_budget.bytes -= builder->refs_count > refs ? SUPERSEDE_REF_BYTES : 0;
     }
+    return fits;
 }
 
 /* Makes the new op reference each superseded value that `change` wrote at the path. Sets *lsn to
@@ -408,7 +410,7 @@ static meshsync_status supersede_visit(const struct supersede_walk *walk,
         done = done || (counts && change->complete && op->supersedes);
         if (counts && op->puts && change->lsn <= walk->newest &&
             msy_leaf_find(walk->leaf, change->lsn, op->index) < 0) {
-            supersede_kill(at, &change->ref, op->index);
+            (void)msy_supersede_if_room(at, &change->ref, op->index);
         }
     }
     *lsn = done && !walk->whole ? 0 : before;

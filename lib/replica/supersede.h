@@ -28,5 +28,7 @@ void msy_supersede_begin(struct msy_commit *at, uint64_t ops, uint64_t bytes);
  * not empty, only values that were already superseded at that read are referenced. */
 meshsync_status msy_supersede_history(struct msy_commit *at, const struct msy_ws_leaf *leaf,
                                       meshsync_bytes path, meshsync_bytes context);
+/* Makes the op being built reference an op. Returns false if the change has no room for that. */
+bool msy_supersede_if_room(struct msy_commit *at, const struct msy_ref *ref, uint32_t index);
 
 #endif

@@ -12,6 +12,7 @@
 #include "leaf/clear.h"
 #include "leaf/control.h"
 #include "log/log.h"
+#include "state/folded_counter.h"
 #include "state/rewind_counter.h"
 #include "wire/msgpack_check.h"
 
@@ -40,6 +41,7 @@ meshsync_status msy_rewind_init(struct msy_rewind *rewind, struct msy_alloc *all
     }
     status = msy_access_row(txn, space, &row);
     rewind->undo_by_ref = status == MESHSYNC_OK && row.version > 1;
+    rewind->folded = status == MESHSYNC_OK && row.version >= 3;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
@@ -164,6 +166,12 @@ static meshsync_status rewind_kill(struct msy_rewind *rewind, const struct msy_r
     return rewind_list(rewind, ref, index, counts);
 }
 
+/* Returns the flag to add to the op indexes in an op's kill references. */
+static uint32_t rewind_kill_flag(const struct msy_pathlog_decoded *decoded)
+{
+    return msy_ranges_listed(decoded->kind, decoded->payload) ? MSY_REWIND_RESET_OP : 0;
+}
+
 /* Adds the dots that an op supersedes to the list in rewind->names. If the op precedes rewind->from
  * and rewind->all is false, only existing list entries are updated. */
 static meshsync_status rewind_kills(struct msy_rewind *rewind,
@@ -182,6 +190,7 @@ static meshsync_status rewind_kills(struct msy_rewind *rewind,
         struct msy_ref ref;
         uint32_t index = 0;
         msy_pathlog_next_kill(found, decoded, &ref, &index);
+        index |= rewind_kill_flag(decoded);
         if (!few || rewind_find(rewind, &ref, index) != NULL) {
             status = rewind_kill(rewind, &ref, index, counts);
         }
@@ -191,10 +200,8 @@ static meshsync_status rewind_kills(struct msy_rewind *rewind,
 
 /* ---- Breaks in the history of a path ---- */
 
-/* Finds the previous write to a path when the change at lsn has no link to it. The link is missing
- * if the change was discarded, or if compaction had deleted the path's empty leaf. */
-static meshsync_status rewind_cross_break(struct msy_rewind *rewind, meshsync_bytes path,
-                                          uint64_t lsn, uint64_t *before)
+meshsync_status msy_rewind_cross_break(struct msy_rewind *rewind, meshsync_bytes path, uint64_t lsn,
+                                       uint64_t *before)
 {
     const struct msy_writers_query of = {.txn = rewind->pathlog.txn,
                                          .space = rewind->pathlog.space,
@@ -226,7 +233,8 @@ static meshsync_status rewind_dot_available(struct msy_rewind *rewind,
         return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK
                                                                                 : status;
     }
-    status = msy_history_dead(rewind->pathlog.txn, rewind->pathlog.space, lsn, name->index, &dead);
+    status = msy_history_dead(rewind->pathlog.txn, rewind->pathlog.space, lsn,
+                              name->index & ~(uint32_t)MSY_REWIND_RESET_OP, &dead);
     *remains = !dead;
     return status;
 }
@@ -288,8 +296,9 @@ static meshsync_status rewind_removals_at(struct msy_rewind *rewind, meshsync_by
         lsn = leaf.last_lsn;
         msy_leaf_fini(&leaf);
     } else if (status == MESHSYNC_E_NOT_FOUND) {
-        status = down_to < rewind->horizon ? rewind_cross_break(rewind, path, rewind->horizon, &lsn)
-                                           : MESHSYNC_OK;
+        status = down_to < rewind->horizon
+                     ? msy_rewind_cross_break(rewind, path, rewind->horizon, &lsn)
+                     : MESHSYNC_OK;
     }
     while (status == MESHSYNC_OK && lsn != 0 && lsn >= down_to) {
         struct msy_pathlog_change *found = NULL;
@@ -309,7 +318,7 @@ static meshsync_status rewind_removals_at(struct msy_rewind *rewind, meshsync_by
             }
         }
         if (before == 0 && status == MESHSYNC_OK && down_to < rewind->horizon) {
-            status = rewind_cross_break(rewind, path, lsn, &before);
+            status = msy_rewind_cross_break(rewind, path, lsn, &before);
         }
         lsn = before;
     }
@@ -501,6 +510,46 @@ static meshsync_status rewind_kill_rest(struct msy_rewind *rewind, struct msy_le
     return status;
 }
 
+/* Like rewind_dot(), for a RESET op of a folded counter. No CLEAR op supersedes it. */
+static meshsync_status rewind_reset_op(struct msy_rewind *rewind, struct msy_leaf *leaf,
+                                       const struct msy_pathlog_change *found, uint32_t index)
+{
+    const struct msy_ref ref = msy_pathlog_ref(found);
+    bool dead = false;
+    const bool named = rewind_take(rewind, &ref, index | MSY_REWIND_RESET_OP, &dead);
+    meshsync_status status = MESHSYNC_OK;
+    dead = dead || !msy_rewind_in_target(rewind, found);
+    if (!dead && !named && !rewind->all && msy_rewind_in_source(rewind, found)) {
+        return MESHSYNC_OK;
+    }
+    if (!dead) {
+        status =
+            msy_history_dead(rewind->pathlog.txn, rewind->pathlog.space, found->lsn, index, &dead);
+    }
+    rewind->derives = true;
+    return status == MESHSYNC_OK ? msy_folded_set_reset(leaf, found->lsn, index, !dead) : status;
+}
+
+/* Like rewind_kill_rest(), for the RESET ops of a folded counter. */
+static meshsync_status rewind_kill_resets(struct msy_rewind *rewind, struct msy_leaf *leaf)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = rewind->killed && leaf->folded != NULL ? leaf->folded->resets_count : 0;
+         i > 0 && status == MESHSYNC_OK; i--) {
+        const struct msy_folded_reset reset = leaf->folded->resets[i - 1];
+        struct msy_pathlog_change *found = NULL;
+        status = msy_pathlog_live(&rewind->pathlog, reset.lsn, &found);
+        if (status == MESHSYNC_OK) {
+            const struct msy_ref ref = msy_pathlog_ref(found);
+            const struct msy_rewind_dot *name =
+                rewind_find(rewind, &ref, reset.index | MSY_REWIND_RESET_OP);
+            status =
+                msy_folded_set_reset(leaf, reset.lsn, reset.index, name == NULL || !name->dead);
+        }
+    }
+    return status;
+}
+
 static meshsync_status rewind_op(struct msy_rewind *rewind, struct msy_leaf *leaf,
                                  const struct msy_pathlog_change *found,
                                  const struct msy_pathlog_op *op)
@@ -522,7 +571,11 @@ static meshsync_status rewind_op(struct msy_rewind *rewind, struct msy_leaf *lea
     switch (decoded.kind) {
     case MSY_OP_ERASE: return MESHSYNC_OK;
     case MSY_OP_ADD:
-    case MSY_OP_RESET: return msy_rewind_sum_op(rewind, found, op->index, &decoded);
+        return rewind->folded ? msy_rewind_folded_add(rewind, leaf, found, decoded.payload)
+                              : msy_rewind_sum_op(rewind, found, op->index, &decoded);
+    case MSY_OP_RESET:
+        return rewind->folded ? rewind_reset_op(rewind, leaf, found, op->index)
+                              : msy_rewind_sum_op(rewind, found, op->index, &decoded);
     case MSY_OP_CLEAR:
         status = rewind_add_clear(rewind, &rewind->own, found, decoded.payload);
         rewind->all = rewind->all || rewind->own.undone;
@@ -645,11 +698,11 @@ static meshsync_status rewind_list_all(struct msy_rewind *rewind, uint64_t lsn)
                 struct msy_ref ref;
                 uint32_t index = 0;
                 msy_pathlog_next_kill(found, &decoded, &ref, &index);
-                status = rewind_list(rewind, &ref, index, true);
+                status = rewind_list(rewind, &ref, index | rewind_kill_flag(&decoded), true);
             }
         }
         if (status == MESHSYNC_OK && lsn == 0) {
-            status = rewind_cross_break(rewind, rewind->path, at, &lsn);
+            status = msy_rewind_cross_break(rewind, rewind->path, at, &lsn);
         }
     }
     if (rewind->names_count > 1) {
@@ -702,8 +755,7 @@ static bool rewind_done(const struct msy_rewind *rewind, uint64_t lsn)
 /*
  * Finds the next older change to read when compaction has broken the path's history at lsn. The
  * search is needed if a dot may still have to be restored, or if an older change may belong in the
- * rebuilt leaf. Counters need no search, because compaction keeps a counter's history intact while
- * any of its ops is in effect.
+ * rebuilt leaf. Increments need no search: they are folded, or their history is intact.
  */
 static meshsync_status rewind_continue(struct msy_rewind *rewind, uint64_t lsn, uint64_t *before)
 {
@@ -714,7 +766,7 @@ static meshsync_status rewind_continue(struct msy_rewind *rewind, uint64_t lsn, 
     meshsync_status status = rewind_drop_compacted(rewind);
     return status != MESHSYNC_OK || (!seeks && rewind->names_open == 0)
                ? status
-               : rewind_cross_break(rewind, rewind->path, lsn, before);
+               : msy_rewind_cross_break(rewind, rewind->path, lsn, before);
 }
 
 meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct msy_leaf *leaf)
@@ -725,7 +777,7 @@ meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct
     rewind->newest = 0;
     if (status == MESHSYNC_OK && lsn == 0 && rewind->from < rewind->watermark) {
         /* The leaf is missing, possibly because compaction deleted it. */
-        status = rewind_cross_break(rewind, rewind->path, rewind->watermark, &lsn);
+        status = msy_rewind_cross_break(rewind, rewind->path, rewind->watermark, &lsn);
     }
     if (status == MESHSYNC_OK) {
         status = rewind_load_ancestors(rewind, key, rewind->from);
@@ -736,6 +788,7 @@ meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct
     if (status == MESHSYNC_OK && rewind->early == MSY_REWIND_SOME) {
         status = rewind_list_all(rewind, lsn);
     }
+    msy_rewind_folded_begin(rewind, leaf);
     rewind->all = rewind->removals.undone || rewind->early == MSY_REWIND_SOME;
     while (status == MESHSYNC_OK && !rewind_done(rewind, lsn)) {
         uint64_t before = 0;
@@ -750,6 +803,11 @@ meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct
     leaf->last_lsn = last == 0 ? lsn : last;
     if (status == MESHSYNC_OK) {
         status = rewind_kill_rest(rewind, leaf);
+    }
+    if (status == MESHSYNC_OK && rewind->folded) {
+        status = rewind_kill_resets(rewind, leaf);
+        return status == MESHSYNC_OK && rewind->derives ? msy_folded_derive(rewind, leaf, NULL)
+                                                        : status;
     }
     if (status == MESHSYNC_OK) {
         status = msy_rewind_sum(rewind, leaf);

@@ -38,11 +38,14 @@
  * true if the change is authorized (msy_history_authorized()). */
 typedef bool (*msy_includes_fn)(const void *user, uint64_t lsn, bool holds);
 
+/* A range list supersedes only RESET ops, and no other op supersedes them. */
+enum { MSY_REWIND_RESET_OP = 1 << 30 };
+
 /* A dot that is superseded by one of the ops read so far. */
 struct msy_rewind_dot {
     struct msy_ref ref;
-    uint32_t index;
-    bool dead; /* True if the dot is also superseded in the leaf being rebuilt. */
+    uint32_t index; /* With MSY_REWIND_RESET_OP if a range list refers to it. */
+    bool dead;      /* True if the dot is also superseded in the leaf being rebuilt. */
 };
 
 /* A CLEAR op, which removes a path and its descendants. */
@@ -118,6 +121,8 @@ struct msy_rewind {
     uint32_t reset_ranges_count, reset_ranges_cap;
     bool undo_by_ref; /* True in a version 2 space, where a counter undo references the ops that it
                          reverts. */
+    bool folded;      /* True in a version 3 space (state/folded_counter.h). */
+    bool derives;     /* True if the state of the current path's folded counter may have changed. */
     struct msy_rewind_run *runs;
     uint32_t runs_count, runs_cap;
     enum { MSY_REWIND_UNKNOWN = 0, MSY_REWIND_NONE, MSY_REWIND_SOME } early;
@@ -164,6 +169,14 @@ meshsync_status msy_rewind_enter(struct msy_rewind *rewind, meshsync_bytes key);
  * msy_rewind_in_source() does the same for the input leaf. */
 bool msy_rewind_in_target(const struct msy_rewind *rewind, const struct msy_pathlog_change *found);
 bool msy_rewind_in_source(const struct msy_rewind *rewind, const struct msy_pathlog_change *found);
+/* Returns true if the change at lsn counts as received in the state being rebuilt, even if the
+ * change is omitted. A counter reset can cover an omitted change, but only if that change was
+ * received. */
+bool msy_rewind_exists(const struct msy_rewind *rewind, uint64_t lsn);
+/* Finds the previous write to a path when the change at lsn has no link to it. The link is missing
+ * if the change was discarded, or if compaction had deleted the path's empty leaf. */
+meshsync_status msy_rewind_cross_break(struct msy_rewind *rewind, meshsync_bytes path, uint64_t lsn,
+                                       uint64_t *before);
 struct msy_tip msy_rewind_tip(const struct msy_pathlog_change *found);
 /* Sets *killed to true if a newly arrived dot was already superseded by an op of an included
  * change. lsn identifies the last change that wrote the path before the dot arrived. */

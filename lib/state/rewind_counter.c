@@ -4,13 +4,11 @@
 
 #include "base/dynamic_array.h"
 #include "leaf/control.h"
+#include "leaf/folded.h"
 #include "log/log.h"
 #include "wire/msgpack_check.h"
 
-/* Returns true if the change at lsn counts as received in the state being rebuilt, even if the
- * change is omitted. A counter reset can cover an omitted change, but only if that change was
- * received. */
-static bool rewind_exists(const struct msy_rewind *rewind, uint64_t lsn)
+bool msy_rewind_exists(const struct msy_rewind *rewind, uint64_t lsn)
 {
     return lsn < rewind->until &&
            (!rewind->absent || lsn < rewind->from || rewind->counts(rewind->user, lsn, true));
@@ -32,7 +30,7 @@ static meshsync_status rewind_add(struct msy_rewind *rewind, const struct sum_op
     const struct msy_pathlog_change *found = op->found;
     struct msy_rewind_add add = {.tip = msy_rewind_tip(found),
                                  .lsn = found->lsn,
-                                 .exists = rewind_exists(rewind, found->lsn),
+                                 .exists = msy_rewind_exists(rewind, found->lsn),
                                  .counts = op->counts,
                                  .counted = op->counted};
     if (add.counts && add.counted) {
@@ -110,9 +108,8 @@ static meshsync_status rewind_reset(struct msy_rewind *rewind, const struct sum_
     return good ? status : MESHSYNC_E_STORE_CORRUPT;
 }
 
-/* Sets *knew if the increment is a causal ancestor of the reset at lsn. */
-static meshsync_status rewind_reset_saw(struct msy_rewind *rewind, uint64_t lsn,
-                                        const struct msy_rewind_add *add, bool *knew)
+meshsync_status msy_rewind_reset_saw(struct msy_rewind *rewind, uint64_t lsn,
+                                     const struct msy_rewind_add *add, bool *knew)
 {
     struct msy_record record;
     struct msy_clear past = {.txn = rewind->pathlog.txn,
@@ -139,20 +136,16 @@ bool msy_rewind_is_undo(uint32_t kind, uint32_t kills_count, meshsync_bytes payl
            msy_bytes_equal(payload, msy_bytes(&nothing, 1));
 }
 
-static meshsync_status rewind_runs(struct msy_rewind *rewind, const struct sum_op *op)
+meshsync_status msy_rewind_add_runs(struct msy_rewind *rewind,
+                                    const struct msy_pathlog_change *found,
+                                    const struct msy_pathlog_decoded *undo, bool counts,
+                                    bool counted)
 {
-    struct msy_pathlog_decoded said = *op->said;
-    if (!op->counts && !op->counted) {
-        return MESHSYNC_OK;
-    }
-    /* The ops that this undo reverts may be old, so the backward scan of the history may have to go
-     * further. */
-    rewind->resets_undone = rewind->resets_undone || !op->counts;
-    rewind->resets_done = rewind->resets_done || !op->counted;
+    struct msy_pathlog_decoded said = *undo;
     for (uint32_t i = 0; i + 1 < said.kills_count; i += 2) {
-        struct msy_rewind_run run = {.counts = op->counts, .counted = op->counted};
-        msy_pathlog_next_kill(op->found, &said, &run.low, &run.low_index);
-        msy_pathlog_next_kill(op->found, &said, &run.high, &run.high_index);
+        struct msy_rewind_run run = {.counts = counts, .counted = counted};
+        msy_pathlog_next_kill(found, &said, &run.low, &run.low_index);
+        msy_pathlog_next_kill(found, &said, &run.high, &run.high_index);
         if (!msy_array_grow(rewind->pathlog.alloc, &rewind->runs, &rewind->runs_cap,
                             rewind->runs_count + 1, sizeof *rewind->runs)) {
             return MESHSYNC_E_NO_MEMORY;
@@ -161,6 +154,18 @@ static meshsync_status rewind_runs(struct msy_rewind *rewind, const struct sum_o
         rewind->runs_count += 1;
     }
     return MESHSYNC_OK;
+}
+
+static meshsync_status rewind_runs(struct msy_rewind *rewind, const struct sum_op *op)
+{
+    if (!op->counts && !op->counted) {
+        return MESHSYNC_OK;
+    }
+    /* The ops that this undo reverts may be old, so the backward scan of the history may have to go
+     * further. */
+    rewind->resets_undone = rewind->resets_undone || !op->counts;
+    rewind->resets_done = rewind->resets_done || !op->counted;
+    return msy_rewind_add_runs(rewind, op->found, op->said, op->counts, op->counted);
 }
 
 /* Sets *leads to true if `found` is the same change as `high`, or an ancestor of `high`. Both
@@ -288,7 +293,7 @@ static meshsync_status rewind_reset_covers(struct msy_rewind *rewind, const stru
         const struct msy_rewind_reset *reset = &rewind->reset_ranges[i];
         if ((wanted ? reset->counts : reset->counted) && reset->lsn > add->lsn &&
             reset->seq >= add->tip.seq && msy_actor_equal(&reset->actor, &add->tip.actor)) {
-            status = rewind_reset_saw(rewind, reset->lsn, add, takes);
+            status = msy_rewind_reset_saw(rewind, reset->lsn, add, takes);
         }
     }
     return status;
@@ -358,4 +363,35 @@ meshsync_status msy_rewind_counter(struct msy_rewind *rewind, meshsync_bytes key
         }
     }
     return status == MESHSYNC_OK ? msy_rewind_sum(rewind, leaf) : status;
+}
+
+/* ---- Folded counters ---- */
+
+void msy_rewind_folded_begin(struct msy_rewind *rewind, struct msy_leaf *leaf)
+{
+    struct msy_folded *folded = leaf->folded;
+    /* Whether a version 2 undo has an effect depends on the upgrade, which the rewind may omit. */
+    rewind->derives = folded != NULL && (folded->old_undo || leaf->last_lsn >= rewind->from);
+    while (folded != NULL && folded->omitted_count > 0 &&
+           folded->omitted[folded->omitted_count - 1].lsn >= rewind->from) {
+        folded->omitted_count -= 1; /* The scan reaches this change, and decides again. */
+    }
+}
+
+meshsync_status msy_rewind_folded_add(struct msy_rewind *rewind, struct msy_leaf *leaf,
+                                      const struct msy_pathlog_change *found,
+                                      meshsync_bytes payload)
+{
+    const struct msy_folded_omitted add = {
+        .lsn = found->lsn,
+        .hash_prefix = msy_get_be64(found->hash),
+        .sum = {found->actor, found->seq, msy_totals_of_op(payload)}};
+    if (found->lsn < rewind->from || msy_rewind_in_target(rewind, found)) {
+        return MESHSYNC_OK;
+    }
+    if (msy_rewind_exists(rewind, found->lsn)) {
+        return msy_folded_omit(leaf, &add);
+    }
+    msy_folded_take(leaf, &add.sum);
+    return MESHSYNC_OK;
 }

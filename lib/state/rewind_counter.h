@@ -36,5 +36,21 @@ meshsync_status msy_rewind_sum(struct msy_rewind *rewind, struct msy_leaf *leaf)
  * leaf->last_lsn. */
 meshsync_status msy_rewind_counter(struct msy_rewind *rewind, meshsync_bytes key,
                                    struct msy_leaf *leaf);
+/* Adds the runs of ops that a version 2 undo reverts to rewind->runs. `counts` and `counted` tell
+ * whether the undo is in effect after and before the rewind. */
+meshsync_status msy_rewind_add_runs(struct msy_rewind *rewind,
+                                    const struct msy_pathlog_change *found,
+                                    const struct msy_pathlog_decoded *undo, bool counts,
+                                    bool counted);
+/* Sets *knew if the increment is a causal ancestor of the reset at lsn. */
+meshsync_status msy_rewind_reset_saw(struct msy_rewind *rewind, uint64_t lsn,
+                                     const struct msy_rewind_add *add, bool *knew);
+
+/* In a version 3 space, call the first function before scanning a path's history, and the second
+ * for each ADD op. They update the state of the leaf's folded counter, but not its value. */
+void msy_rewind_folded_begin(struct msy_rewind *rewind, struct msy_leaf *leaf);
+meshsync_status msy_rewind_folded_add(struct msy_rewind *rewind, struct msy_leaf *leaf,
+                                      const struct msy_pathlog_change *found,
+                                      meshsync_bytes payload);
 
 #endif

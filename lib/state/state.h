@@ -34,6 +34,7 @@
 #include "state/compact_stability.h"
 #include "state/cut.h"
 #include "state/erasure_list.h"
+#include "state/folded_counter.h"
 #include "state/history_available.h"
 #include "state/key_history.h"
 #include "state/policy_record.h"

@@ -567,10 +567,10 @@ meshsync_status msy_undo_counter(struct msy_undo_path *at)
         counter.exists = msy_undo_has_counter(&at->then);
         counter.differs = msy_leaf_sum(&at->then) != msy_leaf_sum(&at->now);
     }
-    meshsync_status status =
-        at->rewind.undo_by_ref
-            ? msy_undo_counter_v2(at, counter.differs || counter.exists != existed)
-            : counter_run(&counter);
+    const bool differs = counter.differs || counter.exists != existed;
+    meshsync_status status = at->rewind.folded        ? msy_undo_counter_v3(at, differs)
+                             : at->rewind.undo_by_ref ? msy_undo_counter_v2(at, differs)
+                                                      : counter_run(&counter);
     /* An undo can write ops that do not alter the counter's value. Report the path as changed only
      * if a read can see a difference. */
     at->effect.changed =

@@ -122,5 +122,7 @@ meshsync_status msy_undo_counter(struct msy_undo_path *at);
 /* Implements msy_undo_counter() for version 2 spaces (counter_v2.c). Pass differs = true if the
  * undo changes what a read of the counter returns. */
 meshsync_status msy_undo_counter_v2(struct msy_undo_path *at, bool differs);
+/* The same for version 3 spaces (counter_v3.c). */
+meshsync_status msy_undo_counter_v3(struct msy_undo_path *at, bool differs);
 
 #endif

@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "base/path_encoding.h"
 #include "wire/change.h"
+#include "wire/counter_ranges.h"
 #include "wire/msgpack_check.h"
 
 enum { HEADER_ELEMENTS = 12 };
@@ -273,7 +274,9 @@ bool msy_change_payload_fits(uint32_t kind, meshsync_bytes payload)
     case MSY_OP_MARKER: return head.type == MSY_MP_NIL;
     case MSY_OP_ADD:
         return head.type == MSY_MP_NEGINT || (head.type == MSY_MP_UINT && head.number <= INT64_MAX);
-    case MSY_OP_RESET: return parse_actor_rows(payload, 3);
+    case MSY_OP_RESET:
+        return msy_ranges_listed(kind, payload) ? msy_ranges_valid(payload)
+                                                : parse_actor_rows(payload, 3);
     case MSY_OP_CLEAR: return parse_actor_rows(payload, 1);
     default: return true;
     }
