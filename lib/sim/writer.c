@@ -63,6 +63,15 @@ static void writer_received(struct msy_sim_node *node, const struct msy_replica_
     }
 }
 
+/* The simulator reads the store directly, so it needs the number of each space's current copy. */
+static void writer_follow_swap(struct msy_sim_node *node)
+{
+    const meshsync_status status = msy_sim_node_find_spaces(node);
+    if (status != MESHSYNC_OK) {
+        msy_sim_fail(node->sim, status, "the spaces cannot be read after a swap");
+    }
+}
+
 static void writer_perform(struct msy_sim_node *node, const struct msy_replica_effect *effect,
                            struct msy_sim_work *work)
 {
@@ -85,9 +94,9 @@ static void writer_perform(struct msy_sim_node *node, const struct msy_replica_e
         }
         break;
     case MSY_REPLICA_MISSING: sim->stats.missing += 1; break;
+    case MSY_REPLICA_SWAPPED: writer_follow_swap(node); break;
     case MSY_REPLICA_SPACES:
     case MSY_REPLICA_SNAPSHOTS:
-    case MSY_REPLICA_SWAPPED:
     case MSY_REPLICA_STAGED:
     case MSY_REPLICA_HELD: break;
     case MSY_REPLICA_AHEAD:
