@@ -119,8 +119,9 @@ static const char invite_details[] =
     "--uses, --mine and --withdraw require a version 2 space.\n";
 
 static const char grant_details[] =
-    "Requires an administrator of a version 2 space. Specify a device by its ID or a\n"
-    "unique prefix of it ('access SPACE' lists the devices).\n";
+    "Requires an administrator of the space. Specify a device by its full ID or a\n"
+    "unique prefix of it ('access SPACE' lists the devices). The role signer needs\n"
+    "version 3. It keeps the device's other rights, and any other role ends it.\n";
 
 static const char recover_details[] =
     "Reads the recovery key from standard input, which keeps it out of the shell\n"
@@ -181,8 +182,8 @@ static const struct cli_command commands[] = {
     {"space leave", "NAME", "Stop syncing a space, but keep its local data", NULL,
      CLI_BIT(CLI_OPT_ERASE), CLI_WRITES, 1, 1, cmd_space_leave},
     {"space compact", "NAME", "Discard obsolete history to free disk space", compact_details,
-     CLI_BIT(CLI_OPT_KEEP_SPAN) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES | CLI_LONG_RUNNING, 1, 1,
-     cmd_space_compact},
+     CLI_BIT(CLI_OPT_KEEP_SPAN) | CLI_BIT(CLI_OPT_FORCE_SIGN) | CLI_BIT(CLI_OPT_DRY_RUN),
+     CLI_WRITES | CLI_LONG_RUNNING, 1, 1, cmd_space_compact},
     {"space upgrade", "NAME", "Upgrade a space to version 2 (revocation) or 3 (signers)",
      upgrade_details,
      CLI_BIT(CLI_OPT_UPGRADE_VERSION) | CLI_BIT(CLI_OPT_UPGRADE_ANYWAY) | CLI_BIT(CLI_OPT_DRY_RUN),
@@ -194,11 +195,13 @@ static const struct cli_command commands[] = {
     {"access explain", "SPACE WHO ACTION [COLLECTION [KEY]]",
      "Explain whether a device may read, write, delete, tag or invite", access_details, 0, 0, 3, 5,
      cmd_access_explain},
-    {"access grant", "SPACE WHO ROLE", "Set a device's role: reader, writer, member or admin",
-     grant_details, CLI_BIT(CLI_OPT_LEVEL), CLI_WRITES, 3, 3, cmd_access_grant},
+    {"access grant", "SPACE WHO ROLE",
+     "Set a device's role: reader, writer, member, admin or signer", grant_details,
+     CLI_BIT(CLI_OPT_LEVEL), CLI_WRITES, 3, 3, cmd_access_grant},
     {"access revoke", "SPACE WHO", "Revoke a device, so that all nodes ignore its further writes",
      grant_details,
-     CLI_BIT(CLI_OPT_WITH_INVITED) | CLI_BIT(CLI_OPT_WITHDRAW_TICKETS) | CLI_BIT(CLI_OPT_DRY_RUN),
+     CLI_BIT(CLI_OPT_WITH_INVITED) | CLI_BIT(CLI_OPT_STOLEN) | CLI_BIT(CLI_OPT_WITHDRAW_TICKETS) |
+         CLI_BIT(CLI_OPT_DRY_RUN),
      CLI_WRITES, 2, 2, cmd_access_revoke},
     {"access replace", "SPACE OLD NEW",
      "Give a new device the role of an old one, and revoke the old one", grant_details,

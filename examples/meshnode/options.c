@@ -183,6 +183,8 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_COMPACTABLE] = {"compactable", NULL, "allow compaction in a strict space", 0},
     [CLI_OPT_LEVEL] = {"level", "N",
                        "administrator level, from 2 (default) to 15; level 2 outranks level 3", 0},
+    [CLI_OPT_STOLEN] = {"stolen", NULL, "also void its snapshots that this node has not accepted",
+                        0},
     [CLI_OPT_WITH_INVITED] = {"with-invited", NULL,
                               "also revoke the devices that it invited or admitted, recursively",
                               0},
@@ -196,6 +198,9 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_INVITES] = {"list", NULL, "list the issued tickets and how often each was used", 0},
     [CLI_OPT_WITHDRAW] = {"withdraw", "ID", "withdraw the ticket with this ID, as shown by --list",
                           0},
+    [CLI_OPT_FORCE_SIGN] =
+        {"force", NULL, "sign although this node is unreconciled; values may vanish or reappear",
+         0},
     [CLI_OPT_KEEP_SPAN] = {"keep", "SPAN",
                            "keep all versions from this period, e.g. 30d, 12h or 90min", 0},
     [CLI_OPT_HISTORY] = {"history", "SPAN",

@@ -22,6 +22,7 @@ static const struct {
     {"sync", "use wait to", "use 'meshnode wait SPACE --peers N' to", ""},
     {"sync", "no peer to sync with", NULL, " (--peer HOST:PORT, or 'meshnode peer add')"},
     {"restore", "is not empty", NULL, "; select the folder with -d DIR"},
+    {NULL, "upgrade it to version 3", "run 'meshnode space upgrade SPACE --version 3'", ""},
     {NULL, "do a space upgrade", "run 'meshnode space upgrade'", ""},
     {NULL, "verify the space to find out", "run 'meshnode verify' to find out", ""},
     {NULL, "with the compactable option",

@@ -245,7 +245,8 @@ typedef struct meshsync_grant {
     const uint8_t *device; /**< The node id of the device (MESHSYNC_NODE_ID_BYTES bytes). The device
                                 need not have joined. */
     uint64_t rights;       /**< An enum meshsync_role, or any other combination of rights that
-                                includes MESHSYNC_ACTION_READ. */
+                                includes MESHSYNC_ACTION_READ. MESHSYNC_ACTION_SIGN alone, with a
+ level of 0, makes a member a signer and keeps its rights and level. */
     uint64_t level; /**< 2 to MESHSYNC_LEVEL_MAX to make the device an administrator of that level,
                          otherwise 0. */
 } meshsync_grant;
@@ -260,8 +261,10 @@ typedef struct meshsync_grant {
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID  A field of @p grant is out of range.
- * @retval MESHSYNC_E_REFUSED  This device is not authorized to make that decision, or the space has
- *     version 1. @p error gives the reason.
+ * @retval MESHSYNC_E_NOT_FOUND  MESHSYNC_ACTION_SIGN alone was granted to a device that is not a
+ *     member.
+ * @retval MESHSYNC_E_REFUSED  This device is not authorized to make that decision, or the space's
+ *     version is too low. @p error gives the reason.
  * @threads Any. Blocks on the disk.
  * @since 0.2
  */
@@ -269,13 +272,17 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_grant(meshsync_s
                                                                       const meshsync_grant *grant,
                                                                       meshsync_error *error);
 
-/** Which devices meshsync_access_revoke() removes. */
+/** What meshsync_access_revoke() does. The last two values can be combined with a bitwise OR. */
 typedef enum meshsync_revoke {
-    MESHSYNC_REVOKE_DEVICE = 0, /**< Only the given device. The members that it invited or admitted
+    MESHSYNC_REVOKE_DEVICE = 0,  /**< Only the given device. The members that it invited or admitted
                                      keep their rights. */
-    MESHSYNC_REVOKE_INVITED = 1 /**< The device and, recursively, the members that depend on it.
+    MESHSYNC_REVOKE_INVITED = 1, /**< The device and, recursively, the members that depend on it.
                                      These are the members that joined with its tickets, or that
                                      only it has admitted or granted rights. */
+    /** Also void the snapshots that the device has signed or will sign, except those that this node
+     * holds. A node that has already accepted a voided snapshot stops syncing the space, and must
+     * join it again. The device may have been revoked before. Since 0.3. */
+    MESHSYNC_REVOKE_STOLEN = 2
 } meshsync_revoke;
 
 /**

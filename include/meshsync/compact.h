@@ -5,8 +5,11 @@
  *
  * By default a node keeps every change, so that it can show earlier versions and help its peers
  * catch up. Compaction discards obsolete changes, whose values have all been deleted or
- * overwritten. It affects only this node. Live values and tagged versions are kept. See
- * docs/guides/compaction.md.
+ * overwritten. It affects only this node. Live values and tagged versions are kept.
+ *
+ * A node discards only changes that a signed snapshot has sealed. A signed snapshot describes the
+ * state of the space at one point, and a peer that lacks discarded changes installs it instead. It
+ * is unrelated to meshsync_snapshot, the read view. See docs/guides/compaction.md.
  *
  * Threads: the functions in this header may be called from any thread.
  */
@@ -25,12 +28,38 @@ MESHSYNC_BEGIN_DECLS
  * tolerate unknown ones.
  */
 enum meshsync_held_by {
-    MESHSYNC_HELD_BY_NOTHING = 0,      /**< Nothing. All changes were examined. */
-    MESHSYNC_HELD_BY_HISTORY = 1,      /**< A retention period. */
-    MESHSYNC_HELD_BY_TAG = 2,          /**< A tag, whose version must stay readable. */
-    MESHSYNC_HELD_BY_PEER = 3,         /**< A recently seen peer that still lacks changes. */
-    MESHSYNC_HELD_BY_ADMINISTRATOR = 4 /**< An administrator that has not acknowledged some
-                                            changes. */
+    MESHSYNC_HELD_BY_NOTHING = 0, /**< Nothing. All changes were examined. */
+    MESHSYNC_HELD_BY_HISTORY = 1, /**< A retention period. */
+    MESHSYNC_HELD_BY_TAG = 2,     /**< A tag, whose version must stay readable. */
+    MESHSYNC_HELD_BY_PEER = 3,    /**< A peer that lacks changes, and for which they are a smaller
+                                    download than the snapshot. */
+    /** An administrator that has not acknowledged or signed some changes. Let it sync, or name a
+     * signer (MESHSYNC_ACTION_SIGN). */
+    MESHSYNC_HELD_BY_ADMINISTRATOR = 4,
+    /** A named signer that has not signed some changes. Let it sync, or name another. Since 0.3. */
+    MESHSYNC_HELD_BY_SIGNER = 5,
+    /** An administrator whose release cannot sign snapshots. Update it. Since 0.3. */
+    MESHSYNC_HELD_BY_OLD_RELEASE = 6,
+    /** This node, or every signer, received compacted changes under release 0.2 and never
+     * reconciled them. Compact on a reconciled signer, or name one. Failing that, use
+     * MESHSYNC_COMPACT_FORCE on a signer. Since 0.3. */
+    MESHSYNC_HELD_BY_UNRECONCILED = 7,
+    /** The signers lack changes that this node compacted under release 0.2. Name this node as a
+     * signer. Since 0.3. */
+    MESHSYNC_HELD_BY_STUBS = 8,
+    /** This node holds a void snapshot of a stolen device, and has stopped syncing. Leave the
+     * space, erasing it, and join again. Since 0.3. */
+    MESHSYNC_HELD_BY_STOLEN = 9
+};
+
+/** Flags for meshsync_compact_options. Since 0.3. */
+enum meshsync_compact_flag {
+    /** Let an unreconciled signer sign its own state. All other nodes then replace their data with
+     * it, so values may vanish or reappear. Has no effect on a reconciled node. */
+    MESHSYNC_COMPACT_FORCE = 1,
+    /** Only report what keeps a requested snapshot from being signed, or needs an operator. This is
+     * quick, and sets only `held_by`, `held_ms`, `device` and `name`. Requires `dry_run`. */
+    MESHSYNC_COMPACT_STATUS = 2
 };
 
 /** Options for meshsync_space_compact(). Set unused members to zero. */
@@ -40,6 +69,7 @@ typedef struct meshsync_compact_options {
                            readable. 0 retains no history. */
     int32_t dry_run;  /**< 1 to discard nothing and only report what blocks compaction. */
     int32_t reserved; /**< Must be 0. */
+    uint64_t flags;   /**< Bitwise OR of enum meshsync_compact_flag. Since 0.3. */
 } meshsync_compact_options;
 
 /** The result of meshsync_space_compact(). */
@@ -58,11 +88,14 @@ typedef struct meshsync_compact_report {
                                is the time of the tag, the time of the first change that the device
                                lacks, or the start of the retention period. */
     int32_t held_by;      /**< What blocks further compaction: enum meshsync_held_by. */
-    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The blocking peer or administrator, or zeros. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The blocking device, or zeros. */
     char name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< The name of the blocking tag, collection or device,
                                                  or "". */
     uint8_t reserved[3];                    /**< Always 0. */
     uint64_t trimmed; /**< Number of changes that were kept but had their obsolete ops removed. */
+    /** Size of the rows that no compaction removes: epochs, counter sums, access records, erasures
+     * and excluded changes. It is 0 until this node holds a signed snapshot. Since 0.3. */
+    uint64_t permanent_bytes;
 } meshsync_compact_report;
 
 /**
@@ -73,17 +106,17 @@ typedef struct meshsync_compact_report {
  * changes still receive all live values. Reading a version older than report->readable_ms
  * afterwards fails with MESHSYNC_E_FORGOTTEN.
  *
- * In a version 2 space, only changes that every administrator has acknowledged can be discarded.
- * The call requests acknowledgements by writing a small change, called a checkpoint. If a peer is
- * connected, the call waits up to 3 seconds for the acknowledgements. docs/guides/compaction.md
- * describes the known limits, such as losing or restoring a node while another node is catching up
- * from it.
+ * If this node may sign the snapshot that it needs, the call does so. Otherwise it requests one
+ * from the administrators or a named signer, by writing a small change called a checkpoint. If a
+ * peer is connected, the call then waits up to 3 seconds for an answer, and longer once a signer is
+ * known to be at work. If no snapshot arrives, the call succeeds and report->held_by says why.
  *
  * @param options  The options, or NULL to retain no history.
  * @param report   Written only on success. May be NULL.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID        The handle is invalid, or a struct's size is not set.
+ * @retval MESHSYNC_E_INVALID        The handle is invalid, a struct's size is not set, or the
+ *     flags are invalid.
  * @retval MESHSYNC_E_UNSUPPORTED    The space is strict and not compactable.
  * @retval MESHSYNC_E_READ_ONLY      The node is read-only, which allows only a dry run.
  * @retval MESHSYNC_E_STORE_CORRUPT  A change in the log is damaged. The changes discarded so far

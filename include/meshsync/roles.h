@@ -11,11 +11,15 @@
  * flags. Programs should ignore flags that they do not know.
  */
 typedef enum meshsync_action {
-    MESHSYNC_ACTION_READ = 1,   /**< Receive the data of the space. */
-    MESHSYNC_ACTION_WRITE = 2,  /**< Create collections and write values. */
-    MESHSYNC_ACTION_DELETE = 4, /**< Delete values. */
-    MESHSYNC_ACTION_TAG = 8,    /**< Create, move and delete tags and aliases. */
-    MESHSYNC_ACTION_INVITE = 16 /**< Create tickets with which other devices can join. */
+    MESHSYNC_ACTION_READ = 1,    /**< Receive the data of the space. */
+    MESHSYNC_ACTION_WRITE = 2,   /**< Create collections and write values. */
+    MESHSYNC_ACTION_DELETE = 4,  /**< Delete values. */
+    MESHSYNC_ACTION_TAG = 8,     /**< Create, move and delete tags and aliases. */
+    MESHSYNC_ACTION_INVITE = 16, /**< Create tickets with which other devices can join. */
+    /** Sign the snapshots that compaction needs, without waiting for the administrators. Only an
+     * administrator of a version 3 space can give this right, and no ticket gives it. See
+     * docs/guides/compaction.md. Since 0.3. */
+    MESHSYNC_ACTION_SIGN = 32
 } meshsync_action;
 
 /** Roles, which are common combinations of enum meshsync_action flags. */

@@ -580,11 +580,16 @@ static meshsync_status access_see_upgrade(void *user, const struct access_value 
 struct access_version {
     struct access_upgrade upgrade;
     uint32_t *version;
+    msy_access_has_fn has;
+    const void *user;
 };
 
 static meshsync_status access_see_version(void *user, const struct access_value *value, bool *stop)
 {
     struct access_version *at = (struct access_version *)user;
+    if (at->has != NULL && !at->has(at->user, value->lsn)) {
+        return MESHSYNC_OK;
+    }
     const uint32_t version = msy_control_upgrade_version(value->array);
     const meshsync_status status = access_see_upgrade(&at->upgrade, value, stop);
     *at->version = *stop && version > *at->version ? version : *at->version;
@@ -593,10 +598,11 @@ static meshsync_status access_see_version(void *user, const struct access_value 
 }
 
 meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
-                                    const uint8_t founder[32], uint32_t *version)
+                                    const uint8_t founder[32], msy_access_has_fn has,
+                                    const void *user, uint32_t *version)
 {
     bool upgraded = false;
-    struct access_version at = {{txn, space, founder, &upgraded}, version};
+    struct access_version at = {{txn, space, founder, &upgraded}, version, has, user};
     *version = 0;
     return access_all(txn, space, "upgrade", NULL, access_see_version, &at);
 }

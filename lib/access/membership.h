@@ -45,6 +45,7 @@ enum msy_access_why {
 
 struct msy_access {
     bool member;
+    bool signer;      /* True if the device is a named signer of snapshots. */
     uint32_t actions; /* Bitmask of enum msy_action; 0 for a non-member. */
     uint32_t level;   /* Administrator level, 0 to 15, or 255 for other devices. */
     enum msy_access_why why;
@@ -101,13 +102,15 @@ struct msy_access_terms {
 meshsync_status msy_access_terms(struct msy_store_txn *txn, uint32_t space,
                                  struct msy_access_terms *found);
 /* Gets the highest version to which the founder upgraded the space, or 0 for none. An upgrade stays
- * in effect even if its record was later overwritten or deleted. */
+ * in effect even if its record was later overwritten or deleted. If `has` is not NULL, only the
+ * changes for which it returns true are considered. */
+typedef bool (*msy_access_has_fn)(const void *user, uint64_t lsn);
 meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
-                                    const uint8_t founder[32], uint32_t *version);
+                                    const uint8_t founder[32], msy_access_has_fn has,
+                                    const void *user, uint32_t *version);
 /* Checks whether the space's digests hash each counter's total instead of its increments
  * (replica/digest_totals.h). This format is chosen when the space is created or upgraded. If `has`
  * is not NULL, only the changes for which it returns true are considered. */
-typedef bool (*msy_access_has_fn)(const void *user, uint64_t lsn);
 meshsync_status msy_access_totals(struct msy_store_txn *txn, uint32_t space, msy_access_has_fn has,
                                   const void *user, bool *totals);
 /* Gets the device that wrote the change at an LSN, and the time of the change by that device's

@@ -81,20 +81,40 @@ void msy_records_fini(struct msy_records *list)
 
 /* ---- One record ---- */
 
-static meshsync_status records_tips(struct msy_records *list, struct msy_decision_list tips,
+static bool records_add_tip(struct msy_records *list, const struct msy_tip *tip)
+{
+    if (!msy_array_grow(list->alloc, &list->tips, &list->tips_cap, list->tips_count + 1,
+                        sizeof *list->tips)) {
+        return false;
+    }
+    list->tips[list->tips_count++] = *tip;
+    return true;
+}
+
+static meshsync_status records_tips(struct msy_records *list, struct msy_decision decision,
                                     struct msy_records_entry *record)
 {
     struct msy_tip tip;
+    bool good = true;
     record->from_first = list->tips_count;
-    while (msy_decision_next_tip(&tips, &tip)) {
-        if (!msy_array_grow(list->alloc, &list->tips, &list->tips_cap, list->tips_count + 1,
-                            sizeof *list->tips)) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        list->tips[list->tips_count++] = tip;
-        record->from_count += 1;
+    record->from_count = decision.from.count;
+    while (good && msy_decision_next_tip(&decision.from, &tip)) {
+        good = records_add_tip(list, &tip);
     }
-    return MESHSYNC_OK;
+    if (decision.stolen) {
+        record->seen_first = list->tips_count;
+        record->seen_count = decision.seen.count;
+        record->valid_count = (uint32_t)(decision.valid.len / sizeof tip.hash);
+        while (good && msy_decision_next_tip(&decision.seen, &tip)) {
+            good = records_add_tip(list, &tip);
+        }
+    }
+    for (uint32_t i = 0; good && i < record->valid_count; i++) {
+        tip = (struct msy_tip){.seq = 0};
+        memcpy(tip.hash, decision.valid.data + i * sizeof tip.hash, sizeof tip.hash);
+        good = records_add_tip(list, &tip);
+    }
+    return good ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
 }
 
 static meshsync_status records_supersedes(struct msy_records *list,
@@ -123,6 +143,8 @@ static bool records_decision(meshsync_bytes array, struct msy_decision *decision
     }
     record->revokes = decision->revokes;
     record->own = decision->own;
+    record->signer = decision->signer;
+    record->stolen = decision->stolen;
     record->actions = decision->actions;
     record->level = decision->level;
     memcpy(record->invite, decision->invite, sizeof record->invite);
@@ -233,7 +255,7 @@ static meshsync_status records_value(struct records_at *at, const struct msy_pat
         return status;
     }
     if (at->type == MSY_RULES_DECISION) {
-        status = records_tips(list, decision.from, &record);
+        status = records_tips(list, decision, &record);
         status = status == MESHSYNC_OK ? records_supersedes(list, change, said, &record) : status;
     }
     return status == MESHSYNC_OK ? records_add(list, &record) : status;

@@ -20,6 +20,8 @@ struct msy_records_entry {
     enum msy_rules_type type;
     bool revokes;
     bool own;
+    bool signer;
+    bool stolen;
     bool compared; /* True once the `late` field has been computed (access/dependent_members.c). */
     bool late;     /* True if this join is concurrent with its ticket's withdrawal, or later. */
     uint32_t actions;
@@ -35,6 +37,9 @@ struct msy_records_entry {
     uint32_t from_first; /* Index in `tips` where the list of changes in the decision's cutoff
                             starts. */
     uint32_t from_count;
+    /* For a stolen device, `tips` holds the author's version vector from this index on. The ids of
+     * the snapshots that stay valid follow, each as the hash of a tip. */
+    uint32_t seen_first, seen_count, valid_count;
     uint32_t kills_first; /* Index in `kills` of the first op that the record supersedes. */
     uint32_t kills_count;
 };

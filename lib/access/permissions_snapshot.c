@@ -270,6 +270,7 @@ static meshsync_status perms_records(struct msy_perms *perms, struct msy_store_t
                                             .level = gathered->level,
                                             .revokes = gathered->revokes,
                                             .own = gathered->own,
+                                            .signer = gathered->signer,
                                             .limited = gathered->uses != 0,
                                             .time_ms = gathered->time_ms};
         if (gathered->type != MSY_RULES_DECISION) {
@@ -695,6 +696,7 @@ void msy_perms_why(struct msy_perms *perms, const uint8_t device[32], struct msy
     const struct msy_rules_why why = msy_rules_why(perms->rules, index);
     access->actions = found->now.member ? found->now.actions : 0;
     access->member = found->now.member;
+    access->signer = found->now.signer;
     access->level = found->now.level;
     if (index == perms->recovery) {
         access->why = MSY_ACCESS_RECOVERY;

@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include <meshsync/roles.h>
+
 #include "access/membership.h"
 #include "base/limits.h"
 #include "wire/msgpack_check.h"
@@ -18,6 +20,7 @@ enum {
     DECISION_LEVEL_OTHERS = 255,
     DECISION_PREFIX_BYTES = 8,
     DECISION_ELEMENTS = 11,
+    DECISION_STOLEN_ELEMENTS = 13,
     DECISION_INVITE_ELEMENTS = 7
 };
 
@@ -164,12 +167,13 @@ bool msy_decision_next_label(struct msy_decision_list *labels, meshsync_bytes *l
 
 /* ---- Records ---- */
 
-static bool decision_take_version(struct msy_cursor *cursor, uint64_t version, uint32_t elements)
+/* Returns the number of elements in the record, or 0 if it has another version. */
+static uint32_t decision_take_version(struct msy_cursor *cursor, uint64_t version)
 {
     uint32_t count = 0;
     uint64_t found = 0;
-    return msy_mp_array(cursor, &count) && count >= elements && msy_mp_uint(cursor, &found) &&
-           found == version;
+    return msy_mp_array(cursor, &count) && msy_mp_uint(cursor, &found) && found == version ? count
+                                                                                           : 0;
 }
 
 static bool decision_take_bool(struct msy_cursor *cursor, bool *value)
@@ -189,18 +193,30 @@ static bool decision_take_level(struct msy_cursor *cursor, uint32_t *level)
     return good;
 }
 
+/* Reads the last two elements of a stolen device's revocation. Earlier releases skip them, so a
+ * record in which they are malformed is an ordinary revocation. */
+static void decision_take_stolen(struct msy_cursor *cursor, struct msy_decision *decision)
+{
+    decision->stolen = msy_mp_bin(cursor, &decision->valid) && decision->valid.len % 32 == 0 &&
+                       decision_list_from(cursor, &decision->seen);
+}
+
 bool msy_decision_read(meshsync_bytes array, struct msy_decision *decision)
 {
     struct msy_cursor cursor;
     memset(decision, 0, sizeof *decision);
     msy_cursor_init(&cursor, array);
-    if (!decision_take_version(&cursor, 1, DECISION_ELEMENTS)) {
+    uint64_t actions = 0;
+    const uint32_t elements = decision_take_version(&cursor, 1);
+    if (elements < DECISION_ELEMENTS) {
         return false;
     }
     decision->revokes = msy_mp_nil(&cursor);
-    if (!decision->revokes && !decision_take_actions(&cursor, &decision->actions)) {
+    if (!decision->revokes && !msy_mp_uint(&cursor, &actions)) {
         return false;
     }
+    decision->actions = (uint32_t)(actions & MSY_ACTIONS_ALL);
+    decision->signer = (actions & MESHSYNC_ACTION_SIGN) != 0;
     if (!decision_take_level(&cursor, &decision->level) ||
         !decision_list_from(&cursor, &decision->from) ||
         !decision_list_parts(&cursor, &decision->parts) ||
@@ -210,10 +226,14 @@ bool msy_decision_read(meshsync_bytes array, struct msy_decision *decision)
         return false;
     }
     decision->has_invite = !msy_mp_nil(&cursor);
-    return (!decision->has_invite ||
-            msy_mp_bin_copy(&cursor, decision->invite, sizeof decision->invite)) &&
-           decision_take_bool(&cursor, &decision->own) &&
-           decision_take_name(&cursor, &decision->name);
+    const bool good = (!decision->has_invite ||
+                       msy_mp_bin_copy(&cursor, decision->invite, sizeof decision->invite)) &&
+                      decision_take_bool(&cursor, &decision->own) &&
+                      decision_take_name(&cursor, &decision->name);
+    if (good && decision->revokes && elements >= DECISION_STOLEN_ELEMENTS) {
+        decision_take_stolen(&cursor, decision);
+    }
+    return good;
 }
 
 bool msy_decision_read_invite(meshsync_bytes array, struct msy_decision_invite *invite)
@@ -221,7 +241,7 @@ bool msy_decision_read_invite(meshsync_bytes array, struct msy_decision_invite *
     struct msy_cursor cursor;
     memset(invite, 0, sizeof *invite);
     msy_cursor_init(&cursor, array);
-    return decision_take_version(&cursor, 2, DECISION_INVITE_ELEMENTS) &&
+    return decision_take_version(&cursor, 2) >= DECISION_INVITE_ELEMENTS &&
            msy_mp_uint(&cursor, &invite->expires_ms) && msy_mp_uint(&cursor, &invite->uses) &&
            decision_take_actions(&cursor, &invite->actions) &&
            decision_list_parts(&cursor, &invite->parts) &&
@@ -240,9 +260,10 @@ static void decision_put_list(struct msy_buf *array, const struct msy_decision_l
 meshsync_status msy_decision_write(const struct msy_decision *decision, struct msy_buf *array)
 {
     size_t start = msy_buf_begin(array);
-    (void)msy_mp_put_array(array, DECISION_ELEMENTS);
+    const uint32_t actions = decision->actions | (decision->signer ? MESHSYNC_ACTION_SIGN : 0U);
+    (void)msy_mp_put_array(array, decision->stolen ? DECISION_STOLEN_ELEMENTS : DECISION_ELEMENTS);
     (void)msy_mp_put_uint(array, 1);
-    (void)(decision->revokes ? msy_mp_put_nil(array) : msy_mp_put_uint(array, decision->actions));
+    (void)(decision->revokes ? msy_mp_put_nil(array) : msy_mp_put_uint(array, actions));
     (void)msy_mp_put_uint(array, decision->level);
     decision_put_list(array, &decision->from);
     decision_put_list(array, &decision->parts);
@@ -254,6 +275,10 @@ meshsync_status msy_decision_write(const struct msy_decision *decision, struct m
                : msy_mp_put_nil(array));
     (void)msy_mp_put_uint(array, decision->own ? 1 : 0);
     (void)msy_mp_put_str(array, decision->name);
+    if (decision->stolen) {
+        (void)msy_mp_put_bin(array, decision->valid);
+        decision_put_list(array, &decision->seen);
+    }
     return msy_buf_end(array, start);
 }
 

@@ -28,6 +28,7 @@ struct msy_decision {
     bool revokes;     /* True if the decision revokes the device. */
     bool own;         /* True if the device and the decision's author belong to the same user. */
     bool has_invite;  /* True if the device joined with the invitation whose key is `invite`. */
+    bool signer;      /* True if the decision names the device as a signer of snapshots. */
     uint32_t actions; /* Bitmask of enum msy_action; unknown bits are dropped. */
     uint32_t level;   /* Administrator level, 0 to 15, or 255 for other devices. */
     uint8_t invite[32];
@@ -38,6 +39,11 @@ struct msy_decision {
     struct msy_decision_list parts;  /* Items are struct msy_decision_part. */
     struct msy_decision_list labels; /* Items are strings. */
     meshsync_bytes name;             /* Device name, in UTF-8. */
+    /* True for the revocation of a stolen device, which voids the snapshots that the device signed.
+     * The two fields after it are set only then. */
+    bool stolen;
+    meshsync_bytes valid;          /* The ids, of 32 bytes each, of snapshots that stay valid. */
+    struct msy_decision_list seen; /* The author's version vector. */
 };
 
 /* An invitation of version 2. */

@@ -287,6 +287,7 @@ static meshsync_status query_visit_past(void *user, const struct msy_pathlog_cha
         msy_control_array(payload, &array) && msy_decision_read(array, &decision)) {
         *search->found = (struct msy_query_past){.lsn = change->lsn,
                                                  .revokes = decision.revokes,
+                                                 .signer = decision.signer,
                                                  .actions = decision.actions,
                                                  .level = decision.level};
     }

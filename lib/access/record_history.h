@@ -59,6 +59,7 @@ struct msy_query_past {
     uint64_t lsn;
     uint64_t at_ms; /* Time by the author's clock. */
     bool revokes;
+    bool signer;
     uint32_t actions;
     uint32_t level; /* Administrator level granted, or 255 for none. */
 };

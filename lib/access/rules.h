@@ -58,6 +58,7 @@ struct msy_rules_record {
     uint32_t actions; /* Bitmask of enum msy_action; 0 in a member record. */
     uint32_t level;   /* The level that a decision grants. */
     bool revokes;     /* True if the decision revokes the device. */
+    bool signer;      /* True if the decision names the device as a signer. */
     bool own;         /* True if the record admits or invites another device of the author's
                          user. */
     bool limited;     /* True for an invitation with a use limit. A member must admit each
@@ -95,6 +96,7 @@ void msy_rules_free(struct msy_rules *rules);
 
 struct msy_rules_answer {
     bool member;
+    bool signer;      /* True if an administrator has named the device as a signer. */
     uint32_t actions; /* Bitmask of enum msy_action; may be 0 even for a member. */
     uint32_t level;
 };

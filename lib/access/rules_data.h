@@ -51,6 +51,7 @@ struct msy_rules {
 struct rules_view {
     bool decided;
     bool revoked;
+    bool signer;
     uint32_t actions;
     uint32_t level;
     uint32_t levels; /* Bit n is set if the decisions by level n administrators were applied. */

@@ -36,7 +36,7 @@ static bool rules_covers(const struct msy_rules *rules, const struct msy_rules_r
  * administrator level is in the bitmask `levels`. */
 static struct rules_view rules_combine(struct msy_rules *rules, uint32_t device, uint32_t levels)
 {
-    struct rules_view view = {.actions = MSY_ACTIONS_ALL, .levels = levels};
+    struct rules_view view = {.signer = true, .actions = MSY_ACTIONS_ALL, .levels = levels};
     rules->looks += 1;
     for (int32_t i = rules->devices[device].about; i != MSY_RULES_NONE;
          i = rules->records[i].next_about) {
@@ -53,6 +53,7 @@ static struct rules_view rules_combine(struct msy_rules *rules, uint32_t device,
             rules->records[i].superseded != rules->looks) {
             view.decided = true;
             view.revoked = view.revoked || record->revokes;
+            view.signer = view.signer && record->signer;
             view.actions &= record->actions;
             view.level = view.level > record->level ? view.level : record->level;
         }
@@ -119,6 +120,7 @@ struct msy_rules_answer msy_rules_rights(struct msy_rules *rules, uint32_t devic
     }
     if (view.decided) {
         answer.member = true;
+        answer.signer = view.signer;
         answer.actions = view.actions;
     } else if (view.level < MSY_RULES_LEVELS) { /* The founder, or the recovery key. */
         answer.member = true;

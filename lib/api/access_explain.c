@@ -24,6 +24,7 @@ static const char *access_verb(uint64_t action)
     case MESHSYNC_ACTION_DELETE: return "delete";
     case MESHSYNC_ACTION_TAG: return "tag";
     case MESHSYNC_ACTION_INVITE: return "invite others";
+    case MESHSYNC_ACTION_SIGN: return "sign snapshots";
     default: return "do everything";
     }
 }
@@ -32,10 +33,10 @@ static const char *access_verb(uint64_t action)
 static const char *access_verbs(uint64_t rights, char *out, size_t size)
 {
     size_t len = 0;
-    if (rights == ACCESS_ALL) {
-        return "do everything";
+    if ((rights & ACCESS_ALL) == ACCESS_ALL) {
+        return rights == ACCESS_ALL ? "do everything" : "do everything, and sign snapshots";
     }
-    for (uint64_t action = 1; action <= ACCESS_ALL; action *= 2) {
+    for (uint64_t action = 1; action <= MESHSYNC_ACTION_SIGN; action *= 2) {
         if ((rights & action) != 0) {
             len += (size_t)snprintf(out + len, size - len, "%s%s", len > 0 ? ", " : "",
                                     access_verb(action));
@@ -91,14 +92,14 @@ static void access_format(struct msy_store_txn *txn, const meshsync_space *space
 {
     char device[MSY_DEVICE_LABEL_BYTES];
     char why[MSY_DEVICE_LABEL_BYTES + 96];
-    char verbs[64];
+    char verbs[80];
     char where[MESHSYNC_NAME_BYTES_MAX + 16] = "in";
     const char *may = access->allowed != 0 || action == 0 ? "may" : "may not";
     const char *verb =
         action != 0 ? access_verb(action) : access_verbs(access->rights, verbs, sizeof verbs);
     (void)msy_device_label(txn, msy_space_in(txn, space->number), access->device, device);
     access_format_reason(txn, space, access, why, sizeof why);
-    if (collection != NULL && action != MESHSYNC_ACTION_TAG && action != MESHSYNC_ACTION_INVITE) {
+    if (collection != NULL && action < MESHSYNC_ACTION_TAG) {
         (void)snprintf(where, sizeof where, "in \"%s\" of", collection);
     }
     char text[sizeof access->words + 8];
@@ -139,7 +140,8 @@ static meshsync_status access_read(meshsync_node *node, struct msy_store_txn *tx
         return status;
     }
     *access = (meshsync_access){.size = sizeof *access,
-                                .rights = answer.actions & ACCESS_ALL,
+                                .rights = (answer.actions & ACCESS_ALL) |
+                                          (answer.signer ? MESHSYNC_ACTION_SIGN : 0U),
                                 .reason = (int32_t)answer.why,
                                 .level = answer.level < MSY_RULES_LEVELS ? answer.level : 0};
     memcpy(access->device, device, sizeof access->device);
@@ -214,7 +216,7 @@ static meshsync_status access_check(const meshsync_access_question *question, me
     uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
     meshsync_bytes path;
     uint64_t action = question->action;
-    if ((action & ACCESS_ALL) != action || action == 0 || (action & (action - 1)) != 0) {
+    if (action > MESHSYNC_ACTION_SIGN || action == 0 || (action & (action - 1)) != 0) {
         return msy_fail(error, MESHSYNC_E_INVALID, "question: action %llu is not a meshsync_action",
                         (unsigned long long)action);
     }

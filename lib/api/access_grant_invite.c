@@ -133,9 +133,11 @@ meshsync_status meshsync_access_set_name(meshsync_space *space, const char *name
 
 /* ---- Access decisions ---- */
 
-static meshsync_status decide_check_rights(uint64_t rights, const char *what, meshsync_error *error)
+/* `extra` has the rights that are allowed in addition to those of a member. */
+static meshsync_status decide_check_rights(uint64_t rights, uint64_t extra, const char *what,
+                                           meshsync_error *error)
 {
-    return (rights & MESHSYNC_ACTION_READ) != 0 && (rights & MSY_ACTIONS_ALL) == rights
+    return (rights & MESHSYNC_ACTION_READ) != 0 && (rights & (MSY_ACTIONS_ALL | extra)) == rights
                ? MESHSYNC_OK
                : msy_fail(error, MESHSYNC_E_INVALID,
                           "%s: %llu is not a set of rights that includes read", what,
@@ -158,8 +160,8 @@ meshsync_status meshsync_access_grant(meshsync_space *space, const meshsync_gran
     if (status == MESHSYNC_OK) {
         status = msy_check_given(full.device, "grant: device", error);
     }
-    if (status == MESHSYNC_OK) {
-        status = decide_check_rights(full.rights, "grant: rights", error);
+    if (status == MESHSYNC_OK && (full.rights != MESHSYNC_ACTION_SIGN || full.level != 0)) {
+        status = decide_check_rights(full.rights, MESHSYNC_ACTION_SIGN, "grant: rights", error);
     }
     if (status == MESHSYNC_OK && (full.level == 1 || full.level > MESHSYNC_LEVEL_MAX)) {
         status = msy_fail(error, MESHSYNC_E_INVALID, "grant: level %llu is not 0, or 2 to %d",
@@ -181,9 +183,9 @@ meshsync_status meshsync_access_revoke(meshsync_space *space, const uint8_t *dev
 {
     meshsync_error inner;
     meshsync_status status = msy_check_given(device, "device", error);
-    if (status == MESHSYNC_OK && what != MESHSYNC_REVOKE_DEVICE &&
-        what != MESHSYNC_REVOKE_INVITED) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "what: %d is neither DEVICE nor INVITED",
+    if (status == MESHSYNC_OK &&
+        (unsigned)what > (MESHSYNC_REVOKE_INVITED | MESHSYNC_REVOKE_STOLEN)) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "what: %d is not DEVICE, INVITED or STOLEN",
                           (int)what);
     }
     if (status == MESHSYNC_OK) {
@@ -192,8 +194,7 @@ meshsync_status meshsync_access_revoke(meshsync_space *space, const uint8_t *dev
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status =
-        msy_decide_revoke(space, device, what == MESHSYNC_REVOKE_INVITED, msy_check_inner(&inner));
+    status = msy_decide_revoke(space, device, (uint32_t)what, msy_check_inner(&inner));
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -307,7 +308,7 @@ meshsync_status meshsync_decision_next(meshsync_space *space, meshsync_decision 
     memcpy(full.author, past.author, sizeof full.author);
     full.place = past.lsn;
     full.decided_ms = past.at_ms;
-    full.rights = past.revokes ? 0 : past.actions;
+    full.rights = past.revokes ? 0 : past.actions | (past.signer ? MESHSYNC_ACTION_SIGN : 0U);
     full.level = past.revokes || past.level > MESHSYNC_LEVEL_MAX ? 0 : past.level;
     return msy_check_write_sized(decision, &full, sizeof full, "decision", error);
 }
@@ -328,7 +329,7 @@ meshsync_status meshsync_invite_create(meshsync_space *space, const meshsync_inv
     }
     full.rights = full.rights == 0 ? MESHSYNC_ROLE_MEMBER : full.rights;
     if (status == MESHSYNC_OK) {
-        status = decide_check_rights(full.rights, "wish: rights", error);
+        status = decide_check_rights(full.rights, 0, "wish: rights", error);
     }
     if (status == MESHSYNC_OK && full.own > 1) {
         status = msy_fail(error, MESHSYNC_E_INVALID, "wish: own %llu is neither 0 nor 1",

@@ -8,7 +8,7 @@
 #include "system/thread.h"
 
 _Static_assert(sizeof(meshsync_compact_report) ==
-                   offsetof(meshsync_compact_report, trimmed) + sizeof(uint64_t),
+                   offsetof(meshsync_compact_report, permanent_bytes) + sizeof(uint64_t),
                "no padding at the end");
 
 static meshsync_status compact_check(const meshsync_compact_options *given,
@@ -17,6 +17,13 @@ static meshsync_status compact_check(const meshsync_compact_options *given,
     meshsync_status status =
         given == NULL ? MESHSYNC_OK
                       : msy_check_read_sized(given, options, sizeof *options, "options", error);
+    const uint64_t known =
+        MESHSYNC_COMPACT_FORCE | (options->dry_run != 0 ? MESHSYNC_COMPACT_STATUS : 0U);
+    if (status == MESHSYNC_OK && (options->flags & ~known) != 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "options: flags %llu is unknown, or has STATUS without dry_run",
+                        (unsigned long long)options->flags);
+    }
     if (status != MESHSYNC_OK || options->reserved == 0) {
         return status;
     }

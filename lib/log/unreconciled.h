@@ -15,5 +15,7 @@ meshsync_status msy_history_unreconciled(struct msy_store_txn *txn, uint32_t spa
  * the space if it has received stubs that may supersede the values which the decision restores. */
 meshsync_status msy_unreconciled_after_decision(struct msy_store_txn *txn, uint32_t space,
                                                 uint64_t from);
+/* Removes the mark, once this node has declared its own state correct by signing it. */
+meshsync_status msy_unreconciled_clear(struct msy_store_txn *txn, uint32_t space);
 
 #endif

@@ -2,9 +2,8 @@
 /*
  * Runs compaction, either on request or from a background thread. A watermark is the log position
  * up to which history has been compacted. Each collection with a retention policy has its own
- * watermark, and the other collections share one. This file uses msy_limit_compute() to find how
- * far each watermark may advance. The writer thread then compacts up to that position in short
- * steps.
+ * watermark, and the other collections share one. This file finds how far each watermark may
+ * advance. The writer thread then gets those changes sealed, and discards them, in short steps.
  */
 #include "node/compact_driver.h"
 
@@ -23,12 +22,13 @@ enum {
 }; /* Pause between rounds, in ms, if some collection retains no history. */
 
 /* The background thread requests a checkpoint only if at least this many bytes are waiting to be
- * compacted. A checkpoint is a record that the administrators must acknowledge before history is
- * discarded. Checkpoints and their acknowledgements are stored forever, so they should be rare. */
+ * compacted. A checkpoint makes the signers compute a snapshot, so it should be rare. */
 enum { COMPACT_ASK_BYTES = 65536 };
-/* Maximum time, in ms, that an API call waits for the administrators to acknowledge a
- * checkpoint. */
-enum { COMPACT_ANSWERS_MS = 3000 };
+/* Maximum time, in ms, that an API call waits for an answer to a checkpoint. If a signer is known
+ * to be computing the snapshot, the call waits COMPACT_SIGNING_MS longer, plus a millisecond for
+ * every COMPACT_CHANGES_PER_MS changes and COMPACT_BYTES_PER_MS bytes of the image. */
+enum { COMPACT_ANSWERS_MS = 3000, COMPACT_SIGNING_MS = 7000 };
+enum { COMPACT_CHANGES_PER_MS = 10, COMPACT_BYTES_PER_MS = 2000 };
 
 /* ---- One watermark ---- */
 
@@ -38,13 +38,15 @@ struct compact_plan {
     uint32_t collection; /* The collection whose watermark is advanced, or MSY_WATERMARKS_SHARED
                             (log/compact_collections.h). */
     uint64_t keep_ms;
-    struct msy_limit keep;
-    uint64_t from;      /* The watermark before this run. */
-    uint64_t wanted;    /* The LSN up to which history could be compacted if the administrators had
-                           acknowledged all changes. */
-    uint64_t looked_at; /* Number of changes between the watermark and keep.lsn. */
-    bool trims;         /* True if an interrupted earlier run left changes whose overwritten ops
-                           must still be removed. */
+    bool force;
+    struct msy_limit retained; /* The limit that tags and the retention period set. Its `lsn` is 0
+                                  before the first plan. Later plans ignore later changes. */
+    uint64_t wanted;           /* That limit, lowered to what the peers need. */
+    struct msy_limit keep;     /* That limit, lowered to what this node can get sealed now. */
+    uint64_t from;             /* The watermark. */
+    uint64_t looked_at;        /* Number of changes between the watermark and keep.lsn. */
+    uint64_t signing_ms;       /* How long a signer may need for the snapshot that it is computing,
+                                  or 0 if none is known to be doing so. */
 };
 
 meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
@@ -73,18 +75,58 @@ meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn 
                               space->name);
 }
 
-/* Callback for msy_limit_compute(). Returns the number of changes that a device lacks, or
- * UINT64_MAX if the device is not a known peer. */
+/* Callback for struct msy_limit_params. Returns the number of changes that a device lacks, or
+ * UINT64_MAX if the device is not connected. */
 static uint64_t compact_lag(void *user, const uint8_t device[MESHSYNC_NODE_ID_BYTES])
 {
     meshsync_node *node = (meshsync_node *)user;
     meshsync_peer_info info = {.size = sizeof info};
     for (uint32_t i = 0; msy_node_peer_at(node, i, &info) == MESHSYNC_OK; i++) {
-        if (info.has_id != 0 && memcmp(info.id, device, sizeof info.id) == 0) {
+        if (info.has_id != 0 && info.lag_changes != UINT64_MAX &&
+            memcmp(info.id, device, sizeof info.id) == 0) {
             return info.lag_changes;
         }
     }
     return UINT64_MAX;
+}
+
+/* Estimates the time that a signer needs to seal the changes of the plan. */
+static meshsync_status compact_estimate(const struct msy_checkpoints *in, struct compact_plan *plan)
+{
+    struct msy_seal_slots slots;
+    uint64_t count = 0;
+    meshsync_status status = msy_seal_slots(in->txn, in->space, &slots);
+    if (status == MESHSYNC_OK) {
+        status =
+            msy_limit_count_changes(in->txn, in->space, plan->keep.lsn, plan->retained.lsn, &count);
+    }
+    plan->signing_ms = COMPACT_SIGNING_MS + count / COMPACT_CHANGES_PER_MS +
+                       slots.image_bytes / COMPACT_BYTES_PER_MS;
+    return status;
+}
+
+/* While a peer downloads a snapshot that has been replaced, nothing is discarded. */
+static meshsync_status compact_limit_to_download(meshsync_node *node,
+                                                 const struct msy_checkpoints *in,
+                                                 struct compact_plan *plan)
+{
+    struct msy_pins pins = {in->txn, in->space, 0};
+    struct msy_slot slot;
+    meshsync_peer_info info = {.size = sizeof info};
+    const meshsync_status status = msy_seal_next_replaced(&pins, &slot);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
+    plan->keep = (struct msy_limit){
+        .lsn = plan->from, .held_by = MESHSYNC_HELD_BY_PEER, .held_ms = slot.cert.hlc >> 16};
+    uint64_t most = 0;
+    for (uint32_t i = 0; msy_node_peer_at(node, i, &info) == MESHSYNC_OK; i++) {
+        if (info.has_id != 0 && info.lag_changes > most) {
+            most = info.lag_changes;
+            memcpy(plan->keep.device, info.id, sizeof info.id);
+        }
+    }
+    return MESHSYNC_OK;
 }
 
 static meshsync_status compact_limit(meshsync_space *space, struct msy_store_txn *txn,
@@ -92,26 +134,33 @@ static meshsync_status compact_limit(meshsync_space *space, struct msy_store_txn
                                      meshsync_error *error)
 {
     meshsync_node *node = space->node;
-    const struct msy_checkpoints in = {txn, &node->alloc, msy_space_in(txn, space->number)};
-    struct msy_watermark watermark;
-    meshsync_status status = msy_limit_compute(txn, &node->alloc, msy_space_in(txn, space->number),
-                                               spec, &plan->keep, error);
+    const uint32_t number = msy_space_in(txn, space->number);
+    struct msy_blocker_query query = {
+        .in = {txn, &node->alloc, number}, .params = spec, .self = node->id, .force = plan->force};
+    struct msy_watermark watermark = {.lsn = 0};
+    meshsync_status status =
+        msy_limit_retained(txn, &node->alloc, number, spec, &plan->keep, error);
+    if (status == MESHSYNC_OK) {
+        plan->retained = plan->keep;
+        status = msy_limit_to_peers(txn, number, spec, &plan->keep, error);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    uint64_t listed = 0;
     plan->wanted = plan->keep.lsn;
-    plan->trims =
-        msy_history_next_trim(txn, msy_space_in(txn, space->number), &listed) == MESHSYNC_OK;
-    status =
-        msy_watermarks_read(txn, msy_space_in(txn, space->number), plan->collection, &watermark);
-    if (status == MESHSYNC_OK && spec->perms != NULL) {
-        status = msy_limit_to_stable(&in, spec->perms, node->id, &plan->keep);
+    status = msy_watermarks_read(txn, number, plan->collection, &watermark);
+    plan->from = watermark.lsn;
+    if (status == MESHSYNC_OK) {
+        status = msy_blocker_limit(&query, plan->retained.lsn, &plan->keep);
+    }
+    if (status == MESHSYNC_OK && query.expected && plan->signing_ms == 0) {
+        status = compact_estimate(&query.in, plan);
+    }
+    if (status == MESHSYNC_OK && spec->before != NULL) {
+        status = compact_limit_to_download(node, &query.in, plan);
     }
     if (status == MESHSYNC_OK) {
-        plan->from = watermark.lsn;
-        status = msy_limit_count_changes(txn, msy_space_in(txn, space->number), watermark.lsn,
-                                         plan->keep.lsn, &plan->looked_at);
+        status = msy_limit_count_changes(txn, number, plan->from, plan->keep.lsn, &plan->looked_at);
     }
     return status == MESHSYNC_OK
                ? MESHSYNC_OK
@@ -137,7 +186,9 @@ static meshsync_status compact_plan(meshsync_space *space, struct compact_plan *
                                               .collection = plan->collection,
                                               .lag = compact_lag,
                                               .user = node,
-                                              .perms = perms};
+                                              .perms = perms,
+                                              .before =
+                                                  plan->retained.lsn != 0 ? &plan->retained : NULL};
         msy_store_allow_interrupt(txn);
         status = compact_limit(space, txn, &spec, plan, error);
     }
@@ -174,6 +225,8 @@ static meshsync_status compact_run(meshsync_space *space, const struct compact_p
     const struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
                                             .space = space->number,
                                             .lsn = plan->wanted,
+                                            .seal_lsn = plan->retained.lsn,
+                                            .force = plan->force ? 1 : 0,
                                             .collection = plan->collection,
                                             .ask_bytes = ask_bytes,
                                             .limiter = &steps.brake};
@@ -224,47 +277,54 @@ static bool compact_has_peer(meshsync_node *node)
 
 /* In a simulation this function returns false at once, because simulated time does not advance
  * during a call. */
-bool msy_compact_wait(meshsync_node *node, uint32_t *waited_ms)
+static bool compact_wait(meshsync_node *node, uint64_t extra_ms, uint32_t *waited_ms)
 {
     enum { POLL_MS = 50 };
     *waited_ms += POLL_MS;
-    return *waited_ms <= COMPACT_ANSWERS_MS && node->simulation == NULL && compact_has_peer(node) &&
-           msy_progress_sleep(&node->progress, POLL_MS);
+    return *waited_ms <= COMPACT_ANSWERS_MS + extra_ms && node->simulation == NULL &&
+           compact_has_peer(node) && msy_progress_sleep(&node->progress, POLL_MS);
 }
 
-/* Waits briefly for the administrators to acknowledge a checkpoint, and recomputes the plan after
- * each pause. */
+bool msy_compact_wait(meshsync_node *node, uint32_t *waited_ms)
+{
+    return compact_wait(node, 0, waited_ms);
+}
+
+static bool compact_awaits_signer(const struct compact_plan *plan)
+{
+    return plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR ||
+           plan->keep.held_by == MESHSYNC_HELD_BY_SIGNER;
+}
+
+/* Waits for the snapshot that the plan needs, and recomputes the plan after each pause. */
 static meshsync_status compact_await(meshsync_space *space, struct compact_plan *plan,
                                      meshsync_error *error)
 {
     uint32_t waited_ms = 0;
     meshsync_status status = MESHSYNC_OK;
-    const uint64_t wanted = plan->wanted; /* Ignore changes that are written during the wait. */
-    while (status == MESHSYNC_OK && plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR &&
-           plan->keep.lsn < wanted && msy_compact_wait(space->node, &waited_ms)) {
+    while (status == MESHSYNC_OK && compact_awaits_signer(plan) &&
+           compact_wait(space->node, plan->signing_ms, &waited_ms)) {
         status = msy_interrupt_poll(error);
         status = status == MESHSYNC_OK ? compact_plan(space, plan, error) : status;
     }
     return status;
 }
 
-/* Compacts as far as the plan allows. If at least `ask_bytes` more bytes could be compacted with
- * the administrators' acknowledgement, also requests that acknowledgement by writing a
- * checkpoint. */
+/* Gets the changes of the plan sealed if possible, and discards as far as the plan allows. Runs
+ * even if the watermark cannot advance, because a new snapshot may have freed older changes. */
 static meshsync_status compact_round(meshsync_space *space, const struct compact_plan *plan,
-                                     uint32_t ask_bytes, meshsync_compact_report *report,
+                                     bool requested, meshsync_compact_report *report,
                                      meshsync_error *error)
 {
-    report->looked_at += plan->looked_at;
-    if (plan->looked_at == 0 && !plan->trims &&
-        plan->keep.held_by != MESHSYNC_HELD_BY_ADMINISTRATOR) {
-        return MESHSYNC_OK;
-    }
     const uint64_t changes = report->changes + report->trimmed;
-    const uint64_t before = compact_used(space->node);
-    meshsync_status status = compact_run(space, plan, ask_bytes, report, error);
-    const uint64_t after =
-        report->changes + report->trimmed > changes ? compact_used(space->node) : before;
+    const bool measures = requested || plan->looked_at > 0;
+    const uint64_t before = measures ? compact_used(space->node) : 0;
+    report->looked_at += plan->looked_at;
+    meshsync_status status =
+        compact_run(space, plan, requested ? 1 : COMPACT_ASK_BYTES, report, error);
+    const uint64_t after = measures && report->changes + report->trimmed > changes
+                               ? compact_used(space->node)
+                               : before;
     report->bytes += after < before ? before - after : 0;
     return status;
 }
@@ -276,13 +336,32 @@ struct compact_job {
     bool requested;       /* True if the application requested the compaction, false if the
                              background thread did. */
     bool others;          /* True if collections without a retention policy are compacted too. */
-    bool waited;          /* True if the job has already waited for the administrators, which it
+    bool waited;          /* True if the job has already waited for a snapshot, which it
                              does only once. */
     uint64_t shortest_ms; /* Shortest retention period seen so far. */
     uint64_t from, until; /* The LSN range that this job compacted. If the range differs between
                              collections, this is the one with the most changes. */
     meshsync_compact_report *report;
 };
+
+/* Compacts in up to two rounds. The snapshot that the first round signs or requests may let the
+ * second go further: it seals more, and may be a smaller download than what an absent peer lacks. */
+static meshsync_status compact_rounds(struct compact_job *job, struct compact_plan *plan,
+                                      meshsync_error *error)
+{
+    const uint64_t first = plan->keep.lsn;
+    meshsync_status status = compact_round(job->space, plan, job->requested, job->report, error);
+    if (status == MESHSYNC_OK) {
+        status = compact_plan(job->space, plan, error);
+    }
+    if (status == MESHSYNC_OK && job->requested && !job->waited && compact_awaits_signer(plan)) {
+        job->waited = true;
+        status = compact_await(job->space, plan, error);
+    }
+    return status == MESHSYNC_OK && plan->looked_at > 0 && plan->keep.lsn > first
+               ? compact_round(job->space, plan, job->requested, job->report, error)
+               : status;
+}
 
 static meshsync_status compact_to_watermark(struct compact_job *job, struct compact_plan *plan,
                                             meshsync_error *error)
@@ -291,21 +370,12 @@ static meshsync_status compact_to_watermark(struct compact_job *job, struct comp
     /* Different collections are compacted over the same log, so report the largest count of
      * examined changes, not the sum. */
     const uint64_t looked_at = report->looked_at;
+    plan->force = (job->options.flags & MESHSYNC_COMPACT_FORCE) != 0;
     meshsync_status status = compact_plan(job->space, plan, error);
     const uint64_t from = plan->from;
     report->looked_at = status == MESHSYNC_OK && job->options.dry_run != 0 ? plan->looked_at : 0;
     if (status == MESHSYNC_OK && job->options.dry_run == 0) {
-        status =
-            compact_round(job->space, plan, job->requested ? 1 : COMPACT_ASK_BYTES, report, error);
-        if (status == MESHSYNC_OK && job->requested && !job->waited &&
-            plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR) {
-            job->waited = true;
-            plan->looked_at = 0;
-            status = compact_await(job->space, plan, error);
-            if (status == MESHSYNC_OK && plan->looked_at > 0) {
-                status = compact_round(job->space, plan, 0, report, error);
-            }
-        }
+        status = compact_rounds(job, plan, error);
     }
     if (report->looked_at > looked_at) {
         job->from = from;
@@ -431,15 +501,49 @@ static meshsync_status compact_space(struct compact_job *job, meshsync_error *er
                                     : status;
 }
 
+/* Fills in the report's blocker for MESHSYNC_COMPACT_STATUS, or else its permanent bytes. */
+static meshsync_status compact_inspect(const struct compact_job *job, meshsync_error *error)
+{
+    meshsync_node *node = job->space->node;
+    struct msy_store_txn *txn = NULL;
+    struct msy_perms *perms = NULL;
+    struct msy_limit keep = {.lsn = 0};
+    const bool blocker = (job->options.flags & MESHSYNC_COMPACT_STATUS) != 0;
+    meshsync_status status = msy_node_begin_read(node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const uint32_t number = msy_space_in(txn, job->space->number);
+    status = blocker ? msy_compact_allowed(job->space, txn, &perms, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        const struct msy_limit_params spec = {.lag = compact_lag, .user = node, .perms = perms};
+        struct msy_blocker_query query = {
+            .in = {txn, &node->alloc, number}, .params = &spec, .self = node->id};
+        msy_store_allow_interrupt(txn);
+        status = blocker ? msy_blocker_current(&query, &keep)
+                         : msy_seal_permanent_bytes(txn, number, &job->report->permanent_bytes);
+        if (status != MESHSYNC_OK) {
+            (void)msy_fail(error, status, "the snapshots cannot be read: %s",
+                           meshsync_strerror(status));
+        }
+    }
+    compact_report_blocker(job->report, &keep, NULL);
+    msy_perms_free(perms);
+    msy_node_end_read(txn);
+    return status;
+}
+
 meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_options *options,
                                   meshsync_compact_report *report, meshsync_error *error)
 {
     struct compact_job job = {
         .space = space, .options = *options, .requested = true, .others = true, .report = report};
-    meshsync_status status = compact_space(&job, error);
-    return status == MESHSYNC_OK && report->changes + report->trimmed > 0
-               ? compact_recount(&job, error)
-               : status;
+    meshsync_status status =
+        (options->flags & MESHSYNC_COMPACT_STATUS) == 0 ? compact_space(&job, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && report->changes + report->trimmed > 0) {
+        status = compact_recount(&job, error);
+    }
+    return status == MESHSYNC_OK ? compact_inspect(&job, error) : status;
 }
 
 /* ---- Background compaction ---- */

@@ -87,8 +87,9 @@ static meshsync_status erasure_commit(meshsync_space *space, const meshsync_eras
 static meshsync_status erasure_steps(meshsync_space *space, struct msy_answer *answer,
                                      meshsync_error *error)
 {
-    const struct msy_replica_event event = {.type = MSY_REPLICA_ERASURE, .space = space->number};
     struct msy_throttle steps;
+    const struct msy_replica_event event = {
+        .type = MSY_REPLICA_ERASURE, .space = space->number, .limiter = &steps.brake};
     meshsync_status status = MESHSYNC_OK;
     msy_throttle_init(&steps, space->node);
     answer->space = space->number;

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include <meshsync/access.h>
+
 #include "base/dynamic_array.h"
 #include "node/recovery_key_commit.h"
 #include "secure/recovery_key.h"
@@ -39,6 +41,7 @@ struct decide {
     struct msy_work *work;
     uint8_t author[32]; /* The signer: this node or the recovery key. */
     uint32_t level;     /* The author's administrator level. */
+    uint32_t version;   /* The space version. */
     meshsync_error *error;
 };
 
@@ -47,6 +50,8 @@ struct decide_spec {
     uint32_t actions;
     uint32_t level;
     bool out;
+    bool signer;
+    bool stolen;
     bool always; /* True if the rights also apply retroactively to the device's earlier changes. */
 };
 
@@ -211,9 +216,9 @@ static meshsync_status decide_open(struct decide *decide, meshsync_space *space,
         return status;
     }
     status = msy_access_row(decide->txn, msy_space_in(decide->txn, space->number), &row);
-    const bool version2 = row.version >= 2;
+    decide->version = row.version;
     msy_wipe(&row, sizeof row);
-    return status == MESHSYNC_OK && !version2 ? decide_refuse_version(decide) : status;
+    return status == MESHSYNC_OK && decide->version < 2 ? decide_refuse_version(decide) : status;
 }
 
 /* Calls decide_open(), then loads the permissions and the list of devices. `author` is the signer's
@@ -243,18 +248,24 @@ static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
 static meshsync_status decide_put(struct decide *decide, const uint8_t device[32],
                                   const struct decide_spec *spec)
 {
-    const struct msy_decision decision = {
-        .revokes = spec->out, .actions = spec->actions, .level = spec->level};
-    meshsync_status status = msy_query_read(
-        &decide->query, decide->txn, msy_space_in(decide->txn, decide->space->number), device);
+    struct msy_decision decision = {.revokes = spec->out,
+                                    .signer = spec->signer,
+                                    .actions = spec->actions,
+                                    .level = spec->level};
+    const uint32_t number = msy_space_in(decide->txn, decide->space->number);
+    struct msy_theft theft;
+    msy_theft_init(&theft, &decide->space->node->alloc);
+    meshsync_status status = msy_query_read(&decide->query, decide->txn, number, device);
+    if (status == MESHSYNC_OK && spec->stolen) {
+        status = msy_theft_describe(&theft, decide->txn, number, device, &decision);
+    }
     if (status == MESHSYNC_OK && !spec->always) {
-        status = msy_query_cutoff(&decide->query, decide->txn,
-                                  msy_space_in(decide->txn, decide->space->number), decide->perms,
-                                  device);
+        status = msy_query_cutoff(&decide->query, decide->txn, number, decide->perms, device);
     }
     if (status == MESHSYNC_OK) {
         status = msy_query_put(&decide->query, device, decision, &decide->work->request);
     }
+    msy_theft_fini(&theft);
     struct decide_device *found = decide_find(decide, device);
     if (found != NULL) {
         found->decided = true;
@@ -319,13 +330,41 @@ static meshsync_status decide_commit(struct decide *decide)
 
 /* ---- Entry points ---- */
 
+/* Checks a grant that names a signer. If it gives no other right, fills in the device's current
+ * rights and level. */
+static meshsync_status decide_signer(struct decide *decide, const uint8_t device[32],
+                                     struct decide_spec *spec)
+{
+    char name[DECIDE_LABEL_BYTES];
+    const struct msy_rules_answer now = msy_perms_now(decide->perms, device);
+    if (decide->version < 3) {
+        return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                        "\"%s\" has space version 2, which has no named signers: its founder must "
+                        "first upgrade it to version 3",
+                        decide->space->name);
+    }
+    if (spec->actions != 0) {
+        return MESHSYNC_OK;
+    }
+    spec->actions = now.actions;
+    spec->level = now.level;
+    return now.member ? MESHSYNC_OK
+                      : msy_fail(decide->error, MESHSYNC_E_NOT_FOUND,
+                                 "there is no member %s in \"%s\": grant it a role first",
+                                 decide_name(decide, device, name), decide->space->name);
+}
+
 static meshsync_status decide_try_grant(meshsync_space *space, const uint8_t device[32],
                                         uint32_t actions, uint32_t level, meshsync_error *error)
 {
-    const struct decide_spec spec = {.actions = actions,
-                                     .level = level == 0 ? MSY_RULES_LEVEL_OTHERS : level};
+    struct decide_spec spec = {.actions = actions & MSY_ACTIONS_ALL,
+                               .signer = (actions & MESHSYNC_ACTION_SIGN) != 0,
+                               .level = level == 0 ? MSY_RULES_LEVEL_OTHERS : level};
     struct decide decide;
     meshsync_status status = decide_init(&decide, space, NULL, error);
+    if (status == MESHSYNC_OK && spec.signer) {
+        status = decide_signer(&decide, device, &spec);
+    }
     if (status == MESHSYNC_OK) {
         status = decide_check_and_put(&decide, device, &spec);
     }
@@ -339,14 +378,16 @@ static meshsync_status decide_try_grant(meshsync_space *space, const uint8_t dev
     return status;
 }
 
-static meshsync_status decide_revoke(struct decide *decide, const uint8_t device[32],
-                                     bool with_invited)
+static meshsync_status decide_revoke(struct decide *decide, const uint8_t device[32], uint32_t what)
 {
-    const struct decide_spec out = {.out = true, .level = MSY_RULES_LEVEL_OTHERS};
+    const bool with_invited = (what & MESHSYNC_REVOKE_INVITED) != 0;
+    const struct decide_spec out = {.out = true,
+                                    .stolen = (what & MESHSYNC_REVOKE_STOLEN) != 0,
+                                    .level = MSY_RULES_LEVEL_OTHERS};
     char name[DECIDE_LABEL_BYTES];
     struct decide_device *found = decide_find(decide, device);
     meshsync_status status = MESHSYNC_OK;
-    if (found == NULL || (!found->access.member && !with_invited)) {
+    if (found == NULL || (!found->access.member && what == MESHSYNC_REVOKE_DEVICE)) {
         return msy_fail(decide->error, MESHSYNC_E_NOT_FOUND, "there is no member %s in \"%s\"",
                         decide_name(decide, device, name), decide->space->name);
     }
@@ -369,12 +410,12 @@ static meshsync_status decide_revoke(struct decide *decide, const uint8_t device
 }
 
 static meshsync_status decide_try_revoke(meshsync_space *space, const uint8_t device[32],
-                                         bool with_invited, meshsync_error *error)
+                                         uint32_t what, meshsync_error *error)
 {
     struct decide decide;
     meshsync_status status = decide_init(&decide, space, NULL, error);
     if (status == MESHSYNC_OK) {
-        status = decide_revoke(&decide, device, with_invited);
+        status = decide_revoke(&decide, device, what);
     }
     if (status == MESHSYNC_OK) {
         status = decide_commit(&decide);
@@ -392,7 +433,8 @@ static meshsync_status decide_try_replace(meshsync_space *space, const uint8_t f
     meshsync_status status = decide_init(&decide, space, NULL, error);
     if (status == MESHSYNC_OK) {
         const struct msy_rules_answer now = msy_perms_now(decide.perms, from);
-        const struct decide_spec spec = {.actions = now.actions, .level = now.level};
+        const struct decide_spec spec = {
+            .actions = now.actions, .signer = now.signer, .level = now.level};
         if (!now.member || memcmp(from, to, 32) == 0) {
             status = msy_fail(error, now.member ? MESHSYNC_E_INVALID : MESHSYNC_E_NOT_FOUND,
                               now.member ? "%s cannot replace itself"
@@ -438,12 +480,12 @@ meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32]
     return status;
 }
 
-meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32],
-                                  bool with_invited, meshsync_error *error)
+meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32], uint32_t what,
+                                  meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_E_CONFLICT;
     for (uint32_t tries = 0; decide_again(status, &tries);) {
-        status = decide_try_revoke(space, device, with_invited, error);
+        status = decide_try_revoke(space, device, what, error);
     }
     return status;
 }

@@ -11,13 +11,12 @@
 
 /* Sets a device's rights. level is its administrator level, or 0 for an ordinary member. If the
  * device loses its invite right, the devices that joined with its tickets keep their current
- * rights. */
+ * rights. `actions` is as in meshsync_grant.rights. */
 meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
                                  uint32_t level, meshsync_error *error);
-/* Revokes a device. If `with_invited` is true, also revokes every member that this device invited
- * or otherwise admitted, directly or indirectly (MSY_GUESTS_DEPENDENT). */
-meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32],
-                                  bool with_invited, meshsync_error *error);
+/* Revokes a device. `what` has flags of enum meshsync_revoke. */
+meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32], uint32_t what,
+                                  meshsync_error *error);
 /* Gives the rights of device `from` to device `to`, and revokes `from`. */
 meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32],
                                    const uint8_t to[32], meshsync_error *error);

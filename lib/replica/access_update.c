@@ -28,7 +28,21 @@ struct update_scan {
     bool joining;    /* True if this device has not been admitted yet. */
     bool unreadable; /* True if a change could not be read. */
     bool lost;       /* True if a change lost its authorization after it was compacted. */
+    bool overtaken;  /* True if a change stays authorized only because it is sealed. */
 };
+
+/* Raises an alarm, and returns its error structure, which the caller fills in. Returns NULL if out
+ * of memory. */
+static meshsync_error *update_alarm(const struct update_scan *scan)
+{
+    struct msy_replica_effect *effect = msy_replica_effect(scan->replica, MSY_REPLICA_ALARM);
+    if (effect == NULL) {
+        return NULL;
+    }
+    effect->space = scan->space->number;
+    scan->replica->stats.alarms += 1;
+    return &effect->error;
+}
 
 /* ---- Evaluating one change ---- */
 
@@ -57,6 +71,30 @@ static bool update_is_provisional(const struct update_scan *scan, const uint8_t 
             msy_guests_has(scan->after, MSY_GUESTS_EXPECTED, device));
 }
 
+static meshsync_status update_mark(struct update_scan *scan, uint64_t lsn, bool authorized)
+{
+    if (!msy_array_grow(scan->replica->alloc, &scan->marks, &scan->marks_cap, scan->marks_count + 1,
+                        sizeof *scan->marks)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    scan->marks[scan->marks_count++] = (struct msy_exclusion){.lsn = lsn, .authorized = authorized};
+    return MESHSYNC_OK;
+}
+
+static meshsync_status update_is_sealed(const struct update_scan *scan, uint64_t lsn,
+                                        struct msy_tip *tip, bool *sealed)
+{
+    struct msy_ref ref;
+    *sealed = false;
+    const meshsync_status status = msy_replica_ref(scan->replica, lsn, &ref);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *tip = (struct msy_tip){.actor = ref.actor, .seq = ref.seq};
+    msy_put_be64(tip->hash, ref.hash_prefix);
+    return msy_pins_sealed(scan->replica->txn, scan->space->number, tip, sealed);
+}
+
 /* Evaluates whether the change at `lsn` is authorized. If the result differs from the stored
  * result, queues an update. */
 static meshsync_status update_evaluate(struct update_scan *scan, uint64_t lsn,
@@ -67,12 +105,16 @@ static meshsync_status update_evaluate(struct update_scan *scan, uint64_t lsn,
     const uint32_t powers = msy_powers_granted(scan->after, answer);
     bool counts = powers == MSY_POWERS_ALL;
     bool counted = true;
+    bool sealed = false;
+    struct msy_tip tip;
     meshsync_status status =
         msy_history_authorized(replica->txn, scan->space->number, lsn, &counted);
     if (status == MESHSYNC_OK && !counts) {
-        status = msy_history_record(replica->txn, lsn, &record);
+        status = update_is_sealed(scan, lsn, &tip, &sealed);
+        status = status == MESHSYNC_OK ? msy_history_record(replica->txn, lsn, &record) : status;
         if (status == MESHSYNC_OK && msy_record_is_stub(&record)) {
-            scan->lost = scan->lost || (powers & UPDATE_EDITS) != UPDATE_EDITS;
+            bool *noted = sealed ? &scan->overtaken : &scan->lost;
+            *noted = *noted || (powers & UPDATE_EDITS) != UPDATE_EDITS;
             return MESHSYNC_OK;
         }
         if (status == MESHSYNC_OK) {
@@ -81,24 +123,18 @@ static meshsync_status update_evaluate(struct update_scan *scan, uint64_t lsn,
         if (status == MESHSYNC_OK) {
             const uint32_t needs = update_needs(&replica->change);
             counts = (powers & needs) == needs;
-            scan->lost = scan->lost || (counted && msy_record_lacks_ops(&record) &&
-                                        (!counts || (powers & UPDATE_EDITS) == 0));
+            const bool lacks =
+                msy_record_lacks_ops(&record) && (!counts || (powers & UPDATE_EDITS) == 0);
+            scan->lost = scan->lost || (counted && lacks && !sealed);
+            scan->overtaken = scan->overtaken || (sealed && (lacks || !counts));
         }
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) { /* Everything is re-evaluated after the repair. */
         scan->unreadable = true;
         return MESHSYNC_OK;
     }
-    if (status != MESHSYNC_OK || counts == counted) {
-        return status;
-    }
-    if (!msy_array_grow(replica->alloc, &scan->marks, &scan->marks_cap, scan->marks_count + 1,
-                        sizeof *scan->marks)) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    scan->marks[scan->marks_count] = (struct msy_exclusion){.lsn = lsn, .authorized = counts};
-    scan->marks_count += 1;
-    return MESHSYNC_OK;
+    counts = counts || sealed;
+    return status != MESHSYNC_OK || counts == counted ? status : update_mark(scan, lsn, counts);
 }
 
 /* ---- Existing changes ---- */
@@ -146,14 +182,38 @@ static meshsync_status update_range(struct update_scan *scan, const uint8_t devi
             return MESHSYNC_OK;
         }
     }
-    for (uint64_t seq = behind + 1; seq <= last && status == MESHSYNC_OK; seq++) {
+    for (uint64_t next = behind + 1; next <= last && status == MESHSYNC_OK;) {
+        uint64_t seq = next;
         uint64_t lsn = 0;
         status = msy_history_find(scan->replica->txn, scan->space->number, chain, seq, NULL, &lsn);
-        if (status == MESHSYNC_OK) {
+        if (status == MESHSYNC_E_FORGOTTEN) { /* Only sealed changes are discarded. */
+            scan->overtaken = scan->overtaken || (powers & UPDATE_EDITS) != UPDATE_EDITS;
+            status =
+                msy_history_stored_from(scan->replica->txn, scan->space->number, chain, &seq, &lsn);
+        }
+        if (status == MESHSYNC_OK && seq <= last) {
             status = update_evaluate(scan, lsn, now);
         }
+        next = seq + 1;
     }
-    return status;
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Raises the alarm for a device whose changes stay in effect although its rights do not allow
+ * them. */
+static meshsync_status update_alarm_overtaken(const struct update_scan *scan,
+                                              const uint8_t device[32])
+{
+    meshsync_error *error = update_alarm(scan);
+    if (error == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    (void)msy_fail(
+        error, MESHSYNC_E_REFUSED,
+        "a snapshot of \"%s\" sealed writes of %016llx that an access decision excludes, "
+        "so they stay in effect: review them, and undo the writes by that device",
+        scan->space->row.name, (unsigned long long)msy_get_be64(device));
+    return MESHSYNC_OK;
 }
 
 /* Re-evaluates the authorization of the changes of `device`, from `tip` backward through the
@@ -205,7 +265,11 @@ static meshsync_status update_scan_old(struct update_scan *scan)
             msy_array_find(scan->devices, scan->devices_count, sizeof *scan->devices, epoch.device,
                            update_order, &at) &&
             !update_is_provisional(scan, epoch.device)) {
+            scan->overtaken = false;
             status = update_walk(scan, epoch.device, vector.tips[i]);
+            if (status == MESHSYNC_OK && scan->overtaken && scan->before != NULL) {
+                status = update_alarm_overtaken(scan, epoch.device);
+            }
         }
     }
     msy_vector_fini(&vector);
@@ -224,7 +288,11 @@ static meshsync_status update_scan_new(struct update_scan *scan)
         uint8_t device[32];
         struct msy_record record;
         struct msy_tip tip;
-        status = msy_history_record(replica->txn, lsn, &record);
+        status = msy_history_follow(replica->txn, scan->space->number, lsn, &record);
+        if (status == MESHSYNC_E_FORGOTTEN) {
+            status = MESHSYNC_OK;
+            continue;
+        }
         if (status == MESHSYNC_OK) {
             status = msy_control_header(&record, &replica->scratch_header);
         }
@@ -252,19 +320,6 @@ static meshsync_status update_scan_new(struct update_scan *scan)
 }
 
 /* ---- Alarms ---- */
-
-/* Raises an alarm, and returns its error structure, which the caller fills in. Returns NULL if out
- * of memory. */
-static meshsync_error *update_alarm(const struct update_scan *scan)
-{
-    struct msy_replica_effect *effect = msy_replica_effect(scan->replica, MSY_REPLICA_ALARM);
-    if (effect == NULL) {
-        return NULL;
-    }
-    effect->space = scan->space->number;
-    scan->replica->stats.alarms += 1;
-    return &effect->error;
-}
 
 /* Raises an alarm if this device has just lost its membership. */
 static meshsync_status update_alarm_revoked(struct update_scan *scan)
@@ -365,9 +420,8 @@ static meshsync_status update_alarm_late(struct update_scan *scan)
 
 /*
  * Raises an alarm if an access decision excludes a change that compaction has already processed.
- * The values that the change overwrote may be lost. This can happen if all administrators seemed to
- * have acknowledged the change. It can also happen if this node compacted the change before
- * learning of the space's upgrade.
+ * The values that the change overwrote may be lost. Only a change that release 0.2 compacted can be
+ * affected, because every other compacted change is sealed.
  *
  * No alarm is raised while this node is still catching up with a compacted peer, because a later
  * decision may cancel the exclusion.
@@ -581,6 +635,56 @@ meshsync_status msy_authz_end(struct msy_replica *replica)
     return status;
 }
 
+/* ---- A new snapshot ---- */
+
+/* Queues the excluded change at `lsn` if it is sealed, and notes its device. */
+static meshsync_status update_note_sealed(struct update_scan *scan, uint64_t lsn)
+{
+    struct msy_replica *replica = scan->replica;
+    struct msy_tip tip;
+    uint8_t device[32];
+    uint32_t at = 0;
+    bool sealed = false;
+    meshsync_status status = update_is_sealed(scan, lsn, &tip, &sealed);
+    if (status == MESHSYNC_OK && sealed) {
+        status = msy_replica_device(replica, scan->space->number, &tip.actor, device);
+    }
+    if (status != MESHSYNC_OK || !sealed) {
+        return status;
+    }
+    if (!msy_array_find(scan->devices, scan->devices_count, sizeof *scan->devices, device,
+                        update_order, &at)) {
+        if (!msy_array_grow(replica->alloc, &scan->devices, &scan->devices_cap,
+                            scan->devices_count + 1, sizeof *scan->devices)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        memmove(scan->devices + at + 1, scan->devices + at,
+                (scan->devices_count++ - at) * sizeof *scan->devices);
+        memcpy(scan->devices[at], device, sizeof device);
+    }
+    return update_mark(scan, lsn, true);
+}
+
+meshsync_status msy_authz_seal(struct msy_replica *replica, struct msy_space_state *space)
+{
+    struct update_scan scan = {.replica = replica, .space = space};
+    uint8_t first[MSY_EXCLUDED_KEY_BYTES];
+    struct msy_store_each row = {.txn = replica->txn, .table = MSY_TABLE_NAMES};
+    row.prefix = msy_bytes(msy_key_excluded(first, space->number, 0).data, sizeof first - 8);
+    while (msy_store_each(&row)) {
+        row.status = row.key.len == sizeof first
+                         ? update_note_sealed(&scan, msy_get_be64(row.key.data + row.prefix.len))
+                         : MESHSYNC_E_STORE_CORRUPT;
+    }
+    meshsync_status status = row.status == MESHSYNC_OK ? update_exclude(&scan) : row.status;
+    for (uint32_t i = 0; i < scan.devices_count && status == MESHSYNC_OK; i++) {
+        status = update_alarm_overtaken(&scan, scan.devices[i]);
+    }
+    msy_free(replica->alloc, scan.devices, scan.devices_cap * sizeof *scan.devices);
+    msy_free(replica->alloc, scan.marks, scan.marks_cap * sizeof *scan.marks);
+    return status;
+}
+
 /* ---- During a batch ---- */
 
 static meshsync_status update_open(struct msy_replica *replica, struct msy_space_state *space)
@@ -615,6 +719,12 @@ meshsync_status msy_authz_begin(struct msy_replica *replica)
         }
     }
     return status;
+}
+
+meshsync_status msy_authz_refresh(struct msy_replica *replica, struct msy_space_state *space)
+{
+    const meshsync_status status = update_snapshot(replica, space);
+    return status == MESHSYNC_OK ? msy_writeset_flush_leaves(&replica->set) : status;
 }
 
 meshsync_status msy_authz_now(struct msy_replica *replica, struct msy_space_state *space,

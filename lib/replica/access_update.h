@@ -17,6 +17,11 @@ meshsync_status msy_authz_begin(struct msy_replica *replica);
 /* Gets the current permissions of `device`, including the effects of the batch so far. */
 meshsync_status msy_authz_now(struct msy_replica *replica, struct msy_space_state *space,
                               const uint8_t device[32], struct msy_access *access);
+/* Makes msy_track_latest_perms() include the batch so far, and flushes the leaves. */
+meshsync_status msy_authz_refresh(struct msy_replica *replica, struct msy_space_state *space);
+/* Authorizes the excluded changes that a held snapshot seals. A sealed change is authorized
+ * forever, but an access decision in it has only the force that the rules give it. */
+meshsync_status msy_authz_seal(struct msy_replica *replica, struct msy_space_state *space);
 /* Raises the alarm "DEVICE joined SPACE ", followed by the text `how`. */
 meshsync_status msy_authz_alarm_guest(struct msy_replica *replica, struct msy_space_state *space,
                                       const uint8_t device[32], const char *how);

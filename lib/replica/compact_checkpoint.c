@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Requests and acknowledges checkpoints, and computes the LSN up to which changes are stable. A
- * change is stable, and may be compacted, once every administrator has acknowledged it. */
+ * change is stable, and may be sealed or erased, once every administrator has acknowledged it. */
 #include "replica/compact_checkpoint.h"
 
 #include "replica/access_update.h"
@@ -13,6 +13,10 @@ enum { CHECKPOINT_RECORD_BYTES_MAX = 1 << 22 };
 /* If a change has waited this long for a checkpoint, request one even if few changes are
  * waiting. */
 enum { CHECKPOINT_WAIT_MS_MAX = 24 * 60 * 60 * 1000 };
+/* If no snapshot has answered the last checkpoint after this time, an application's request writes
+ * another. The signer may have been restored, or may have lacked a change of another
+ * administrator. */
+enum { CHECKPOINT_AGAIN_MS = 3000 };
 
 static struct msy_checkpoints checkpoint_context(const struct msy_replica *replica,
                                                  const struct msy_space_state *space)
@@ -57,38 +61,66 @@ static meshsync_status checkpoint_own_access(struct msy_replica *replica,
 
 /* ---- Requesting ---- */
 
-/* Requests a checkpoint if enough changes are waiting for one. A single checkpoint serves all
+static meshsync_status checkpoint_is_older(const struct msy_replica *replica, uint64_t lsn,
+                                           uint64_t age_ms, bool *older)
+{
+    uint64_t hlc = 0;
+    const meshsync_status status = msy_control_timestamp(replica->txn, lsn, &hlc);
+    *older = status == MESHSYNC_OK && (hlc >> 16) + age_ms <= replica->now_ms;
+    return status;
+}
+
+/* Requests a checkpoint if enough changes in [from, end) have none. A single checkpoint serves all
  * members, and checkpoint records alone never trigger another checkpoint. */
 static meshsync_status checkpoint_request(struct msy_replica *replica,
                                           struct msy_space_state *space, uint64_t bytes,
-                                          uint64_t end)
+                                          uint64_t from, uint64_t end)
 {
     const struct msy_checkpoints in = checkpoint_context(replica, space);
-    struct msy_watermark watermark = {.lsn = 0};
     uint64_t last = 0;
     uint64_t asked = 0;
-    meshsync_status status = msy_watermark_read(replica->txn, space->number, &watermark);
-    if (status == MESHSYNC_OK) {
-        status = msy_checkpoint_last(&in, &last, &asked);
-    }
-    /* An unfinished erasure can lie before the watermark if it was excluded at the time of the
-     * compaction, and its author has been reinstated since. */
-    const bool erasure_first = space->erasure_lsn != 0 && space->erasure_lsn < watermark.lsn;
-    const uint64_t from = erasure_first ? space->erasure_lsn : watermark.lsn;
+    bool old = false;
+    meshsync_status status = msy_checkpoint_last(&in, &last, &asked);
     uint64_t waits = asked > from ? asked : from;
     if (status == MESHSYNC_OK) {
         status = msy_checkpoint_weigh(&in, end, 1, &waits);
     }
-    uint8_t author[32];
-    uint64_t since_ms = 0;
     if (status == MESHSYNC_OK && waits != 0 && bytes > 1) {
-        status = msy_access_author(replica->txn, space->number, waits, author, &since_ms);
+        status = checkpoint_is_older(replica, waits, CHECKPOINT_WAIT_MS_MAX, &old);
     }
-    if (status == MESHSYNC_OK && since_ms + CHECKPOINT_WAIT_MS_MAX > replica->now_ms) {
+    if (status == MESHSYNC_OK && waits != 0 && bytes > 1 && !old) {
         status = msy_checkpoint_weigh(&in, end, bytes, &waits);
     }
     return status == MESHSYNC_OK && waits != 0 ? checkpoint_sign(replica, space, "checkpoint")
                                                : status;
+}
+
+meshsync_status msy_checkpoint_request(struct msy_replica *replica, struct msy_space_state *space,
+                                       uint64_t from, uint64_t end, uint64_t bytes)
+{
+    const struct msy_checkpoints in = checkpoint_context(replica, space);
+    struct msy_stable stable = {.until = 0};
+    struct msy_access own = {.member = false};
+    uint64_t last = 0;
+    bool again = false;
+    if (space->row.version < 2 || space->row.joining || space->perms_unsure) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = checkpoint_own_access(replica, space, &own);
+    if (status == MESHSYNC_OK && bytes == 1) {
+        status = msy_checkpoint_last(&in, &last, NULL);
+    }
+    if (status == MESHSYNC_OK && last != 0) {
+        status = msy_checkpoint_stable(&in, space->perms, NULL, &stable);
+    }
+    if (status == MESHSYNC_OK && stable.until > from) {
+        status = checkpoint_is_older(replica, last, CHECKPOINT_AGAIN_MS, &again);
+    }
+    if (status != MESHSYNC_OK || !own.member) {
+        return status;
+    }
+    return again ? checkpoint_sign(replica, space, "checkpoint")
+                 : checkpoint_request(replica, space, bytes, from, end);
 }
 
 /* Returns true if the space has no other device that could read a checkpoint. The recovery key is
@@ -132,7 +164,12 @@ meshsync_status msy_checkpoint_limit(struct msy_replica *replica, struct msy_spa
     if (space->row.version < 2 || (same && *end <= space->stable_lsn)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = checkpoint_own_access(replica, space, &own);
+    uint64_t sealed = 0;
+    meshsync_status status = msy_seal_limit(replica->txn, replica->alloc, space->number, &sealed);
+    if (status != MESHSYNC_OK || *end <= sealed) {
+        return status;
+    }
+    status = checkpoint_own_access(replica, space, &own);
     if (status == MESHSYNC_OK && space->perms_next != NULL && !space->perms_unsure) {
         return MESHSYNC_E_BUSY; /* Access decisions in this batch take effect only when the batch
                                    ends. */
@@ -140,18 +177,12 @@ meshsync_status msy_checkpoint_limit(struct msy_replica *replica, struct msy_spa
     const bool evaluated = status == MESHSYNC_OK && !space->row.joining && !space->perms_unsure;
     const bool alone = evaluated && checkpoint_alone(space->perms, self);
     if (evaluated && !alone && bytes > 0 && own.member) {
-        status = checkpoint_request(replica, space, bytes, *end);
+        status = checkpoint_request(replica, space, bytes, sealed, *end);
     }
     if (status == MESHSYNC_OK && evaluated) {
         status = checkpoint_stable_lsn(replica, space, alone ? self : NULL, &space->stable_lsn);
     }
-    /* An administrator may compact before acknowledging the checkpoint itself, because its own
-     * decisions never exclude a change that it already has. An erasure, however, must wait for this
-     * administrator's acknowledgement, because the other nodes need the acknowledgement. */
-    uint64_t limit = space->stable_lsn;
-    if (status == MESHSYNC_OK && evaluated && bytes > 0 && own.level < MSY_RULES_LEVELS) {
-        status = checkpoint_stable_lsn(replica, space, self, &limit);
-    }
+    const uint64_t limit = space->stable_lsn > sealed ? space->stable_lsn : sealed;
     *end = *end < limit ? *end : limit;
     return status;
 }

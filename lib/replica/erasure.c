@@ -20,6 +20,7 @@
 #include "replica/compact_checkpoint.h"
 #include "replica/compact_trim.h"
 #include "replica/erasure_copies.h"
+#include "replica/snapshot_seal.h"
 
 enum {
     ERASURE_SLICE_WORK = 8192, /* Work per slice, in the units of struct msy_trim; about 10 ms. */
@@ -511,12 +512,16 @@ meshsync_status msy_erasure_event(struct msy_replica *replica, struct msy_space_
     const bool settled =
         space->unevaluated_count == 0 && !space->perms_stale && space->perms_next == NULL;
     meshsync_status status = MESHSYNC_OK;
+    bool signs = false;
     if (settled) {
         /* If another space has an erasure in progress, finish that erasure first. */
         struct msy_space_state *first =
             replica->erasure != NULL ? msy_replica_space(replica, replica->erasure->number) : NULL;
         status = erasure_slice(replica, first != NULL && !first->erased ? first : space);
-        status = status == MESHSYNC_OK ? erasure_ask(replica, space, false) : status;
+        if (status == MESHSYNC_OK) {
+            status = msy_seal_for_erasure(replica, space, event->limiter, &signs);
+        }
+        status = status == MESHSYNC_OK && !signs ? erasure_ask(replica, space, false) : status;
     }
     if (status == MESHSYNC_E_BUSY) {
         (void)msy_fail(&error, MESHSYNC_E_STORE_FULL,
@@ -529,7 +534,7 @@ meshsync_status msy_erasure_event(struct msy_replica *replica, struct msy_space_
     } else if (status != MESHSYNC_OK) {
         return status;
     }
-    const bool more = !settled || replica->lsn_last != last || replica->erasure != NULL ||
+    const bool more = !settled || signs || replica->lsn_last != last || replica->erasure != NULL ||
                       space->erasure_controls != space->controls;
     status = msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, more ? space->number : 0,
                                 NULL, &error);

@@ -83,6 +83,35 @@ struct msy_lease {
     uint8_t digest[32];
 };
 
+/* After an image could not be computed, the node waits this long before it tries again. */
+enum { MSY_SEAL_RETRY_MS = 5000 };
+
+/* The state of signing and adopting in one space (replica/snapshot_seal.h). Not persistent. */
+struct msy_seal_state {
+    uint64_t controls;        /* Value of space->controls when msy_seal_pass() last looked. */
+    uint64_t changes;         /* Value of space->changes when a named signer last weighed them. */
+    uint64_t signed_lsn;      /* End of the last cut that this node tried to sign, or 0 if it has
+                            adopted a snapshot since. */
+    uint64_t failed_ms;       /* When an image could last not be computed, or 0. */
+    uint64_t compact_ms;      /* Time of the last compaction step that could discard, or 0. */
+    bool opened;              /* True once the slots have been searched for unfinished work. */
+    bool named;               /* True if this device is a named signer. */
+    bool has_work;            /* True if a slot may be building or releasing. */
+    bool replaced;            /* True if a held snapshot may be contained in another. */
+    bool considers;           /* True if background work must decide whether to sign. */
+    bool retry;               /* True if the next tick must look again. */
+    bool damaged;             /* True if the last failure was caused by a damaged record. */
+    bool announce;            /* True if a SNAPSHOTS effect is due. */
+    bool deferred;            /* True if a SNAPSHOTS effect is due once an image can be started. */
+    struct {                  /* Zeroed whenever a snapshot becomes held. */
+        uint64_t sealed_lsn;  /* msy_seal_limit(), or 0 if not computed yet. */
+        uint64_t weighed_lsn; /* The next two members describe the changes before this LSN. */
+        uint64_t unsealed_bytes; /* Total size of the unsealed changes that write data. */
+        uint64_t unsealed_lsn;   /* The first of them. */
+        uint64_t merge_ms;       /* Since when several snapshots have been held, or 0. */
+    } since;
+};
+
 struct msy_space_state {
     uint32_t number; /* Number of the copy. */
     uint32_t first;  /* First number of the space (log/space_copy.h). */
@@ -122,6 +151,7 @@ struct msy_space_state {
     uint64_t acked_lsn;           /* LSN of this device's last checkpoint or acknowledgement. */
     uint64_t stable_lsn;          /* All administrators have acknowledged the changes before this
                                      LSN. */
+    struct msy_seal_state seal;
     /* Permission state of a version 2 space (replica/access_update.h): */
     struct msy_perms *perms;      /* The permission snapshot that has been applied to the log, or
                                      NULL. Owned. */

@@ -125,11 +125,14 @@ struct msy_replica_event {
      * CREATE, JOIN: the space's name. */
     meshsync_bytes bytes;
     const struct msy_ticket *ticket; /* JOIN: borrowed. */
-    /* For COMPACT in a version 2 space. A checkpoint is requested once the changes that need one
-     * total this many bytes. If 0, no checkpoint is requested. */
+    /* For COMPACT: 1 for an application's request, which seals any number of changes. Otherwise
+     * the node signs when that is worthwhile, or requests a checkpoint for at least this many
+     * bytes of changes. If 0, it does neither. */
     uint32_t ask_bytes;
+    int32_t force;     /* COMPACT: nonzero to sign even if the space is unreconciled. */
+    uint64_t seal_lsn; /* COMPACT: if greater than `lsn`, the LSN up to which to seal. */
     union {
-        int32_t version;     /* CREATE: the space version; any value but 2 selects 1. */
+        int32_t version;     /* CREATE: the space version; 2, 3, or else 1. */
         uint32_t collection; /* COMPACT: selects the watermark (log/compact_collections.h). */
     };
     const struct msy_terms *terms; /* CREATE of a version 2 space: its fixed settings, or NULL for

@@ -367,7 +367,8 @@ static meshsync_status spaces_learn_version(struct msy_replica *replica,
     uint32_t upgraded = 0;
     meshsync_status status = msy_access_terms(replica->txn, space->number, &found);
     if (status == MESHSYNC_OK) {
-        status = msy_access_upgraded(replica->txn, space->number, space->row.founder, &upgraded);
+        status = msy_access_upgraded(replica->txn, space->number, space->row.founder, NULL, NULL,
+                                     &upgraded);
     }
     const uint32_t version = upgraded > found.version ? upgraded : found.version;
     if (status != MESHSYNC_OK || version == 0 || version == space->row.version ||

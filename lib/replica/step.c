@@ -508,6 +508,9 @@ static meshsync_status replica_run(struct msy_replica *replica,
     if (status == MESHSYNC_OK) {
         status = msy_erasure_pass(replica, ticks);
     }
+    if (status == MESHSYNC_OK) {
+        status = msy_seal_pass(replica, ticks);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }

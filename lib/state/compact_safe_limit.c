@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides how much history compaction may discard. A change is kept if a tag or a lagging peer
- * needs it, or if it is within the retention period. It is also kept until all administrators have
- * acknowledged it. */
+ * needs it, or if it is within the retention period. state/compact_blocker.h adds the need for a
+ * snapshot. */
 #include "state/compact_safe_limit.h"
 
 #include <string.h>
@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "leaf/control.h"
 #include "log/log.h"
+#include "state/snapshot_limit.h"
 #include "state/tag_lookup.h"
 
 enum { LIMIT_HLC_COUNTER_BITS = 16 };
@@ -122,7 +123,8 @@ struct limit_scan {
     uint32_t space;
     const struct msy_limit_params *params;
     struct msy_watermark watermark;
-    uint64_t last; /* LSN of the last change. */
+    uint64_t last;        /* LSN of the last change. */
+    uint64_t image_bytes; /* Size of the held images, or UINT64_MAX if there is none. */
     struct msy_limit *keep;
 };
 
@@ -179,7 +181,8 @@ static meshsync_status limit_tags(struct limit_scan *scan)
 }
 
 /*
- * Lowers the compaction limit to the first change that a peer lacks. The PEERS table stores the LSN
+ * Lowers the compaction limit to the first change that a peer lacks, unless the image would be the
+ * smaller download for that peer. The PEERS table stores the LSN
  * up to which the peer has all of this node's changes. The timestamp of the first missing change
  * shows roughly when the peer was last connected. If the first missing change is already compacted,
  * the peer no longer blocks compaction. Under continuous writes, the stored LSN of a connected peer
@@ -208,12 +211,16 @@ static meshsync_status limit_peer(struct limit_scan *scan, meshsync_bytes key, m
         lacks.ms + MSY_LIMIT_PEER_OFFLINE_MS < params->now_ms) {
         return status;
     }
-    /* Report an administrator differently from other peers, because an administrator still blocks
-     * compaction after MSY_LIMIT_PEER_OFFLINE_MS. */
-    const bool is_admin =
-        params->perms != NULL && msy_perms_now(params->perms, device).level < MSY_RULES_LEVELS;
-    limit_block(scan->keep, is_admin ? MESHSYNC_HELD_BY_ADMINISTRATOR : MESHSYNC_HELD_BY_PEER,
-                lacks.lsn, lacks.ms);
+    const struct msy_checkpoints in = {scan->txn, scan->alloc, scan->space};
+    const uint64_t bytes = lag != UINT64_MAX && scan->image_bytes < MSY_LIMIT_PEER_LAG_BYTES
+                               ? MSY_LIMIT_PEER_LAG_BYTES
+                               : scan->image_bytes;
+    uint64_t exceeds = bytes != UINT64_MAX ? lacks.lsn : 0;
+    status = exceeds != 0 ? msy_checkpoint_weigh(&in, UINT64_MAX, bytes, &exceeds) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || exceeds != 0) {
+        return status;
+    }
+    limit_block(scan->keep, MESHSYNC_HELD_BY_PEER, lacks.lsn, lacks.ms);
     memcpy(scan->keep->device, device, sizeof scan->keep->device);
     return msy_device_name(scan->txn, scan->space, device, scan->keep->name);
 }
@@ -254,63 +261,52 @@ static meshsync_status limit_retention(struct limit_scan *scan)
     return status;
 }
 
-meshsync_status msy_limit_compute(struct msy_store_txn *txn, struct msy_alloc *alloc,
-                                  uint32_t space, const struct msy_limit_params *params,
-                                  struct msy_limit *keep, meshsync_error *error)
+static meshsync_status limit_begin(struct limit_scan *scan)
 {
-    struct limit_scan scan = {
-        .txn = txn, .alloc = alloc, .space = space, .params = params, .keep = keep};
-    const char *what = "the log";
-    memset(keep, 0, sizeof *keep);
-    meshsync_status status = msy_watermark_read(txn, space, &scan.watermark);
-    if (status == MESHSYNC_OK) {
-        status = msy_history_last_lsn(txn, &scan.last);
-    }
-    keep->lsn = scan.last + 1;
-    if (status == MESHSYNC_OK) {
-        what = "a tag";
-        status = limit_tags(&scan);
-    }
-    if (status == MESHSYNC_OK) {
-        what = "peer progress";
-        status = limit_peers(&scan);
-    }
-    if (status == MESHSYNC_OK) {
-        what = "the log";
-        status = limit_retention(&scan);
-    }
+    const meshsync_status status = msy_watermark_read(scan->txn, scan->space, &scan->watermark);
+    return status == MESHSYNC_OK ? msy_history_last_lsn(scan->txn, &scan->last) : status;
+}
+
+static meshsync_status limit_result(meshsync_status status, const char *what, meshsync_error *error)
+{
     return status == MESHSYNC_OK
                ? MESHSYNC_OK
                : msy_fail(error, status, "%s cannot be read: %s", what, meshsync_strerror(status));
 }
 
-meshsync_status msy_limit_to_stable(const struct msy_checkpoints *in, const struct msy_perms *perms,
-                                    const uint8_t self[MESHSYNC_NODE_ID_BYTES],
-                                    struct msy_limit *keep)
+meshsync_status msy_limit_retained(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                   uint32_t space, const struct msy_limit_params *params,
+                                   struct msy_limit *keep, meshsync_error *error)
 {
-    struct msy_stable stable = {.until = UINT64_MAX};
-    struct msy_watermark watermark;
-    uint64_t hlc = 0;
-    meshsync_status status = msy_watermark_read(in->txn, in->space, &watermark);
+    struct limit_scan scan = {
+        .txn = txn, .alloc = alloc, .space = space, .params = params, .keep = keep};
+    const char *what = "the log";
+    meshsync_status status = limit_begin(&scan);
+    *keep = params->before != NULL ? *params->before : (struct msy_limit){.lsn = scan.last + 1};
     if (status == MESHSYNC_OK) {
-        status = msy_checkpoint_stable(in, perms, self, &stable);
+        what = "a tag";
+        status = limit_tags(&scan);
     }
-    if (status != MESHSYNC_OK || stable.until >= keep->lsn) {
-        return status;
+    if (status == MESHSYNC_OK && params->before == NULL) {
+        what = "the log";
+        status = limit_retention(&scan);
     }
-    uint64_t first = stable.until > watermark.lsn ? stable.until : watermark.lsn;
-    status = msy_checkpoint_weigh(in, keep->lsn, 1, &first);
-    if (status != MESHSYNC_OK || first == 0) {
-        /* No administrator is reported as blocking, because the unacknowledged changes hold only
-         * control records, which are never compacted. */
-        keep->lsn = stable.until;
-        return status;
+    return limit_result(status, what, error);
+}
+
+meshsync_status msy_limit_to_peers(struct msy_store_txn *txn, uint32_t space,
+                                   const struct msy_limit_params *params, struct msy_limit *keep,
+                                   meshsync_error *error)
+{
+    struct limit_scan scan = {.txn = txn, .space = space, .params = params, .keep = keep};
+    struct msy_seal_slots slots = {0};
+    meshsync_status status = limit_begin(&scan);
+    if (status == MESHSYNC_OK) {
+        status = msy_seal_slots(txn, space, &slots);
     }
-    status = msy_control_timestamp(in->txn, first, &hlc);
-    limit_block(keep, MESHSYNC_HELD_BY_ADMINISTRATOR, stable.until, hlc >> LIMIT_HLC_COUNTER_BITS);
-    memcpy(keep->device, stable.device, sizeof keep->device);
-    return status == MESHSYNC_OK ? msy_device_name(in->txn, in->space, stable.device, keep->name)
-                                 : status;
+    scan.image_bytes = slots.held > 0 ? slots.image_bytes : UINT64_MAX;
+    return limit_result(status == MESHSYNC_OK ? limit_peers(&scan) : status, "peer progress",
+                        error);
 }
 
 meshsync_status msy_limit_horizon_ms(struct msy_store_txn *txn, uint32_t space, uint64_t *ms)

@@ -8,10 +8,15 @@
 
 #include "state/compact_stability.h"
 
-/* A peer that has been offline this long no longer blocks compaction. On reconnecting, such a peer
- * receives stubs in place of the compacted changes. It must then ask another node which values are
- * still live. */
+/* A peer that has been offline this long no longer blocks compaction, however little it lacks. On
+ * reconnecting, such a peer installs a signed snapshot. */
 #define MSY_LIMIT_PEER_OFFLINE_MS (UINT64_C(14) * 24 * 60 * 60 * 1000)
+
+/* A connected peer blocks compaction until it lacks this much and more than the image. A small
+ * image must not make every peer that lags for a moment install a snapshot. */
+#define MSY_LIMIT_PEER_LAG_BYTES (UINT64_C(16) << 20)
+
+struct msy_limit;
 
 struct msy_limit_params {
     uint64_t now_ms;     /* Unix time. */
@@ -22,6 +27,8 @@ struct msy_limit_params {
     uint64_t (*lag)(void *user, const uint8_t device[MESHSYNC_NODE_ID_BYTES]);
     void *user;
     const struct msy_perms *perms; /* Permissions of a version 2 space; NULL for version 1. */
+    /* If not NULL, an earlier result of msy_limit_retained(), which the limit does not exceed. */
+    const struct msy_limit *before;
 };
 
 struct msy_limit {
@@ -32,16 +39,15 @@ struct msy_limit {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
 
-/* Computes the compaction limit from tags, peers and the retention period. Every failure sets an
- * error message. */
-meshsync_status msy_limit_compute(struct msy_store_txn *txn, struct msy_alloc *alloc,
-                                  uint32_t space, const struct msy_limit_params *params,
-                                  struct msy_limit *keep, meshsync_error *error);
-/* For a version 2 space, lowers the limit in *keep to the first change that some administrator has
- * not acknowledged. The device `self` is assumed to have acknowledged everything. */
-meshsync_status msy_limit_to_stable(const struct msy_checkpoints *in, const struct msy_perms *perms,
-                                    const uint8_t self[MESHSYNC_NODE_ID_BYTES],
-                                    struct msy_limit *keep);
+/* Computes the compaction limit from tags and the retention period. This function and the next set
+ * an error message on every failure. */
+meshsync_status msy_limit_retained(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                   uint32_t space, const struct msy_limit_params *params,
+                                   struct msy_limit *keep, meshsync_error *error);
+/* Lowers the limit in *keep to the first change that a peer still needs. */
+meshsync_status msy_limit_to_peers(struct msy_store_txn *txn, uint32_t space,
+                                   const struct msy_limit_params *params, struct msy_limit *keep,
+                                   meshsync_error *error);
 /* Gets the Unix time in ms from which this node can read past versions of the space, or 0 if it can
  * read all of them. */
 meshsync_status msy_limit_horizon_ms(struct msy_store_txn *txn, uint32_t space, uint64_t *ms);

@@ -31,11 +31,21 @@ bool msy_checkpoint_is(meshsync_bytes path)
 meshsync_status msy_checkpoint_write(const struct msy_checkpoints *in, uint64_t last,
                                      struct msy_buf *array)
 {
+    bool unreconciled = false;
     const size_t start = msy_buf_begin(array);
-    (void)msy_mp_put_array(array, CHECKPOINT_ELEMENTS);
+    (void)msy_mp_put_array(array, CHECKPOINT_ELEMENTS + 1);
     (void)msy_mp_put_uint(array, CHECKPOINT_VERSION);
     meshsync_status status = msy_buf_end(array, start);
-    return status == MESHSYNC_OK ? msy_cut_write(in->txn, in->space, last, array) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_cut_write(in->txn, in->space, last, array);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_history_unreconciled(in->txn, in->space, &unreconciled);
+    }
+    return status == MESHSYNC_OK
+               ? msy_mp_put_uint(array, MSY_CHECKPOINT_SIGNS |
+                                            (unreconciled ? MSY_CHECKPOINT_UNRECONCILED : 0U))
+               : status;
 }
 
 bool msy_checkpoint_read(meshsync_bytes array, struct msy_decision_list *tips)
@@ -114,6 +124,48 @@ meshsync_status msy_checkpoint_acked(const struct msy_checkpoints *in, const uin
         status = checkpoint_record(in, "seen", device, &seen);
     }
     *until = seen > *until ? seen : *until;
+    return status;
+}
+
+/* Reads the flags of a record: [1, tips, flags]. Release 0.2 wrote no flags. */
+static uint64_t checkpoint_read_flags(meshsync_bytes payload)
+{
+    struct msy_cursor cursor;
+    meshsync_bytes part;
+    uint32_t count = 0;
+    uint64_t flags = 0;
+    if (!msy_control_array(payload, &part)) {
+        return 0;
+    }
+    msy_cursor_init(&cursor, part);
+    return msy_mp_array(&cursor, &count) && count > CHECKPOINT_ELEMENTS &&
+                   msy_mp_raw(&cursor, &part) && msy_mp_raw(&cursor, &part) &&
+                   msy_mp_uint(&cursor, &flags)
+               ? flags
+               : 0;
+}
+
+meshsync_status msy_checkpoint_flags(const struct msy_checkpoints *in, const uint8_t device[32],
+                                     uint64_t *flags)
+{
+    static const char *const words[] = {"checkpoint", "seen"};
+    struct msy_leaf leaf;
+    uint64_t newest = 0;
+    meshsync_status status = MESHSYNC_OK;
+    *flags = 0;
+    msy_leaf_init(&leaf, in->alloc);
+    for (uint32_t i = 0; i < sizeof words / sizeof *words && status == MESHSYNC_OK; i++) {
+        status = checkpoint_leaf(in, words[i], device, &leaf);
+        const struct msy_leaf_entry *entry =
+            leaf.entries_count > 0 ? &leaf.entries[leaf.entries_count - 1] : NULL;
+        meshsync_bytes payload;
+        if (status == MESHSYNC_OK && entry != NULL && entry->lsn > newest) {
+            newest = entry->lsn;
+            status = msy_control_payload(in->txn, entry, &payload);
+            *flags = status == MESHSYNC_OK ? checkpoint_read_flags(payload) : 0;
+        }
+    }
+    msy_leaf_fini(&leaf);
     return status;
 }
 

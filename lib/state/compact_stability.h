@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Determines which changes of a version 2 space are stable. A change is stable if no access
- * decision (a grant or revocation) can exclude it any more. Only then may compaction discard the
- * values that the change superseded (docs/internals/format.md, section 7).
+ * decision (a grant or revocation) can exclude it any more. Only then does an administrator
+ * seal it in a snapshot (docs/internals/format.md, section 7).
  *
  * An access decision never affects changes that its author had already received. A change is
  * therefore stable once every administrator has acknowledged both the change and all access
@@ -24,7 +24,7 @@ struct msy_checkpoints {
     uint32_t space;
 };
 
-/* Sets *allowed to true if nodes may compact the space and accept stubs from peers. This is the
+/* Sets *allowed to true if nodes may compact the space and accept signed snapshots. This is the
  * case if the space was created as version 1, or with compaction enabled. Sets *known to false if
  * this node has not yet received the space's first change. */
 meshsync_status msy_checkpoint_allowed(struct msy_store_txn *txn, uint32_t space, bool *known,
@@ -39,6 +39,15 @@ meshsync_status msy_checkpoint_write(const struct msy_checkpoints *in, uint64_t 
 /* Parses the array of a "checkpoint" or "seen" record. The tips point into the array. Returns false
  * if it is malformed. */
 bool msy_checkpoint_read(meshsync_bytes array, struct msy_decision_list *tips);
+
+/* What the author of a "checkpoint" or "seen" record says about itself. */
+enum msy_checkpoint_flag {
+    MSY_CHECKPOINT_SIGNS = 1,       /* Its release signs snapshots. */
+    MSY_CHECKPOINT_UNRECONCILED = 2 /* It does not sign, because its state may be wrong. */
+};
+/* Gets the flags of a device's latest such record, or 0 if it has none. */
+meshsync_status msy_checkpoint_flags(const struct msy_checkpoints *in, const uint8_t device[32],
+                                     uint64_t *flags);
 
 /* Gets the first LSN that a device has not acknowledged, or 0 if it has acknowledged nothing. */
 meshsync_status msy_checkpoint_acked(const struct msy_checkpoints *in, const uint8_t device[32],

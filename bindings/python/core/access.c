@@ -293,23 +293,22 @@ static PyObject *access_grant(PyObject *module, PyObject *args)
     return access_done(status, &error);
 }
 
-/* access_revoke(space, device, invited): revokes a device. If `invited` is true, also revokes the
- * members that the device invited or admitted. */
+/* access_revoke(space, device, what): revokes a device. `what` has flags of enum meshsync_revoke. */
 static PyObject *access_revoke(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     const char *device = NULL;
-    int invited = 0;
+    int what = 0;
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!sp", core.space, &space, &device, &invited) ||
+    if (!PyArg_ParseTuple(args, "O!si", core.space, &space, &device, &what) ||
         core_check(space->node) != 0 || access_id(device, id) != 0) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(space->node);
-    const meshsync_status status = meshsync_access_revoke(
-        space->handle, id, invited ? MESHSYNC_REVOKE_INVITED : MESHSYNC_REVOKE_DEVICE, &error);
+    const meshsync_status status =
+        meshsync_access_revoke(space->handle, id, (meshsync_revoke)what, &error);
     core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }

@@ -2,34 +2,36 @@
 /* Wraps meshsync_space_compact(), which discards obsolete history. */
 #include "core.h"
 
-/* compact(space, keep_ms, dry_run)
- * -> (changes, bytes, looked_at, readable_ms, held_by, held_ms, device, name) */
+/* compact(space, keep_ms, dry_run, force)
+ * -> (changes, bytes, looked_at, readable_ms, held_by, held_ms, device, name, permanent_bytes) */
 static PyObject *compact_run(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     unsigned long long keep_ms = 0;
-    int dry_run = 0;
+    int dry_run = 0, force = 0;
     meshsync_compact_options options = {.size = sizeof options};
     meshsync_compact_report report = {.size = sizeof report};
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!Kp", core.space, &space, &keep_ms, &dry_run) ||
+    if (!PyArg_ParseTuple(args, "O!Kpp", core.space, &space, &keep_ms, &dry_run, &force) ||
         core_check(space->node) != 0) {
         return NULL;
     }
     options.keep_ms = keep_ms;
     options.dry_run = dry_run;
+    options.flags = force ? MESHSYNC_COMPACT_FORCE : 0;
     PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_space_compact(space->handle, &options, &report, &error);
     core_acquire_gil(space->node, state);
     return status != MESHSYNC_OK
                ? core_raise(status, &error)
-               : Py_BuildValue("KKKKiKNs", (unsigned long long)report.changes,
+               : Py_BuildValue("KKKKiKNsK", (unsigned long long)report.changes,
                                (unsigned long long)report.bytes,
                                (unsigned long long)report.looked_at,
                                (unsigned long long)report.readable_ms, (int)report.held_by,
                                (unsigned long long)report.held_ms,
-                               core_hex(report.device, sizeof report.device), report.name);
+                               core_hex(report.device, sizeof report.device), report.name,
+                               (unsigned long long)report.permanent_bytes);
 }
 
 static PyMethodDef compact_methods[] = {

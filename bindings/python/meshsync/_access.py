@@ -17,10 +17,12 @@ from ._space_base import SpaceBase
 from ._table import Key
 from ._values import from_us
 
-_ACTIONS = {"read": 1, "write": 2, "delete": 4, "tag": 8, "invite": 16}
+_ACTIONS = {"read": 1, "write": 2, "delete": 4, "tag": 8, "invite": 16, "sign": 32}
 _REASONS = ("stranger", "uninvited", "late", "unproven", "invited", "founder", "recovery",
             "decided", "removed", "let in", "closed")
 _ROLES = {"reader": 1, "writer": 7, "member": 31}
+_GRANTS = {**_ROLES, "admin": _ROLES["member"], "signer": _ACTIONS["sign"]}
+_REVOKE_INVITED, _REVOKE_STOLEN = 1, 2
 _ADMIN_LEVEL, _LEVEL_MAX = 2, 15
 _SECRET_PREFIXES = ("mst", "msr")
 _ID_CHARS = 64
@@ -242,7 +244,7 @@ class AccessMixin(SpaceBase):
 
         Args:
             device: A device ID, a unique ID prefix, or an item of access().
-            action: "read", "write", "delete", "tag" or "invite".
+            action: "read", "write", "delete", "tag", "invite" or "sign".
             table: The table to check the action for.
             key: The key in that table to check the action for.
         """
@@ -279,23 +281,26 @@ class AccessMixin(SpaceBase):
         Args:
             device: A device ID, a unique ID prefix, or an item of access().
             role: "reader" (read), "writer" (read, write and delete), "member" (also tag and invite)
-                or "admin" (also change the access of devices that it outranks).
+                or "admin" (also change the access of devices that it outranks). In a space of
+                version 3, "signer" lets a member sign the snapshots that compaction needs. It keeps
+                the member's other rights, and any other role ends it.
             level: For "admin", the level from 2 (the default) to 15. A smaller number means more
                 authority: level 2 outranks level 3.
         """
         if role != "admin" and level is not None:
             raise Invalid(f"level={level} applies only to the role 'admin', not to {role!r}")
-        if role != "admin" and role not in _ROLES:
-            raise Invalid(f"invalid role {role!r}: expected one of {', '.join(_ROLES)}, admin")
+        if role not in _GRANTS:
+            raise Invalid(f"invalid role {role!r}: expected one of {', '.join(_GRANTS)}")
         level = _ADMIN_LEVEL if level is None else level
         if not _ADMIN_LEVEL <= level <= _LEVEL_MAX:
             raise Invalid(f"level={level} is out of range: it must be from {_ADMIN_LEVEL} to "
                           f"{_LEVEL_MAX}")
-        _core.access_grant(self, device_of(self, device), _ROLES.get(role, _ROLES["member"]),
+        _core.access_grant(self, device_of(self, device), _GRANTS[role],
                            level if role == "admin" else 0)
 
     def revoke(self, device: str | Access, *, with_invited: bool = False,
-               withdraw_tickets: bool = False, dry_run: bool = False) -> Revoked:
+               withdraw_tickets: bool = False, dry_run: bool = False,
+               stolen: bool = False) -> Revoked:
         """Revoke a device's access. Its later writes are excluded on all nodes.
 
         Args:
@@ -303,6 +308,8 @@ class AccessMixin(SpaceBase):
             with_invited: Also revoke the members that the device invited or admitted, recursively.
             withdraw_tickets: Withdraw this node's tickets that can still admit devices.
             dry_run: Return the result without changing anything.
+            stolen: Also void the snapshots that the device has signed, except those that this node
+                holds. A node that has accepted a voided snapshot must join the space again.
 
         Returns:
             The revoked devices. The result's `open_tickets` lists the tickets that are still valid.
@@ -310,14 +317,15 @@ class AccessMixin(SpaceBase):
         """
         with_invited, dry_run = flag("with_invited", with_invited), flag("dry_run", dry_run)
         withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
+        what = _REVOKE_INVITED * with_invited | _REVOKE_STOLEN * flag("stolen", stolen)
         device = device_of(self, device)
         invited = _core.access_invited(self, device) if with_invited else []
         if not dry_run:
-            _core.access_revoke(self, device, with_invited)
+            _core.access_revoke(self, device, what)
         targets = [explain(self, one, "read", None, None)
                  for one in (device, *(found[0] for found in invited))]
         if dry_run:
-            self._check_revoke(targets, with_invited)
+            self._check_revoke(targets, what != 0)
             targets = [one for one in targets if one]
         return self._check_tickets(targets, withdraw_tickets, dry_run)
 
@@ -347,12 +355,12 @@ class AccessMixin(SpaceBase):
         targets = [] if old is None else [explain(self, old, "read", None, None)]
         return self._check_tickets(targets, withdraw_tickets)
 
-    def _check_revoke(self, targets: list[Access], with_invited: bool) -> None:
+    def _check_revoke(self, targets: list[Access], may_be_revoked: bool) -> None:
         """For a dry run, raise the error that the real revocation would raise."""
         if self.info()["space_version"] == 1:
             raise Refused("cannot revoke a device in a space of version 1: call space.upgrade() "
                           "first")
-        if targets[0].reason == "stranger" or not (targets[0] or with_invited):
+        if targets[0].reason == "stranger" or not (targets[0] or may_be_revoked):
             raise NotFound(f"the space has no member {targets[0].device[:_SHORT_CHARS]}")
         own = explain(self, self.node.id, "read", None, None).level
         for one in targets:

@@ -16,6 +16,7 @@ REPLACEMENTS = {
     "expires_ms is in the past": "expires is in the past",
     ": it is a Unix time in milliseconds, not a duration": "",
     "with MESHSYNC_MODE_READ": "with read_only=True",
+    "upgrade it to version 3": "call space.upgrade(version=3)",
     "do a space upgrade": "call space.upgrade()",
     "verify the space to find out": "run the command `meshnode verify` to find out",
     "since it was read: read it again": "since table.entry() read it: read it again",

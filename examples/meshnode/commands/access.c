@@ -16,7 +16,7 @@ static const struct {
 } access_actions[] = {
     {MESHSYNC_ACTION_READ, "read"},     {MESHSYNC_ACTION_WRITE, "write"},
     {MESHSYNC_ACTION_DELETE, "delete"}, {MESHSYNC_ACTION_TAG, "tag"},
-    {MESHSYNC_ACTION_INVITE, "invite"},
+    {MESHSYNC_ACTION_INVITE, "invite"}, {MESHSYNC_ACTION_SIGN, "sign"},
 };
 enum { ACCESS_ACTIONS_COUNT = sizeof access_actions / sizeof access_actions[0] };
 
@@ -89,14 +89,18 @@ static json_t *access_json(const struct cli_context *ctx, const meshsync_access 
 /* Prints the device's role, the reason for it, and its administrator level if it has one. */
 static void access_print_rights(struct cli_context *ctx, const meshsync_access *access)
 {
-    const char *role = access->rights == 0                      ? "nothing"
-                       : access->rights == MESHSYNC_ROLE_MEMBER ? "everything"
-                                                                : role_name(access->rights);
+    const char *role = access->rights == 0 ? "nothing"
+                       : (access->rights & MESHSYNC_ROLE_MEMBER) == MESHSYNC_ROLE_MEMBER
+                           ? "everything"
+                           : role_name(access->rights);
     io_printf(&ctx->io, "  %-10s  %s", role, access_reason_name(access->reason));
     /* The founder always has level 1, but omit the level in a version 1 space, which has no
      * administrators. */
     if (access->level > 1) {
         io_printf(&ctx->io, ", administrator of level %u,", (unsigned)access->level);
+    }
+    if ((access->rights & MESHSYNC_ACTION_SIGN) != 0) {
+        io_text(&ctx->io, access->level > 1 ? " signer," : ", signer,");
     }
 }
 
@@ -255,7 +259,7 @@ int cmd_access_explain(struct cli_context *ctx, int argc, char **argv)
     }
     if (code == CLI_EXIT_DONE && question.action == 0) {
         return cli_fail(ctx, MESHSYNC_E_INVALID,
-                        "unknown action '%.80s': expected read, write, delete, tag or invite",
+                        "unknown action '%.80s': expected read, write, delete, tag, invite or sign",
                         argv[2]);
     }
     if (code == CLI_EXIT_DONE) {

@@ -3,25 +3,15 @@
 #include <inttypes.h>
 
 #include "commands.h"
+#include "commands/compact_blocker.h"
 #include "durations.h"
 #include "lookup.h"
 #include "print.h"
 #include "values/values.h"
 
-static const char *compact_blocker(int32_t held_by)
+static json_t *compact_json(const struct blocker *blocker)
 {
-    switch (held_by) {
-    case MESHSYNC_HELD_BY_HISTORY: return "history";
-    case MESHSYNC_HELD_BY_TAG: return "tag";
-    case MESHSYNC_HELD_BY_PEER: return "peer";
-    case MESHSYNC_HELD_BY_ADMINISTRATOR: return "administrator";
-    default: return "other";
-    }
-}
-
-static json_t *compact_json(const meshsync_compact_report *report)
-{
-    const bool held = report->held_by != MESHSYNC_HELD_BY_NOTHING;
+    const meshsync_compact_report *report = &blocker->report;
     json_t *line = json_object();
     bool good =
         json_put(line, "changes", json_of_u64(report->changes)) &&
@@ -30,14 +20,8 @@ static json_t *compact_json(const meshsync_compact_report *report)
         json_put(line, "looked_at", json_of_u64(report->looked_at)) &&
         json_put(line, "readable_ms",
                  report->readable_ms != 0 ? json_of_u64(report->readable_ms) : json_null()) &&
-        json_put(line, "held_by",
-                 held ? json_string(compact_blocker(report->held_by)) : json_null()) &&
-        json_put(line, "held_ms", held ? json_of_u64(report->held_ms) : json_null()) &&
-        (report->name[0] == '\0' ||
-         json_put(line, "name", json_of_bytes(meshsync_bytes_of(report->name)))) &&
-        ((report->held_by != MESHSYNC_HELD_BY_PEER &&
-          report->held_by != MESHSYNC_HELD_BY_ADMINISTRATOR) ||
-         json_put(line, "device", json_of_hex(report->device, sizeof report->device)));
+        json_put(line, "permanent_bytes", json_of_u64(report->permanent_bytes)) &&
+        blocker_put(line, blocker);
     if (!good) {
         json_decref(line);
         return NULL;
@@ -45,18 +29,10 @@ static json_t *compact_json(const meshsync_compact_report *report)
     return line;
 }
 
-static void compact_print_device(struct cli_context *ctx, const meshsync_compact_report *report)
-{
-    print_hex(ctx, report->device, 4);
-    if (report->name[0] != '\0') {
-        io_text(&ctx->io, " ");
-        print_bytes(ctx, meshsync_bytes_of(report->name));
-    }
-}
-
 /* Prints the reason that blocks further compaction, and the remedy. */
-static void compact_print_blocker(struct cli_context *ctx, const meshsync_compact_report *report)
+static void compact_print_blocker(struct cli_context *ctx, const struct blocker *blocker)
 {
+    const meshsync_compact_report *report = &blocker->report;
     const uint64_t stamp = report->held_ms << 16;
     switch (report->held_by) {
     case MESHSYNC_HELD_BY_NOTHING: return;
@@ -78,29 +54,16 @@ static void compact_print_blocker(struct cli_context *ctx, const meshsync_compac
         print_timestamp(ctx, stamp);
         io_text(&ctx->io, "; delete the tag to discard more\n");
         return;
-    case MESHSYNC_HELD_BY_PEER:
-        io_text(&ctx->io, "kept:       changes that device ");
-        compact_print_device(ctx, report);
-        io_text(&ctx->io, " lacks, written since ");
-        print_timestamp(ctx, stamp);
-        io_text(&ctx->io, "; sync that device, or wait until 14 days have passed\n");
-        return;
-    case MESHSYNC_HELD_BY_ADMINISTRATOR:
-        io_text(&ctx->io, "kept:       changes that administrator ");
-        compact_print_device(ctx, report);
-        io_text(&ctx->io, " has not confirmed, written since ");
-        print_timestamp(ctx, stamp);
-        io_text(&ctx->io, "; compact again after that administrator has synced\n");
-        return;
     default:
-        io_text(&ctx->io,
-                "kept:       the remaining changes, for a reason unknown to this release\n");
+        io_text(&ctx->io, "kept:       ");
+        blocker_print(ctx, blocker);
         return;
     }
 }
 
-static void compact_print(struct cli_context *ctx, const meshsync_compact_report *report, bool dry)
+static void compact_print(struct cli_context *ctx, const struct blocker *blocker, bool dry)
 {
+    const meshsync_compact_report *report = &blocker->report;
     char number[32];
     if (dry) {
         io_printf(&ctx->io, "candidates: %s change%s; only obsolete changes would be discarded\n",
@@ -126,7 +89,11 @@ static void compact_print(struct cli_context *ctx, const meshsync_compact_report
         print_timestamp(ctx, report->readable_ms << 16);
         io_text(&ctx->io, " onward\n");
     }
-    compact_print_blocker(ctx, report);
+    if (report->permanent_bytes > 0) {
+        io_printf(&ctx->io, "permanent:  %s bytes of epochs, sums, access records and erasures\n",
+                  group_digits(report->permanent_bytes, number));
+    }
+    compact_print_blocker(ctx, blocker);
 }
 
 bool cmd_space_compact_reads(const struct cli_args *args)
@@ -138,9 +105,11 @@ int cmd_space_compact(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
     const char *keep = cli_text(&ctx->args, CLI_OPT_KEEP_SPAN);
-    meshsync_compact_options options = {.size = sizeof options,
-                                        .dry_run = cli_given(&ctx->args, CLI_OPT_DRY_RUN) ? 1 : 0};
-    meshsync_compact_report report = {.size = sizeof report};
+    meshsync_compact_options options = {
+        .size = sizeof options,
+        .dry_run = cli_given(&ctx->args, CLI_OPT_DRY_RUN) ? 1 : 0,
+        .flags = cli_given(&ctx->args, CLI_OPT_FORCE_SIGN) ? MESHSYNC_COMPACT_FORCE : 0};
+    struct blocker blocker;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
     int code = keep != NULL ? read_span(ctx, "--keep", keep, &options.keep_ms) : CLI_EXIT_DONE;
@@ -150,15 +119,15 @@ int cmd_space_compact(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    meshsync_status status = meshsync_space_compact(space, &options, &report, &error);
+    meshsync_status status = blocker_compact(ctx, space, &options, &blocker, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
     if (!ctx->json) {
-        compact_print(ctx, &report, options.dry_run != 0);
+        compact_print(ctx, &blocker, options.dry_run != 0);
         return CLI_EXIT_DONE;
     }
-    return json_line(ctx, compact_json(&report)) ? CLI_EXIT_DONE : no_memory(ctx);
+    return json_line(ctx, compact_json(&blocker)) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
 int cmd_shrink(struct cli_context *ctx, int argc, char **argv)

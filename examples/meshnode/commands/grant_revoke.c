@@ -39,7 +39,7 @@ uint64_t role_by_name(const char *name)
 const char *role_name(uint64_t rights)
 {
     for (size_t i = 0; i < GRANT_ROLES_COUNT; i++) {
-        if (grant_roles[i].rights == rights) {
+        if (grant_roles[i].rights == (rights & MESHSYNC_ROLE_MEMBER)) {
             return grant_roles[i].name;
         }
     }
@@ -48,9 +48,10 @@ const char *role_name(uint64_t rights)
 
 static const char *grant_role_phrase(uint64_t rights)
 {
-    return rights == MESHSYNC_ROLE_READER   ? "a reader"
-           : rights == MESHSYNC_ROLE_WRITER ? "a writer"
-                                            : "a member";
+    return (rights & MESHSYNC_ACTION_SIGN) != 0 ? "a signer"
+           : rights == MESHSYNC_ROLE_READER     ? "a reader"
+           : rights == MESHSYNC_ROLE_WRITER     ? "a writer"
+                                                : "a member";
 }
 
 /* Looks up the space and the device given as the first two arguments. */
@@ -61,17 +62,28 @@ static int grant_find(struct cli_context *ctx, char **argv, meshsync_space **spa
     return code == CLI_EXIT_DONE ? access_find_device(ctx, *space, argv[1], device) : code;
 }
 
+static meshsync_status grant_explain(meshsync_space *space, const uint8_t *device,
+                                     meshsync_access *access, meshsync_error *error)
+{
+    const meshsync_access_question question = {
+        .size = sizeof question, .device = device, .action = MESHSYNC_ACTION_READ};
+    *access = (meshsync_access){.size = sizeof *access};
+    return meshsync_access_explain(space, &question, access, error);
+}
+
 /* ---- access grant ---- */
 
 static int grant_read_options(struct cli_context *ctx, const char *role, meshsync_grant *grant)
 {
     const char *level = cli_text(&ctx->args, CLI_OPT_LEVEL);
     const bool admin = strcmp(role, "admin") == 0;
-    grant->rights = admin ? MESHSYNC_ROLE_MEMBER : role_by_name(role);
+    grant->rights = admin                         ? MESHSYNC_ROLE_MEMBER
+                    : strcmp(role, "signer") == 0 ? MESHSYNC_ACTION_SIGN
+                                                  : role_by_name(role);
     grant->level = admin ? GRANT_LEVEL_DEFAULT : 0;
     if (grant->rights == 0) {
-        return cli_usage(ctx, "unknown role '%.80s': expected reader, writer, member or admin",
-                         role);
+        return cli_usage(
+            ctx, "unknown role '%.80s': expected reader, writer, member, admin or signer", role);
     }
     if (level != NULL && !admin) {
         return cli_usage(ctx, "--level applies only to the admin role");
@@ -107,6 +119,15 @@ int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
                   grant.level != 0 ? "an administrator" : grant_role_phrase(grant.rights), argv[0]);
         return CLI_EXIT_DONE;
     }
+    if (grant.rights == MESHSYNC_ACTION_SIGN) { /* Report the rights that the device has kept. */
+        meshsync_access access;
+        status = grant_explain(space, device, &access, &error);
+        if (status != MESHSYNC_OK) {
+            return cli_error(ctx, status, &error);
+        }
+        grant.rights = access.rights;
+        grant.level = access.level;
+    }
     json_t *line = json_object();
     if (!json_put(line, "id", json_of_hex(device, sizeof device)) ||
         !json_put(line, "rights", json_of_rights(grant.rights)) ||
@@ -118,15 +139,6 @@ int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
 }
 
 /* ---- access revoke ---- */
-
-static meshsync_status grant_explain(meshsync_space *space, const uint8_t *device,
-                                     meshsync_access *access, meshsync_error *error)
-{
-    const meshsync_access_question question = {
-        .size = sizeof question, .device = device, .action = MESHSYNC_ACTION_READ};
-    *access = (meshsync_access){.size = sizeof *access};
-    return meshsync_access_explain(space, &question, access, error);
-}
 
 static bool grant_add(struct removed_devices *removed, const meshsync_access *access)
 {
@@ -184,7 +196,8 @@ static int grant_check_dry(struct cli_context *ctx, meshsync_space *space, const
         return cli_error(ctx, status, &error);
     }
     if (first->reason == MESHSYNC_ACCESS_STRANGER ||
-        (first->rights == 0 && !cli_given(&ctx->args, CLI_OPT_WITH_INVITED))) {
+        (first->rights == 0 && !cli_given(&ctx->args, CLI_OPT_WITH_INVITED) &&
+         !cli_given(&ctx->args, CLI_OPT_STOLEN))) {
         meshsync_hex_format(first->device, 8, text);
         return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
                         "%s is not a member of \"%s\"; 'meshnode access SPACE' lists the devices",
@@ -243,9 +256,10 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
     meshsync_space *space = NULL;
     struct removed_devices removed = {.count = 0};
     const bool dry = cli_given(&ctx->args, CLI_OPT_DRY_RUN);
-    const meshsync_revoke what = cli_given(&ctx->args, CLI_OPT_WITH_INVITED)
-                                     ? MESHSYNC_REVOKE_INVITED
-                                     : MESHSYNC_REVOKE_DEVICE;
+    const meshsync_revoke what =
+        (meshsync_revoke)((cli_given(&ctx->args, CLI_OPT_WITH_INVITED) ? MESHSYNC_REVOKE_INVITED
+                                                                       : 0) |
+                          (cli_given(&ctx->args, CLI_OPT_STOLEN) ? MESHSYNC_REVOKE_STOLEN : 0));
     (void)argc;
     int code = grant_find(ctx, argv, &space, device);
     if (code == CLI_EXIT_DONE) {
@@ -384,6 +398,9 @@ static int grant_print_decision(struct cli_context *ctx, const meshsync_decision
         print_hex(ctx, decision->device, 8);
         if (!removed) {
             io_printf(&ctx->io, ": %s", role_name(decision->rights));
+        }
+        if ((decision->rights & MESHSYNC_ACTION_SIGN) != 0) {
+            io_text(&ctx->io, ", signer");
         }
         if (decision->level != 0) {
             io_printf(&ctx->io, ", administrator of level %u", (unsigned)decision->level);

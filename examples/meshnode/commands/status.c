@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "commands/compact_blocker.h"
 #include "lookup.h"
 #include "print.h"
 #include "values/values.h"
@@ -199,6 +200,25 @@ int cmd_peers(struct cli_context *ctx, int argc, char **argv)
     return peers_each(ctx, NULL);
 }
 
+/* Reports what blocks compaction, if anything does: as the key "compaction" of `item`, and as text.
+ * A space that cannot be compacted, or whose snapshots cannot be read, reports nothing. */
+static bool status_compaction(struct cli_context *ctx, meshsync_space *space, json_t *item)
+{
+    const meshsync_compact_options options = {
+        .size = sizeof options, .dry_run = 1, .flags = MESHSYNC_COMPACT_STATUS};
+    struct blocker blocker;
+    if (blocker_compact(ctx, space, &options, &blocker, NULL) != MESHSYNC_OK ||
+        blocker.report.held_by == MESHSYNC_HELD_BY_NOTHING) {
+        return true;
+    }
+    if (!ctx->json) {
+        io_text(&ctx->io, "  compaction is blocked, and keeps ");
+        blocker_print(ctx, &blocker);
+    }
+    json_t *object = json_object();
+    return json_put(item, "compaction", object) && blocker_put(object, &blocker);
+}
+
 static int status_spaces(struct cli_context *ctx, json_t *array)
 {
     for (uint32_t i = 0;; i++) {
@@ -249,7 +269,11 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
                           info.clashes);
             }
         }
+        const bool good = status_compaction(ctx, space, item);
         json_decref(item);
+        if (!good) {
+            return no_memory(ctx);
+        }
     }
 }
 

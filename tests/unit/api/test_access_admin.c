@@ -328,7 +328,7 @@ static void test_arguments_without_sense(void **state)
     API_FAILS(MESHSYNC_E_INVALID, grant(0, 1, MESHSYNC_ROLE_MEMBER, 1, &error));
     API_FAILS(MESHSYNC_E_INVALID, grant(0, 1, MESHSYNC_ROLE_MEMBER, 16, &error));
     API_FAILS(MESHSYNC_E_INVALID,
-              meshsync_access_revoke(world.spaces[0], world.ids[1], (meshsync_revoke)2, &error));
+              meshsync_access_revoke(world.spaces[0], world.ids[1], (meshsync_revoke)4, &error));
     API_FAILS(MESHSYNC_E_INVALID,
               meshsync_access_revoke(world.spaces[0], NULL, MESHSYNC_REVOKE_DEVICE, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_invite_create(world.spaces[0], &wish, ticket, &error));
