@@ -375,6 +375,9 @@ static meshsync_status spaces_learn_version(struct msy_replica *replica,
         (version < space->row.version && !complete)) {
         return status;
     }
+    if ((version >= 3) != (space->row.version >= 3)) { /* The counters have the wrong form. */
+        msy_store_flag_space(replica->store, space->number);
+    }
     space->row.version = version;
     space->controls += 1;
     msy_replica_space_changed(replica, space);
