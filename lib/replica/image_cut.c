@@ -62,32 +62,52 @@ static meshsync_status cut_covers(struct msy_store_txn *txn, uint32_t space,
 
 static meshsync_status cut_describe_change(struct msy_store_txn *txn, uint32_t space,
                                            const struct msy_vector *cut, uint64_t lsn,
+                                           struct msy_change_header *header,
                                            struct msy_buf *excluded)
 {
     struct msy_record record;
-    struct msy_change_header header;
     bool covers = false;
     meshsync_status status = msy_history_record_raw(txn, lsn, &record);
     /* A change that was compacted before it was excluded has had its effect, so it is sealed. */
     if (status != MESHSYNC_OK || msy_record_lacks_ops(&record)) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    status = msy_control_header(&record, &header);
+    status = msy_control_header(&record, header);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    struct msy_tip tip = {.actor = header.actor, .seq = header.seq};
+    struct msy_tip tip = {.actor = header->actor, .seq = header->seq};
     memcpy(tip.hash, record.hash, sizeof tip.hash);
     status = cut_covers(txn, space, cut, tip, &covers);
-    return covers ? cut_exclude(excluded, &tip, header.prev) : status;
+    return covers ? cut_exclude(excluded, &tip, header->prev) : status;
+}
+
+static meshsync_status cut_describe_excluded(struct msy_store_txn *txn, uint32_t space,
+                                             const struct msy_vector *cut, struct msy_buf *excluded)
+{
+    uint8_t key[MSY_EXCLUDED_KEY_BYTES];
+    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_NAMES};
+    struct msy_change_header *header =
+        (struct msy_change_header *)msy_new(excluded->alloc, sizeof *header);
+    if (header == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    row.prefix = msy_key_excluded(key, space, 0);
+    row.prefix.len -= 8;
+    while (msy_store_each(&row)) {
+        const uint8_t *lsn = row.key.data + row.prefix.len;
+        row.status = row.key.len == sizeof key
+                         ? cut_describe_change(txn, space, cut, msy_get_be64(lsn), header, excluded)
+                         : MESHSYNC_E_STORE_CORRUPT;
+    }
+    msy_free(excluded->alloc, header, sizeof *header);
+    return row.status;
 }
 
 meshsync_status msy_image_describe(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_vector *cut, struct msy_buf *tips,
                                    struct msy_buf *excluded)
 {
-    uint8_t key[MSY_EXCLUDED_KEY_BYTES];
-    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_NAMES};
     meshsync_status status = cut->count > MSY_CUT_TIPS_MAX ? MESHSYNC_E_LIMIT : MESHSYNC_OK;
     msy_buf_reset(tips);
     msy_buf_reset(excluded);
@@ -99,16 +119,7 @@ meshsync_status msy_image_describe(struct msy_store_txn *txn, uint32_t space,
             cut_sort_last(tips, MSY_CERT_TIP_BYTES);
         }
     }
-    row.prefix = msy_key_excluded(key, space, 0);
-    row.prefix.len -= 8;
-    while (status == MESHSYNC_OK && msy_store_each(&row)) {
-        row.status =
-            row.key.len == sizeof key
-                ? cut_describe_change(txn, space, cut, msy_get_be64(row.key.data + row.prefix.len),
-                                      excluded)
-                : MESHSYNC_E_STORE_CORRUPT;
-    }
-    return status == MESHSYNC_OK ? row.status : status;
+    return status == MESHSYNC_OK ? cut_describe_excluded(txn, space, cut, excluded) : status;
 }
 
 /* ---- Epochs ---- */
