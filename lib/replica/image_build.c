@@ -41,6 +41,7 @@ void msy_image_job_free(struct msy_image_job *job)
     msy_free(job->alloc, job->bases, job->bases_cap * sizeof *job->bases);
     msy_free(job->alloc, job->refs, job->refs_cap * sizeof *job->refs);
     msy_free(job->alloc, job->paths, job->paths_cap * sizeof *job->paths);
+    msy_free(job->alloc, job->undone, job->undone_cap * sizeof *job->undone);
     msy_free(job->alloc, job, sizeof *job);
 }
 
@@ -130,13 +131,16 @@ static meshsync_status build_queue_ends(struct msy_image_job *job)
                : status;
 }
 
-/* Queues a visit for the next row of a slot, if it is a CHANGE row. */
+/* Queues a visit for the next row of a slot, if it is a CHANGE row. Joins a base's SUM row. */
 static meshsync_status build_queue_row(struct msy_image_job *job, const struct msy_pins *pins,
                                        uint64_t round)
 {
     struct msy_image_row row;
     uint64_t lsn = 0;
     meshsync_status status = build_next_row(job, pins, &row);
+    if (status == MESHSYNC_OK && row.type == MSY_IMAGE_SUM && pins != &job->pins) {
+        return msy_image_join_sum(job, &row.sum);
+    }
     if (status != MESHSYNC_OK || row.type != MSY_IMAGE_CHANGE) {
         return status;
     }
@@ -313,9 +317,9 @@ static meshsync_status build_hash(struct msy_image_job *job)
 /* ---- The step ---- */
 
 static meshsync_status (*const build_phases[])(struct msy_image_job *job) = {
-    build_start,          build_epochs,    build_bases,       build_queue_ends,
-    build_queue_bases,    msy_image_visit, build_queue_again, msy_image_visit,
-    build_delete_scratch, build_keep_tips, build_hash};
+    build_start,      build_epochs,         build_bases,     msy_image_counters_begin,
+    build_queue_ends, build_queue_bases,    msy_image_visit, build_queue_again,
+    msy_image_visit,  build_delete_scratch, build_keep_tips, build_hash};
 
 /* Restarts the job if a base was released or the space was compacted since its last step. */
 static meshsync_status build_check_inputs(struct msy_image_job *job)

@@ -15,6 +15,8 @@ enum { VISIT_ITEMS = 128 };
 /* The data of a queued kill reference is the hash of its path, with the op's index in these bits.
  * The hash is keyed, so an author cannot choose paths that collide. */
 #define VISIT_INDEX_MASK UINT64_C(0xffff)
+/* Distinguishes the path hashes of RESET ops, which only a range list supersedes. */
+#define VISIT_RESET_PATH (UINT64_C(1) << 63)
 /* In job->refs, in place of an LSN. */
 #define VISIT_REF_GONE UINT64_C(0)
 #define VISIT_REF_OUTSIDE UINT64_MAX
@@ -158,7 +160,7 @@ static meshsync_status visit_join(struct msy_image_job *job)
         }
         if (status == MESHSYNC_OK && covers) {
             visit_intersect(job, row.live);
-            visit->flags |= row.flags & MSY_IMAGE_PERMANENT;
+            visit->flags |= row.flags & (MSY_IMAGE_PERMANENT | MSY_IMAGE_UNDONE);
             visit->sealed = visit->sealed || (row.flags & MSY_IMAGE_EXCLUDED) == 0;
             visit->settled = visit->settled || (row.flags & MSY_IMAGE_WHOLE) == 0;
         }
@@ -281,6 +283,27 @@ static meshsync_status visit_new_op(struct msy_image_job *job, const struct msy_
     return *wrote ? msy_image_add_clear(job, op) : MESHSYNC_OK;
 }
 
+static meshsync_status visit_counter_op(struct msy_image_job *job, const struct msy_image_op *op,
+                                        uint32_t kind, bool *wrote)
+{
+    struct msy_image_visit *visit = &job->now.visit;
+    bool live = true;
+    meshsync_status status = visit->settled ? MESHSYNC_OK : visit_new_op(job, op, kind, wrote);
+    if (kind == MSY_OP_RESET) {
+        job->paths[visit->next] = visit->path ^ VISIT_RESET_PATH;
+        visit->path ^= msy_ranges_listed(kind, op->payload) ? VISIT_RESET_PATH : 0;
+        return status == MESHSYNC_OK && msy_rewind_is_undo(kind, visit->kills_left, op->payload)
+                   ? msy_image_add_old_undo(job)
+                   : status;
+    }
+    *wrote = true;
+    status = status == MESHSYNC_OK ? msy_image_add_increment(job, op, &live) : status;
+    if (!live) {
+        visit_kill_op(job, visit->next);
+    }
+    return status;
+}
+
 /* Reads an op up to its kill references. Sets *wrote if the cursor may have become invalid. */
 static meshsync_status visit_open_op(struct msy_image_job *job, const uint8_t *change,
                                      struct msy_cursor *cursor, bool *wrote)
@@ -312,7 +335,7 @@ static meshsync_status visit_open_op(struct msy_image_job *job, const uint8_t *c
     switch (kind) {
     case MSY_OP_CLEAR: visit_kill_op(job, visit->next); break;
     case MSY_OP_ADD:
-    case MSY_OP_RESET: break; /* Nothing supersedes a counter op. */
+    case MSY_OP_RESET: return visit_counter_op(job, &op, (uint32_t)kind, wrote);
     default: /* An erase op is not live either, unless its salts show it to be a redacted value. */
         job->paths[visit->next] = visit->path;
         if (job->now.clears && (!visit->erases || visit->salted) &&
@@ -461,7 +484,8 @@ static meshsync_status visit_begin(struct msy_image_job *job, bool killed)
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }
-    if (visit->settled && (job->live_len == 0 || (!killed && !job->now.clears))) {
+    if (visit->settled &&
+        (job->live_len == 0 || (!killed && !job->now.clears && !job->now.folds_base))) {
         visit->stage = MSY_IMAGE_KILLED;
         return MESHSYNC_OK;
     }

@@ -67,6 +67,8 @@ struct msy_image_visit {
     size_t at;           /* Offset of the next ref, op or kill reference in the change. */
     uint32_t next;       /* Index of the next ref or op. */
     uint32_t collections_count, refs_count, ops_count; /* 0 until they are read. */
+    uint32_t summed; /* The ADD ops before this index are in their SUM rows. */
+    bool undoes;     /* Its counter undos of space version 2 are recorded. */
     /* The op whose kill references are being read: */
     bool in_op, applies, salted, erases;
     uint32_t kills_left;
@@ -79,6 +81,12 @@ struct msy_image_visit {
 struct msy_image_collection {
     uint32_t at, len; /* The name's place in the change. */
     uint64_t hash;
+};
+
+/* Changes of one actor that a counter undo of space version 2 refers to. */
+struct msy_image_undone {
+    struct msy_actor actor;
+    uint64_t first, last;
 };
 
 struct msy_image_job {
@@ -94,7 +102,8 @@ struct msy_image_job {
     struct msy_image_base *bases;
     uint64_t *refs;  /* The LSN of each ref of the visited change. */
     uint64_t *paths; /* The path hash of each op that can be superseded, or 0. */
-    uint32_t bases_cap, refs_cap, paths_cap;
+    struct msy_image_undone *undone;
+    uint32_t bases_cap, refs_cap, paths_cap, undone_cap;
     struct msy_change_header header, other_header;
     struct msy_image_collection collections[MSY_CHANGE_COLLECTIONS_MAX];
     /* Live ops of the visited change. The bytes from live_len on are undefined, and stand for
@@ -112,6 +121,9 @@ struct msy_image_job {
         bool forks;           /* The cut contains a fork. */
         bool clears;          /* CLEAR rows exist. */
         bool reinstated;      /* A CLEAR op that a base excluded has taken effect. */
+        bool folds;           /* The space has version 3 at the cut. */
+        bool folds_base;      /* It had an earlier version at the cut of a base. */
+        uint32_t undone_count;
         bool guessed;
         uint64_t marks_end;   /* If dead marks are used, the end of their causes in the log. */
         bool erasure_outside; /* An erasure outside the cut may have left dead marks. */
@@ -175,5 +187,18 @@ meshsync_status msy_image_add_clear(struct msy_image_job *job, const struct msy_
 /* Sets *cleared if a recorded CLEAR op supersedes `op`. */
 meshsync_status msy_image_cleared(struct msy_image_job *job, const struct msy_image_op *op,
                                   bool *cleared);
+
+/* ---- image_counters.c ---- */
+
+/* The phase that finds out whether the cut and its bases fold counters. */
+meshsync_status msy_image_counters_begin(struct msy_image_job *job);
+/* Copies the SUM row of a base, unless another base has more of the actor's increments. */
+meshsync_status msy_image_join_sum(struct msy_image_job *job, const struct msy_image_sum *sum);
+/* Accounts for an ADD op of the visited change, and sets *live if the image keeps the op. It may
+ * write to the store. */
+meshsync_status msy_image_add_increment(struct msy_image_job *job, const struct msy_image_op *op,
+                                        bool *live);
+/* Records which increments the visited change undoes in the manner of space version 2. */
+meshsync_status msy_image_add_old_undo(struct msy_image_job *job);
 
 #endif

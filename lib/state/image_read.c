@@ -265,24 +265,19 @@ static meshsync_status read_row(struct image_reader *reader, struct msy_image_ro
     return status;
 }
 
-meshsync_status msy_image_read(struct msy_store_txn *txn, uint32_t space,
-                               const uint8_t digest[MSY_IMAGE_DIGEST_BYTES],
-                               struct msy_image_position *position, size_t budget_bytes,
-                               struct msy_buf *out)
+/* Appends rows, and moves *position to the last of them. */
+static meshsync_status read_rows(struct image_reader *reader, struct msy_image_position *position,
+                                 size_t budget_bytes, struct msy_buf *out)
 {
     enum { LENGTHS_BYTES_MAX = 8 };
-    struct image_reader reader = {
-        .pins = {txn, space, 0}, .position = *position, .alloc = out->alloc};
-    struct msy_image_position written = *position;
     const size_t start = out->len;
-    meshsync_status status = position->len > MSY_IMAGE_KEY_BYTES_MAX
-                                 ? MESHSYNC_E_INVALID
-                                 : read_find_slot(&reader, digest);
-    for (uint32_t left = READ_CHANGES_MAX; left > 0 && status == MESHSYNC_OK; left--) {
+    for (uint32_t left = READ_CHANGES_MAX; left > 0; left--) {
         struct msy_image_row row;
-        status = read_row(&reader, &row);
-        if (status != MESHSYNC_OK ||
-            (row.key.data[0] == MSY_IMAGE_EXTRA && row.body.len == 0 && left > 1)) {
+        meshsync_status status = read_row(reader, &row);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if (row.key.data[0] == MSY_IMAGE_EXTRA && row.body.len == 0 && left > 1) {
             continue;
         }
         const size_t bytes = LENGTHS_BYTES_MAX + row.key.len + row.value.len + row.body.len;
@@ -290,14 +285,36 @@ meshsync_status msy_image_read(struct msy_store_txn *txn, uint32_t space,
             break;
         }
         status = msy_image_row_write(&row, out);
-        written = reader.position;
-        if (msy_image_at_end(&written)) {
-            break;
+        *position = reader->position;
+        if (status != MESHSYNC_OK || msy_image_at_end(position)) {
+            return status;
         }
     }
-    if (status == MESHSYNC_OK) {
-        *position = written;
-    } else {
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_image_read(struct msy_store_txn *txn, uint32_t space,
+                               const uint8_t digest[MSY_IMAGE_DIGEST_BYTES],
+                               struct msy_image_position *position, size_t budget_bytes,
+                               struct msy_buf *out)
+{
+    const struct msy_image_position from = *position;
+    const size_t start = out->len;
+    if (position->len > MSY_IMAGE_KEY_BYTES_MAX) {
+        return MESHSYNC_E_INVALID;
+    }
+    struct image_reader *reader = (struct image_reader *)msy_new(out->alloc, sizeof *reader);
+    if (reader == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    reader->pins = (struct msy_pins){txn, space, 0};
+    reader->position = from;
+    reader->alloc = out->alloc;
+    meshsync_status status = read_find_slot(reader, digest);
+    status = status == MESHSYNC_OK ? read_rows(reader, position, budget_bytes, out) : status;
+    msy_free(out->alloc, reader, sizeof *reader);
+    if (status != MESHSYNC_OK) {
+        *position = from;
         out->len = start;
     }
     return status;

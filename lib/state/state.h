@@ -37,6 +37,7 @@
 #include "state/erasure_list.h"
 #include "state/folded_counter.h"
 #include "state/history_available.h"
+#include "state/image_read.h"
 #include "state/key_history.h"
 #include "state/policy_record.h"
 #include "state/resolve_version.h"

@@ -8,8 +8,8 @@ enum {
     ROW_HASH_REST_BYTES = MSY_CHANGE_HASH_BYTES - MSY_TIP_PREFIX_BYTES,
     ROW_FORKED = 1,
     ROW_HAS_PREDECESSOR = 2,
-    ROW_CHANGE_FLAGS =
-        MSY_IMAGE_WHOLE | MSY_IMAGE_EXCLUDED | MSY_IMAGE_PERMANENT | MSY_IMAGE_UNSIGNED
+    ROW_CHANGE_FLAGS = MSY_IMAGE_WHOLE | MSY_IMAGE_EXCLUDED | MSY_IMAGE_PERMANENT |
+                       MSY_IMAGE_UNSIGNED | MSY_IMAGE_UNDONE
 };
 
 bool msy_image_op_is_permanent(meshsync_bytes collection, meshsync_bytes path)
@@ -90,8 +90,10 @@ meshsync_status msy_image_change_value(const struct msy_image_change *change, st
 meshsync_status msy_image_sum_value(const struct msy_image_sum *sum, struct msy_buf *out)
 {
     const size_t start = msy_buf_begin(out);
-    (void)msy_buf_append_varint(out, sum->plus);
-    (void)msy_buf_append_varint(out, sum->minus);
+    (void)msy_buf_append_varint(out, sum->seq);
+    (void)msy_buf_append_varint(out, sum->totals.count);
+    (void)msy_buf_append_varint(out, sum->totals.plus);
+    (void)msy_buf_append_varint(out, sum->totals.minus);
     (void)msy_buf_append_varint(out, sum->collection.len);
     (void)msy_buf_append(out, sum->collection.data, sum->collection.len);
     (void)msy_buf_append(out, sum->path.data, sum->path.len);
@@ -141,7 +143,10 @@ static bool row_read_change(struct msy_cursor *value, struct msy_image_change *c
 
 static bool row_read_sum(struct msy_cursor *value, struct msy_image_sum *sum)
 {
-    return msy_cursor_varint(value, &sum->plus) && msy_cursor_varint(value, &sum->minus) &&
+    return msy_cursor_varint(value, &sum->seq) && sum->seq > 0 &&
+           msy_cursor_varint(value, &sum->totals.count) &&
+           msy_cursor_varint(value, &sum->totals.plus) &&
+           msy_cursor_varint(value, &sum->totals.minus) &&
            row_read_bytes(value, MESHSYNC_NAME_BYTES_MAX, &sum->collection) &&
            msy_cursor_bytes(value, msy_cursor_left(value), &sum->path) && sum->path.len > 0 &&
            sum->path.len <= MESHSYNC_PATH_BYTES_MAX;

@@ -11,6 +11,7 @@
 #define MSY_WIRE_IMAGE_ROW_H
 
 #include "wire/certificate.h"
+#include "wire/counter_ranges.h"
 
 enum msy_image_row_type {
     MSY_IMAGE_EPOCH = 1,  /* An actor with changes in the cut. */
@@ -49,8 +50,9 @@ enum msy_image_flag {
     MSY_IMAGE_EXCLUDED = 2,  /* Covered, but not sealed. Implies WHOLE. */
     MSY_IMAGE_PERMANENT = 4, /* Has a record that stays in every later image, even if superseded.
                                 See msy_image_op_is_permanent(). */
-    MSY_IMAGE_UNSIGNED = 8   /* Its own signature is invalid. The actor's next change, which
+    MSY_IMAGE_UNSIGNED = 8,  /* Its own signature is invalid. The actor's next change, which
                                 authenticates it, has a row too if it is in the cut. */
+    MSY_IMAGE_UNDONE = 16    /* An undo of space version 2 refers to it, so its ADD ops stay. */
 };
 
 struct msy_image_change {
@@ -64,7 +66,8 @@ struct msy_image_change {
 struct msy_image_sum {
     struct msy_actor actor;
     meshsync_bytes collection, path; /* Borrowed. */
-    uint64_t plus, minus;
+    uint64_t seq;                    /* The change of the last increment. */
+    struct msy_totals totals;
 };
 
 /* A row. The byte strings are borrowed. */
