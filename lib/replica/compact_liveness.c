@@ -270,7 +270,7 @@ static meshsync_status liveness_match(struct msy_liveness *cache,
         collection >= entry->collections_count) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
-    *match = kind != MSY_OP_ERASE && kind != MSY_OP_ADD && kind != MSY_OP_RESET &&
+    *match = kind != MSY_OP_ERASE && kind != MSY_OP_ADD && (kind == MSY_OP_RESET) == op->resets &&
              kind != MSY_OP_CLEAR &&
              msy_liveness_collection(entry, (uint32_t)collection) == op->collection &&
              msy_bytes_equal(path, op->path);

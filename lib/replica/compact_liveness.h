@@ -62,6 +62,7 @@ struct msy_liveness_op {
     uint32_t index;
     uint32_t collection; /* Local collection number. */
     meshsync_bytes path;
+    bool resets; /* True for a reference of a range list, which supersedes only a RESET op. */
 };
 
 /* Returns NULL if out of memory. */

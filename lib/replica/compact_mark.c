@@ -56,7 +56,7 @@ static meshsync_status mark_kill(struct msy_compact_step *at, const struct msy_k
                                                            : status;
 }
 
-/* Sets *has if the path holds a counter, whose history must have no holes. */
+/* Sets *has if the path holds a counter that is not folded, whose history must have no holes. */
 static meshsync_status mark_has_counter(const struct msy_compact_step *at,
                                         const struct msy_liveness_op *op, bool *has)
 {
@@ -87,13 +87,20 @@ static meshsync_status mark_op(struct msy_compact_step *at, uint32_t index, uint
         (name.len == 0 && msy_control_is(op->path, "undo"))) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = mark_has_counter(at, &target, &counter);
+    const bool folds = at->space->row.version >= 3;
+    meshsync_status status = folds ? MESHSYNC_OK : mark_has_counter(at, &target, &counter);
     if (status != MESHSYNC_OK || counter) {
         at->own->slice.incomplete = true;
         return status;
     }
+    target.resets = msy_ranges_listed(op->kind, op->payload);
     for (uint32_t k = 0; k < op->kills_count && status == MESHSYNC_OK; k++) {
         status = mark_kill(at, &change->kills[op->kills_first + k], &target, own);
+    }
+    if (status == MESHSYNC_OK && folds && op->kind == MSY_OP_ADD) {
+        /* The snapshot that seals the increment has it in a sum, or pins it. */
+        struct msy_liveness_entry *entry = NULL;
+        return msy_liveness_mark(at->own->liveness, at->own->lsn, index, &entry);
     }
     return status == MESHSYNC_OK && op->kind == MSY_OP_CLEAR
                ? msy_compact_clear_add(at, collection, index)
