@@ -54,8 +54,9 @@
 
 /* ---- Network ---- */
 
-/* Maximum size of one network message, in bytes. */
-#define MSY_MESSAGE_BYTES_MAX (MSY_CHANGE_BYTES_MAX + 64u)
+/* Maximum size of one network message, in bytes. The largest is an image row with a change and its
+ * bitmap of live ops. */
+#define MSY_MESSAGE_BYTES_MAX (MSY_CHANGE_BYTES_MAX + MESHSYNC_TXN_OPS_MAX / 8u + 256u)
 /* Maximum send backlog of one session, in bytes. One further message may exceed the limit. */
 #define MSY_SESSION_OUT_BYTES_MAX (4u << 20)
 /* Maximum number of sessions of one node. */

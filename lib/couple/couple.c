@@ -99,10 +99,16 @@ struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *perms_cache)
                                    .may_delete = port_may_delete,
                                    .digest = port_digest,
                                    .collection = port_collection,
+                                   .image_read = msy_image_read,
                                    .user = perms_cache};
 }
 
 /* --- effects to events ------------------------------------------------------------------------ */
+
+#define SAME_ANSWER(name) ((int)MSY_ANSWER_##name == (int)MSY_OFFER_##name)
+_Static_assert(SAME_ANSWER(HELD) && SAME_ANSWER(ADOPTING) && SAME_ANSWER(NEEDS_CHANGES) &&
+                   SAME_ANSWER(NEEDS_IMAGE) && SAME_ANSWER(SKIPPED) && SAME_ANSWER(REFUSED),
+               "the two state machines number the answers to a certificate alike");
 
 bool msy_couple_to_mesh(const struct msy_replica_effect *effect,
                         const struct msy_replica_event *cause, uint64_t submit_id,
@@ -112,6 +118,8 @@ bool msy_couple_to_mesh(const struct msy_replica_effect *effect,
                                      .tip = effect->tip,
                                      .lsn_first = effect->lsn_first,
                                      .lsn_last = effect->lsn_last};
+    event->staged = (uint32_t)effect->staged;
+    memcpy(event->device, effect->device, sizeof event->device);
     switch (effect->type) {
     case MSY_REPLICA_VERIFIED:
         event->type = MSY_MESH_VERIFIED;
@@ -124,11 +132,15 @@ bool msy_couple_to_mesh(const struct msy_replica_effect *effect,
         event->accepted_count = effect->accepted;
         event->duplicate_count = effect->duplicate;
         event->rejected_count = effect->rejected;
+        event->answer = (enum msy_mesh_answer)effect->offer;
         return cause != NULL;
     case MSY_REPLICA_COMMITTED: event->type = MSY_MESH_COMMITTED; return true;
     case MSY_REPLICA_SPACES: event->type = MSY_MESH_SPACES; return true;
     case MSY_REPLICA_MISSING: event->type = MSY_MESH_MISSING; return true;
     case MSY_REPLICA_HELD: event->type = MSY_MESH_LATER; return true;
+    case MSY_REPLICA_SNAPSHOTS: event->type = MSY_MESH_SNAPSHOTS; return true;
+    case MSY_REPLICA_SWAPPED: event->type = MSY_MESH_SWAPPED; return true;
+    case MSY_REPLICA_STAGED: event->type = MSY_MESH_STAGED; return true;
     case MSY_REPLICA_DONE: /* Reported to the caller. */
     case MSY_REPLICA_QUEUED:
     case MSY_REPLICA_GUARD:
@@ -142,10 +154,13 @@ bool msy_couple_to_replica(const struct msy_mesh_effect *effect, struct msy_repl
 {
     static const enum msy_replica_event_type loads[] = {
         [MSY_MESH_LOAD_CHANGES] = MSY_REPLICA_CHANGES,
+        [MSY_MESH_LOAD_OFFER] = MSY_REPLICA_OFFER,
+        [MSY_MESH_LOAD_IMAGE] = MSY_REPLICA_IMAGE,
         [MSY_MESH_LOAD_REFUSAL] = MSY_REPLICA_REFUSAL,
+        [MSY_MESH_LOAD_LEASE] = MSY_REPLICA_LEASE,
     };
     bool submit = effect->type == MSY_MESH_SUBMIT;
-    bool loaded = submit || effect->load == MSY_MESH_LOAD_REFUSAL;
+    bool loaded = submit || effect->load != MSY_MESH_LOAD_CHANGES;
     *event =
         (struct msy_replica_event){.type = loaded ? loads[effect->load] : MSY_REPLICA_SAVE_PEER,
                                    .space = effect->space,

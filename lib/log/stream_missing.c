@@ -147,7 +147,7 @@ static meshsync_status stream_known(const struct msy_stream *stream, struct msy_
             *known = stream_guess(stream, exact, tip);
         }
         *known = *known < low ? low : *known;
-        return found == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : found;
+        return found == MESHSYNC_E_NOT_FOUND || found == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : found;
     }
     *known = low;
     meshsync_status status =
@@ -166,6 +166,40 @@ static meshsync_status stream_known(const struct msy_stream *stream, struct msy_
     }
     *known = low;
     return status;
+}
+
+/* Applies the chain's floor to *known, the last change that the peer has. */
+static meshsync_status stream_floor(struct msy_stream *stream, struct msy_store_txn *txn,
+                                    const struct msy_tip *tip, uint64_t *known)
+{
+    uint64_t floor = 0;
+    const meshsync_status status = stream->gaps != MSY_GAPS_FAIL
+                                       ? msy_history_floor(txn, stream->space, &tip->actor, &floor)
+                                       : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || floor <= *known) {
+        return status;
+    }
+    if (stream->gaps == MSY_GAPS_SKIP && (floor < tip->seq || !stream->insists)) {
+        *known = floor;
+    } else {
+        stream->gap = (struct msy_tip){.actor = tip->actor, .seq = floor};
+    }
+    return MESHSYNC_OK;
+}
+
+/* Handles the status of looking up the next change of a segment. Returns true if the segment must
+ * end before a discarded change. */
+static bool stream_meets_gap(struct msy_stream *stream, const struct msy_stream_segment *segment,
+                             meshsync_status *status)
+{
+    const bool gap = *status == MESHSYNC_E_FORGOTTEN && stream->gaps != MSY_GAPS_FAIL;
+    if (gap && stream->gap.seq == 0) {
+        stream->gap = (struct msy_tip){.actor = segment->actor, .seq = segment->next_seq};
+    }
+    if (gap || *status == MESHSYNC_E_NOT_FOUND) {
+        *status = gap ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
+    }
+    return gap;
 }
 
 /* Adds to the stream the changes of one chain that the peer lacks. Sets *whole to true if the peer
@@ -189,6 +223,9 @@ static meshsync_status stream_add_chain(struct msy_stream *stream, struct msy_st
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
         status = stream_known(stream, txn, theirs, tip, fork_line.seq, &known);
     }
+    if (status == MESHSYNC_OK && known < tip->seq) {
+        status = stream_floor(stream, txn, tip, &known);
+    }
     if (status != MESHSYNC_OK || known >= tip->seq) {
         return status;
     }
@@ -196,11 +233,13 @@ static meshsync_status stream_add_chain(struct msy_stream *stream, struct msy_st
         .actor = tip->actor, .first_seq = known + 1, .next_seq = known + 1, .last_seq = tip->seq};
     status = msy_history_find(txn, stream->space, &tip->actor, segment.next_seq, NULL,
                               &segment.next_lsn);
-    if (status == MESHSYNC_OK) {
+    if (stream_meets_gap(stream, &segment, &status)) {
+        stream->changes_lost += tip->seq - known;
+    } else if (status == MESHSYNC_OK) {
         status = stream_push(stream, &segment);
     }
     *whole = known < fork_line.seq;
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+    return status;
 }
 
 /* Adds to the stream the changes up to `tip` that the peer lacks. If the peer lacks the whole chain
@@ -242,7 +281,7 @@ meshsync_status msy_stream_plan(struct msy_stream *stream, struct msy_store_txn 
         stream->insists = insists;
         if (status == MESHSYNC_E_NOT_FOUND) {
             status = MESHSYNC_OK;
-        } else if (status == MESHSYNC_OK) {
+        } else if (status == MESHSYNC_OK || status == MESHSYNC_E_FORGOTTEN) {
             status = stream_add_tip(stream, txn, theirs, tip);
         }
     }
@@ -307,6 +346,12 @@ meshsync_status msy_stream_peek(struct msy_stream *stream, struct msy_store_txn 
     }
     *lsn = stream->segments[0].next_lsn;
     meshsync_status status = msy_history_record(txn, *lsn, record);
+    if (status == MESHSYNC_E_NOT_FOUND) { /* Compaction may have discarded it since. */
+        const struct msy_stream_segment *first = &stream->segments[0];
+        uint64_t again = 0;
+        status = msy_history_find(txn, stream->space, &first->actor, first->next_seq, NULL, &again);
+        status = status == MESHSYNC_OK ? MESHSYNC_E_NOT_FOUND : status;
+    }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
@@ -338,8 +383,8 @@ meshsync_status msy_stream_advance(struct msy_stream *stream, struct msy_store_t
         first->next_seq += 1;
         status = msy_history_find(txn, stream->space, &first->actor, first->next_seq, NULL,
                                   &first->next_lsn);
-        if (status == MESHSYNC_E_NOT_FOUND) {
-            status = MESHSYNC_E_STORE_CORRUPT;
+        if (stream_meets_gap(stream, first, &status)) {
+            msy_stream_cut(stream);
         }
     }
     stream_sift_down(stream, 0);

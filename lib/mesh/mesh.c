@@ -166,6 +166,12 @@ static void mesh_spaces_event(struct msy_mesh *mesh, const struct msy_mesh_event
     msy_spaces_event(mesh, event->space, (uint32_t)event->lsn_first);
 }
 
+static void mesh_swapped(struct msy_mesh *mesh, const struct msy_mesh_event *event)
+{
+    const struct msy_mesh_space *space = msy_space_find(mesh, event->space);
+    msy_spaces_event(mesh, 0, space != NULL ? space->first : event->space);
+}
+
 static void mesh_tick(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 {
     (void)mesh;
@@ -208,6 +214,7 @@ const struct msy_subsystem msy_mesh_subsystem = {
             [MSY_MESH_LINK_BYTES] = mesh_link_event,
             [MSY_MESH_LINK_DRAINED] = mesh_link_event,
             [MSY_MESH_SPACES] = mesh_spaces_event,
+            [MSY_MESH_SWAPPED] = mesh_swapped,
             [MSY_MESH_STOP] = mesh_stop,
         },
     .message =
@@ -239,8 +246,11 @@ meshsync_status msy_mesh_step(struct msy_mesh *mesh, const struct msy_mesh_event
     mesh->failed = MESHSYNC_OK;
     mesh->acked = false;
     msy_on_event on = msy_subsystems_event(event->type);
+    const uint32_t earlier = effects->count;
     if (on != NULL) {
-        on(mesh, event);
+        struct msy_mesh_event own = *event;
+        own.space = msy_space_current(mesh, event->space);
+        on(mesh, &own);
     }
     msy_links_notify_closed(mesh);
     msy_subsystems_due(mesh);
@@ -248,6 +258,10 @@ meshsync_status msy_mesh_step(struct msy_mesh *mesh, const struct msy_mesh_event
     msy_mesh_links_flush(mesh);
     if (mesh->acked) {
         (void)msy_effect_add(mesh, MSY_MESH_ACKED);
+    }
+    for (uint32_t i = earlier; i < effects->count; i++) {
+        const struct msy_mesh_space *space = msy_space_find(mesh, effects->items[i].space);
+        effects->items[i].space = space != NULL ? space->first : effects->items[i].space;
     }
     mesh->effects = NULL;
     if (msy_assert_failures() != mesh->assertions) {

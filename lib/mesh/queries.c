@@ -98,7 +98,8 @@ meshsync_status msy_mesh_refusal_at(struct msy_mesh *mesh, uint32_t index, uint3
         refusal->reason = i % 2 == 0 ? query_refusal(mesh, channel) : channel->refused;
         if (refusal->reason != MESHSYNC_REFUSAL_NONE && index-- == 0) {
             refusal->direction = i % 2 == 0 ? MESHSYNC_REFUSED_HERE : MESHSYNC_REFUSED_BY_PEER;
-            *space = channel->space;
+            const struct msy_mesh_space *own = msy_space_find(mesh, channel->space);
+            *space = own != NULL ? own->first : channel->space;
             return MESHSYNC_OK;
         }
     }
@@ -120,19 +121,24 @@ meshsync_status msy_mesh_get_round(const struct msy_mesh *mesh, uint64_t id,
 meshsync_status msy_mesh_holders(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  const uint8_t *peer, uint32_t *count)
 {
-    return msy_acks_count(mesh, space, tip, peer, count);
+    return msy_acks_count(mesh, msy_space_current(mesh, space), tip, peer, count);
 }
 
 void msy_mesh_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
                         struct msy_agreement *agreement)
 {
-    msy_digest_agreement(mesh, space, lsn, agreement);
+    msy_digest_agreement(mesh, msy_space_current(mesh, space), lsn, agreement);
 }
 
 meshsync_status msy_mesh_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  bool *lacking)
 {
-    return msy_acks_lacking(mesh, space, tip, lacking);
+    return msy_acks_lacking(mesh, msy_space_current(mesh, space), tip, lacking);
+}
+
+void msy_mesh_outdated(struct msy_mesh *mesh, uint32_t space, struct msy_outdated *outdated)
+{
+    msy_acks_count_outdated(mesh, msy_space_current(mesh, space), outdated);
 }
 
 void msy_mesh_get_peer_time(const struct msy_mesh *mesh, struct msy_peer_time *at_peers)

@@ -131,6 +131,7 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
     if (link->state == MSY_LINK_LIVE) {
         msy_pace_metered_start(mesh, link);
+        msy_acks_updated(mesh, link);
         uint64_t wait_ms = msy_spaces_reopen(mesh, link) ? MSY_DEFERRED_MS : 0;
         msy_mesh_link_wake(mesh, &link->deferred_at_ms, mesh->now_ms + wait_ms);
         if (wait_ms == 0) {
@@ -255,7 +256,7 @@ static meshsync_status session_message(struct msy_mesh *mesh, struct msy_mesh_li
     if (!link->hello && type != MSY_MESSAGE_HELLO && type != MSY_MESSAGE_BYE) {
         return MESHSYNC_E_PROTOCOL;
     }
-    if (type == MSY_MESSAGE_CHANGES || type == MSY_MESSAGE_PACKED) {
+    if (type == MSY_MESSAGE_CHANGES || type == MSY_MESSAGE_PACKED || type == MSY_MESSAGE_IMAGE) {
         msy_pace_metered_got(link, content.len);
     }
     if (type == MSY_MESSAGE_MEMBERS || type == MSY_MESSAGE_SIGHT || type == MSY_MESSAGE_TALLY) {

@@ -34,6 +34,7 @@ static void space_free(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     msy_sync_close_space(mesh, space);
     msy_vector_fini(&space->vector);
+    msy_buf_fini(&space->held);
     msy_wipe(space->invite_seed, sizeof space->invite_seed);
     msy_wipe(space->discovery, sizeof space->discovery);
     msy_free(mesh->alloc, space, sizeof *space);
@@ -98,29 +99,60 @@ static void spaces_sweep(struct msy_mesh *mesh, bool *changed)
     mesh->spaces_count = kept;
 }
 
+/* Gets the entry for the copy with this number. Adds it for a new space, or moves the entry of a
+ * copy that has been replaced. */
+static meshsync_status spaces_enter(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                    uint32_t number, struct msy_mesh_space **space, bool *changed)
+{
+    struct msy_space_origin origin;
+    *space = msy_space_find(mesh, number);
+    if (*space != NULL) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_space_origin(txn, number, &origin);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *space =
+        origin.first != number ? msy_space_find(mesh, msy_space_current(mesh, origin.first)) : NULL;
+    if (*space != NULL) {
+        (*space)->swap_lsn = origin.swap_lsn;
+        msy_sync_swapped(mesh, txn, *space, number);
+        return MESHSYNC_OK;
+    }
+    *space = space_open(mesh, number);
+    if (*space == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    *changed = true;
+    (*space)->first = origin.first;
+    (*space)->swap_lsn = origin.swap_lsn;
+    msy_sync_load_space(mesh, txn, *space);
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *changed)
 {
     struct msy_space_row_descriptor row;
     struct msy_store_txn *txn = NULL;
-    uint32_t number = only == 0 ? 0 : only - 1;
     *changed = false;
     for (uint32_t i = 0; i < mesh->spaces_count; i++) {
-        mesh->spaces[i]->seen = only != 0 && mesh->spaces[i]->number != only;
+        mesh->spaces[i]->seen = only != 0 && mesh->spaces[i]->first != only;
     }
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
+    if (status == MESHSYNC_OK && only != 0) {
+        status = msy_space_copy(txn, only, &only);
+    }
+    uint32_t number = only == 0 ? 0 : only - 1;
     while (status == MESHSYNC_OK) {
+        struct msy_mesh_space *space = NULL;
         status = only != 0 && number >= only ? MESHSYNC_E_END
                                              : msy_history_next_space(txn, &number, &row);
         if (status != MESHSYNC_OK || row.left || (only != 0 && number != only)) {
             continue;
         }
-        struct msy_mesh_space *space = msy_space_find(mesh, number);
-        if (space == NULL) {
-            space = space_open(mesh, number);
-            *changed = true;
-        }
-        if (space == NULL) {
-            status = MESHSYNC_E_NO_MEMORY;
+        status = spaces_enter(mesh, txn, number, &space, changed);
+        if (status != MESHSYNC_OK) {
             continue;
         }
         const bool ticket =
@@ -358,6 +390,7 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
     }
     msy_channel_open_dir(channel, MSY_DIR_OUT);
     msy_presence_opened(mesh, link);
+    msy_serve_snapshots_open(mesh, link, channel);
     msy_clock_advertise(mesh, link, channel);
     msy_mesh_link_wake(mesh, &link->addresses_at_ms, mesh->now_ms);
     return MESHSYNC_OK;
@@ -382,8 +415,8 @@ static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_t
         if (channel->refuses != reason) {
             msy_log_write(
                 mesh->log, MSY_LOG_WARN, "mesh",
-                "link %u: the peer gets no data of space %u (version 2): update meshsync there",
-                link->number, space->number);
+                "link %u: the peer gets no data of space %u (version %u): update meshsync there",
+                link->number, space->first, space->version);
         }
     }
     const bool may = reason == MESHSYNC_REFUSAL_NONE;
@@ -498,6 +531,7 @@ void msy_spaces_event(struct msy_mesh *mesh, uint32_t number, uint32_t only)
     if (number != 0) {
         if (space != NULL) {
             msy_presence_recheck(mesh, true);
+            msy_offers_repeat(mesh, space, MSY_ANSWER_BIT(SKIPPED));
             msy_spaces_recheck(mesh, space);
         }
         return;

@@ -107,6 +107,41 @@ void msy_channel_detach(struct msy_mesh_link *link, const struct msy_channel *ch
     }
 }
 
+void msy_channel_renumber(struct msy_mesh_link *link, uint32_t old, uint32_t space)
+{
+    struct msy_channel *channel = msy_channel_find(link, old);
+    for (uint32_t i = 0; i < link->expected_count; i++) {
+        link->expected[i].space = link->expected[i].space == old ? space : link->expected[i].space;
+    }
+    if (channel == NULL) {
+        return;
+    }
+    msy_array_close_gap(link->channels, link->channels_count, channel_lower(link, old),
+                        sizeof *link->channels);
+    link->channels_count -= 1;
+    channel->space = space;
+    const uint32_t at = channel_lower(link, space);
+    msy_array_open_gap(link->channels, link->channels_count, at, sizeof *link->channels);
+    link->channels[at] = channel;
+    link->channels_count += 1;
+}
+
+bool msy_channel_advertises(const struct msy_channel *channel, const struct msy_tip *tip)
+{
+    const struct msy_tip *entry = msy_vector_get(&channel->durable, &tip->actor);
+    return entry != NULL && entry->seq >= tip->seq;
+}
+
+bool msy_channel_has_all(const struct msy_channel *channel, const struct msy_vector *vector)
+{
+    for (uint32_t i = 0; i < vector->count; i++) {
+        if (!msy_channel_advertises(channel, &vector->tips[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool msy_channels_open(const struct msy_mesh_link *link)
 {
     for (uint32_t i = 0; i < link->channels_count; i++) {

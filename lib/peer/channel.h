@@ -14,6 +14,12 @@ void msy_channel_open_dir(struct msy_channel *channel, enum msy_channel_dir way)
 void msy_channel_close_dir(struct msy_channel *channel, enum msy_channel_dir way);
 /* Removes the channel from the link. The caller must free it. */
 void msy_channel_detach(struct msy_mesh_link *link, const struct msy_channel *channel);
+/* Makes the link refer to a space by the number of its new copy. */
+void msy_channel_renumber(struct msy_mesh_link *link, uint32_t old, uint32_t space);
+/* Returns true if the peer's vector lists the tip or a later change of its chain. */
+bool msy_channel_advertises(const struct msy_channel *channel, const struct msy_tip *tip);
+/* Returns true if the peer has acknowledged every tip of `vector`. */
+bool msy_channel_has_all(const struct msy_channel *channel, const struct msy_vector *vector);
 /* Returns true if any channel of the link is open in both directions. */
 bool msy_channels_open(const struct msy_mesh_link *link);
 /* Looks up a channel by the peer's channel number. Returns E_PROTOCOL if the peer never used that

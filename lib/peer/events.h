@@ -15,6 +15,7 @@
 #include "secure/identity.h"
 #include "secure/signature_cache.h"
 
+struct msy_image_position;
 struct msy_mesh; /* Defined in peer/machine.h; opaque to the host. */
 
 struct msy_mesh_collection {
@@ -48,7 +49,7 @@ struct msy_mesh_ports {
     meshsync_status (*revocation)(void *user, struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], uint64_t *lsn);
     /* Checks whether a device has the delete permission. Only such a device is trusted when it says
-     * that changes were compacted. If this callback is NULL, all devices are trusted. */
+     * that values were erased. If this callback is NULL, all devices are trusted. */
     meshsync_status (*may_delete)(void *user, struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], bool *may);
     /* Gets the content digest of the space. Peers compare digests when their version vectors are
@@ -59,6 +60,10 @@ struct msy_mesh_ports {
      * is NULL, all collections have the same priority. */
     meshsync_status (*collection)(void *user, struct msy_store_txn *txn, uint32_t space,
                                   struct msy_mesh_collection *collection);
+    /* Reads the next rows of a held image, as msy_image_read() does. */
+    meshsync_status (*image_read)(struct msy_store_txn *txn, uint32_t space,
+                                  const uint8_t digest[32], struct msy_image_position *position,
+                                  size_t budget_bytes, struct msy_buf *out);
     void *user;
 };
 
@@ -133,12 +138,29 @@ enum msy_mesh_event_type {
                             requested. */
     MSY_MESH_KNOWN = 21, /* An address that an earlier run saved. `bytes` holds the device's key,
                             and `text` holds its address. */
+    MSY_MESH_SNAPSHOTS = 22, /* The replica's held snapshots of `space` may have changed. */
+    MSY_MESH_SWAPPED = 23,   /* An installed copy has replaced `space`. */
+    /* The complete image whose certificate has the id tip.hash was not installed in `space`. See
+     * `staged`, `device` and `lsn_last`. */
+    MSY_MESH_STAGED = 24,
     MSY_MESH_METER = 30, /* Set the metering mode to `id` (enum meshsync_metered). */
     MSY_MESH_ROUND = 31  /* Start a sync round on metered links. `out_bytes` holds the byte budget
                             for each direction, and `lsn_last` the time limit in ms. `id` must be
                             nonzero and unique. Ignored while another round is running. */
 };
 
+/* The replica's answer to a certificate; see enum msy_offer_result. */
+enum msy_mesh_answer {
+    MSY_ANSWER_NONE = 0,
+    MSY_ANSWER_HELD = 1,
+    MSY_ANSWER_ADOPTING = 2,
+    MSY_ANSWER_NEEDS_CHANGES = 3,
+    MSY_ANSWER_NEEDS_IMAGE = 4,
+    MSY_ANSWER_SKIPPED = 5,
+    MSY_ANSWER_REFUSED = 6
+};
+
+/* Events, effects and queries identify a space by its first number (log/space_copy.h). */
 struct msy_mesh_event {
     enum msy_mesh_event_type type;
     uint64_t now_ms;  /* Monotonic time for timers; set in every event. */
@@ -154,6 +176,9 @@ struct msy_mesh_event {
     struct msy_tip tip;                                       /* For MISSING. */
     uint64_t lsn_first, lsn_last;                             /* For COMMITTED. */
     uint32_t accepted_count, duplicate_count, rejected_count; /* For RECEIVED. */
+    enum msy_mesh_answer answer;                              /* For RECEIVED of a certificate. */
+    uint32_t staged;    /* For STAGED, and RECEIVED of rows: enum msy_staged_result. */
+    uint8_t device[32]; /* For STAGED: the sender of the rows. */
 };
 
 enum msy_mesh_effect_type {
@@ -181,7 +206,10 @@ enum msy_mesh_effect_type {
 /* The kind of payload that an effect passes to the replica state machine. */
 enum msy_mesh_load {
     MSY_MESH_LOAD_CHANGES = 0, /* Changes to apply. */
-    MSY_MESH_LOAD_REFUSAL = 1  /* For REMEMBER: the reason why peers refuse this device. */
+    MSY_MESH_LOAD_OFFER = 1,   /* A certificate that a peer holds. */
+    MSY_MESH_LOAD_IMAGE = 2,   /* Rows of an image (struct msy_image_batch). */
+    MSY_MESH_LOAD_REFUSAL = 3, /* For REMEMBER: the reason why peers refuse this device. */
+    MSY_MESH_LOAD_LEASE = 4    /* For REMEMBER: which image a peer is downloading. */
 };
 
 /* One effect. `bytes` and `text` belong to the effect list and are valid until it is reset. */
@@ -224,6 +252,12 @@ struct msy_mesh_stats {
     uint64_t changes_early;     /* Changes pushed before they were durable here. */
     uint64_t changes_again;     /* Fetched changes that were duplicates. */
     uint64_t parts_in;          /* Parts announced to this node in parallel fetches. */
+};
+
+/* The peers of a space whose release is too old to exchange compacted history with this node. */
+struct msy_outdated {
+    uint32_t count;
+    uint8_t device[32]; /* One of them. */
 };
 
 /* The result of comparing content digests with the connected peers. */

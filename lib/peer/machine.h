@@ -178,7 +178,10 @@ struct msy_mesh_link {
 /* --- spaces and the state machine ------------------------------------------------------------- */
 
 struct msy_mesh_space {
-    uint32_t number;
+    uint32_t number;     /* Number of the current copy, which channels and the store use. */
+    uint32_t first;      /* First number, which the host uses. */
+    uint64_t swap_lsn;   /* The copy's records up to this LSN are not new. */
+    struct msy_buf held; /* Sorted certificate ids of the held snapshots. */
     uint32_t version;
     uint32_t needs;  /* Feature bits that a peer must have before we send it data. */
     uint32_t ticket; /* Incremented whenever the ticket that we present changes. */
@@ -193,6 +196,7 @@ struct msy_mesh_space {
     bool has_clock;
     uint8_t clock[32]; /* Cached hash of `vector`, if has_clock is set. */
     uint64_t parts_at_ms;
+    uint64_t offers_at_ms;
     uint64_t wants_at_ms;
     uint64_t note_at_ms;
     uint64_t recheck_at_ms;
@@ -267,6 +271,12 @@ struct msy_mesh {
 static inline uint64_t msy_min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
+}
+
+/* Returns first_ms doubled `tries` times, but at most most_ms. */
+static inline uint64_t msy_backoff_ms(uint64_t first_ms, uint32_t tries, uint64_t most_ms)
+{
+    return msy_min_u64(first_ms << (tries < 24 ? tries : 24), most_ms);
 }
 
 static inline bool msy_channel_is(const struct msy_channel *channel, enum msy_channel_dir ways)

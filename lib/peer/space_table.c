@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/dynamic_array.h"
+#include "peer/channel.h"
 #include "peer/machine.h"
 
 static uint32_t space_lower(const struct msy_mesh *mesh, uint32_t number)
@@ -41,7 +42,10 @@ struct msy_mesh_space *msy_space_new(struct msy_mesh *mesh, uint32_t number)
         return NULL;
     }
     space->number = number;
+    space->first = number;
     space->stale = true;
+    space->offers_at_ms = MSY_NEVER;
+    msy_buf_init(&space->held, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
     space->wants_at_ms = MSY_NEVER;
     space->parts_at_ms = MSY_NEVER;
     space->note_at_ms = MSY_NEVER;
@@ -61,6 +65,30 @@ void msy_space_detach(struct msy_mesh *mesh, const struct msy_mesh_space *space)
     mesh->spaces_count -= 1;
     memmove(&mesh->spaces[at], &mesh->spaces[at + 1],
             (mesh->spaces_count - at) * sizeof *mesh->spaces);
+}
+
+uint32_t msy_space_current(struct msy_mesh *mesh, uint32_t first)
+{
+    const bool same = first == 0 || msy_space_find(mesh, first) != NULL;
+    for (uint32_t i = 0; i < mesh->spaces_count && !same; i++) {
+        if (mesh->spaces[i]->first == first) {
+            return mesh->spaces[i]->number;
+        }
+    }
+    return first;
+}
+
+void msy_space_renumber(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t number)
+{
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        msy_channel_renumber(mesh->links[i], space->number, number);
+    }
+    msy_space_detach(mesh, space);
+    space->number = number;
+    const uint32_t at = space_lower(mesh, number);
+    msy_array_open_gap(mesh->spaces, mesh->spaces_count, at, sizeof *mesh->spaces);
+    mesh->spaces[at] = space;
+    mesh->spaces_count += 1;
 }
 
 bool msy_space_trusts(struct msy_mesh *mesh, struct msy_store_txn *txn,

@@ -8,7 +8,7 @@
 struct msy_store_txn;
 
 struct msy_mesh_space *msy_space_find(struct msy_mesh *mesh, uint32_t number);
-/* Returns true if we trust the device when it says that changes were compacted. The device must
+/* Returns true if we trust the device when it says that values were erased. The device must
  * have the delete permission, because such claims are unsigned and can make values disappear. If
  * txn is NULL, the function opens its own transaction. */
 bool msy_space_trusts(struct msy_mesh *mesh, struct msy_store_txn *txn,
@@ -17,6 +17,10 @@ bool msy_space_trusts(struct msy_mesh *mesh, struct msy_store_txn *txn,
 struct msy_mesh_space *msy_space_new(struct msy_mesh *mesh, uint32_t number);
 /* Removes the space from the table. The caller must free it. */
 void msy_space_detach(struct msy_mesh *mesh, const struct msy_mesh_space *space);
+/* Returns the number of the current copy of the space with this first number. */
+uint32_t msy_space_current(struct msy_mesh *mesh, uint32_t first);
+/* Gives the space and its channels the number of a new copy. */
+void msy_space_renumber(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t number);
 /* Reloads space->vector from the store if it is stale. txn may be NULL. */
 meshsync_status msy_space_vector(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  struct msy_mesh_space *space);

@@ -59,6 +59,7 @@ struct msy_compare_channel {
     uint64_t agreed_lsn;      /* Our last LSN when the digests last matched, or 0 if they do not. */
     bool digest_waits;        /* True if digest_theirs holds a digest that is not yet compared. */
     uint8_t digest_theirs[2][32];
+    uint64_t digest_fence; /* DIGESTs are ignored until the peer has answered this PING. */
 };
 
 struct msy_compare_link {
@@ -89,6 +90,9 @@ struct msy_known_space {
     uint32_t space;
     struct msy_vector durable;
     struct msy_base bases[MSY_BASES_MAX]; /* Newest first. */
+    /* For a peer of an earlier release: a compacted change that it lacks, and a change that we lack
+     * and it cannot send. Their seq is 0 if there is none. */
+    struct msy_tip lacks, withholds;
 };
 struct msy_known {
     uint8_t device[MSY_DEVICE_BYTES];

@@ -73,7 +73,7 @@ meshsync_status msy_acks_is_new(struct msy_store_txn *txn, const struct msy_mesh
     meshsync_status status =
         msy_history_find(txn, space->number, &tip->actor, tip->seq, tip->hash, &lsn);
     *is_new = status == MESHSYNC_E_NOT_FOUND;
-    return *is_new ? MESHSYNC_OK : status;
+    return *is_new || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
 }
 
 /* --- cache of disconnected peers -------------------------------------------------------------- */
@@ -228,6 +228,42 @@ void msy_acks_cache(struct msy_mesh *mesh, const struct msy_mesh_link *link,
     known->seen_ms = mesh->now_ms;
 }
 
+/* Drops the entries of a peer's vector that the epochs and forks of an installed copy make
+ * redundant. */
+static meshsync_status known_renew(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
+                                   struct msy_vector *vector)
+{
+    meshsync_status status = msy_history_resolve_vector(txn, space, vector);
+    if (status == MESHSYNC_OK) {
+        status = msy_vector_copy(&mesh->tips, vector);
+    }
+    for (uint32_t i = 0; i < mesh->tips.count && status == MESHSYNC_OK; i++) {
+        status = msy_acks_imply(txn, space, vector, &mesh->tips.tips[i].actor);
+    }
+    return status;
+}
+
+meshsync_status msy_acks_swapped(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t old,
+                                 uint32_t space)
+{
+    uint32_t at = 0;
+    struct msy_mesh_link *link = NULL;
+    struct msy_channel *channel = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < mesh->compare->known_count; i++) {
+        struct msy_known_space *kept = known_find_space(mesh->compare->known[i], old);
+        if (kept != NULL) {
+            kept->space = space;
+            memset(kept->bases, 0, sizeof kept->bases);
+        }
+    }
+    while (status == MESHSYNC_OK &&
+           (channel = msy_channel_next(mesh, space, MSY_DIR_IN, &at, &link)) != NULL) {
+        status = known_renew(mesh, txn, space, &channel->durable);
+    }
+    return status;
+}
+
 /* --- counting acknowledgements ---------------------------------------------------------------- */
 
 /* A query for the devices that store a tip. */
@@ -259,7 +295,7 @@ static meshsync_status holders_cover(const struct msy_mesh *mesh, const struct h
         *holds =
             status == MESHSYNC_OK && memcmp(epoch.device, mesh->device, sizeof epoch.device) != 0;
     }
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
 }
 
 /* Checks all sessions with a device. Sets *told if any session has supplied the device's version
@@ -370,4 +406,68 @@ meshsync_status msy_acks_lacking(struct msy_mesh *mesh, uint32_t space, const st
     msy_store_abort(query.txn);
     *lacking = without > with;
     return status;
+}
+
+/* --- peers that need an update ---------------------------------------------------------------- */
+
+void msy_acks_outdated(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space,
+                       enum msy_channel_dir way, const struct msy_tip *tip)
+{
+    struct msy_known_space *kept = msy_acks_cached(mesh, link, space, true);
+    if (kept != NULL) {
+        *(way == MSY_DIR_OUT ? &kept->lacks : &kept->withholds) = *tip;
+    }
+}
+
+void msy_acks_updated(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    const struct msy_known *known =
+        (link->features & MSY_FEATURE_SNAPSHOTS) != 0 ? known_find(mesh, link->device) : NULL;
+    for (uint32_t i = 0; known != NULL && i < known->spaces_count; i++) {
+        known->spaces[i].lacks.seq = 0;
+        known->spaces[i].withholds.seq = 0;
+    }
+}
+
+/* Returns true if the device still lacks the compacted change that we could not send it. */
+static bool outdated_lacks(struct msy_mesh *mesh, const uint8_t *device,
+                           const struct msy_known_space *kept)
+{
+    uint32_t count = 0;
+    return kept != NULL && kept->lacks.seq != 0 &&
+           msy_acks_count(mesh, kept->space, &kept->lacks, device, &count) == MESHSYNC_OK &&
+           count == 0;
+}
+
+/* Returns true if we still lack the change that the device could not send us. */
+static bool outdated_withholds(struct msy_mesh *mesh, const struct msy_known_space *kept)
+{
+    struct msy_store_txn *txn = NULL;
+    bool has = true;
+    if (kept != NULL && kept->withholds.seq != 0 &&
+        msy_store_begin(mesh->store, MSY_TXN_READ, &txn) == MESHSYNC_OK &&
+        msy_history_has(txn, kept->space, &kept->withholds.actor, kept->withholds.seq, &has) !=
+            MESHSYNC_OK) {
+        has = true;
+    }
+    msy_store_abort(txn);
+    return !has;
+}
+
+bool msy_acks_is_stranded(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space)
+{
+    return outdated_lacks(mesh, link->device, msy_acks_cached(mesh, link, space, false));
+}
+
+void msy_acks_count_outdated(struct msy_mesh *mesh, uint32_t space, struct msy_outdated *outdated)
+{
+    *outdated = (struct msy_outdated){.count = 0};
+    for (uint32_t i = 0; i < mesh->compare->known_count; i++) {
+        const struct msy_known *known = mesh->compare->known[i];
+        const struct msy_known_space *kept = known_find_space(known, space);
+        if (outdated_lacks(mesh, known->device, kept) || outdated_withholds(mesh, kept)) {
+            outdated->count += 1;
+            memcpy(outdated->device, known->device, sizeof outdated->device);
+        }
+    }
 }

@@ -49,5 +49,19 @@ meshsync_status msy_acks_count(struct msy_mesh *mesh, uint32_t space, const stru
 /* Sets *lacking if the connected peers that lack the tip outnumber those that have it. */
 meshsync_status msy_acks_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  bool *lacking);
+/* Moves what is known of the peers to the copy that has replaced the space `old`. */
+meshsync_status msy_acks_swapped(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t old,
+                                 uint32_t space);
+
+/* Records that `tip` cannot travel in this direction, because the peer's release has no signed
+ * snapshots. The peer needs an update until the change arrives in some other way. */
+void msy_acks_outdated(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space,
+                       enum msy_channel_dir way, const struct msy_tip *tip);
+/* Call this when a session starts, because the peer may have been updated. */
+void msy_acks_updated(struct msy_mesh *mesh, const struct msy_mesh_link *link);
+/* Returns true if the peer needs an update to get the changes that it lacks. */
+bool msy_acks_is_stranded(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space);
+/* Implements msy_mesh_outdated(). */
+void msy_acks_count_outdated(struct msy_mesh *mesh, uint32_t space, struct msy_outdated *outdated);
 
 #endif

@@ -15,6 +15,8 @@
 #include "sync/compare_vector_hash.h"
 #include "sync/compare_vector_receive.h"
 #include "sync/fetch_missing.h"
+#include "sync/fetch_offers.h"
+#include "sync/serve_snapshots.h"
 
 /* Minimum interval between content digests on a metered link. */
 #define MSY_METERED_DIGEST_MS 3600000u
@@ -24,12 +26,21 @@ enum { DIGEST_COMPARE_MS = 500 };
 /* Initial and maximum delay before a DIGEST is resent after a mismatch. */
 enum { DIGEST_AGAIN_MS_MIN = 5000, DIGEST_AGAIN_MS_MAX = 3600000 };
 
-/* Gets our vector hash and content digest from the same snapshot. */
-static meshsync_status digest_own(struct msy_mesh *mesh, uint32_t space, uint8_t hashes[2][32],
-                                  struct msy_base *base)
+/* Gets our vector hash and content digest from the same transaction. Returns E_BUSY if the store
+ * shows a swap or a new snapshot that the peers have not heard of. */
+static meshsync_status digest_own(struct msy_mesh *mesh, struct msy_mesh_space *own,
+                                  uint8_t hashes[2][32], struct msy_base *base)
 {
     struct msy_store_txn *txn = NULL;
+    uint32_t space = 0;
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
+    if (status == MESHSYNC_OK) {
+        status = msy_space_copy(txn, own->first, &space);
+    }
+    if (status == MESHSYNC_OK &&
+        (space != own->number || msy_serve_snapshots_refresh(mesh, txn, own))) {
+        status = MESHSYNC_E_BUSY;
+    }
     if (status == MESHSYNC_OK) {
         status = msy_digest_base(mesh, txn, space, base);
         memcpy(hashes[0], base->hash, sizeof base->hash);
@@ -64,7 +75,7 @@ static void digest_check_read(struct msy_mesh *mesh, uint32_t space, meshsync_st
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         msy_store_flag_space(mesh->store, space);
     }
-    msy_mesh_fail(mesh, status);
+    msy_mesh_fail(mesh, status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status);
 }
 
 /* Handles a DIGEST message whose vector hash differs from ours. If the peer omitted some change
@@ -115,15 +126,18 @@ static meshsync_status digest_compare(struct msy_mesh *mesh, struct msy_mesh_lin
     struct msy_compare_channel *compare = channel->compare;
     uint8_t ours[2][32];
     struct msy_base base = {.confirmed = true};
+    if (msy_offers_are_open(space, channel)) {
+        return MESHSYNC_OK; /* The replica's answer sets the timer again. */
+    }
     if (compare->digest_ms != 0 && mesh->now_ms - compare->digest_ms < DIGEST_COMPARE_MS) {
         msy_space_wake(mesh, &space->digest_at_ms, compare->digest_ms + DIGEST_COMPARE_MS);
         return MESHSYNC_OK;
     }
     compare->digest_waits = false;
     compare->digest_ms = mesh->now_ms;
-    meshsync_status status = digest_own(mesh, channel->space, ours, &base);
+    meshsync_status status = digest_own(mesh, space, ours, &base);
     if (status != MESHSYNC_OK) {
-        return status;
+        return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
     }
     if (memcmp(ours[0], compare->digest_theirs[0], sizeof ours[0]) != 0) {
         return digest_recheck_vector(mesh, link, channel);
@@ -181,11 +195,12 @@ void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
         if (channel->compare->digest_differs > 0 && !again) {
             msy_space_wake(mesh, &space->digest_at_ms, channel->compare->digest_again_ms);
         }
-        if (!channel->vector_known || rare || !digest_equal(&channel->durable, &space->vector)) {
+        if (!channel->vector_known || rare || msy_offers_are_open(space, channel) ||
+            !digest_equal(&channel->durable, &space->vector)) {
             continue;
         }
         if (!have) {
-            meshsync_status status = digest_own(mesh, space->number, hashes, &base);
+            meshsync_status status = digest_own(mesh, space, hashes, &base);
             if (status != MESHSYNC_OK) {
                 digest_check_read(mesh, space->number, status);
                 return;
@@ -244,7 +259,7 @@ meshsync_status msy_digest_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
     meshsync_status status = msy_channel_slot(link, number, MSY_DIR_BOTH, &channel);
     struct msy_mesh_space *space =
         status == MESHSYNC_OK && channel != NULL ? msy_space_find(mesh, channel->space) : NULL;
-    if (space == NULL) {
+    if (space == NULL || channel->compare->digest_fence > link->pong_number) {
         return status;
     }
     memcpy(channel->compare->digest_theirs, theirs, sizeof theirs);
@@ -289,6 +304,17 @@ void msy_digest_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
             agreement->agree += 1;
         }
     }
+}
+
+void msy_digest_restart(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                        struct msy_channel *channel, uint64_t fence)
+{
+    struct msy_compare_channel *compare = channel->compare;
+    compare->digest_waits = false;
+    compare->digest_fence = fence > compare->digest_fence ? fence : compare->digest_fence;
+    memset(compare->digest_sent, 0, sizeof compare->digest_sent);
+    space->compare->compared_ms = mesh->now_ms; /* The next DIGEST must follow the PONG. */
+    msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
 }
 
 void msy_digest_changed(struct msy_mesh *mesh, struct msy_mesh_space *space)

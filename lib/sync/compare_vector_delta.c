@@ -93,31 +93,17 @@ void msy_since_note(struct msy_mesh *mesh, const struct msy_mesh_link *link, uin
 /*
  * Reads a log record. Sets *tip to the record's change, and *before to the vector entry that the
  * change replaced. *before is the actor's previous change, or else the last change of the previous
- * epoch. If neither exists, before->seq is 0. A stub has no header, so the hash for *before is read
- * from the previous change's record.
+ * epoch. If neither exists, before->seq is 0.
  */
-static meshsync_status since_read(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                  const struct msy_record *record, struct msy_tip *tip,
-                                  struct msy_tip *before)
+static meshsync_status since_read(struct msy_mesh *mesh, const struct msy_record *record,
+                                  struct msy_tip *tip, struct msy_tip *before)
 {
     struct msy_change_header *header = &mesh->header;
-    struct msy_record last;
-    uint64_t lsn = 0;
     meshsync_bytes header_bytes;
     meshsync_bytes body;
     const uint8_t *signature = NULL;
-    meshsync_status status = MESHSYNC_OK;
-    if (msy_record_is_stub(record)) {
-        msy_record_stub_tip(record, tip);
-        *before = (struct msy_tip){.actor = tip->actor, .seq = tip->seq - 1};
-        status = msy_history_find(txn, record->space, &before->actor, before->seq, NULL, &lsn);
-        status = status == MESHSYNC_OK ? msy_history_record_raw(txn, lsn, &last) : status;
-        if (status == MESHSYNC_OK) {
-            memcpy(before->hash, last.hash, sizeof before->hash);
-        }
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
-    }
-    status = msy_change_parse_header(record->change, header, &header_bytes, &signature, &body);
+    const meshsync_status status =
+        msy_change_parse_header(record->change, header, &header_bytes, &signature, &body);
     if (status != MESHSYNC_OK) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
@@ -141,11 +127,11 @@ static meshsync_status since_roll_back(struct msy_mesh *mesh, struct msy_store_t
     struct msy_tip tip;
     struct msy_tip before;
     meshsync_status status = msy_history_record_raw(txn, lsn, &record);
-    if (status != MESHSYNC_OK || record.space != space) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* The record is missing if
-                                                                         its space was dropped. */
+    /* A discarded record is skipped. If it mattered, the result has the wrong hash. */
+    if (status != MESHSYNC_OK || record.space != space || msy_record_is_stub(&record)) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    status = since_read(mesh, txn, &record, &tip, &before);
+    status = since_read(mesh, &record, &tip, &before);
     if (status != MESHSYNC_OK || msy_vector_get(seen, &tip.actor) != NULL) {
         return status;
     }
@@ -325,7 +311,8 @@ static meshsync_status since_add(const struct msy_since_at *at, struct msy_tip *
         memcpy(tip->hash, record.hash, sizeof tip->hash);
     }
     *whole = *whole && status == MESHSYNC_OK;
-    bool unknown = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT;
+    bool unknown = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ||
+                   status == MESHSYNC_E_STORE_CORRUPT;
     return status == MESHSYNC_OK || unknown ? msy_vector_raise(&at->mesh->tips, tip) : status;
 }
 

@@ -11,6 +11,7 @@
 #include "sync/fetch_prune.h"
 #include "sync/pace_metered.h"
 #include "sync/serve_catch_up.h"
+#include "sync/serve_image.h"
 
 /* --- requests --------------------------------------------------------------------------------- */
 
@@ -85,14 +86,15 @@ static meshsync_status learn_take(struct msy_mesh *mesh, struct msy_store_txn *t
 }
 
 meshsync_status msy_learn_complete(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                   const struct msy_mesh_link *link, struct msy_channel *channel,
+                                   struct msy_mesh_link *link, struct msy_channel *channel,
                                    const struct msy_mesh_space *space)
 {
     msy_learn_move(channel, MSY_LEARN_KNOWN);
     msy_sketching_free(mesh, &channel->compare->learn.seeking);
     msy_acks_uncache(mesh, link, space->number);
     meshsync_status status = msy_history_resolve_vector(txn, space->number, &channel->durable);
-    return status == MESHSYNC_OK && channel->serving ? msy_serve_replan(txn, channel) : status;
+    return status == MESHSYNC_OK && channel->serving ? msy_serve_replan(mesh, txn, link, channel)
+                                                     : status;
 }
 
 void msy_learn_updated(struct msy_mesh *mesh, struct msy_mesh_space *space)
@@ -153,6 +155,7 @@ static meshsync_status learn_on_tips(struct msy_mesh *mesh, struct msy_mesh_link
     }
     msy_store_abort(txn);
     if (status == MESHSYNC_OK) {
+        msy_serve_image_settle(mesh, link, channel, false);
         msy_learn_updated(mesh, space);
     }
     return status;

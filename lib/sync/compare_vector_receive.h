@@ -29,7 +29,7 @@ meshsync_status msy_learn_stop_waiting(struct msy_mesh *mesh, struct msy_mesh_li
                                        struct msy_channel *channel);
 /* Call this when channel->durable has become the peer's complete vector. */
 meshsync_status msy_learn_complete(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                   const struct msy_mesh_link *link, struct msy_channel *channel,
+                                   struct msy_mesh_link *link, struct msy_channel *channel,
                                    const struct msy_mesh_space *space);
 /* Call this after a peer's vector has changed. Updates the sync status and wakes waiting
  * callers. */

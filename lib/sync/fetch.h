@@ -4,6 +4,7 @@
 #ifndef MSY_SYNC_FETCH_H
 #define MSY_SYNC_FETCH_H
 
+#include "log/log.h"
 #include "peer/peer.h"
 
 struct msy_fetch_parallel; /* A parallel fetch; defined in fetch_parallel.c. */
@@ -16,6 +17,13 @@ struct msy_pull {
     uint64_t done_ms;          /* When the peer completed its last part. */
     uint64_t backoff_until_ms; /* If the peer was too slow, the time when it may be asked for parts
                                   again. */
+};
+
+/* Changes that we lack and the peer cannot send (fetch_gaps.h). All zero if there are none. */
+struct msy_gap {
+    uint32_t count;    /* Number of consecutive streams that ended with a gap. */
+    uint64_t since_ms; /* When the first of them ended. */
+    uint64_t again_ms; /* The peer is not asked for changes before this time. */
 };
 
 struct msy_fetch_channel {
@@ -31,6 +39,15 @@ struct msy_fetch_channel {
     uint64_t failed_ms; /* When the peer last failed to deliver a wanted tip, or 0 if never. */
     struct msy_pull pull;
     struct msy_pruned_set pruned; /* Devices whose changes we asked the peer not to push. */
+    struct msy_gap gap;
+    uint32_t fruitless; /* Number of consecutive streams that brought nothing new. */
+    bool asked_hidden;  /* True if the peer could not see our vector at our last WANT. */
+    bool dropped;       /* True if we dropped redacted changes of the running stream. */
+    bool exhausted; /* True if nothing was left to fetch at some time since the last gap began. */
+    struct msy_buf held;     /* Certificate ids from the peer's last SNAPSHOT. */
+    uint32_t image_serial;   /* Serial number of our last request for rows; never decreases. */
+    uint32_t image_fails;    /* Number of downloads that failed with this peer. */
+    uint64_t image_again_ms; /* The peer is not asked for rows before this time. */
 };
 
 struct msy_fetch_link {
@@ -52,7 +69,50 @@ struct msy_want {
     bool also;         /* True if this tip is wanted in addition to the actor's highest tip. */
 };
 
+/* A snapshot that a peer holds (fetch_offers.c). */
+struct msy_offer {
+    uint8_t id[32];
+    struct msy_buf certificate; /* Empty until it arrives, and after a final answer. */
+    enum msy_mesh_answer answer;
+    uint64_t hlc;
+    uint64_t at_ms;   /* When to request or offer the certificate next. */
+    uint64_t submit;  /* The offer that the replica has not yet answered, or 0. */
+    uint32_t link;    /* The link on which the certificate is requested, or 0. */
+    uint32_t tries;   /* Number of requests, and then of repeated offers. */
+    uint32_t covered; /* Number of leading tips of the cut that have arrived. */
+    bool complete;    /* True if it was offered again because its cut had arrived. */
+    bool installed;   /* True if its image was installed, so that another download cannot help. */
+    bool listed;      /* Used while collecting the entries. */
+};
+
+enum msy_download_state {
+    MSY_DOWNLOAD_IDLE = 0,
+    MSY_DOWNLOAD_WAITING = 1, /* An image is needed, unless other peers fill the gap soon. */
+    MSY_DOWNLOAD_RECEIVING = 2,
+    MSY_DOWNLOAD_INSTALLING = 3,
+    MSY_DOWNLOAD_STATE_COUNT = 4
+};
+
+/* The download of an image (fetch_image.c). */
+struct msy_download {
+    enum msy_download_state state;
+    uint8_t id[32];
+    struct msy_buf certificate;
+    uint32_t link;      /* The server's link while receiving, otherwise 0. */
+    uint32_t serial;    /* Serial number of the last request. */
+    uint32_t in_flight; /* Number of batches that the replica has not yet answered. */
+    uint32_t stalls;    /* Number of times that a silent server was left. */
+    bool ended;         /* True if the server has sent its last message. */
+    uint64_t moved_ms;  /* Time of the last progress or change of state. */
+    uint64_t later_ms;  /* No download starts before this time. */
+};
+
 struct msy_fetch_space {
+    struct msy_offer *offers; /* Owned, sorted by id. */
+    uint32_t offers_count;
+    uint32_t offers_cap;
+    struct msy_download download;
+    bool unreconciled;           /* See log/unreconciled.h. */
     struct msy_vector in_flight; /* Tips of the changes that the replica is still processing. */
     uint32_t in_flight_count;
     struct msy_want *wants; /* Owned, sorted by actor and then by `also`. */
@@ -73,7 +133,9 @@ struct msy_submit {
     struct msy_actor actor;
     uint32_t count; /* Number of changes in the batch. */
     bool early;     /* True if the changes may be forwarded before they are durable here. */
+    bool repairs;   /* True for a trimmed copy of a damaged record. */
     enum msy_mesh_load load;
+    uint32_t serial; /* For rows of an image: the serial number of their request. */
 };
 
 /* The repair of one damaged log record. */
@@ -90,7 +152,8 @@ struct msy_log_repair {
 };
 
 struct msy_fetch {
-    struct msy_submit *submits; /* Owned, sorted by id. */
+    struct msy_staging staged[MSY_STAGING_IMAGES_MAX]; /* Scratch space. */
+    struct msy_submit *submits;                        /* Owned, sorted by id. */
     uint32_t submits_count;
     uint32_t submits_cap;
     uint64_t submit_next;

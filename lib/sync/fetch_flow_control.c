@@ -13,6 +13,16 @@ meshsync_status msy_want_put_credit(struct msy_mesh_link *link, struct msy_chann
     return msy_message_put_numbers(&link->plain, MSY_MESSAGE_CREDIT, numbers, 2);
 }
 
+meshsync_status msy_want_open_window(struct msy_mesh_link *link, struct msy_channel *channel)
+{
+    if (channel->fetch->window > 0) {
+        return MESHSYNC_OK;
+    }
+    channel->fetch->window = MSY_STREAM_CREDIT_BYTES;
+    channel->fetch->credit_due = MSY_STREAM_CREDIT_BYTES;
+    return msy_want_put_credit(link, channel);
+}
+
 /* Doubles the flow-control window each time a full window has been processed, so that a long
  * catch-up uses larger batches. Larger batches are cheaper: in a large store, even a small commit
  * writes many pages. A larger window also hides long round trips. */

@@ -11,6 +11,8 @@
 /* Maximum flow control window of a catch-up stream, in bytes. */
 #define MSY_STREAM_CREDIT_BYTES_MAX (8u << 20)
 
+/* Sends the initial credit, unless an earlier request on the channel has done so. */
+meshsync_status msy_want_open_window(struct msy_mesh_link *link, struct msy_channel *channel);
 /* Sends the peer the credit that is due. */
 meshsync_status msy_want_put_credit(struct msy_mesh_link *link, struct msy_channel *channel);
 /* Call this when a streamed batch has been processed. Returns its credit to the peer. */

@@ -13,6 +13,9 @@
 #include "sync/compare_vector_receive.h"
 #include "sync/fetch.h"
 #include "sync/fetch_flow_control.h"
+#include "sync/fetch_gaps.h"
+#include "sync/fetch_image.h"
+#include "sync/fetch_offers.h"
 #include "sync/fetch_parallel.h"
 #include "sync/fetch_prune.h"
 #include "sync/pace_announcements.h"
@@ -119,8 +122,8 @@ static meshsync_status want_is_here(struct msy_store_txn *txn, const struct msy_
     }
     meshsync_status status = msy_history_find(txn, space->number, &tip->actor, tip->seq,
                                               msy_tip_lacks_hash(tip) ? NULL : tip->hash, &lsn);
-    *here = status == MESHSYNC_OK;
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    *here = status == MESHSYNC_OK || status == MESHSYNC_E_FORGOTTEN;
+    return *here || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 static meshsync_status want_insert(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t at,
@@ -229,6 +232,22 @@ meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *
     return status;
 }
 
+void msy_want_duplicate(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                        struct msy_channel *channel, const struct msy_tip *tip)
+{
+    for (uint32_t i = 0; i < space->fetch->wants_count; i++) {
+        const struct msy_tip *wanted = &space->fetch->wants[i].tip;
+        if (msy_tip_lacks_hash(wanted) || !want_same(wanted, tip) ||
+            msy_actor_equal(&wanted->actor, &tip->actor)) {
+            continue;
+        }
+        msy_vector_drop(&channel->durable, &wanted->actor);
+        msy_mesh_fail(mesh, msy_vector_raise(&channel->durable, tip));
+        want_remove(mesh, space, i);
+        return;
+    }
+}
+
 void msy_want_missing(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 {
     struct msy_mesh_space *space = msy_space_find(mesh, event->space);
@@ -282,12 +301,6 @@ void msy_want_later(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 
 /* --- choosing a peer -------------------------------------------------------------------------- */
 
-static bool want_advertised(const struct msy_channel *channel, const struct msy_tip *tip)
-{
-    const struct msy_tip *entry = msy_vector_get(&channel->durable, &tip->actor);
-    return entry != NULL && entry->seq >= tip->seq;
-}
-
 /*
  * Returns true if `link` is a better source for the wanted change than best_link. The criteria,
  * most important first, are:
@@ -300,8 +313,8 @@ static bool want_prefers(const struct msy_want *want, const struct msy_mesh_link
                          const struct msy_channel *channel, const struct msy_mesh_link *best_link,
                          const struct msy_channel *best)
 {
-    bool has = want_advertised(channel, &want->tip);
-    bool best_has = want_advertised(best, &want->tip);
+    bool has = msy_channel_advertises(channel, &want->tip);
+    bool best_has = msy_channel_advertises(best, &want->tip);
     if (has != best_has) {
         return has;
     }
@@ -317,6 +330,14 @@ static bool want_prefers(const struct msy_want *want, const struct msy_mesh_link
     return link->rtt_us < best_link->rtt_us;
 }
 
+/* Returns the time from which the peer may be asked for changes. */
+static uint64_t want_ask_ms(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                            const struct msy_mesh_link *link, const struct msy_channel *channel)
+{
+    return msy_pace_metered_may_request(mesh, link) ? msy_gap_ask_ms(mesh, space, channel)
+                                                    : mesh->now_ms + MSY_WANT_BACKOFF_MS_MAX;
+}
+
 static struct msy_channel *want_choose(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                                        const struct msy_want *want, struct msy_mesh_link **chosen)
 {
@@ -326,11 +347,12 @@ static struct msy_channel *want_choose(struct msy_mesh *mesh, const struct msy_m
     struct msy_channel *best = NULL;
     bool best_asks = false;
     while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
-        if (!channel->vector_known || (!want->cause && !want_advertised(channel, &want->tip)) ||
+        if (!channel->vector_known ||
+            (!want->cause && !msy_channel_advertises(channel, &want->tip)) ||
             (msy_tip_lacks_hash(&want->tip) && (link->features & MSY_FEATURE_SINCE) == 0)) {
             continue;
         }
-        bool asks = msy_pace_metered_may_request(mesh, link);
+        bool asks = want_ask_ms(mesh, space, link, channel) <= mesh->now_ms;
         if (best == NULL || (asks && !best_asks) ||
             (asks == best_asks && want_prefers(want, link, channel, *chosen, best))) {
             best_asks = asks;
@@ -457,8 +479,9 @@ static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *
         want->at_ms = mesh->now_ms + want_backoff(want);
         return want->cause ? MESHSYNC_OK : want_fall_back(mesh, txn, space, want, remove);
     }
-    if (!msy_pace_metered_may_request(mesh, link)) {
-        want->at_ms = mesh->now_ms + MSY_WANT_BACKOFF_MS_MAX; /* Another peer may connect. */
+    want->at_ms = want_ask_ms(mesh, space, link, channel);
+    if (want->at_ms > mesh->now_ms) { /* Another peer may connect meanwhile. */
+        want->tries = 0;              /* Lets that peer's vector bring the request forward. */
         return MESHSYNC_OK;
     }
     want->link = link->number;
@@ -475,12 +498,9 @@ meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                              struct msy_channel *channel, enum msy_message_type type,
                              const struct msy_tip *tips, uint32_t count)
 {
-    meshsync_status status = MESHSYNC_OK;
-    if (channel->fetch->window == 0) {
-        channel->fetch->window = MSY_STREAM_CREDIT_BYTES;
-        channel->fetch->credit_due = MSY_STREAM_CREDIT_BYTES;
-        status = msy_want_put_credit(link, channel);
-    }
+    const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+    meshsync_status status = msy_want_open_window(link, channel);
+    const size_t start = link->plain.len;
     if (!channel->fetching) {
         channel->fetching = true;
         channel->fetch->progress_ms = mesh->now_ms;
@@ -490,9 +510,16 @@ meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
     channel->fetch->asked += 1;
     msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: want %u tips of space %u",
                   link->number, count, channel->space);
-    return status == MESHSYNC_OK ? msy_message_put_tips(&link->plain, type, channel->ours,
-                                                        channel->fetch->asked, tips, count)
-                                 : status;
+    channel->fetch->asked_hidden = !msy_channel_is(channel, MSY_DIR_OUT);
+    if (status == MESHSYNC_OK) {
+        status = msy_message_put_tips(&link->plain, type, channel->ours, channel->fetch->asked,
+                                      tips, count);
+    }
+    if (status == MESHSYNC_OK && type == MSY_MESSAGE_WANT && space != NULL &&
+        (msy_offers_answers(space, channel) & MSY_ANSWERS_LACKING) != 0) {
+        status = msy_message_add_number(&link->plain, start, MSY_WANT_LACKS_CUT);
+    }
+    return status;
 }
 
 /* Sends one WANT message with the tips that were newly assigned to a peer. A message lists each
@@ -586,9 +613,12 @@ void msy_want_again(struct msy_mesh *mesh, struct msy_mesh_link *link)
         if (space == NULL || !msy_channel_is(channel, MSY_DIR_IN)) {
             continue;
         }
+        if (space->fetch->offers_count > 0) {
+            msy_offers_due(mesh, space);
+        }
         for (uint32_t k = 0; k < space->fetch->wants_count; k++) {
             struct msy_want *want = &space->fetch->wants[k];
-            if (want->link == 0 && want_advertised(channel, &want->tip)) {
+            if (want->link == 0 && msy_channel_advertises(channel, &want->tip)) {
                 want->at_ms = mesh->now_ms;
                 want->tries = 0;
                 any = true;
@@ -630,6 +660,9 @@ void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
     if (space != NULL) {
         want_wake_parts(mesh, space);
     }
+    if (space != NULL && (space->fetch->offers_count > 0 || msy_fetch_image_is_pending(space))) {
+        msy_space_wake(mesh, &space->offers_at_ms, at_ms);
+    }
     for (uint32_t i = 0; space != NULL && i < space->fetch->wants_count; i++) {
         struct msy_want *want = &space->fetch->wants[i];
         if (want->link != link->number) {
@@ -645,12 +678,41 @@ void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
 
 /* --- replies ---------------------------------------------------------------------------------- */
 
+static void want_stream_ended(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                              struct msy_channel *channel, struct msy_mesh_space *space, bool gap)
+{
+    struct msy_tip undelivered = {.seq = 0};
+    gap = gap || channel->fetch->dropped;
+    channel->fetch->dropped = false;
+    for (uint32_t i = 0; i < space->fetch->wants_count; i++) {
+        struct msy_want *want = &space->fetch->wants[i];
+        if (want->link != link->number) {
+            continue;
+        }
+        /* The stream ended, but the change is not durable here. Retry after a backoff; the replica
+         * may apply the change in the meantime. */
+        undelivered = msy_channel_advertises(channel, &want->tip) ? want->tip : undelivered;
+        want->tries += 1;
+        want_fail(mesh, space, want);
+        want->at_ms = mesh->now_ms + want_backoff(want);
+        msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);
+        if (!gap) {
+            msy_pace_metered_pause(mesh, link);
+        }
+    }
+    msy_gap_stream_ended(mesh, link, channel, gap, undelivered.seq != 0 ? &undelivered : NULL);
+    want_wake_parts(mesh, space);
+    msy_want_update_status(mesh, space);
+}
+
 meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                 meshsync_bytes content)
 {
-    uint64_t numbers[2];
+    uint64_t numbers[3];
     struct msy_channel *channel = NULL;
-    if (!msy_message_get_numbers(content, numbers, 2)) {
+    const bool flagged = (link->features & MSY_FEATURE_SNAPSHOTS) != 0 &&
+                         msy_message_get_numbers(content, numbers, 3);
+    if (!flagged && !msy_message_get_numbers(content, numbers, 2)) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, numbers[0], MSY_DIR_IN, &channel);
@@ -668,67 +730,26 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
     msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: end of stream in space %u",
                   link->number, channel->space);
     struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-    for (uint32_t i = 0; space != NULL && i < space->fetch->wants_count; i++) {
-        struct msy_want *want = &space->fetch->wants[i];
-        if (want->link == link->number) {
-            /* The stream ended, but the change is not durable here. Retry after a backoff; the
-             * replica may apply the change in the meantime. */
-            want->tries += 1;
-            want_fail(mesh, space, want);
-            want->at_ms = mesh->now_ms + want_backoff(want);
-            msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);
-            msy_pace_metered_pause(mesh, link);
-        }
-    }
     if (space != NULL) {
-        want_wake_parts(mesh, space);
-        msy_want_update_status(mesh, space);
+        want_stream_ended(mesh, link, channel, space, flagged && (numbers[2] & MSY_END_GAP) != 0);
     }
     return MESHSYNC_OK;
 }
 
-void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space)
+void msy_want_swapped(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t old)
 {
     uint32_t at = 0;
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
-    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
-        bool synced = channel->vector_known;
-        for (uint32_t i = 0; i < space->fetch->wants_count && synced; i++) {
-            synced = space->fetch->wants[i].later_ms > mesh->now_ms ||
-                     !want_advertised(channel, &space->fetch->wants[i].tip);
-        }
-        if (synced && !space->joining && space->fetch->wants_count == 0) {
-            space->newcomer = false;
-        }
-        if (synced && !channel->fetch->synced) {
-            struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_SYNCED);
-            if (effect != NULL) {
-                effect->link = link->number;
-                effect->space = space->number;
-                memcpy(effect->device, link->device, sizeof effect->device);
-            }
-        }
-        channel->fetch->synced = synced;
+    for (uint32_t i = 0; i < mesh->fetch->submits_count; i++) {
+        struct msy_submit *submit = &mesh->fetch->submits[i];
+        submit->space = submit->space == old ? space->number : submit->space;
     }
-}
-
-void msy_want_admitted(struct msy_mesh *mesh, const struct msy_mesh_space *space)
-{
-    uint32_t at = 0;
-    struct msy_mesh_link *link = NULL;
-    struct msy_channel *channel = NULL;
+    msy_fetch_parallel_free(mesh, space);
     while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
+        msy_gap_clear(channel);
         channel->fetch->synced = false;
+        channel->fetch->fruitless = 0;
     }
-}
-
-bool msy_want_is_synced(const struct msy_channel *channel)
-{
-    return channel->fetch->synced;
-}
-
-bool msy_want_is_idle(const struct msy_mesh_space *space)
-{
-    return space->fetch->wants_count == 0 && space->fetch->in_flight_count == 0;
+    msy_want_now(mesh, space, 0);
 }

@@ -32,6 +32,10 @@ bool msy_want_is_underway(struct msy_mesh_space *space, const struct msy_actor *
 /* Removes the wanted tips that we have now that `tip` is committed. */
 meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_space *space, const struct msy_tip *tip);
+/* Call this for a streamed change that we already have. Drops the want for it under another chain
+ * id. Nodes with different floors can give the same branch of a fork different ids. */
+void msy_want_duplicate(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                        struct msy_channel *channel, const struct msy_tip *tip);
 /* Requests the wanted tips whose timers have expired. */
 void msy_want_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
 /* Immediately requests the wanted tips that the peer has advertised, unless they are assigned to a
@@ -58,6 +62,8 @@ uint64_t msy_want_alone_ms(const struct msy_mesh *mesh, uint64_t rtt_us);
 /* Schedules all wanted tips of the space to be requested now. `avoid` is a link that failed to
  * deliver the tips, or 0. */
 void msy_want_now(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t avoid);
+/* Call this when the space has replaced its copy with the number `old`. */
+void msy_want_swapped(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t old);
 /* Returns true if the channel has caught up, as of the last msy_want_update_status(). */
 bool msy_want_is_synced(const struct msy_channel *channel);
 /* Returns true if the space has no wanted tips, and the replica is not processing any batch of the

@@ -392,7 +392,7 @@ static meshsync_status parts_free_durable(struct msy_mesh *mesh, struct msy_stor
             uint64_t lsn = 0;
             meshsync_status status =
                 msy_history_find(txn, space->number, &span->actor, span->last, NULL, &lsn);
-            if (status != MESHSYNC_OK) {
+            if (status != MESHSYNC_OK && status != MESHSYNC_E_FORGOTTEN) {
                 return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
             }
             part->durable += 1;

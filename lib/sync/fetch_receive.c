@@ -13,7 +13,9 @@
 #include "sync/compare_forwarded_tips.h"
 #include "sync/fetch.h"
 #include "sync/fetch_flow_control.h"
+#include "sync/fetch_image.h"
 #include "sync/fetch_missing.h"
+#include "sync/fetch_offers.h"
 #include "sync/fetch_parallel.h"
 #include "sync/fetch_prune.h"
 #include "sync/fetch_submit.h"
@@ -61,6 +63,10 @@ static meshsync_status intake_inspect(struct msy_mesh *mesh, struct msy_store_tx
     meshsync_status status = msy_history_expect(txn, space->number, header, &tip);
     if (status == MESHSYNC_OK) {
         status = msy_acks_is_new(txn, space, &tip, &list->is_new);
+    }
+    if (status == MESHSYNC_OK && list->submit.stream && !list->is_new &&
+        channel->fetch->fruitless > 0 && (msy_store_has_compacted(txn) || msy_store_forked(txn))) {
+        msy_want_duplicate(mesh, space, channel, &tip);
     }
     const struct msy_tip *theirs = msy_vector_get(&channel->durable, &tip.actor);
     if (list->submit.stream && (theirs == NULL || theirs->seq >= tip.seq)) {
@@ -138,34 +144,25 @@ static meshsync_status intake_complete(struct msy_mesh *mesh, const struct msy_m
     return status;
 }
 
-/* Closes the session because the peer sent compacted changes but lacks the delete permission. We do
- * not treat this as a protocol violation, because either side may have outdated permissions. */
-static void intake_refuse(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                          const struct msy_mesh_space *space)
+/* Returns true if we accept redacted changes from the peer. It must have the delete permission,
+ * unless this node is still in its initial sync. A node with an old ticket is admitted long before
+ * it receives the current permissions. A refusal is no protocol violation, because either side may
+ * have outdated permissions, and a snapshot can bring us the same changes. */
+static bool intake_trusts(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                          struct msy_channel *channel, const struct msy_mesh_space *space)
 {
-    msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
-                  "link %u: the peer has compacted or erased changes missing in space %u, and is "
-                  "not known here as a device that may delete: sync with such a device, or erase "
-                  "the space here and join again",
-                  link->number, space->number);
-    msy_mesh_link_close(mesh, link, MESHSYNC_E_REFUSED, "compacted data needs delete permission");
-}
-
-/* Submits a streamed batch to the replica. */
-static meshsync_status intake_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                  struct msy_channel *channel, struct msy_mesh_space *space,
-                                  const struct intake_list *list, meshsync_bytes bytes)
-{
-    /* Accept redacted changes only from a peer with the delete permission, unless this node is
-     * still in its initial sync. A node with an old ticket is admitted long before it receives the
-     * current permissions. */
-    if (list->trimmed && !space->newcomer && !msy_space_trusts(mesh, NULL, space, link->device)) {
-        intake_refuse(mesh, link, space);
-        return MESHSYNC_OK;
+    if (space->newcomer || msy_space_trusts(mesh, NULL, space, link->device)) {
+        return true;
     }
-    return msy_submit_is_full(mesh)
-               ? MESHSYNC_E_LIMIT
-               : msy_submit_put(mesh, link, channel, space, &list->submit, bytes);
+    if (!channel->fetch->dropped && channel->fetch->gap.count == 0) {
+        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
+                      "link %u: the peer has erased changes missing in space %u, and is not known "
+                      "here as a device that may delete: sync with such a device, or have the "
+                      "space compacted",
+                      link->number, space->first);
+    }
+    channel->fetch->dropped = true;
+    return false;
 }
 
 static meshsync_status intake_stream(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -174,8 +171,10 @@ static meshsync_status intake_stream(struct msy_mesh *mesh, struct msy_mesh_link
 {
     channel->fetch->fetch_credit -= (int64_t)bytes.len;
     channel->fetch->progress_ms = mesh->now_ms;
-    if (list->is_new) {
-        return intake_put(mesh, link, channel, space, list, bytes);
+    if (list->is_new && (!list->trimmed || intake_trusts(mesh, link, channel, space))) {
+        return msy_submit_is_full(mesh)
+                   ? MESHSYNC_E_LIMIT
+                   : msy_submit_put(mesh, link, channel, space, &list->submit, bytes);
     }
     channel->fetch->in_flight += 1;
     msy_want_batch_done(mesh, link, channel, bytes.len);
@@ -279,16 +278,25 @@ void msy_fetch_received(struct msy_mesh *mesh, const struct msy_mesh_event *even
             msy_vector_reset(&space->fetch->in_flight);
         }
     }
+    if (space != NULL && submit.load == MSY_MESH_LOAD_OFFER) {
+        msy_offers_answered(mesh, space, &submit, event->answer);
+    } else if (space != NULL && submit.load == MSY_MESH_LOAD_IMAGE) {
+        msy_fetch_image_answered(mesh, space, &submit, event);
+    } else if (space != NULL && submit.repairs) {
+        msy_offers_repaired(mesh, space);
+    }
     struct msy_mesh_link *link = msy_mesh_link_find(mesh, submit.link);
     if (link == NULL || link->state != MSY_LINK_LIVE) {
         return;
     }
-    if (event->rejected_count > 0 || event->status == MESHSYNC_E_PROTOCOL) {
+    if (submit.load == MSY_MESH_LOAD_CHANGES &&
+        (event->rejected_count > 0 || event->status == MESHSYNC_E_PROTOCOL)) {
         msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "peer sent invalid changes");
         return;
     }
     struct msy_channel *channel = msy_channel_find(link, submit.space);
     if (submit.stream && channel != NULL) {
+        channel->fetch->fruitless = event->accepted_count > 0 ? 0 : channel->fetch->fruitless;
         msy_want_batch_done(mesh, link, channel, submit.bytes);
     } else if (!submit.stream) {
         intake_push_done(mesh, link, channel, &submit, event);

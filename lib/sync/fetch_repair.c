@@ -185,6 +185,12 @@ static meshsync_status repair_is_intact(struct msy_mesh *mesh, struct msy_store_
         status = msy_serve_check(mesh, &record, &repair->tip);
     }
     *whole = status == MESHSYNC_OK;
+    if (status == MESHSYNC_E_NOT_FOUND) { /* Compaction or a swap may have removed the change. */
+        uint64_t lsn = 0;
+        const meshsync_status found = msy_history_find(txn, repair->space, &repair->tip.actor,
+                                                       repair->tip.seq, repair->tip.hash, &lsn);
+        *whole = found == MESHSYNC_E_FORGOTTEN || found == MESHSYNC_E_NOT_FOUND;
+    }
     return status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
                                                                                 : status;
 }
@@ -308,6 +314,14 @@ static meshsync_status repair_read(struct msy_mesh *mesh, struct msy_store_txn *
     return status;
 }
 
+/* Release 0.2 would accept dropped ops, but could never reconcile them with this node. */
+static bool repair_peer_takes(const struct msy_mesh_link *link, const struct msy_record *record)
+{
+    const uint64_t needs =
+        msy_record_lacks_ops(record) ? MSY_FEATURE_SNAPSHOTS : MSY_FEATURE_TRIMMED;
+    return msy_record_full(record) || (link->features & needs) != 0;
+}
+
 meshsync_status msy_fetch_repair_on_request(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                             meshsync_bytes content)
 {
@@ -333,8 +347,7 @@ meshsync_status msy_fetch_repair_on_request(struct msy_mesh *mesh, struct msy_me
         if (found == MESHSYNC_OK) {
             found = repair_read(mesh, txn, channel->space, &tip, &record);
         }
-        if (found == MESHSYNC_OK &&
-            (msy_record_full(&record) || (link->features & MSY_FEATURE_TRIMMED) != 0)) {
+        if (found == MESHSYNC_OK && repair_peer_takes(link, &record)) {
             status = msy_message_put_change(&link->plain, start, record.change);
             msy_serve_spend(mesh, link, record.change.len + 4);
             mesh->stats.changes_out += 1;
@@ -412,7 +425,7 @@ meshsync_status msy_fetch_repair_on_reply(struct msy_mesh *mesh, struct msy_mesh
     }
     repair->at_ms = mesh->now_ms + MSY_LOG_REPAIR_STORE_MS;
     mesh->fetch->repair_at_ms = msy_min_u64(mesh->fetch->repair_at_ms, repair->at_ms);
-    const struct msy_submit one = {.count = 1};
+    const struct msy_submit one = {.count = 1, .repairs = trimmed};
     const meshsync_bytes list = {content.data + MSY_CHANGES_HEAD_BYTES,
                                  content.len - MSY_CHANGES_HEAD_BYTES};
     return msy_submit_is_full(mesh) ? MESHSYNC_OK /* We will retry. */

@@ -13,11 +13,10 @@ bool msy_submit_is_full(const struct msy_mesh *mesh)
            mesh->now_ms < mesh->fetch->full_until_ms;
 }
 
-static const char *const loads[] = {"changes"};
+static const char *const loads[] = {"changes", "certificates", "batches of rows"};
 
-static meshsync_status submit_enter(struct msy_mesh *mesh, uint32_t link,
-                                    struct msy_mesh_space *space, const struct msy_submit *about,
-                                    meshsync_bytes list)
+meshsync_status msy_submit_load(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
+                                const struct msy_submit *about, meshsync_bytes list)
 {
     if (!msy_array_grow(mesh->alloc, &mesh->fetch->submits, &mesh->fetch->submits_cap,
                         mesh->fetch->submits_count + 1, sizeof *mesh->fetch->submits)) {
@@ -55,7 +54,7 @@ meshsync_status msy_submit_put(struct msy_mesh *mesh, struct msy_mesh_link *link
 {
     struct msy_submit about = *submit;
     about.bytes = list.len;
-    meshsync_status status = submit_enter(mesh, link->number, space, &about, list);
+    meshsync_status status = msy_submit_load(mesh, link->number, space, &about, list);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -71,7 +70,7 @@ meshsync_status msy_submit_late(struct msy_mesh *mesh, uint32_t link, struct msy
                                 meshsync_bytes list)
 {
     const struct msy_submit part = {.bytes = 0}; /* The credit was already returned. */
-    return submit_enter(mesh, link, space, &part, list);
+    return msy_submit_load(mesh, link, space, &part, list);
 }
 
 static int submit_order(const void *item, const void *key)

@@ -19,6 +19,9 @@ meshsync_status msy_submit_put(struct msy_mesh *mesh, struct msy_mesh_link *link
  * ended. */
 meshsync_status msy_submit_late(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
                                 meshsync_bytes list);
+/* Submits any load, without accounting for it on a channel. Its id is mesh->fetch->submit_next. */
+meshsync_status msy_submit_load(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
+                                const struct msy_submit *about, meshsync_bytes list);
 /* Removes a batch from the table when the replica has answered. Returns false if the id is
  * unknown. */
 bool msy_submit_take(struct msy_mesh *mesh, uint64_t id, struct msy_submit *out);

@@ -13,6 +13,7 @@
 #include "sync/compare_vector_advertise.h"
 #include "sync/compare_vector_delta.h"
 #include "sync/fetch_missing.h"
+#include "sync/fetch_offers.h"
 #include "sync/fetch_parallel.h"
 #include "sync/serve_priority_scan.h"
 #include "sync/serve_push.h"
@@ -113,11 +114,6 @@ static meshsync_status commit_read(struct msy_mesh *mesh, struct msy_store_txn *
                                    struct msy_push *item)
 {
     meshsync_bytes body;
-    if (msy_record_is_stub(record)) {
-        *item = (struct msy_push){.rank = MSY_RANK_BULK};
-        msy_record_stub_tip(record, &item->tip);
-        return MESHSYNC_OK;
-    }
     meshsync_status status = msy_push_read(mesh, record->change, record->hash, item, &body);
     if (status == MESHSYNC_OK) {
         item->rank = msy_serve_rank(mesh, txn, space, body);
@@ -127,14 +123,10 @@ static meshsync_status commit_read(struct msy_mesh *mesh, struct msy_store_txn *
 }
 
 static meshsync_status commit_record(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                     const struct msy_record *record,
+                                     struct msy_mesh_space *space, const struct msy_record *record,
                                      struct msy_mesh_space **touched)
 {
-    struct msy_mesh_space *space = msy_space_find(mesh, record->space);
     struct msy_push item;
-    if (space == NULL) {
-        return MESHSYNC_OK;
-    }
     meshsync_status status = commit_read(mesh, txn, space, record, &item);
     if (status != MESHSYNC_OK) {
         return status;
@@ -175,8 +167,10 @@ void msy_sync_committed(struct msy_mesh *mesh, const struct msy_mesh_event *even
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     while (status == MESHSYNC_OK && lsn <= event->lsn_last) {
         status = msy_history_record_from(txn, &lsn, &record);
-        if (status == MESHSYNC_OK && lsn <= event->lsn_last) {
-            status = commit_record(mesh, txn, &record, &touched);
+        const bool found = status == MESHSYNC_OK && lsn <= event->lsn_last;
+        struct msy_mesh_space *space = found ? msy_space_find(mesh, record.space) : NULL;
+        if (space != NULL && lsn > space->swap_lsn) { /* Skips hidden and installed records. */
+            status = commit_record(mesh, txn, space, &record, &touched);
         }
         lsn += 1;
     }
@@ -185,6 +179,7 @@ void msy_sync_committed(struct msy_mesh *mesh, const struct msy_mesh_event *even
         msy_digest_changed(mesh, space);
         if (txn != NULL) {
             msy_mesh_fail(mesh, msy_space_vector(mesh, txn, space));
+            msy_offers_committed(mesh, txn, space);
         }
         bool member = false;
         if (txn != NULL && space->joining &&

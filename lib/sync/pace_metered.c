@@ -44,11 +44,19 @@ void msy_pace_metered_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
 }
 
+uint64_t msy_pace_metered_room(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                               enum msy_rank rank)
+{
+    const struct msy_pace_metered *terms = &link->pace->terms;
+    const int64_t in = (uint32_t)rank < terms->ranks ? INT64_MAX : terms->in_bytes;
+    const int64_t out = (uint32_t)rank < terms_ranks(mesh) ? INT64_MAX : terms->out_bytes;
+    return in > 0 && out > 0 ? msy_min_u64((uint64_t)in, (uint64_t)out) : 0;
+}
+
 bool msy_pace_metered_may(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           enum msy_rank rank)
 {
-    return ((uint32_t)rank < link->pace->terms.ranks || link->pace->terms.in_bytes > 0) &&
-           ((uint32_t)rank < terms_ranks(mesh) || link->pace->terms.out_bytes > 0);
+    return msy_pace_metered_room(mesh, link, rank) > 0;
 }
 
 void msy_pace_metered_spend(struct msy_mesh_link *link, uint64_t bytes)

@@ -59,6 +59,9 @@ void msy_pace_metered_send_terms(struct msy_mesh *mesh, struct msy_mesh_link *li
 /* Returns true if the limits of both sides allow sending a change of this priority. */
 bool msy_pace_metered_may(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           enum msy_rank rank);
+/* Returns the number of bytes of this priority that the limits of both sides allow. */
+uint64_t msy_pace_metered_room(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                               enum msy_rank rank);
 void msy_pace_metered_spend(struct msy_mesh_link *link, uint64_t bytes);
 void msy_pace_metered_refund(struct msy_mesh_link *link, uint64_t bytes);
 /* msy_pace_metered_answered() records that the peer has answered a PING. msy_pace_metered_got()

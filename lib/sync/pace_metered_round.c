@@ -13,10 +13,12 @@
 #include "peer/peer.h"
 #include "sync/compare_vector_advertise.h"
 #include "sync/fetch_missing.h"
+#include "sync/fetch_offers.h"
 #include "sync/fetch_submit.h"
 #include "sync/pace.h"
 #include "sync/pace_metered.h"
 #include "sync/pace_rate_limit.h"
+#include "sync/serve_image.h"
 
 /* Maximum heartbeat interval that a peer may announce. */
 #define MSY_HEARTBEAT_MS_MAX 3600000u
@@ -86,12 +88,15 @@ static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 /* Returns true if the peer's turn in the sync round is complete. That requires that we know the
  * peer's vector on every inbound channel, and that nothing is in flight. */
-static bool round_turn_complete(const struct msy_mesh_link *link)
+static bool round_turn_complete(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     bool complete = link->pace->terms.answered;
     for (uint32_t i = 0; i < link->channels_count && complete; i++) {
         const struct msy_channel *channel = link->channels[i];
-        complete = !channel->serving && !channel->fetching && msy_submit_is_idle(channel) &&
+        const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+        complete = (space == NULL || !msy_offers_are_busy(space, link)) &&
+                   !msy_serve_image_is_active(channel) && !channel->serving && !channel->fetching &&
+                   msy_submit_is_idle(channel) &&
                    (!msy_channel_is(channel, MSY_DIR_IN) || channel->vector_known);
     }
     return complete;
@@ -145,7 +150,7 @@ static bool round_try_end_turn(struct msy_mesh *mesh, bool late)
         round->link = 0;
         return true;
     }
-    if (!round_turn_complete(link)) {
+    if (!round_turn_complete(mesh, link)) {
         round->idle_ms = 0;
     } else if (round->idle_ms == 0) {
         round->idle_ms = mesh->now_ms; /* The last changes may not be committed yet. */

@@ -75,6 +75,15 @@ void msy_ranks_load(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t s
     }
 }
 
+enum msy_rank msy_rank_highest(const struct msy_ranks *ranks)
+{
+    enum msy_rank best = ranks->whole;
+    for (uint32_t i = 0; i < ranks->count; i++) {
+        best = ranks->items[i].rank < best ? ranks->items[i].rank : best;
+    }
+    return best;
+}
+
 static int rank_order(const void *item, const void *key)
 {
     const struct msy_ranked *ranked = item;

@@ -35,6 +35,8 @@ void msy_ranks_fini(struct msy_ranks *ranks, struct msy_alloc *alloc);
  * get the default priority. */
 void msy_ranks_load(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
                     struct msy_ranks *ranks);
+/* Returns the highest priority of any collection. */
+enum msy_rank msy_rank_highest(const struct msy_ranks *ranks);
 /* Returns the priority of a change, ignoring the changes that depend on it. Sets *control if the
  * change may alter schemas. */
 enum msy_rank msy_rank_of(const struct msy_ranks *ranks, meshsync_bytes body, bool *control);

@@ -7,6 +7,8 @@
 #include "peer/peer.h"
 #include "sync/compare.h"
 #include "sync/fetch.h"
+#include "sync/fetch_offers.h"
+#include "sync/serve_image.h"
 
 bool msy_sync_is_complete(const struct msy_mesh_link *link)
 {
@@ -49,9 +51,10 @@ static meshsync_status lag_lacks(struct msy_mesh *mesh, struct lag_query *query,
     }
     /* Count the changes that we would stream if the peer requested everything. */
     msy_stream_init(&stream, mesh->alloc);
+    stream.gaps = MSY_GAPS_CUT;
     status = msy_stream_plan(&stream, query->txn, space->number, &channel->durable, own->tips,
                              own->count);
-    *lacks += stream.changes_left;
+    *lacks += stream.changes_left + stream.changes_lost;
     msy_stream_fini(&stream);
     return status;
 }
@@ -105,18 +108,10 @@ static bool quiet_channel(const struct msy_mesh_space *space, const struct msy_c
     if (channel->state != MSY_CHANNEL_OPEN) {
         return true;
     }
-    if (!channel->vector_known || !channel->fetch->synced || channel->compare->show.vector_due ||
-        channel->fetching || channel->serving || channel->fetch->in_flight != 0) {
-        return false;
-    }
-    for (uint32_t i = 0; i < space->vector.count; i++) {
-        const struct msy_tip *own = &space->vector.tips[i];
-        const struct msy_tip *theirs = msy_vector_get(&channel->durable, &own->actor);
-        if (theirs == NULL || theirs->seq < own->seq) {
-            return false;
-        }
-    }
-    return true;
+    return channel->vector_known && channel->fetch->synced && !channel->compare->show.vector_due &&
+           !channel->fetching && !channel->serving && !msy_serve_image_is_active(channel) &&
+           channel->fetch->in_flight == 0 && !msy_offers_are_open(space, channel) &&
+           msy_channel_has_all(channel, &space->vector);
 }
 
 bool msy_sync_quiet(const struct msy_mesh *mesh)

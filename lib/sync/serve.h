@@ -8,6 +8,7 @@
 #include "sync/pace_priority.h"
 #include "sync/pace_rate_limit.h"
 #include "wire/compress.h"
+#include "wire/image_row.h"
 
 struct msy_serve_order; /* The priority scan of a stream; defined in serve_priority_scan.c. */
 
@@ -19,7 +20,18 @@ struct msy_serve_parallel {
     uint32_t requested;       /* Number of parts that we may still announce. */
 };
 
+/* A peer's download of an image. */
+struct msy_serve_image {
+    bool active; /* True while rows remain to be sent. */
+    bool leased; /* True if the replica keeps the image for the peer. */
+    uint32_t serial;
+    uint64_t renew_ms; /* When the lease is renewed next. */
+    uint8_t digest[MSY_IMAGE_DIGEST_BYTES];
+    struct msy_image_position position;
+};
+
 struct msy_serve_channel {
+    struct msy_serve_image image;
     bool introduced;                  /* True if we have sent the change by which this device
                                          joined. */
     bool revocation_sent;             /* True if we have sent the peer the change that revoked
@@ -34,12 +46,14 @@ struct msy_serve_channel {
     uint64_t held_again_ms; /* When we may next resend a change that the peer cannot apply yet. */
     int64_t credit;
     struct msy_stream stream;
-    struct msy_vector served;          /* The tips at which the stream ends. */
-    struct msy_serve_order *order;     /* Owned state of the priority scan, or NULL. */
-    bool order_due;                    /* True if a new priority scan is needed. */
-    bool unordered;                    /* True if streaming must wait for the priority scan to
+    struct msy_vector served;      /* The tips at which the stream ends. */
+    struct msy_serve_order *order; /* Owned state of the priority scan, or NULL. */
+    bool order_due;                /* True if a new priority scan is needed. */
+    bool unordered;                /* True if streaming must wait for the priority scan to
                                           end. */
-    bool cut;                          /* True if a stream left out changes that the peer lacks. */
+    bool cut;                      /* True if a stream left out changes that the peer lacks. */
+    bool lacks_cut;                /* True if the last WANT had MSY_WANT_LACKS_CUT. */
+    bool withheld; /* True if the stream's gap is a redacted change, and we may not delete. */
     struct msy_turns turns;            /* The channel's share of the link, for fair queuing. */
     struct msy_pruned_set pruned;      /* Devices whose changes the peer asked us not to push. */
     struct msy_compressor *compressor; /* Owned compressor for output, or NULL. */
@@ -57,6 +71,7 @@ struct msy_serve_link {
     struct msy_turns turns_all; /* Fair queuing state that the link's channels share. */
     bool rate_waits;            /* True if only the node's rate limit blocks the link. */
     enum msy_rank rate_rank;    /* Priority of the blocked change. */
+    uint64_t close_at_ms;       /* When to consider closing a session that we cannot serve, or 0. */
     uint32_t compressors_count;
     uint32_t decompressors_count;
 };

@@ -14,6 +14,7 @@
 #include "sync/pace_rate_limit.h"
 #include "sync/serve.h"
 #include "sync/serve_gaps.h"
+#include "sync/serve_image.h"
 #include "sync/serve_parallel.h"
 #include "sync/serve_priority_scan.h"
 
@@ -102,7 +103,8 @@ static meshsync_status serve_is_held_back(struct msy_mesh *mesh, struct msy_stor
  * device that wrote one of these tips. The request shows that no other node pushes that device's
  * changes to the peer. */
 static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                     struct msy_channel *channel, struct msy_tips *tips)
+                                     const struct msy_mesh_link *link, struct msy_channel *channel,
+                                     struct msy_tips *tips)
 {
     struct msy_tip tip;
     const bool again = mesh->now_ms >= channel->serve->held_again_ms;
@@ -115,10 +117,13 @@ static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn
         if (status == MESHSYNC_OK) {
             status = serve_is_held_back(mesh, txn, channel, &tip, &holds);
         }
-        holds = holds || (status == MESHSYNC_OK && msy_serve_is_lost(channel, &tip));
+        holds = holds || (status == MESHSYNC_OK && msy_serve_is_lost(link, channel, &tip));
         channel->serve->held_again_ms =
             holds && again ? mesh->now_ms + MSY_SERVE_HELD_MS : channel->serve->held_again_ms;
-        if (status == MESHSYNC_E_NOT_FOUND || (holds && !again)) {
+        if (status == MESHSYNC_E_FORGOTTEN) {
+            channel->serve->stream.gap = tip;
+        }
+        if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN || (holds && !again)) {
             status = MESHSYNC_OK;
             continue;
         }
@@ -171,6 +176,9 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
         return status;
     }
     channel->serve->heard_want = tips.number;
+    channel->serve->lacks_cut =
+        (link->features & MSY_FEATURE_SNAPSHOTS) != 0 && (tips.flags & MSY_WANT_LACKS_CUT) != 0;
+    channel->serve->stream.gaps = msy_serve_gaps_mode(link, channel);
     msy_serve_parallel_free(mesh, channel); /* A WANT ends the peer's parallel fetch. */
     channel->serve->unordered = channel->serve->unordered || !channel->serving;
     channel->serving = true;
@@ -178,7 +186,7 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
     serve_reorder(link, channel);
     status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK) {
-        status = serve_collect(mesh, txn, channel, &tips);
+        status = serve_collect(mesh, txn, link, channel, &tips);
     }
     if (status == MESHSYNC_OK && mesh->tips.count > 0) {
         channel->serve->stream.can_retry = true;
@@ -198,18 +206,42 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
     return status;
 }
 
-meshsync_status msy_serve_replan(struct msy_store_txn *txn, struct msy_channel *channel)
+meshsync_status msy_serve_replan(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                 struct msy_mesh_link *link, struct msy_channel *channel)
 {
-    if (channel->serve->served.count == 0) {
+    struct msy_serve_channel *serve = channel->serve;
+    msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+    if (serve->served.count == 0) {
         return MESHSYNC_OK; /* The stream holds only parts of a parallel fetch, which need no
                                replanning. */
     }
-    channel->serve->stream.count = 0;
-    channel->serve->stream.changes_left = 0;
-    channel->serve->order_due = true;
-    channel->serve->unordered = true;
-    return msy_stream_plan(&channel->serve->stream, txn, channel->space, &channel->durable,
-                           channel->serve->served.tips, channel->serve->served.count);
+    serve->stream.count = 0;
+    serve->stream.changes_left = 0;
+    serve->stream.gap.seq = 0;
+    serve->stream.gaps = msy_serve_gaps_mode(link, channel);
+    serve->order_due = true;
+    serve->unordered = true;
+    return msy_stream_plan(&serve->stream, txn, channel->space, &channel->durable,
+                           serve->served.tips, serve->served.count);
+}
+
+void msy_serve_swapped(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                       struct msy_mesh_space *space)
+{
+    uint32_t at = 0;
+    struct msy_mesh_link *link = NULL;
+    struct msy_channel *channel = NULL;
+    space->serve->ranks.stale = true;
+    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_OUT, &at, &link)) != NULL) {
+        msy_serve_order_free(mesh, channel);
+        msy_serve_parallel_stop(mesh, link, channel);
+        channel->serve->stream.count = 0; /* The peer requests unfinished parts again. */
+        channel->serve->stream.changes_left = 0;
+        const meshsync_status status = msy_serve_replan(mesh, txn, link, channel);
+        if (status != MESHSYNC_OK) {
+            msy_mesh_link_close(mesh, link, status, "cannot send changes");
+        }
+    }
 }
 
 /* Extends the stream with the changes that were committed since it was planned, for the actors
@@ -222,7 +254,9 @@ static meshsync_status serve_extend(struct msy_mesh *mesh, struct msy_store_txn 
     bool copied = false;
     meshsync_status status =
         space == NULL ? MESHSYNC_E_NOT_FOUND : msy_space_vector(mesh, txn, space);
-    for (uint32_t i = 0; i < channel->serve->served.count && status == MESHSYNC_OK; i++) {
+    /* After a gap, later changes would only wait at the peer. */
+    const uint32_t count = channel->serve->stream.gap.seq == 0 ? channel->serve->served.count : 0;
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         const struct msy_tip *served = &channel->serve->served.tips[i];
         const struct msy_tip *own = msy_vector_get(&space->vector, &served->actor);
         if (own == NULL || own->seq <= served->seq ||
@@ -253,13 +287,19 @@ static meshsync_status serve_extend(struct msy_mesh *mesh, struct msy_store_txn 
 static void serve_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       struct msy_channel *channel)
 {
-    const uint64_t numbers[2] = {channel->ours, channel->serve->heard_want};
+    const uint64_t numbers[3] = {channel->ours, channel->serve->heard_want, MSY_END_GAP};
+    const bool gap = channel->serve->stream.gap.seq != 0;
+    if (gap) {
+        msy_serve_gap_ended(mesh, link, channel);
+    }
+    msy_serve_image_settle(mesh, link, channel, !gap && channel->serve->stream.count == 0);
     channel->serving = false;
     msy_serve_order_free(mesh, channel);
     msy_vector_reset(&channel->serve->served);
     msy_stream_fini(&channel->serve->stream);
     msy_stream_init(&channel->serve->stream, mesh->alloc);
-    msy_session_numbers(mesh, link, MSY_MESSAGE_END, numbers, 2);
+    msy_session_numbers(mesh, link, MSY_MESSAGE_END, numbers,
+                        gap && (link->features & MSY_FEATURE_SNAPSHOTS) != 0 ? 3 : 2);
     if (channel->serve->parts != NULL) {
         msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
     }
@@ -317,19 +357,41 @@ static void serve_wait(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_mesh_link_wake(mesh, &link->serve_at_ms, total_ms > open_ms ? total_ms : open_ms);
 }
 
-/* Returns the priority of the channel's next change. */
+/* Returns true if the channel's stream can continue or end now. */
+static bool serve_stream_ready(const struct msy_channel *channel)
+{
+    const struct msy_serve_channel *serve = channel->serve;
+    /* Without the peer's vector, a gap is only a guess. */
+    const bool guessed =
+        serve->stream.gap.seq != 0 && !channel->vector_known && msy_channel_is(channel, MSY_DIR_IN);
+    return channel->serving && !serve->unordered && !guessed &&
+           (serve->credit > 0 || serve->stream.count == 0);
+}
+
+/* Returns the priority of the channel's next change or rows. An image has the highest priority of
+ * any collection, because all later changes depend on it. */
 static enum msy_rank serve_rank(struct msy_mesh *mesh, const struct msy_channel *channel)
 {
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     if (space == NULL || !space->serve->ranks.mixed) {
         return space == NULL ? MSY_RANK_BULK : space->serve->ranks.whole;
     }
-    return msy_stream_rank(&channel->serve->stream);
+    return serve_stream_ready(channel) ? msy_stream_rank(&channel->serve->stream)
+                                       : msy_rank_highest(&space->serve->ranks);
 }
 
 static enum msy_rate_class serve_class(enum msy_rank rank)
 {
     return rank == MSY_RANK_CRITICAL ? MSY_RATE_LIVE : MSY_RATE_BULK;
+}
+
+static void serve_account(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                          struct msy_channel *channel, enum msy_rank rank, uint64_t bytes)
+{
+    channel->serve->credit -= (int64_t)bytes;
+    msy_serve_spend(mesh, link, bytes);
+    msy_turns_spend(&link->serve->turns_all, &channel->serve->turns, rank, bytes);
+    msy_turns_spend(&mesh->serve->turns_all, &link->serve->turns, rank, bytes);
 }
 
 /* Sends the stream's next record and advances the stream. */
@@ -342,11 +404,11 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
     struct msy_record record;
     struct msy_tip tip;
     meshsync_status status = msy_stream_peek(&channel->serve->stream, txn, &lsn, &record);
-    if (status != MESHSYNC_OK) {
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_FORGOTTEN) {
         return status;
     }
-    if (!msy_serve_can_stream(mesh, txn, link, channel, &record)) {
-        msy_serve_skip_chain(mesh, link, channel);
+    if (status != MESHSYNC_OK || !msy_serve_can_stream(mesh, txn, link, channel, &record)) {
+        msy_serve_skip_chain(link, channel, status == MESHSYNC_OK ? &record : NULL);
         *bytes = MSY_MESSAGE_HEAD_BYTES;
         return MESHSYNC_OK;
     }
@@ -369,17 +431,27 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
         status = msy_acks_raise(txn, channel->space, &channel->sent, &tip);
     }
     if (status == MESHSYNC_OK) {
-        channel->serve->credit -= (int64_t)*bytes;
-        msy_serve_spend(mesh, link, *bytes);
-        msy_turns_spend(&link->serve->turns_all, &channel->serve->turns, rank, *bytes);
-        msy_turns_spend(&mesh->serve->turns_all, &link->serve->turns, rank, *bytes);
+        serve_account(mesh, link, channel, rank, *bytes);
         mesh->stats.changes_out += 1;
         status = msy_stream_advance(&channel->serve->stream, txn);
     }
     return status;
 }
 
-/* Sends about one message's worth of a channel's stream. Subtracts the bytes read from *left. */
+/* Returns true if the stream has a gap that a snapshot will fill. The rest would be wasted. */
+static bool serve_is_futile(const struct msy_channel *channel)
+{
+    return channel->serve->stream.gap.seq != 0 && channel->serve->lacks_cut;
+}
+
+/* Returns true if the channel's next message carries changes or rows, which limits apply to. */
+static bool serve_has_data(const struct msy_channel *channel)
+{
+    return !serve_stream_ready(channel) ||
+           (channel->serve->stream.count > 0 && !serve_is_futile(channel));
+}
+
+/* Sends about one message's worth of a stream or image. Subtracts the bytes read from *left. */
 static meshsync_status serve_channel(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      struct msy_mesh_link *link, struct msy_channel *channel,
                                      uint64_t *left)
@@ -387,8 +459,21 @@ static meshsync_status serve_channel(struct msy_mesh *mesh, struct msy_store_txn
     uint64_t sent_bytes = 0;
     enum msy_rank rank = serve_rank(mesh, channel);
     meshsync_status status = MESHSYNC_OK;
+    if (!serve_stream_ready(channel)) {
+        status = msy_serve_image_rows(mesh, txn, link, channel, rank, &sent_bytes);
+        serve_account(mesh, link, channel, rank, sent_bytes);
+        *left -= msy_min_u64(sent_bytes, *left);
+        return status;
+    }
     while (status == MESHSYNC_OK && sent_bytes < MSY_CHANGES_BYTES_TARGET && *left != 0) {
         uint64_t bytes = 0;
+        if (!serve_stream_ready(channel)) {
+            return MESHSYNC_OK;
+        }
+        if (serve_is_futile(channel)) {
+            serve_end(mesh, link, channel);
+            return MESHSYNC_OK;
+        }
         if (channel->serve->stream.count == 0) {
             status = serve_extend(mesh, txn, channel);
             if (status == MESHSYNC_OK && channel->serve->stream.count == 0) {
@@ -411,8 +496,9 @@ static meshsync_status serve_channel(struct msy_mesh *mesh, struct msy_store_txn
 
 static bool serve_ready(const struct msy_channel *channel)
 {
-    return msy_channel_is(channel, MSY_DIR_OUT) && channel->serving && !channel->serve->unordered &&
-           (channel->serve->credit > 0 || channel->serve->stream.count == 0);
+    return msy_channel_is(channel, MSY_DIR_OUT) &&
+           (serve_stream_ready(channel) ||
+            (channel->serve->image.active && channel->serve->credit > 0));
 }
 
 /* Returns the channel to serve next, or NULL. The highest priority goes first. Within a priority,
@@ -506,7 +592,7 @@ static void serve_channels(struct msy_mesh_link *link)
     for (uint32_t i = 0; i < link->channels_count && link->serve->serves; i++) {
         const struct msy_channel *channel = link->channels[i];
         link->serve->orders = link->serve->orders || channel->serve->order_due;
-        serves = serves || channel->serving;
+        serves = serves || channel->serving || channel->serve->image.active;
     }
     link->serve->serves = serves;
 }
@@ -534,6 +620,18 @@ static bool serve_packs(const struct msy_mesh_link *link)
     return (link->features & MSY_FEATURE_PACKED) != 0 && link->changes_end > 0;
 }
 
+/* Ends the stream or download. The peer asks again when it has a new budget. */
+static void serve_over_budget(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                              struct msy_channel *channel)
+{
+    msy_pace_metered_cut(link);
+    if (serve_stream_ready(channel)) {
+        serve_end(mesh, link, channel);
+    } else {
+        msy_serve_image_abort(mesh, link, channel, MSY_IMAGE_STATUS_METERED);
+    }
+}
+
 void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     struct msy_store_txn *txn = NULL;
@@ -548,21 +646,19 @@ void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
         msy_mesh_link_wake(mesh, &link->serve_at_ms, look_ms);
     }
     msy_serve_parallel_turn(mesh, link);
+    msy_serve_gaps_turn(mesh, link);
     while (left > 0 && link->serve->serves && link->state == MSY_LINK_LIVE &&
            msy_session_backlog(link) < MSY_SERVE_OUT_BYTES_LOW) {
         struct msy_channel *channel = serve_next(mesh, link, &rank);
-        if (channel != NULL && channel->serve->stream.count > 0 &&
-            !msy_pace_metered_may(mesh, link, rank)) {
+        if (channel != NULL && serve_has_data(channel) && !msy_pace_metered_may(mesh, link, rank)) {
             if (serve_packs(link)) {
                 msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
                 break;
             }
-            msy_pace_metered_cut(link);
-            serve_end(mesh, link, channel); /* The peer asks again when it has a new budget. */
+            serve_over_budget(mesh, link, channel);
             continue;
         }
-        if (channel == NULL ||
-            (channel->serve->stream.count > 0 && !serve_may_send(mesh, link, rank))) {
+        if (channel == NULL || (serve_has_data(channel) && !serve_may_send(mesh, link, rank))) {
             break;
         }
         meshsync_status status =

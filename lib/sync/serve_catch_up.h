@@ -18,7 +18,11 @@ meshsync_status msy_serve_check(struct msy_mesh *mesh, const struct msy_record *
                                 const struct msy_tip *tip);
 /* Replans the stream once the peer's vector is known, so that it holds only changes that the peer
  * lacks. */
-meshsync_status msy_serve_replan(struct msy_store_txn *txn, struct msy_channel *channel);
+meshsync_status msy_serve_replan(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                 struct msy_mesh_link *link, struct msy_channel *channel);
+/* Replans the streams of a space whose copy has been replaced. */
+void msy_serve_swapped(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                       struct msy_mesh_space *space);
 /* Call this when the space has a new change of critical priority, because the channel's stream may
  * need reordering. */
 void msy_serve_urgent(struct msy_mesh *mesh, struct msy_mesh_link *link,

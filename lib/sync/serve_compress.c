@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Compresses outgoing changes and decompresses incoming ones (docs/internals/protocol.md, section
- * 12). Before the output of a step is encrypted, each sufficiently large CHANGES message is
- * replaced by a PACKED message. A channel allocates a compressor for its first large message and
+ * 12). Before the output of a step is encrypted, each sufficiently large CHANGES or IMAGE message
+ * is replaced by a PACKED message. A channel allocates a compressor for its first large message and
  * frees it when idle. An idle session therefore uses no memory for compression.
  */
 #include "sync/serve_compress.h"
@@ -41,8 +41,8 @@ static struct msy_channel *pack_channel(const struct msy_mesh_link *link, uint32
 static struct msy_channel *pack_for(struct msy_mesh *mesh, struct msy_mesh_link *link, uint8_t type,
                                     meshsync_bytes content)
 {
-    if (type != MSY_MESSAGE_CHANGES || content.len < MSY_PACK_BYTES_MIN ||
-        content.len > MSY_COMPRESS_PLAIN_BYTES_MAX ||
+    if ((type != MSY_MESSAGE_CHANGES && type != MSY_MESSAGE_IMAGE) ||
+        content.len < MSY_PACK_BYTES_MIN || content.len > MSY_COMPRESS_PLAIN_BYTES_MAX ||
         (content.data[0] & MSY_CHANGES_INTRODUCTION) != 0) {
         return NULL;
     }
@@ -152,8 +152,8 @@ static void pack_drop_in(struct msy_mesh_link *link, struct msy_channel *channel
     }
 }
 
-/* Decompresses the payload of one PACKED message. The result must be a CHANGES message for the same
- * channel, without the INTRODUCTION flag. */
+/* Decompresses the payload of one PACKED message. The result must be a CHANGES or IMAGE message for
+ * the same channel, without the INTRODUCTION flag. */
 static meshsync_status pack_unit(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  struct msy_channel *channel, meshsync_bytes unit,
                                  meshsync_bytes *changes)

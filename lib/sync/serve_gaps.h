@@ -4,21 +4,30 @@
 #ifndef MSY_SYNC_SERVE_GAPS_H
 #define MSY_SYNC_SERVE_GAPS_H
 
-#include "log/schema.h"
-#include "peer/machine.h"
+#include "log/log.h"
+#include "peer/peer.h"
 
-struct msy_store_txn;
-
+/* Returns how the channel's stream must be planned. */
+enum msy_stream_gaps msy_serve_gaps_mode(const struct msy_mesh_link *link,
+                                         const struct msy_channel *channel);
 /* Returns true if a stream to the peer may carry the record. A change with dropped ops is never
  * streamed. A redacted change is streamed only by a device that may delete. */
 bool msy_serve_can_stream(struct msy_mesh *mesh, struct msy_store_txn *txn,
                           const struct msy_mesh_link *link, const struct msy_channel *channel,
                           const struct msy_record *record);
-/* Drops the stream's next change, and the later changes of its chain. */
-void msy_serve_skip_chain(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                          struct msy_channel *channel);
+/* Drops the stream's next change and the later changes of its chain. `record` is that change, or
+ * NULL if it was discarded. */
+void msy_serve_skip_chain(const struct msy_mesh_link *link, struct msy_channel *channel,
+                          const struct msy_record *record);
+/* Call this before ending a stream that has a gap. Reports a peer of an earlier release. */
+void msy_serve_gap_ended(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                         struct msy_channel *channel);
+/* Closes a session with a peer of an earlier release that cannot be served, once we have taken
+ * its changes. */
+void msy_serve_gaps_turn(struct msy_mesh *mesh, struct msy_mesh_link *link);
 /* Returns true if a change that we sent waits at the peer for one that we could not send. Sending
  * it again would not help. */
-bool msy_serve_is_lost(const struct msy_channel *channel, const struct msy_tip *tip);
+bool msy_serve_is_lost(const struct msy_mesh_link *link, const struct msy_channel *channel,
+                       const struct msy_tip *tip);
 
 #endif

@@ -71,7 +71,7 @@ static meshsync_status introduce_first(struct msy_mesh *mesh, struct msy_store_t
     }
     status = msy_history_find(txn, space->number, &root, 1, NULL, &lsn);
     if (status != MESHSYNC_OK) {
-        return status;
+        return status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_E_NOT_FOUND : status;
     }
     status = msy_history_record(txn, lsn, record);
     if (status != MESHSYNC_OK) {
@@ -186,7 +186,7 @@ static meshsync_status introduce_is_new(const struct msy_mesh *mesh,
     }
     msy_store_abort(txn);
     *is_new = status == MESHSYNC_E_NOT_FOUND;
-    return *is_new ? MESHSYNC_OK : status;
+    return *is_new || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
 }
 
 meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_link *link,

@@ -78,6 +78,14 @@ static void parts_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
     parts_put(mesh, link, channel, 0);
 }
 
+void msy_serve_parallel_stop(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                             struct msy_channel *channel)
+{
+    if (channel->serve->parts != NULL) {
+        parts_end(mesh, link, channel);
+    }
+}
+
 /* Returns true if we can split our stream into parts for a parallel fetch. We cannot if priorities
  * differ, the link is metered, or our log contains compacted changes. We also cannot if an actor
  * has forked, because nodes may then use different ids for the same branch. */
@@ -112,6 +120,7 @@ static meshsync_status parts_announce(struct msy_mesh *mesh, struct msy_store_tx
         status = parts_cut(mesh, txn, &parts->stream, &bytes);
     }
     if (status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_NOT_FOUND ||
+        parts->stream.gap.seq != 0 ||
         (status == MESHSYNC_OK &&
          (mesh->tips.count == 0 || (begins && parts->stream.count == 0)))) {
         parts_end(mesh, link, channel); /* The ordinary stream reports any damage. */

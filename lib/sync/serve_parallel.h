@@ -6,6 +6,9 @@
 
 #include "peer/peer.h"
 
+/* Tells the peer that no more parts follow, if we are planning its parallel fetch. */
+void msy_serve_parallel_stop(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                             struct msy_channel *channel);
 void msy_serve_parallel_free(struct msy_mesh *mesh, struct msy_channel *channel);
 /* Announces the next part on each channel of the link whose peer has asked for more. */
 void msy_serve_parallel_turn(struct msy_mesh *mesh, struct msy_mesh_link *link);

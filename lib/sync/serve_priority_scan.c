@@ -28,8 +28,6 @@ struct msy_serve_order {
     uint64_t scanned;  /* Number of records scanned in this pass. */
     uint64_t again_ms; /* Earliest time for the next pass. */
     struct msy_vector needs[MSY_RANK_BULK];
-    bool all[MSY_RANK_BULK]; /* For each priority, true if all earlier changes must be sent with
-                                it. */
 };
 
 void msy_serve_order_free(struct msy_mesh *mesh, struct msy_channel *channel)
@@ -68,7 +66,6 @@ static meshsync_status order_start(struct msy_mesh *mesh, struct msy_store_txn *
     }
     for (int rank = 0; rank < MSY_RANK_BULK; rank++) {
         msy_vector_reset(&order->needs[rank]);
-        order->all[rank] = false;
     }
     mesh->stats.priority_scans += 1;
     return msy_history_last_lsn(txn, &order->lsn);
@@ -110,26 +107,7 @@ static bool order_needs(const struct msy_serve_order *order, enum msy_rank rank,
                         const struct msy_tip *tip)
 {
     const struct msy_tip *need = msy_vector_get(&order->needs[rank], &tip->actor);
-    return order->all[rank] || (need != NULL && need->seq >= tip->seq);
-}
-
-/* Scans the stub of a compacted change. If the stub must be sent with a high priority, gives that
- * priority to all earlier changes too. This is necessary because a stub does not list its
- * dependencies. */
-static meshsync_status order_stub(struct msy_store_txn *txn, uint32_t space,
-                                  struct msy_serve_order *order, const struct msy_record *record)
-{
-    struct msy_tip named;
-    msy_record_stub_tip(record, &named);
-    meshsync_status status = msy_history_resolve_tip(txn, space, &named);
-    for (enum msy_rank rank = MSY_RANK_CRITICAL; rank < MSY_RANK_BULK && status == MESHSYNC_OK;
-         rank++) {
-        if (order_needs(order, rank, &named)) {
-            order->all[rank] = true;
-            return msy_vector_raise(&order->needs[rank], &named);
-        }
-    }
-    return status;
+    return need != NULL && need->seq >= tip->seq;
 }
 
 static meshsync_status order_record(struct msy_mesh *mesh, struct msy_store_txn *txn,
@@ -141,10 +119,7 @@ static meshsync_status order_record(struct msy_mesh *mesh, struct msy_store_txn 
     meshsync_bytes body;
     const uint8_t *signature = NULL;
     bool control = false;
-    if (record->space == space->number && msy_record_is_stub(record)) {
-        return order_stub(txn, space->number, order, record);
-    }
-    if (record->space != space->number ||
+    if (record->space != space->number || msy_record_is_stub(record) ||
         msy_change_parse_header(record->change, header, &header_bytes, &signature, &body) !=
             MESHSYNC_OK) {
         return MESHSYNC_OK; /* Damage is reported when the record is streamed. */

@@ -15,6 +15,7 @@
 #include "sync/compare_vector_advertise.h"
 #include "sync/compare_vector_receive.h"
 #include "sync/fetch.h"
+#include "sync/fetch_image.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_parallel.h"
 #include "sync/fetch_receive.h"
@@ -25,6 +26,7 @@
 #include "sync/serve.h"
 #include "sync/serve_catch_up.h"
 #include "sync/serve_compress.h"
+#include "sync/serve_image.h"
 #include "sync/serve_parallel.h"
 #include "sync/serve_priority_scan.h"
 #include "sync/serve_push.h"
@@ -124,6 +126,7 @@ meshsync_status msy_sync_open_space(struct msy_mesh *mesh, struct msy_mesh_space
     msy_vector_init(&made->compare.fresh, mesh->alloc);
     msy_vector_init(&made->compare.fork_tips, mesh->alloc);
     msy_vector_init(&made->fetch.in_flight, mesh->alloc);
+    msy_buf_init(&made->fetch.download.certificate, mesh->alloc, MSY_CERT_BYTES_MAX);
     made->compare.changed_ms = mesh->now_ms;
     made->serve.ranks = (struct msy_ranks){.stale = true, .whole = MSY_RANK_NORMAL};
     return MESHSYNC_OK;
@@ -136,6 +139,7 @@ void msy_sync_close_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
         return;
     }
     msy_fetch_parallel_free(mesh, space);
+    msy_offers_free(mesh, space);
     msy_vector_fini(&made->compare.fresh);
     msy_vector_fini(&made->compare.fork_tips);
     msy_vector_fini(&made->fetch.in_flight);
@@ -181,6 +185,7 @@ meshsync_status msy_sync_open_channel(struct msy_mesh *mesh, struct msy_channel 
     channel->compare = &made->compare;
     channel->fetch = &made->fetch;
     channel->serve = &made->serve;
+    msy_buf_init(&made->fetch.held, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
     msy_vector_init(&made->compare.early, mesh->alloc);
     msy_vector_init(&made->compare.pending, mesh->alloc);
     msy_vector_init(&made->serve.served, mesh->alloc);
@@ -204,6 +209,7 @@ void msy_sync_close_channel(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_stream_fini(&made->serve.stream);
     msy_pruned_fini(mesh, &made->serve.pruned);
     msy_pruned_fini(mesh, &made->fetch.pruned);
+    msy_buf_fini(&made->fetch.held);
     msy_sketching_free(mesh, &made->compare.learn.seeking);
     msy_sketching_free(mesh, &made->compare.show.sketching);
     msy_free(mesh->alloc, made, sizeof *made);
@@ -222,8 +228,11 @@ void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_pruned_fini(mesh, &channel->fetch->pruned);
     msy_sketching_free(mesh, &compare->learn.seeking);
     compare->learn = (struct msy_learning){.state = MSY_LEARN_NEW};
-    /* Keep `asked`, because the serial numbers of WANT messages must never decrease. */
-    *channel->fetch = (struct msy_fetch_channel){.asked = channel->fetch->asked};
+    msy_buf_fini(&channel->fetch->held);
+    /* Keep the serial numbers of requests, because they must never decrease. */
+    *channel->fetch = (struct msy_fetch_channel){.asked = channel->fetch->asked,
+                                                 .image_serial = channel->fetch->image_serial,
+                                                 .held = channel->fetch->held};
 }
 
 void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel)
@@ -244,6 +253,7 @@ void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel)
     msy_stream_init(&serve->stream, mesh->alloc);
     msy_pruned_fini(mesh, &serve->pruned);
     serve->credit = 0;
+    serve->image.active = false;
 }
 
 /* --- timers ----------------------------------------------------------------------------------- */
@@ -252,6 +262,9 @@ static void sync_due_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     if (msy_timer_expired(mesh, &space->note_at_ms)) {
         msy_advertise_notes(mesh, space);
+    }
+    if (msy_timer_expired(mesh, &space->offers_at_ms)) {
+        msy_offers_due(mesh, space);
     }
     if (msy_timer_expired(mesh, &space->wants_at_ms)) {
         msy_want_due(mesh, space);
@@ -272,7 +285,7 @@ static void sync_due_spaces(struct msy_mesh *mesh)
         sync_due_space(mesh, space);
         next_ms = msy_min_u64(next_ms, msy_min_u64(space->wants_at_ms, space->note_at_ms));
         next_ms = msy_min_u64(next_ms, msy_min_u64(space->recheck_at_ms, space->digest_at_ms));
-        next_ms = msy_min_u64(next_ms, space->parts_at_ms);
+        next_ms = msy_min_u64(next_ms, msy_min_u64(space->parts_at_ms, space->offers_at_ms));
     }
     mesh->spaces_at_ms = next_ms;
 }
@@ -302,8 +315,13 @@ static meshsync_status sync_on_packed(struct msy_mesh *mesh, struct msy_mesh_lin
 {
     meshsync_bytes changes;
     meshsync_status status = msy_pack_open(mesh, link, content, &changes);
-    return status == MESHSYNC_OK && changes.len > 0 ? msy_fetch_on_changes(mesh, link, changes)
-                                                    : status;
+    if (status != MESHSYNC_OK || changes.len == 0) {
+        return status;
+    }
+    const bool image =
+        (changes.data[0] & MSY_CHANGES_IMAGE) != 0 && (link->features & MSY_FEATURE_SNAPSHOTS) != 0;
+    return image ? msy_fetch_on_image(mesh, link, changes)
+                 : msy_fetch_on_changes(mesh, link, changes);
 }
 
 /* --- handler table ---------------------------------------------------------------------------- */
@@ -318,6 +336,8 @@ const struct msy_subsystem msy_sync_subsystem = {
             [MSY_MESH_RECEIVED] = msy_fetch_received,
             [MSY_MESH_MISSING] = msy_want_missing,
             [MSY_MESH_LATER] = msy_want_later,
+            [MSY_MESH_SNAPSHOTS] = msy_sync_snapshots,
+            [MSY_MESH_STAGED] = msy_fetch_image_failed,
             [MSY_MESH_METER] = msy_pace_round_on_meter,
             [MSY_MESH_ROUND] = msy_pace_round_start,
         },
@@ -341,6 +361,9 @@ const struct msy_subsystem msy_sync_subsystem = {
             [MSY_MESSAGE_PACKED] = sync_on_packed,
             [MSY_MESSAGE_END] = msy_want_on_end,
             [MSY_MESSAGE_PART] = msy_fetch_parallel_on_part,
+            [MSY_MESSAGE_SNAPSHOT] = msy_offers_on_snapshot,
+            [MSY_MESSAGE_GET_IMAGE] = msy_serve_on_get_image,
+            [MSY_MESSAGE_IMAGE] = msy_fetch_on_image,
             [MSY_MESSAGE_MEND] = msy_fetch_repair_on_request,
             [MSY_MESSAGE_MENDED] = msy_fetch_repair_on_reply,
             [MSY_MESSAGE_TERMS] = msy_pace_round_on_terms,

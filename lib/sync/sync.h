@@ -12,6 +12,8 @@
 #include "sync/compare_vector_advertise.h"
 #include "sync/compare_vector_delta.h"
 #include "sync/fetch_missing.h"
+#include "sync/fetch_offers.h"
+#include "sync/on_swap.h"
 #include "sync/pace_announcements.h"
 #include "sync/pace_metered.h"
 #include "sync/pace_metered_round.h"
@@ -19,6 +21,7 @@
 #include "sync/serve_catch_up.h"
 #include "sync/serve_compress.h"
 #include "sync/serve_membership_notices.h"
+#include "sync/serve_snapshots.h"
 
 extern const struct msy_subsystem msy_sync_subsystem;
 

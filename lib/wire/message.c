@@ -113,6 +113,16 @@ meshsync_status msy_message_put_tips(struct msy_buf *out, enum msy_message_type 
     return msy_message_finish(out, start);
 }
 
+meshsync_status msy_message_add_number(struct msy_buf *out, size_t start, uint64_t number)
+{
+    const meshsync_status status = msy_mp_put_uint(out, number);
+    if (status == MESHSYNC_OK) {
+        out->data[start + MSY_MESSAGE_HEAD_BYTES] += 1; /* The head of a fixarray. */
+        msy_message_end(out, start);
+    }
+    return status;
+}
+
 meshsync_status msy_message_put_hashes(struct msy_buf *out, enum msy_message_type type,
                                        uint64_t channel, const uint8_t (*hashes)[32],
                                        uint32_t count)
@@ -361,6 +371,10 @@ bool msy_message_get_tips(meshsync_bytes content, struct msy_tips *tips)
             return false;
         }
         before = tip.actor;
+    }
+    struct msy_cursor last = cursor;
+    if (have > 3 && !msy_mp_uint(&last, &tips->flags)) {
+        tips->flags = 0;
     }
     return message_close(&cursor, have - 3);
 }

@@ -44,8 +44,11 @@ enum msy_message_type {
     MSY_MESSAGE_TERMS = 39,
     MSY_MESSAGE_SHARE = 40,
     MSY_MESSAGE_PART = 41,
-    MSY_MESSAGE_FETCH = 42
+    MSY_MESSAGE_FETCH = 42,
     /* Release 0.2 used 43 to 45, with feature bit 17. */
+    MSY_MESSAGE_GET_IMAGE = 46,
+    MSY_MESSAGE_IMAGE = 47,
+    MSY_MESSAGE_SNAPSHOT = 128
 };
 
 /* Feature bits that a node announces in the handshake. A session may use the features that both
@@ -106,8 +109,15 @@ enum msy_changes_flag {
     /* Each change omits its first MSY_CHANGE_PREFIX_BYTES bytes. The receiver reconstructs these
      * bytes from the id of the channel's space. */
     MSY_CHANGES_SHORT = 8,
-    MSY_CHANGES_TRIMMED = 16 /* The changes may have redacted ops. Requires
-                                MSY_CHANGES_STREAM. */
+    /* The changes may have redacted ops. Requires MSY_CHANGES_STREAM. */
+    MSY_CHANGES_TRIMMED = 16,
+    MSY_CHANGES_IMAGE = 128 /* Marks the content of an IMAGE message, which PACKED may carry. */
+};
+
+/* Optional last elements, which are sent only with MSY_FEATURE_SNAPSHOTS. */
+enum {
+    MSY_WANT_LACKS_CUT = 1, /* The sender may lack changes that the receiver's snapshots cover. */
+    MSY_END_GAP = 1         /* The stream left out changes that its sender cannot send. */
 };
 
 /* The content of the encrypted handshake payloads. */
@@ -150,6 +160,7 @@ struct msy_open {
 struct msy_tips {
     uint64_t channel;
     uint64_t number;
+    uint64_t flags; /* The optional last element of a WANT, or 0. */
     uint32_t count;
     struct msy_cursor at; /* The entries, already validated. */
 };
@@ -183,6 +194,8 @@ meshsync_status msy_message_put_open(struct msy_buf *out, const struct msy_open 
 meshsync_status msy_message_put_tips(struct msy_buf *out, enum msy_message_type type,
                                      uint64_t channel, uint64_t number, const struct msy_tip *tips,
                                      uint32_t count);
+/* Adds an element to the last message in `out`, which begins at `start` and has fewer than 15. */
+meshsync_status msy_message_add_number(struct msy_buf *out, size_t start, uint64_t number);
 /* Encodes a PRUNE or DIGEST message: a channel number followed by `count` values of 32 bytes. */
 meshsync_status msy_message_put_hashes(struct msy_buf *out, enum msy_message_type type,
                                        uint64_t channel, const uint8_t (*hashes)[32],

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tracks the peers that cannot send changes which this node lacks, because they have discarded or
+ * redacted them (docs/internals/protocol.md, section 18). Such a channel has a "gap". */
+#ifndef MSY_SYNC_FETCH_GAPS_H
+#define MSY_SYNC_FETCH_GAPS_H
+
+#include "peer/peer.h"
+
+/* Call this when a stream has ended. `gap` is true if it left out changes. `undelivered` is an
+ * advertised tip that was requested and is not durable here, or NULL. */
+void msy_gap_stream_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                          struct msy_channel *channel, bool gap, const struct msy_tip *undelivered);
+/* Forgets the channel's gap, so that the peer is asked for changes again. */
+void msy_gap_clear(struct msy_channel *channel);
+/* Returns the time before which the peer must not be asked for changes, or 0. */
+uint64_t msy_gap_ask_ms(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                        const struct msy_channel *channel);
+/* Returns the time until which the gap of this channel may still close without an image: another
+ * peer is sending changes, or the peer may be about to see our vector. */
+uint64_t msy_gap_wait_ms(struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                         const struct msy_channel *channel);
+
+#endif

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides when this node has caught up with a peer in a space. Declared in fetch_missing.h. */
+#include "sync/fetch.h"
+#include "sync/fetch_gaps.h"
+#include "sync/fetch_image.h"
+#include "sync/fetch_missing.h"
+#include "sync/fetch_offers.h"
+#include "sync/pace_metered.h"
+
+/* Returns true if a snapshot keeps the channel from counting as synced. A new certificate delays
+ * only the first sync, because it rarely changes anything once all changes are here. */
+static bool want_awaits_snapshot(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                                 const struct msy_mesh_link *link,
+                                 const struct msy_channel *channel)
+{
+    const uint32_t answers = msy_offers_answers(space, channel);
+    return space->fetch->unreconciled || msy_fetch_image_is_pending(space) ||
+           (answers & MSY_ANSWER_BIT(NEEDS_IMAGE)) != 0 ||
+           ((answers & MSY_ANSWER_BIT(NONE)) != 0 && !channel->fetch->synced &&
+            msy_pace_metered_may_request(mesh, link));
+}
+
+void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space)
+{
+    uint32_t at = 0;
+    struct msy_mesh_link *link = NULL;
+    struct msy_channel *channel = NULL;
+    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
+        bool synced = channel->vector_known;
+        for (uint32_t i = 0; i < space->fetch->wants_count && synced; i++) {
+            synced = space->fetch->wants[i].later_ms > mesh->now_ms ||
+                     !msy_channel_advertises(channel, &space->fetch->wants[i].tip);
+        }
+        if (synced && !space->joining && space->fetch->wants_count == 0) {
+            space->newcomer = false;
+        }
+        if (synced && !channel->fetch->exhausted &&
+            space->fetch->download.state == MSY_DOWNLOAD_WAITING) {
+            msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);
+        }
+        if (synced) {
+            channel->fetch->exhausted = true;
+            msy_gap_clear(channel);
+        }
+        synced = synced && !want_awaits_snapshot(mesh, space, link, channel);
+        if (synced && !channel->fetch->synced) {
+            struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_SYNCED);
+            if (effect != NULL) {
+                effect->link = link->number;
+                effect->space = space->number;
+                memcpy(effect->device, link->device, sizeof effect->device);
+            }
+        }
+        channel->fetch->synced = synced;
+    }
+}
+
+void msy_want_admitted(struct msy_mesh *mesh, const struct msy_mesh_space *space)
+{
+    uint32_t at = 0;
+    struct msy_mesh_link *link = NULL;
+    struct msy_channel *channel = NULL;
+    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
+        channel->fetch->synced = false;
+    }
+}
+
+bool msy_want_is_synced(const struct msy_channel *channel)
+{
+    return channel->fetch->synced;
+}
+
+bool msy_want_is_idle(const struct msy_mesh_space *space)
+{
+    return space->fetch->wants_count == 0 && space->fetch->in_flight_count == 0;
+}
