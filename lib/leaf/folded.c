@@ -188,11 +188,13 @@ meshsync_status msy_folded_add(struct msy_leaf *leaf, const struct msy_folded_su
 
 meshsync_status msy_folded_raise(struct msy_leaf *leaf, const struct msy_folded_sum *sum)
 {
-    struct msy_folded_sum *own = folded_sum_of(leaf, &sum->actor);
-    if (own != NULL && own->totals.count <= sum->totals.count) {
-        *own = *sum;
+    const struct msy_folded_sum *own = msy_folded_find(leaf, &sum->actor);
+    struct msy_folded_sum more = *sum;
+    if (own != NULL) {
+        more.totals = msy_totals_sub(sum->totals, own->totals);
     }
-    return own != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    return own == NULL || own->totals.count < sum->totals.count ? msy_folded_add(leaf, &more)
+                                                                : MESHSYNC_OK;
 }
 
 void msy_folded_take(struct msy_leaf *leaf, const struct msy_folded_sum *less)

@@ -60,11 +60,11 @@ void msy_folded_write(const struct msy_folded *folded, struct msy_buf *out);
 struct msy_folded_sum *msy_folded_find(const struct msy_leaf *leaf, const struct msy_actor *actor);
 /* Adds increments that are in effect, and updates the derived fields. */
 meshsync_status msy_folded_add(struct msy_leaf *leaf, const struct msy_folded_sum *more);
+/* Like msy_folded_add(), for the increments by which `sum` exceeds the totals of its actor. */
+meshsync_status msy_folded_raise(struct msy_leaf *leaf, const struct msy_folded_sum *sum);
 
 /* After the following functions, the counter must be derived again. */
 
-/* Replaces the totals of sum->actor, unless the leaf's totals include more increments. */
-meshsync_status msy_folded_raise(struct msy_leaf *leaf, const struct msy_folded_sum *sum);
 /* Takes an actor's latest increments out of its totals. */
 void msy_folded_take(struct msy_leaf *leaf, const struct msy_folded_sum *less);
 /* Lists increments as omitted. They must be in the totals. Pass those of a change in succession. */

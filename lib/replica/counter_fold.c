@@ -139,9 +139,13 @@ static meshsync_status fold_stored_op(struct fold *at, const struct msy_change *
     const struct msy_dot dot = {change->header.actor, change->header.seq, index};
     struct msy_ws_leaf *leaf = NULL;
     bool authorized = true;
+    bool dead = false;
     meshsync_status status = msy_history_authorized(txn, at->space->number, place.lsn, &authorized);
     status = status == MESHSYNC_OK ? fold_leaf(at, change, op, &leaf) : status;
-    if (status != MESHSYNC_OK || (op->kind == MSY_OP_RESET && !authorized)) {
+    if (status == MESHSYNC_OK) { /* In a copy that is being installed, an op can be dead already. */
+        status = msy_history_dead(txn, at->space->number, place.lsn, index, &dead);
+    }
+    if (status != MESHSYNC_OK || dead || (op->kind == MSY_OP_RESET && !authorized)) {
         return status;
     }
     leaf->dirty = true;
@@ -276,5 +280,24 @@ meshsync_status msy_fold_change(struct msy_replica *replica, struct msy_space_st
         }
     }
     msy_rewind_fini(&at.rewind);
+    return status;
+}
+
+meshsync_status msy_fold_sum(struct msy_replica *replica, struct msy_space_state *space,
+                             const struct msy_image_sum *row)
+{
+    const struct msy_folded_sum sum = {row->actor, row->seq, row->totals};
+    struct msy_collection_state *collection = NULL;
+    struct msy_ws_leaf *leaf = NULL;
+    meshsync_status status =
+        msy_replica_collection(replica, space, row->collection, true, &collection);
+    if (status == MESHSYNC_OK) {
+        status =
+            msy_writeset_leaf(&replica->set, space->number, collection->number, row->path, &leaf);
+    }
+    status = status == MESHSYNC_OK ? msy_folded_raise(&leaf->leaf, &sum) : status;
+    if (status == MESHSYNC_OK) {
+        leaf->dirty = true;
+    }
     return status;
 }

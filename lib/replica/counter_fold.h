@@ -16,5 +16,8 @@ meshsync_status msy_fold_upgrade(struct msy_replica *replica, struct msy_space_s
 /* Derives the counters at which a change has a RESET op. Call once the change is in the log. */
 meshsync_status msy_fold_change(struct msy_replica *replica, struct msy_space_state *space,
                                 const struct msy_change *change);
+/* Joins a SUM row of an image into its counter. `row` must not point into the store. */
+meshsync_status msy_fold_sum(struct msy_replica *replica, struct msy_space_state *space,
+                             const struct msy_image_sum *row);
 
 #endif

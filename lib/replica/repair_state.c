@@ -67,13 +67,13 @@ static void repair_rewind(struct msy_repair *repair)
     repair->cursor_len = 4;
 }
 
-static meshsync_status repair_begin_pass(struct msy_repair *repair)
+static meshsync_status repair_begin_pass(struct msy_replica *replica, struct msy_repair *repair)
 {
     repair->phase = REPAIR_REPLAY;
     repair->lsn = 1;
     repair->seen = 0;
     repair_rewind(repair);
-    return msy_replay_pass(repair->replay, repair->pass);
+    return msy_replay_pass(repair->replay, replica->txn, repair->pass);
 }
 
 static meshsync_status repair_keep_sum(struct msy_replica *replica, struct msy_repair *repair,
@@ -145,7 +145,7 @@ static meshsync_status repair_begin(struct msy_replica *replica,
     if (status == MESHSYNC_OK) {
         status = repair_keep_sums(replica, repair);
     }
-    return status == MESHSYNC_OK ? repair_begin_pass(repair) : status;
+    return status == MESHSYNC_OK ? repair_begin_pass(replica, repair) : status;
 }
 
 /* ---- Replaying ---- */
@@ -329,7 +329,7 @@ static meshsync_status repair_compare(struct msy_replica *replica, struct msy_re
     if (status == MESHSYNC_OK && end) {
         repair->pass += 1;
         repair->phase = REPAIR_DONE;
-        status = repair->pass < repair->passes ? repair_begin_pass(repair) : status;
+        status = repair->pass < repair->passes ? repair_begin_pass(replica, repair) : status;
     }
     return status;
 }

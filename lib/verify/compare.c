@@ -13,7 +13,7 @@
 #include "secure/crypto.h"
 #include "state/state.h"
 #include "verify/compacted.h"
-#include "verify/model.h"
+#include "verify/model_folded.h"
 
 /* These limits bound memory use. A pass replays about REPLAY_PASS_OPS ops, at about 400 bytes each.
  * One scan of the log builds the op lists for up to REPLAY_GROUP_PASSES passes. */
@@ -39,13 +39,7 @@ meshsync_status msy_verify_progress(struct msy_verify_watch *watch, uint32_t fro
 /* Looks up the local collection numbers of the current change, and whether it is authorized. */
 static meshsync_status replay_numbers(struct msy_model *at)
 {
-    struct msy_space_row_descriptor row;
     meshsync_status status = msy_history_authorized(at->txn, at->space, at->lsn, &at->authorized);
-    if (status == MESHSYNC_OK && at->version == 0) {
-        status = msy_access_row(at->txn, at->space, &row);
-        at->version = status == MESHSYNC_OK ? (int32_t)row.version : 0;
-        at->totals = status == MESHSYNC_OK && row.totals;
-    }
     for (uint32_t i = 0; i < at->change->collections_count && status == MESHSYNC_OK; i++) {
         status =
             msy_control_number(at->txn, at->space, at->change->collections[i], &at->numbers[i]);
@@ -307,7 +301,8 @@ static meshsync_status replay_pass(struct msy_model *at, struct msy_verify_watch
     }
     status = msy_store_begin(at->memory, MSY_TXN_WRITE, &at->model);
     if (status == MESHSYNC_OK) {
-        status = replay_listed(at, watch);
+        status = msy_model_begin_pass(at);
+        status = status == MESHSYNC_OK ? replay_listed(at, watch) : status;
         if (status == MESHSYNC_OK) {
             status = replay_compare_model(at, &known);
         }
@@ -383,6 +378,7 @@ static meshsync_status replay_init(struct msy_model *at)
 
 static void replay_fini(struct msy_model *at)
 {
+    msy_model_fold_end(at);
     msy_leaf_fini(&at->leaf);
     msy_buf_fini(&at->value);
     msy_buf_fini(&at->hashes);
@@ -469,14 +465,17 @@ void msy_replay_close(struct msy_replay *replay)
     }
 }
 
-meshsync_status msy_replay_pass(struct msy_replay *replay, uint32_t pass)
+meshsync_status msy_replay_pass(struct msy_replay *replay, struct msy_store_txn *txn, uint32_t pass)
 {
     struct msy_model *at = &replay->at;
     replay_end_pass(at);
     at->pass = pass;
     at->counted = false;
     meshsync_status status = msy_store_open_memory(at->alloc, &at->memory, NULL);
-    return status == MESHSYNC_OK ? msy_store_begin(at->memory, MSY_TXN_WRITE, &at->model) : status;
+    status =
+        status == MESHSYNC_OK ? msy_store_begin(at->memory, MSY_TXN_WRITE, &at->model) : status;
+    at->txn = txn;
+    return status == MESHSYNC_OK ? msy_model_begin_pass(at) : status;
 }
 
 meshsync_status msy_replay_record(struct msy_replay *replay, struct msy_store_txn *txn,

@@ -59,7 +59,8 @@ meshsync_status msy_replay_open(struct msy_alloc *alloc, uint32_t space, uint32_
 /* Accepts NULL. */
 void msy_replay_close(struct msy_replay *replay);
 /* Begins a replay pass with an empty in-memory store. */
-meshsync_status msy_replay_pass(struct msy_replay *replay, uint32_t pass);
+meshsync_status msy_replay_pass(struct msy_replay *replay, struct msy_store_txn *txn,
+                                uint32_t pass);
 /* Replays the space's next log record, and sets *ops to the number of ops in it. In this and the
  * following functions, `txn` is a transaction on the real store. */
 meshsync_status msy_replay_record(struct msy_replay *replay, struct msy_store_txn *txn,

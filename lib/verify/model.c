@@ -6,6 +6,7 @@
 #include "base/dynamic_array.h"
 #include "log/log.h"
 #include "state/state.h"
+#include "verify/model_folded.h"
 #include "wire/msgpack_check.h"
 
 uint32_t msy_model_pass_of(const struct msy_model *at, meshsync_bytes key)
@@ -132,7 +133,7 @@ static meshsync_status model_tip(struct msy_model *at, uint64_t lsn, struct msy_
 
 /* ---- Updating one leaf ---- */
 
-static meshsync_status model_load(struct msy_model *at, meshsync_bytes key)
+meshsync_status msy_model_load(struct msy_model *at, meshsync_bytes key)
 {
     meshsync_bytes value;
     msy_buf_reset(&at->value);
@@ -148,7 +149,7 @@ static meshsync_status model_load(struct msy_model *at, meshsync_bytes key)
                                  : status;
 }
 
-static meshsync_status model_save(struct msy_model *at, meshsync_bytes key)
+meshsync_status msy_model_save(struct msy_model *at, meshsync_bytes key)
 {
     struct msy_buf out;
     msy_buf_init(&out, at->alloc, MSY_MODEL_LEAF_BYTES_MAX);
@@ -172,7 +173,7 @@ static meshsync_bytes model_kill_key(uint8_t key[16], uint64_t lsn, uint32_t ind
 }
 
 static meshsync_status model_kill(struct msy_model *at, meshsync_bytes state,
-                                  const struct msy_kill *kill)
+                                  const struct msy_kill *kill, bool resets)
 {
     uint64_t lsn = at->lsn;
     uint8_t key[16];
@@ -186,6 +187,9 @@ static meshsync_status model_kill(struct msy_model *at, meshsync_bytes state,
             return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK
                                                                                     : status;
         }
+    }
+    if (resets) {
+        return msy_folded_set_reset(&at->leaf, lsn, kill->index, false);
     }
     if (lsn > at->lsn) {
         static const uint8_t mark[1] = {1};
@@ -373,7 +377,7 @@ static meshsync_status model_check_undo(struct msy_model *at, meshsync_bytes sta
     meshsync_bytes found;
     *reset = false;
     *undone = false;
-    if (at->version < 2) {
+    if (at->version != 2) {
         return MESHSYNC_OK;
     }
     meshsync_status status =
@@ -422,7 +426,7 @@ static meshsync_status model_counter(struct msy_model *at, meshsync_bytes state)
 static meshsync_status model_clear_leaf(struct msy_model *at, meshsync_bytes key,
                                         const struct msy_vector *vector, struct msy_clear *past)
 {
-    meshsync_status status = model_load(at, key);
+    meshsync_status status = msy_model_load(at, key);
     for (uint32_t i = at->leaf.entries_count; i > 0 && status == MESHSYNC_OK; i--) {
         const uint64_t lsn = at->leaf.entries[i - 1].lsn;
         struct msy_tip tip;
@@ -438,7 +442,7 @@ static meshsync_status model_clear_leaf(struct msy_model *at, meshsync_bytes key
             msy_leaf_remove(&at->leaf, i - 1);
         }
     }
-    return status == MESHSYNC_OK ? model_save(at, key) : status;
+    return status == MESHSYNC_OK ? msy_model_save(at, key) : status;
 }
 
 static meshsync_status model_clear_vector(struct msy_model *at, meshsync_bytes payload,
@@ -524,7 +528,9 @@ static meshsync_status model_effect(struct msy_model *at, meshsync_bytes key,
     bool reset = false;
     bool undone = false;
     status = model_check_undo(at, key, op, &reset, &undone);
-    if (status == MESHSYNC_OK && undone && reset) {
+    if (at->version >= 3) {
+        status = msy_model_fold(at, key, op, index);
+    } else if (status == MESHSYNC_OK && undone && reset) {
         status = model_counter(at, key);
     } else if (status == MESHSYNC_OK) {
         status =
@@ -544,16 +550,17 @@ static meshsync_status model_effect(struct msy_model *at, meshsync_bytes key,
 static meshsync_status model_op(struct msy_model *at, meshsync_bytes key, const struct msy_op *op,
                                 uint32_t index, const uint8_t *op_hash)
 {
-    meshsync_status status = model_load(at, key);
+    meshsync_status status = msy_model_load(at, key);
     for (uint32_t k = 0; k < op->kills_count && status == MESHSYNC_OK; k++) {
-        status = model_kill(at, key, &at->change->kills[op->kills_first + k]);
+        status = model_kill(at, key, &at->change->kills[op->kills_first + k],
+                            msy_ranges_listed(op->kind, op->payload));
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     at->leaf.last_lsn = at->lsn;
     status = model_effect(at, key, op, index, op_hash);
-    return status == MESHSYNC_OK ? model_save(at, key) : status;
+    return status == MESHSYNC_OK ? msy_model_save(at, key) : status;
 }
 
 /* Replays an op of an unauthorized change. The op only updates the path's last LSN. A counter
@@ -561,20 +568,22 @@ static meshsync_status model_op(struct msy_model *at, meshsync_bytes key, const 
 static meshsync_status model_excluded_op(struct msy_model *at, meshsync_bytes key,
                                          const struct msy_op *op, uint32_t index)
 {
-    meshsync_status status = model_load(at, key);
+    meshsync_status status = msy_model_load(at, key);
     at->leaf.last_lsn = at->lsn;
     bool reset = false;
     bool undone = false;
     if (status == MESHSYNC_OK && op->kind == MSY_OP_ADD) {
         status = model_check_undo(at, key, op, &reset, &undone);
     }
-    if (status == MESHSYNC_OK && op->kind == MSY_OP_ADD && !undone) {
+    if (status == MESHSYNC_OK && op->kind == MSY_OP_ADD && at->version >= 3) {
+        status = msy_model_fold(at, key, op, index);
+    } else if (status == MESHSYNC_OK && op->kind == MSY_OP_ADD && !undone) {
         status = model_save_excluded(at, key, op, index);
         while (status == MESHSYNC_OK && !msy_store_forked(at->txn)) {
             status = model_apply_excluded(at, key);
         }
     }
-    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? model_save(at, key) : status;
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? msy_model_save(at, key) : status;
 }
 
 meshsync_status msy_model_op(struct msy_model *at, uint32_t i, uint32_t index)

@@ -32,7 +32,7 @@ struct msy_model {
     struct msy_alloc *alloc;
     struct msy_store_txn *txn;
     uint32_t space;
-    int32_t version; /* Space version, or 0 if not read yet. */
+    int32_t version; /* Space version. */
     bool totals;     /* True if digests hash counter totals instead of individual increments. */
     meshsync_verify_report *report;
     enum msy_verify_mode mode;
@@ -48,7 +48,7 @@ struct msy_model {
      * Transaction on the in-memory store, which reuses three tables. STATE holds the replayed
      * state. KILLS lists ops that were superseded before they arrived. PEERS holds unauthorized
      * counter increments that no reset includes yet, and a flag for each counter affected by an
-     * undo.
+     * undo. In version 3, it names the image from which each sum came.
      */
     struct msy_store_txn *model;
     struct msy_change *change;
@@ -56,6 +56,8 @@ struct msy_model {
     struct msy_buf hashes;
     struct msy_buf value;
     struct msy_leaf leaf;
+    struct msy_rewind *rewind; /* Owned, or NULL. Caches the changes read at `rewind_lsn`. */
+    uint64_t rewind_lsn;
     uint64_t lsn;
     bool authorized;                   /* True if the change at `lsn` is authorized. */
     struct msy_model_digest **digests; /* Owned, including the digests; sorted by collection. */
@@ -67,6 +69,9 @@ struct msy_model {
  * true if the key belongs to the current pass. */
 uint32_t msy_model_pass_of(const struct msy_model *at, meshsync_bytes key);
 bool msy_model_has(const struct msy_model *at, meshsync_bytes key);
+/* These functions copy the leaf with this state key from the model to at->leaf, and back. */
+meshsync_status msy_model_load(struct msy_model *at, meshsync_bytes key);
+meshsync_status msy_model_save(struct msy_model *at, meshsync_bytes key);
 /* Gets the digest of a collection, creating an empty one if necessary. */
 meshsync_status msy_model_digest_of(struct msy_model *at, uint32_t collection,
                                     struct msy_model_digest **digest);

@@ -5,7 +5,7 @@
  * writer knew of the deletion and wrote something else. Repeating the undo must do nothing, undoing
  * it must restore the previous state, and one more run must resolve concurrent undos and writes.
  *
- * In version 2 spaces, changes can also be excluded after an undo. All replicas must then agree on
+ * From space version 2 on, changes can also be excluded after an undo. All replicas must then agree on
  * each counter: the authorized increments, minus those removed by an authorized reset or undo.
  */
 #include <setjmp.h>
@@ -187,21 +187,16 @@ static uint64_t reset_up_to(const struct model_set *set, const struct msy_actor 
                 !msy_bytes_equal(name_of(change, op), collection)) {
                 continue;
             }
-            msy_cursor_init(&cursor, op->payload);
-            assert_true(msy_mp_array(&cursor, &count));
+            assert_true(msy_ranges_open(&cursor, op->payload, &count));
             for (; count > 0; count--) {
-                struct msy_actor of;
-                uint64_t numbers[3];
-                uint32_t parts = 0;
-                assert_true(msy_mp_array(&cursor, &parts) &&
-                            msy_mp_bin_copy(&cursor, of.id, sizeof of.id));
-                for (uint32_t n = 0; n < 3; n++) {
-                    assert_true(msy_mp_uint(&cursor, &numbers[n]));
-                }
-                const bool own =
-                    msy_actor_equal(&change->header.actor, &of) && change->header.seq == numbers[0];
-                const uint64_t here = numbers[0] << 32 | (own ? k : UINT32_MAX);
-                most = msy_actor_equal(&of, actor) && here > most ? here : most;
+                struct msy_counter_range range;
+                assert_true(msy_ranges_next(&cursor, &range));
+                const bool own = msy_actor_equal(&change->header.actor, &range.actor) &&
+                                 change->header.seq == range.last;
+                const uint64_t here = range.last << 32 | (own ? k : UINT32_MAX);
+                most = range.first == 0 && msy_actor_equal(&range.actor, actor) && here > most
+                           ? here
+                           : most;
             }
         }
     }
@@ -695,6 +690,14 @@ static int setup_second(void **state)
     return 0;
 }
 
+static int setup_third(void **state)
+{
+    (void)state;
+    schedule_lab.version = 3;
+    lab_open(&schedule_lab, "build/tests/laws/test_undo");
+    return 0;
+}
+
 static int setup(void **state)
 {
     (void)state;
@@ -715,6 +718,8 @@ int main(void)
     const struct CMUnitTest second[] = {cmocka_unit_test(test_undo_is_exact),
                                         cmocka_unit_test(test_who_took_it_back_may_not_count),
                                         cmocka_unit_test(test_a_tag_has_one_digest)};
-    const int failed = cmocka_run_group_tests(tests, setup, teardown);
+    int failed = cmocka_run_group_tests_name("version 3", second, setup_third, teardown);
+    schedule_lab.version = 0;
+    failed += cmocka_run_group_tests(tests, setup, teardown);
     return failed + cmocka_run_group_tests_name("version 2", second, setup_second, teardown);
 }

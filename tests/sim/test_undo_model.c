@@ -489,8 +489,8 @@ static void begin(uint64_t seed)
     world.expiring = collections[world.focus].type == MESHSYNC_REGISTER && draw(2) == 0;
 }
 
-/* The space is upgraded to version 2 before this step. */
-static void play(uint64_t seed, uint32_t upgrade_step)
+/* The space is upgraded to version 2 before `upgrade_step`, and to version 3 before `third_step`. */
+static void play(uint64_t seed, uint32_t upgrade_step, uint32_t third_step)
 {
     begin(seed);
     const uint32_t writers = 1 + draw(NODES);
@@ -499,7 +499,13 @@ static void play(uint64_t seed, uint32_t upgrade_step)
             say("upgrade\n");
             OK(meshsync_space_upgrade(world.spaces[0], MESHSYNC_UPGRADE_ANYWAY, &world.error));
         }
-        if (step == 0 || step == upgrade_step) {
+        if (step == third_step) {
+            say("upgrade to version 3\n");
+            OK(meshsync_sim_settle(world.sim, 60000, &world.error));
+            OK(meshsync_space_upgrade_to(world.spaces[0], 3, MESHSYNC_UPGRADE_ANYWAY,
+                                         &world.error));
+        }
+        if (step == 0 || step == upgrade_step || step == third_step) {
             OK(meshsync_sim_settle(world.sim, 60000, &world.error));
         }
         sync_nodes(world.expiring && draw(4) == 0 ? 50 * STEP_MS : STEP_MS);
@@ -518,13 +524,13 @@ static void play(uint64_t seed, uint32_t upgrade_step)
     meshsync_sim_free(world.sim);
 }
 
-static void play_all(uint32_t upgrade_step)
+static void play_all(uint32_t upgrade_step, uint32_t third_step)
 {
     uint64_t count = number_of("MESHSYNC_SCHEDULES", SCHEDULES_DEFAULT);
     const uint64_t base = number_of("MESHSYNC_SEED", SEED_BASE);
     memset(&reached, 0, sizeof reached);
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
-        play(base + i, upgrade_step);
+        play(base + i, upgrade_step, third_step);
     }
     print_message("%llu undos, %llu of undos, %llu without visible effect; %llu paths restored, "
                   "%llu left\n",
@@ -537,25 +543,38 @@ static void play_all(uint32_t upgrade_step)
 static void test_space_version_1(void **state)
 {
     (void)state;
-    play_all(STEPS);
+    play_all(STEPS, STEPS);
 }
 
 static void test_space_version_2(void **state)
 {
     (void)state;
-    play_all(0);
+    play_all(0, STEPS);
 }
 
 static void test_across_an_upgrade(void **state)
 {
     (void)state;
-    play_all(STEPS / 2);
+    play_all(STEPS / 2, STEPS);
+}
+
+static void test_space_version_3(void **state)
+{
+    (void)state;
+    play_all(STEPS, 0);
+}
+
+static void test_across_both_upgrades(void **state)
+{
+    (void)state;
+    play_all(STEPS / 4, 2 * STEPS / 3);
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_space_version_1),
-                                       cmocka_unit_test(test_space_version_2),
-                                       cmocka_unit_test(test_across_an_upgrade)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_space_version_1), cmocka_unit_test(test_space_version_2),
+        cmocka_unit_test(test_across_an_upgrade), cmocka_unit_test(test_space_version_3),
+        cmocka_unit_test(test_across_both_upgrades)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Replays folded counters in the reference model of verification. */
+#include "verify/model_folded.h"
+
+enum { FOLDED_KEY_BYTES = 8 + MESHSYNC_ACTOR_ID_BYTES };
+
+/* Builds the key under which the model notes the image that an actor's sum came from. */
+static meshsync_bytes folded_source_key(uint8_t key[FOLDED_KEY_BYTES], meshsync_bytes state,
+                                        const struct msy_actor *actor)
+{
+    static const uint8_t seed[16] = "folded-counters!";
+    msy_put_be64(key, msy_hash_short(seed, state));
+    memcpy(key + 8, actor->id, sizeof actor->id);
+    return msy_bytes(key, FOLDED_KEY_BYTES);
+}
+
+void msy_model_fold_end(struct msy_model *at)
+{
+    if (at->rewind != NULL) {
+        msy_rewind_fini(at->rewind);
+        msy_free(at->alloc, at->rewind, sizeof *at->rewind);
+        at->rewind = NULL;
+    }
+}
+
+static meshsync_status folded_derive(struct msy_model *at, meshsync_bytes key)
+{
+    meshsync_status status = MESHSYNC_OK;
+    if (at->rewind_lsn != at->lsn) { /* The transaction may have changed. */
+        msy_model_fold_end(at);
+    }
+    if (at->rewind == NULL) {
+        at->rewind = (struct msy_rewind *)msy_new(at->alloc, sizeof *at->rewind);
+        at->rewind_lsn = at->lsn;
+        status = at->rewind != NULL ? msy_rewind_init(at->rewind, at->alloc, at->txn, at->space)
+                                    : MESHSYNC_E_NO_MEMORY;
+    }
+    status = status == MESHSYNC_OK ? msy_rewind_enter(at->rewind, key) : status;
+    return status == MESHSYNC_OK ? msy_folded_derive(at->rewind, &at->leaf, NULL) : status;
+}
+
+/* Starts a counter from an image's sum, unless another image has more of the actor's increments. */
+static meshsync_status folded_start(struct msy_model *at, uint32_t slot,
+                                    const struct msy_image_sum *row)
+{
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    uint8_t source[FOLDED_KEY_BYTES];
+    uint8_t value[4];
+    uint32_t collection = 0;
+    meshsync_status status = msy_control_number(at->txn, at->space, row->collection, &collection);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    const meshsync_bytes key = msy_key_state(bytes, at->space, collection, row->path);
+    if (!msy_model_has(at, key)) {
+        return MESHSYNC_OK;
+    }
+    status = msy_model_load(at, key);
+    const struct msy_folded_sum *old = msy_folded_find(&at->leaf, &row->actor);
+    if (status != MESHSYNC_OK || (old != NULL && old->totals.count >= row->totals.count)) {
+        return status;
+    }
+    const struct msy_folded_sum sum = {row->actor, row->seq, row->totals};
+    msy_put_be32(value, slot);
+    status = msy_folded_raise(&at->leaf, &sum);
+    status = status == MESHSYNC_OK ? msy_model_save(at, key) : status;
+    return status == MESHSYNC_OK ? msy_store_put(at->model, MSY_TABLE_PEERS,
+                                                 folded_source_key(source, key, &row->actor),
+                                                 msy_bytes(value, sizeof value), MSY_PUT_ANY)
+                                 : status;
+}
+
+static meshsync_status folded_start_from(struct msy_model *at, const struct msy_pins *pins)
+{
+    static const uint8_t first = MSY_IMAGE_SUM;
+    struct msy_image_row row = {.key = {&first, 1}};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && (status = msy_pins_next(pins, row.key, &row)) == MESHSYNC_OK) {
+        status = folded_start(at, pins->slot, &row.sum);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_model_begin_pass(struct msy_model *at)
+{
+    struct msy_pins pins = {.txn = at->txn, .space = at->space};
+    struct msy_space_row_descriptor row;
+    struct msy_slot slot;
+    msy_model_fold_end(at);
+    meshsync_status status = msy_access_row(at->txn, at->space, &row);
+    at->version = status == MESHSYNC_OK ? (int32_t)row.version : 0;
+    at->totals = status == MESHSYNC_OK && row.totals;
+    msy_wipe(&row, sizeof row);
+    while (status == MESHSYNC_OK && at->version >= 3 &&
+           (status = msy_pins_next_slot(&pins, &slot)) == MESHSYNC_OK) {
+        status = msy_slot_seals(&slot) ? folded_start_from(at, &pins) : MESHSYNC_OK;
+    }
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* Sets *summed if the sum that the counter started from includes the change `tip`. */
+static meshsync_status folded_is_summed(struct msy_model *at, meshsync_bytes key,
+                                        const struct msy_tip *tip, bool *summed)
+{
+    uint8_t source[FOLDED_KEY_BYTES];
+    meshsync_bytes value;
+    *summed = false;
+    const meshsync_status status = msy_store_get(
+        at->model, MSY_TABLE_PEERS, folded_source_key(source, key, &tip->actor), &value);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    const struct msy_pins pins = {at->txn, at->space, msy_get_be32(value.data)};
+    return msy_pins_covers(&pins, tip, summed);
+}
+
+static meshsync_status folded_increment(struct msy_model *at, meshsync_bytes key,
+                                        const struct msy_op *op)
+{
+    struct msy_tip tip = {.actor = at->change->header.actor, .seq = at->change->header.seq};
+    struct msy_record record;
+    bool summed = false;
+    meshsync_status status = msy_history_record_raw(at->txn, at->lsn, &record);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memcpy(tip.hash, record.hash, sizeof tip.hash);
+    const struct msy_folded_omitted add = {
+        .lsn = at->lsn,
+        .hash_prefix = msy_get_be64(tip.hash),
+        .sum = {tip.actor, tip.seq, msy_totals_of_op(op->payload)}};
+    status = folded_is_summed(at, key, &tip, &summed);
+    status = status == MESHSYNC_OK && !summed ? msy_folded_add(&at->leaf, &add.sum) : status;
+    if (status != MESHSYNC_OK || at->authorized) {
+        return status;
+    }
+    status = msy_folded_omit(&at->leaf, &add);
+    return status == MESHSYNC_OK ? folded_derive(at, key) : status;
+}
+
+meshsync_status msy_model_fold(struct msy_model *at, meshsync_bytes key, const struct msy_op *op,
+                               uint32_t index)
+{
+    bool dead = false;
+    if (op->kind == MSY_OP_ADD) {
+        return folded_increment(at, key, op);
+    }
+    meshsync_status status = msy_history_dead(at->txn, at->space, at->lsn, index, &dead);
+    if (status == MESHSYNC_OK) {
+        status = msy_folded_set_reset(&at->leaf, at->lsn, index, !dead);
+    }
+    return status == MESHSYNC_OK ? folded_derive(at, key) : status;
+}
