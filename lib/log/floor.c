@@ -7,13 +7,13 @@
 #include "log/store_version.h"
 #include "wire/change.h"
 
-enum { NAME_ROW_FLOOR = 20, NAME_ROW_DISCARDED = 21, LAST_DISCARDED_BYTES = 16 };
+enum { LAST_DISCARDED_BYTES = 16 };
 
 static meshsync_bytes floor_key(uint8_t key[MSY_FORK_LINE_KEY_BYTES], uint32_t space,
                                 const struct msy_actor *chain)
 {
     (void)msy_key_fork_line(key, space, chain);
-    key[4] = NAME_ROW_FLOOR;
+    key[4] = MSY_NAME_ROW_FLOOR;
     return msy_bytes(key, MSY_FORK_LINE_KEY_BYTES);
 }
 
@@ -55,7 +55,7 @@ meshsync_status msy_history_raise_floor(struct msy_store_txn *txn, uint32_t spac
 static meshsync_bytes floor_last_key(uint8_t key[5], uint32_t space)
 {
     msy_put_be32(key, space);
-    key[4] = NAME_ROW_DISCARDED;
+    key[4] = MSY_NAME_ROW_DISCARDED;
     return msy_bytes(key, 5);
 }
 

@@ -422,7 +422,7 @@ static meshsync_status cut_within(struct msy_store_txn *txn, uint32_t space, uin
     meshsync_status status = msy_history_find(txn, space, chain, seq, NULL, &lsn);
     if (status == MESHSYNC_E_FORGOTTEN) {
         status = msy_watermark_read(txn, space, &watermark);
-        if (status == MESHSYNC_OK && watermark.lsn > 0 && watermark.lsn - 1 > last) {
+        if (status == MESHSYNC_OK && watermark.past > 0 && watermark.past - 1 > last) {
             status = MESHSYNC_E_FORGOTTEN;
         }
     }

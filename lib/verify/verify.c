@@ -102,6 +102,9 @@ static meshsync_status verify_cause(struct verify_log *at, const struct msy_tip 
         msy_history_find(at->txn, at->space, &cause->actor, cause->seq, cause->hash, &lsn);
     if (status == MESHSYNC_OK) {
         status = msy_history_record(at->txn, lsn, &record);
+        if (status == MESHSYNC_E_NOT_FOUND && at->holes.until > 0) {
+            status = MESHSYNC_E_FORGOTTEN; /* msy_holes_check_index() reports the lost record. */
+        }
     }
     *good = status == MESHSYNC_E_FORGOTTEN ||
             (status == MESHSYNC_OK && (lsn < before_lsn || lsn < at->holes.until) &&
