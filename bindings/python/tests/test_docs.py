@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs the Python examples in the manual: the tutorial, the reference and the integrations."""
 
+import code
 import importlib.metadata
 import importlib.util
 import os
@@ -119,6 +120,17 @@ def test_tutorial(tmp_path):
     assert "'second': 2" in again and "and written at the first" in again
     if skipped:
         pytest.skip(f"ran all blocks except those that need {', '.join(sorted(set(skipped)))}")
+
+
+def test_tutorial_can_be_entered_at_the_prompt():
+    """The prompt of Python 3.11 needs an empty line after each compound statement."""
+    for _, _, text in BLOCK.findall(read_page("tutorial/python.md")):
+        entered = []
+        for line in text.split("\n"):
+            entered.append(line)
+            if code.compile_command("\n".join(entered)):
+                entered = []
+        assert not entered, text
 
 
 def programs_of(page):
