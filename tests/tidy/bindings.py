@@ -42,7 +42,7 @@ PACKAGE_LAYERS = (
     ("_node",),
     ("_file_uploads",),
     ("_files", "_open"),
-    ("_old_pickles",),
+    ("_file_listing", "_old_pickles"),
     ("__init__", "_mlflow", "feast", "fs", "openlineage", "torch"),
     ("__main__",),
 )

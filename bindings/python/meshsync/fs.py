@@ -24,13 +24,12 @@ from . import _files, _open, _options
 from ._arguments import DEFAULT, flag, integer, warn
 from ._erasure import Erased
 from ._errors import Invalid, Limit, NotFound, ReadOnly, WrongState, WrongType
+from ._file_listing import KEY_BYTES_MAX, Folder, key_fits, name_of
 from ._file_uploads import PARTS_PREFIX
 from ._files import Batch, Content, Path
 from ._node import Node, Snapshot, Space, Table
-from ._values import from_us
 
 _NAME_BYTES_MAX = 64
-_KEY_BYTES_MAX = 478
 # A call that reads many files renews its snapshot after this time, before the snapshot expires.
 _SNAPSHOT_S_MAX = 20
 # Arguments that fsspec itself uses or passes along. They concern caching and progress, not results.
@@ -40,6 +39,8 @@ _FSSPEC_OPTIONS = {
     "skip_instance_cache", "use_listings_cache", "withdirs"}
 _WRITE_OPTIONS = {"if_absent", "if_seen", "ttl"}
 _Changes = Iterable[tuple[Path, str, Content | None]]
+# The process, thread and node folder of each open transaction, by the id of its file system.
+_in_transaction: dict[int, tuple[int, int, str]] = {}
 
 
 def _unused(options: dict[str, Any]) -> None:
@@ -66,83 +67,13 @@ def _raise_unless_missing(error: OSError) -> None:
         raise error
 
 
-def _name(path: Path) -> str:
-    return "/".join(filter(None, path))
-
-
 def _folder(path: Path) -> dict[str, Any]:
-    return {"name": _name(path), "size": 0, "type": "directory"}
-
-
-def _fits(key: str) -> bool:
-    return len(key.encode(errors="replace")) + key.count("\0") <= _KEY_BYTES_MAX
+    return {"name": name_of(path), "size": 0, "type": "directory"}
 
 
 def _check_table_name(name: str) -> None:
     if len(name.encode()) > _NAME_BYTES_MAX or "\0" in name:
         raise Invalid(f"{name!r} is not a table name: use at most {_NAME_BYTES_MAX} bytes")
-
-
-class _Folder:
-    """One table in a snapshot, with the changes of the current transaction applied to it."""
-
-    def __init__(self, table: Table | None, pending: Batch | None) -> None:
-        self.table, self._pending = table, pending
-
-    def _change(self, path: Path) -> _files.Change | None:
-        return None if self._pending is None else self._pending.changes.get(path)
-
-    def content(self, path: Path) -> Content | None:
-        change = self._change(path)
-        if change is not None and change.mode != "a":
-            return None if change.mode == "d" else _files.joined(change.pieces)
-        found = None if self.table is None else _files.stored(self.table, path)
-        if change is None:
-            return found
-        return _files.joined(change.pieces if found is None else (found.loaded(), *change.pieces))
-
-    def file(self, path: Path) -> dict[str, Any] | None:
-        """Return the details of a file, or None if it does not exist."""
-        try:
-            content = self.content(path)
-        except WrongType:
-            return {"name": _name(path), "size": None, "type": "other"}
-        if content is None:
-            return None
-        change = self._change(path)
-        if change is not None or self.table is None:
-            modified = change and change.at
-        else:
-            siblings = self.table._entry(path.key, False)[1][1]
-            modified = from_us((max(hlc for _, _, hlc in siblings) >> 16) * 1000)
-        return {"name": _name(path), "size": content.size, "type": "file", "mtime": modified}
-
-    def keys(self, folder: Path, start: str = "") -> Iterator[str]:
-        """Iterate over the keys below a folder, in order."""
-        prefix = f"{folder.key}/" if folder.key else ""
-        start = start or prefix
-        found: Iterable[str] = ()
-        if self.table is not None and _fits(start):
-            found = self.table.keys(prefix=prefix, start=start or None)
-        if self._pending is None:
-            return iter(found)
-        return self._pending.keys(folder._replace(key=prefix), start, found)
-
-    def children(self, folder: Path) -> Iterator[tuple[Path, bool]]:
-        """Yield (path, is_folder) for each child of a folder, without scanning subfolders."""
-        prefix = f"{folder.key}/" if folder.key else ""
-        start, last = "", None
-        while True:
-            for key in self.keys(folder, start):
-                name, below, _ = key[len(prefix):].partition("/")
-                if name and key != last:  # Paths cannot name keys with "//".
-                    yield folder._replace(key=prefix + name), bool(below)
-                last = key
-                if below:
-                    start = f"{prefix}{name}0"  # Skip the subfolder: "0" follows "/" in ASCII.
-                    break
-            else:
-                return
 
 
 class _Reader(AbstractBufferedFile):
@@ -184,7 +115,7 @@ class _Writer(io.BufferedIOBase):
     def __init__(self, fs: MeshFileSystem, path: Path, mode: str, offset: int,
                  autocommit: bool) -> None:
         """`offset` is the size of the file that is appended to. The buffer has a hole there."""
-        self.fs, self.path, self.mode = fs, _name(path), mode
+        self.fs, self.path, self.mode = fs, name_of(path), mode
         self._path, self._offset, self._autocommit = path, offset, autocommit
         self._pending = None if autocommit else fs._pending()
         self._buffer = tempfile.SpooledTemporaryFile(_files.VALUE_BYTES_MAX)
@@ -290,6 +221,7 @@ class _FileTransaction(Transaction):
         """Start the transaction. A nested block becomes part of the outer one."""
         self._depth += 1
         self.fs._intrans, self.fs._transaction = True, self
+        _in_transaction[id(self.fs)] = (os.getpid(), threading.get_ident(), self.fs._real_folder())
 
     def __exit__(self, kind: Any, *args: Any) -> None:
         self.complete(kind is None)
@@ -314,6 +246,7 @@ class _FileTransaction(Transaction):
             self.batch.close()
             self.batch, self._failed = Batch(), False
             self.fs._intrans, self.fs._transaction = False, None
+            _in_transaction.pop(id(self.fs), None)
 
 
 class _Pairs:
@@ -363,6 +296,7 @@ class MeshFileSystem(AbstractFileSystem):
             self._settings["network"] = flag("network", network)
         if not self._read_only and "mode" not in self._settings:
             self._settings.setdefault("client", "auto")
+        self._asynchronous = bool(options.get("asynchronous"))
         self._node: Node | None = None
         self._thread = threading.local()
         self._made: Path | None = None
@@ -379,7 +313,33 @@ class MeshFileSystem(AbstractFileSystem):
     def _pending(self) -> Batch | None:
         return self.transaction.batch if self._intrans else None
 
+    def _warn_beside_transaction(self) -> None:
+        """Warn if a library made this object from a URL, and so bypasses the user's transaction."""
+        for process, thread, folder in list(_in_transaction.values()):
+            # zarr asks for an asynchronous file system, and uses it on its own thread.
+            if (process == os.getpid() and folder == self._real_folder()
+                    and (thread == threading.get_ident() or self._asynchronous)):
+                warn("this change is not part of the open transaction, which belongs to another "
+                     "file system object: use that object, as in files.open(path) or "
+                     "files.get_mapper(path), instead of a URL")
+                return
+
     # Path resolution.
+
+    def _real_folder(self) -> str:
+        return os.path.realpath(os.path.expanduser(self._folder))
+
+    def _has_node(self) -> bool:
+        """Return False if opening the folder would create a node, which only mkdir() may do."""
+        if self._node is not None or self._settings.get("client") not in ("auto", False):
+            return True
+        folder = self._real_folder()
+        try:
+            return not set(os.listdir(folder)).isdisjoint(_options._NODE_FILES)
+        except FileNotFoundError:
+            return not os.path.isdir(os.path.dirname(folder))
+        except OSError:
+            return True  # Opening it reports the cause.
 
     def _opened(self) -> Node:
         if self._node is None or self._node.closed:  # After a fork, the node reports closed.
@@ -387,6 +347,9 @@ class MeshFileSystem(AbstractFileSystem):
         return self._node
 
     def _space(self, name: str) -> Space:
+        if not self._has_node():
+            raise _missing(Path(name, "", ""), "no such space, because there is no node in "
+                           f"{self._folder}: correct the node option, or create both with mkdir()")
         node = self._opened()
         try:
             return node.space(name, create=False)
@@ -415,7 +378,7 @@ class MeshFileSystem(AbstractFileSystem):
                 snapshot.close()
 
     @contextlib.contextmanager
-    def _reading(self, path: Path) -> Iterator[_Folder]:
+    def _reading(self, path: Path) -> Iterator[Folder]:
         """Yield the table of a path. Raises FileNotFoundError if there is none."""
         self._made = None
         with self._consistently() as snapshots:
@@ -433,7 +396,7 @@ class MeshFileSystem(AbstractFileSystem):
                                       or getattr(table, "key_kinds", None)):
                 raise WrongType(f"{path._replace(key='')} is not a table with text keys and cannot "
                                 f"hold files: {table!r}")
-            yield _Folder(table, pending)
+            yield Folder(table, pending)
 
     @contextlib.contextmanager
     def _content(self, path: Path) -> Iterator[Content]:
@@ -444,7 +407,7 @@ class MeshFileSystem(AbstractFileSystem):
                     return
                 if path.key:  # Zarr and fsspec's mappers expect this error for a subfolder too.
                     raise _missing(path)
-        self.info(_name(path))
+        self.info(name_of(path))
         raise IsADirectoryError(EISDIR, "is a folder, not a file", str(path))
 
     # Reading.
@@ -491,11 +454,14 @@ class MeshFileSystem(AbstractFileSystem):
         at = self._path(path)
         found: list[Any]
         if not at.space:
-            found = [_folder(Path(name, "", "")) for name in self._opened().spaces()]
+            spaces = self._opened().spaces() if self._has_node() else []
+            found = [_folder(Path(name, "", "")) for name in spaces]
         elif not at.table:
             pending = self._pending()
             tables = {at._replace(table=name)
                       for name, kind in self._space(at.space).tables().items() if kind == "table"}
+            with self._consistently():  # Tables with typed keys are not folders.
+                tables = {table for table in tables if self.isdir(name_of(table))}
             tables |= {new for new in (pending.tables if pending else ()) if new.space == at.space}
             found = [_folder(table) for table in sorted(tables)]
         else:
@@ -589,7 +555,7 @@ class MeshFileSystem(AbstractFileSystem):
         at = self._path(path)
         if mode == "rb":
             with self._content(at) as content:
-                return _Reader(self, _name(at), content.loaded(), options)
+                return _Reader(self, name_of(at), content.loaded(), options)
         self._check_target(at)
         offset = 0
         if mode == "xb" and self._type(path) not in (None, "directory"):
@@ -615,17 +581,21 @@ class MeshFileSystem(AbstractFileSystem):
                           "slash")
         self._space(path.space)
         _check_table_name(path.table)
-        if not _fits(path.key):
-            raise Limit(f"the path of {path} within its table is over {_KEY_BYTES_MAX} bytes: use "
+        if not key_fits(path.key):
+            raise Limit(f"the path of {path} within its table is over {KEY_BYTES_MAX} bytes: use "
                         "a shorter one")
-        with contextlib.suppress(FileNotFoundError), self._reading(path):
-            pass
+        with contextlib.suppress(FileNotFoundError), self._reading(path) as folder:
+            if folder.table is not None and folder.table.columns_kinds:
+                raise WrongType(f"{path._replace(key='')} has rows with a schema and cannot hold "
+                                "files: write to another table")
 
     def _change(self, changes: _Changes, pending: Batch | None) -> None:
         """Add changes to a transaction's batch, or commit them if there is none."""
         if pending is not None:
             pending.add(changes)
             return
+        if not self._intrans:
+            self._warn_beside_transaction()
         with contextlib.closing(Batch()) as batch:
             batch.add(changes)
             batch.commit(self._space, atomic=False)
@@ -761,7 +731,7 @@ class MeshFileSystem(AbstractFileSystem):
             raise WrongState("an erasure cannot be part of a transaction: erase the file after it")
         if self.isdir(path):
             raise IsADirectoryError(EISDIR, "is a folder: erase each of its files", str(at))
-        if not at.key or not _fits(at.key):
+        if not at.key or not key_fits(at.key):
             raise _missing(at)
         with self._reading(at):
             space = self._space(at.space)

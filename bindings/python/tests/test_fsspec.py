@@ -438,3 +438,45 @@ def test_files_are_written_beside_the_owner(files, run):
             file.write(b"2")
         """, files.storage_options["node"])
     assert everything(files) == {"lab/u/b": b"12", "lab/u/big": bytes(5 * MIB)}
+
+
+def test_tables_of_rows_beside_files(files, space):
+    files.pipe("lab/t/a", b"1")
+    typed = space.table("typed", {"n": int}, key={"id": int})
+    typed[1] = {"n": 2}
+    space.table("rows", {"n": int})
+    assert files.find("lab") == files.glob("lab/**/a") == ["lab/t/a"] and files.du("") == 1
+    with pytest.raises(ms.WrongType, match="cannot hold files"):
+        files.open("lab/rows/a", "wb")
+    files.rm("lab", recursive=True)
+    assert dict(typed) == {1: {"n": 2}} and files.find("lab") == []
+
+
+def test_only_mkdir_creates_a_node(tmp_path):
+    files = fsspec.filesystem("meshsync", node=tmp_path / "typo", network=False)
+    assert files.ls("") == [] and not files.exists("lab/t/a")
+    for mode in ("rb", "wb"):
+        with pytest.raises(FileNotFoundError, match="there is no node in .*typo"):
+            files.open("lab/t/a", mode)
+    assert not (tmp_path / "typo").exists()
+    files.mkdir("lab")
+    with ms.open(tmp_path / "typo", network=False):
+        assert files.ls("", detail=False) == ["lab"]
+
+
+def test_a_write_that_bypasses_the_transaction_warns(files, options):
+    other = fsspec.filesystem("meshsync", **options, skip_instance_cache=True)
+    with files.transaction, pytest.warns(ms.ArgumentWarning, match="not part of the open"):
+        other.pipe("lab/t/a", b"1")
+    other.pipe("lab/t/b", b"2")
+
+
+def test_zarr_in_a_transaction(files, options):
+    zarr = pytest.importorskip("zarr", "3")
+    with pytest.raises(KeyError), files.transaction:
+        zarr.create_array(files.get_mapper("lab/z/a"), shape=(4,), dtype="i4")[:] = 1
+        assert files.find("lab/z/a")
+        raise KeyError
+    assert files.find("lab") == []
+    with files.transaction, pytest.warns(ms.ArgumentWarning, match="get_mapper"):
+        zarr.create_array("meshsync://lab/z/a", shape=(4,), dtype="i4", storage_options=options)

@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Presents the keys of a table as a tree of files and folders."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from . import _files
+from ._errors import WrongType
+from ._files import Batch, Content, Path
+from ._node import Table
+from ._values import from_us
+
+KEY_BYTES_MAX = 478
+
+
+def name_of(path: Path) -> str:
+    return "/".join(filter(None, path))
+
+
+def key_fits(key: str) -> bool:
+    return len(key.encode(errors="replace")) + key.count("\0") <= KEY_BYTES_MAX
+
+
+class Folder:
+    """One table in a snapshot, with the changes of the current transaction applied to it."""
+
+    def __init__(self, table: Table | None, pending: Batch | None) -> None:
+        self.table, self._pending = table, pending
+
+    def _change(self, path: Path) -> _files.Change | None:
+        return None if self._pending is None else self._pending.changes.get(path)
+
+    def content(self, path: Path) -> Content | None:
+        change = self._change(path)
+        if change is not None and change.mode != "a":
+            return None if change.mode == "d" else _files.joined(change.pieces)
+        found = None if self.table is None else _files.stored(self.table, path)
+        if change is None:
+            return found
+        return _files.joined(change.pieces if found is None else (found.loaded(), *change.pieces))
+
+    def file(self, path: Path) -> dict[str, Any] | None:
+        """Return the details of a file, or None if it does not exist."""
+        try:
+            content = self.content(path)
+        except WrongType:
+            return {"name": name_of(path), "size": None, "type": "other"}
+        if content is None:
+            return None
+        change = self._change(path)
+        if change is not None or self.table is None:
+            modified = change and change.at
+        else:
+            siblings = self.table._entry(path.key, False)[1][1]
+            modified = from_us((max(hlc for _, _, hlc in siblings) >> 16) * 1000)
+        return {"name": name_of(path), "size": content.size, "type": "file", "mtime": modified}
+
+    def keys(self, folder: Path, start: str = "") -> Iterator[str]:
+        """Iterate over the keys below a folder, in order."""
+        prefix = f"{folder.key}/" if folder.key else ""
+        start = start or prefix
+        found: Iterable[str] = ()
+        if self.table is not None and key_fits(start):
+            found = self.table.keys(prefix=prefix, start=start or None)
+        if self._pending is None:
+            return iter(found)
+        return self._pending.keys(folder._replace(key=prefix), start, found)
+
+    def children(self, folder: Path) -> Iterator[tuple[Path, bool]]:
+        """Yield (path, is_folder) for each child of a folder, without scanning subfolders."""
+        prefix = f"{folder.key}/" if folder.key else ""
+        start, last = "", None
+        while True:
+            for key in self.keys(folder, start):
+                name, below, _ = key[len(prefix):].partition("/")
+                if name and key != last:  # Paths cannot name keys with "//".
+                    yield folder._replace(key=prefix + name), bool(below)
+                last = key
+                if below:
+                    start = f"{prefix}{name}0"  # Skip the subfolder: "0" follows "/" in ASCII.
+                    break
+            else:
+                return
