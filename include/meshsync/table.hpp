@@ -8,86 +8,16 @@
 #ifndef MESHSYNC_TABLE_HPP
 #define MESHSYNC_TABLE_HPP
 
-#include <cstring>
 #include <string>
 #include <vector>
 
-#include <meshsync/array.hpp>
+#include <meshsync/cell.hpp>
 #include <meshsync/write.hpp>
 
 namespace meshsync
 {
 inline namespace MESHSYNC_CPP
 {
-
-namespace detail
-{
-template <class T> inline constexpr bool is_vector = false;
-template <class T> inline constexpr bool is_vector<std::vector<T>> = true;
-} // namespace detail
-
-/** A named value of a row. Like std::string_view, it does not own its name or its bytes. */
-class cell
-{
-  public:
-    cell(const meshsync_cell &raw) noexcept : raw_(raw) {}
-    /** Makes a cell from a number, a bool, a string, a std::vector of numbers, or nullptr. */
-    template <class T> cell(const char *name, const T &from) noexcept : raw_{}
-    {
-        raw_.name = name;
-        if constexpr (detail::is_vector<T>) {
-            constexpr auto kind = detail::dtype_of<typename T::value_type>();
-            raw_ = meshsync_cell_vector(name, static_cast<meshsync_kind>(kind), from.data(),
-                                        static_cast<std::uint32_t>(from.size()));
-        } else if constexpr (std::is_floating_point_v<T>) {
-            raw_ = meshsync_cell_float(name, static_cast<double>(from));
-        } else if constexpr (detail::is_number<T>) {
-            raw_.type.kind = detail::dtype_of<T>();
-            raw_.integer = static_cast<std::int64_t>(from);
-        } else if constexpr (!std::is_null_pointer_v<T>) {
-            raw_.type.kind = MESHSYNC_KIND_STR;
-            raw_.bytes = detail::bytes(from);
-        }
-    }
-
-    bool missing() const noexcept { return raw_.type.kind == 0 && raw_.type.lists == 0; }
-    const meshsync_cell &raw() const noexcept { return raw_; }
-
-    /**
-     * Converts the cell like value_view::as(), or copies a vector to a std::vector of its element
-     * type. Fails with MESHSYNC_E_NOT_FOUND if the value is missing. Use raw() for other types.
-     */
-    template <class T> result<T> as() const
-    {
-        const std::int32_t kind = raw_.type.lists == 0 ? raw_.type.kind : -1;
-        if (missing()) {
-            return detail::words(MESHSYNC_E_NOT_FOUND, "the value is missing");
-        }
-        if constexpr (detail::is_vector<T>) {
-            if (raw_.type.dims_count > 0 && kind == detail::dtype_of<typename T::value_type>()) {
-                T elements(raw_.bytes.len / sizeof(typename T::value_type));
-                std::memcpy(elements.data(), raw_.bytes.data, raw_.bytes.len);
-                return elements;
-            }
-        } else if (raw_.type.dims_count == 0 && kind > 0 && kind <= MESHSYNC_KIND_JSON) {
-            if (kind == MESHSYNC_KIND_U8 && raw_.integer < 0) {
-                if constexpr (std::is_unsigned_v<T> && sizeof(T) == sizeof raw_.integer) {
-                    return static_cast<T>(raw_.integer);
-                }
-                return detail::words(MESHSYNC_E_LIMIT, "the number does not fit into this type");
-            }
-            const std::int32_t type = kind == MESHSYNC_KIND_BOOL ? MESHSYNC_VALUE_BOOL
-                                      : kind <= MESHSYNC_KIND_U8 ? MESHSYNC_VALUE_INT
-                                      : kind <= MESHSYNC_KIND_F8 ? MESHSYNC_VALUE_FLOAT
-                                                                 : MESHSYNC_VALUE_BYTES;
-            return value_view(meshsync_value{raw_.bytes, raw_.integer, raw_.real, type, 0}).as<T>();
-        }
-        return detail::words(MESHSYNC_E_TYPE, "the value has another type");
-    }
-
-  private:
-    meshsync_cell raw_;
-};
 
 /** A row that was read. It is valid until the next call on its table. */
 class table_row
@@ -187,13 +117,28 @@ class table
     /** Encodes a typed key, or its first columns. See meshsync_table_key_pack(). */
     template <class... Parts> result<std::string> key(const Parts &...parts)
     {
-        const meshsync_cell cells[] = {cell(nullptr, parts).raw()...};
+        const cell made[] = {cell(nullptr, parts)...};
+        meshsync_cell cells[sizeof...(parts)];
+        (void)std::transform(made, made + sizeof...(parts), cells,
+                             [](const cell &one) { return one.raw(); });
         meshsync_bytes packed{};
         detail::words error;
         if (!error.good(meshsync_table_key_pack(raw(), cells, sizeof...(parts), &packed, &error))) {
             return error;
         }
         return std::string(detail::view(packed));
+    }
+    /** Decodes a typed key. See meshsync_table_key_read(). */
+    result<std::vector<cell>> key_cells(std::string_view key)
+    {
+        meshsync_cell cells[MESHSYNC_KEY_COLUMNS_MAX];
+        std::size_t count = 0;
+        detail::words error;
+        if (!error.good(
+                meshsync_table_key_read(raw(), detail::bytes(key), cells, &count, &error))) {
+            return error;
+        }
+        return std::vector<cell>(cells, cells + count);
     }
     /** Writes a row. Like any other failed write, a failure makes the transaction's commit fail. */
     transaction &put(transaction &txn, std::string_view key, const std::vector<cell> &cells,
