@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "home_paths.h"
 #include "streams.h"
 
 /* Returns the file descriptor that a name refers to, or -1 for an ordinary path. "-" refers to
@@ -71,17 +72,17 @@ static int files_refuse_closed(struct cli_context *ctx, int descriptor)
                     names[descriptor]);
 }
 
-/* If *name is a stream, prefixes it with STREAMS_MARK. Otherwise makes the path absolute, because a
- * running node has a different working directory. */
-static int files_rename(struct cli_context *ctx, struct files *files, bool stream,
+/* Sets *name to the path, prefixed with STREAMS_MARK if it is a stream. Any other path is made
+ * absolute, because a running node has a different working directory. */
+static int files_rename(struct cli_context *ctx, struct files *files, bool stream, const char *path,
                         const char **name)
 {
-    char *folder = stream || (*name)[0] == '/' ? NULL : getcwd(NULL, 0);
+    char *folder = stream || path[0] == '/' ? NULL : getcwd(NULL, 0);
     char *renamed = NULL;
-    int len = stream              ? asprintf(&renamed, STREAMS_MARK "%s", *name)
-              : (*name)[0] == '/' ? asprintf(&renamed, "%s", *name)
-              : folder != NULL    ? asprintf(&renamed, "%s/%s", folder, *name)
-                                  : -1;
+    int len = stream           ? asprintf(&renamed, STREAMS_MARK "%s", path)
+              : path[0] == '/' ? asprintf(&renamed, "%s", path)
+              : folder != NULL ? asprintf(&renamed, "%s/%s", folder, path)
+                               : -1;
     const int errno_value = errno;
     free(folder);
     if (len < 0) {
@@ -134,15 +135,17 @@ static int files_refuse_terminal(struct cli_context *ctx, const char *name, int 
 /* Prepares a backup or bundle for reading. */
 static int files_read(struct cli_context *ctx, struct files *files, const char **name)
 {
+    struct home_buffer expanded;
+    const char *path = home_path(*name, &expanded);
     const struct io_process *process = ctx->io.self;
     struct stat about;
-    const bool stream = files_descriptor(*name, STDIN_FILENO) >= 0 ||
-                        (stat(*name, &about) == 0 && !S_ISREG(about.st_mode));
-    int code = stream ? files_open_input(ctx, *name) : CLI_EXIT_DONE;
+    const bool stream = files_descriptor(path, STDIN_FILENO) >= 0 ||
+                        (stat(path, &about) == 0 && !S_ISREG(about.st_mode));
+    int code = stream ? files_open_input(ctx, path) : CLI_EXIT_DONE;
     if (code == CLI_EXIT_DONE && stream) {
-        code = files_refuse_terminal(ctx, *name, process->in_fd);
+        code = files_refuse_terminal(ctx, path, process->in_fd);
     }
-    return code == CLI_EXIT_DONE ? files_rename(ctx, files, stream, name) : code;
+    return code == CLI_EXIT_DONE ? files_rename(ctx, files, stream, path, name) : code;
 }
 
 /* Returns the name of the file from which the command reads text or a value, or NULL. */
@@ -210,17 +213,19 @@ static int files_open_output(struct cli_context *ctx, const char *name, int desc
 /* Prepares a backup or bundle for writing. */
 static int files_write(struct cli_context *ctx, struct files *files, const char **name)
 {
+    struct home_buffer expanded;
+    const char *path = home_path(*name, &expanded);
     struct stat about;
-    const int descriptor = files_descriptor(*name, STDOUT_FILENO);
-    if (strcmp(*name, "-") != 0 && stat(*name, &about) == 0 && S_ISDIR(about.st_mode)) {
-        return files_is_directory(ctx, MESHSYNC_E_EXISTS, *name);
+    const int descriptor = files_descriptor(path, STDOUT_FILENO);
+    if (strcmp(path, "-") != 0 && stat(path, &about) == 0 && S_ISDIR(about.st_mode)) {
+        return files_is_directory(ctx, MESHSYNC_E_EXISTS, path);
     }
-    const bool stream = descriptor >= 0 || (lstat(*name, &about) == 0 && files_may_stream(&about));
+    const bool stream = descriptor >= 0 || (lstat(path, &about) == 0 && files_may_stream(&about));
     int code = files_refuse_closed(ctx, descriptor);
     if (code == CLI_EXIT_DONE && stream) {
-        code = files_open_output(ctx, *name, descriptor);
+        code = files_open_output(ctx, path, descriptor);
     }
-    return code == CLI_EXIT_DONE ? files_rename(ctx, files, stream, name) : code;
+    return code == CLI_EXIT_DONE ? files_rename(ctx, files, stream, path, name) : code;
 }
 
 /* ---- All files of a command ---- */
@@ -257,7 +262,8 @@ int files_open(struct cli_context *ctx, struct files *files)
     }
     int code = cli_prints_result(ctx) ? files_refuse_closed(ctx, STDOUT_FILENO) : CLI_EXIT_DONE;
     if (code == CLI_EXIT_DONE && text != NULL) {
-        code = files_open_input(ctx, text);
+        struct home_buffer expanded;
+        code = files_open_input(ctx, home_path(text, &expanded));
     }
     if (ctx->command->handler == cmd_import && files_descriptor(text, -1) == STDIN_FILENO) {
         memcpy(ctx->args.argv[2], "-", sizeof "-"); /* Rename the stream to "-", so that it gets the

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "home_paths.h"
 #include "init_rollback.h"
 
 /* The command line, with leading global options moved after the command name. */
@@ -58,11 +59,12 @@ static bool main_order(int argc, char **argv, int leading, struct main_words *wo
 
 static const char *main_dir(const struct cli_args *args)
 {
+    static struct home_buffer expanded;
     const char *dir = cli_text(args, CLI_OPT_DIR);
     if (dir == NULL) {
         dir = getenv("MESHNODE_DIR");
     }
-    return dir != NULL && dir[0] != '\0' ? dir : "./meshnode-data";
+    return dir != NULL && dir[0] != '\0' ? home_path(dir, &expanded) : "./meshnode-data";
 }
 
 static bool main_wants_json(int argc, char **argv)

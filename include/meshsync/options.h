@@ -75,7 +75,7 @@ typedef enum meshsync_exchange {
 typedef struct meshsync_options {
     size_t size;                    /**< Set by meshsync_options_init(). Do not change it. */
     const char *path;               /**< Path of the node's folder, in UTF-8. Required; there is no
-                                         default. */
+                                         default. "~" is not expanded. */
     meshsync_log_fn log;            /**< Log callback. The default, NULL, disables it. */
     void *log_user;                 /**< First argument of `log`. Default NULL. */
     meshsync_realloc_fn allocate;   /**< Custom allocator. The default, NULL, uses the C

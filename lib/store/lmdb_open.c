@@ -120,11 +120,14 @@ static meshsync_status open_folder(struct opening *opening)
 {
     const struct msy_store_options *options = opening->options;
     if (!options->read_only && mkdir(options->path, 0700) != 0 && errno != EEXIST) {
-        return errno != ENOENT ? open_fail_errno(opening, errno, "make the folder")
-                               : msy_fail(opening->error, MESHSYNC_E_NOT_FOUND,
-                                          "cannot create %.150s: the folder above it is missing; "
-                                          "create it or mount its disk",
-                                          options->path);
+        return errno != ENOENT
+                   ? open_fail_errno(opening, errno, "make the folder")
+                   : msy_fail(opening->error, MESHSYNC_E_NOT_FOUND,
+                              "cannot create %.150s: the folder above it is missing; "
+                              "%s",
+                              options->path,
+                              options->path[0] == '~' ? "replace ~ with the path of the home folder"
+                                                      : "create it or mount its disk");
     }
     opening->dir_fd = open(options->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (opening->dir_fd < 0) {

@@ -19,6 +19,13 @@ _F = TypeVar("_F", bound=Merge)
 VIEWS = {"last": 1, "all": 2, "max": 3, "min": 4}
 
 
+def _expanded(address: str) -> str:
+    """Expand "~" in the path of a Unix socket."""
+    if isinstance(address, str) and address.startswith("unix:~"):
+        return "unix:" + os.path.expanduser(address.removeprefix("unix:"))
+    return address
+
+
 class NodeBase(_core.Node):
     """Base class of Node, for the modules that cannot import _node.py without a cycle."""
 
@@ -114,7 +121,7 @@ class NodeBase(_core.Node):
             self._lan_enabled = True
         known = {peer["address"] for peer in self.peers()} if len(peers) > 1 else set()
         with contextlib.ExitStack() as undo:
-            for address in dict.fromkeys(peers):
+            for address in dict.fromkeys(map(_expanded, peers)):
                 self._peer(address)
                 if address not in known:
                     undo.callback(self.remove_peer, address)
@@ -144,19 +151,20 @@ class NodeBase(_core.Node):
         """Listen on a "host:port" address, and return it with the port actually bound."""
         if self._inner is not None:
             return self._inner.listen(address)
+        address = _expanded(address)
         if address not in self._addresses:
             self._addresses[address] = self._listen(address)
         return self._addresses[address]
 
     def add_peer(self, address: str) -> None:
         """Connect to a peer at "host:port", and reconnect whenever the connection ends."""
-        self._peer(address)
+        self._peer(_expanded(address))
         if not self._network:
             warn("add_peer() has no effect while the network is off: call node.start()")
 
     def remove_peer(self, address: str) -> None:
         """Stop dialing a peer."""
-        self._peer(address, False)
+        self._peer(_expanded(address), False)
 
     def peers(self) -> list[dict[str, Any]]:
         """Return the status of each peer as a dict.

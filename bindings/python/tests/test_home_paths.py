@@ -57,3 +57,14 @@ def test_mlflow(home):
         node.space("lab").table("t", {"n": int})["a"] = {"n": 1}
         frozen = node.space("lab").snapshot().freeze("t", home)
     assert source("~/" + os.path.basename(frozen.path), "t", frozen.digest, "").load().rows == 1
+
+
+def test_unix_sockets(home):
+    with ms.open("~/node", listen="unix:~/a", peers="unix:~/b") as node:
+        assert node.addresses == [node.listen("unix:~/a")] == [f"unix:{home}/a"]
+        node.add_peer("unix:~/c")
+        node.add_peer(f"unix:{home}/d")
+        for address in (f"unix:{home}/b", f"unix:{home}/c", "unix:~/d"):
+            node.remove_peer(address)
+        with pytest.raises(ms.NotFound):
+            node.remove_peer("unix:~/d")

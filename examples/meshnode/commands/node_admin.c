@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "home_paths.h"
 #include "init_rollback.h"
 #include "lookup.h"
 #include "print.h"
@@ -94,7 +95,8 @@ int cmd_peer_add(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status = meshsync_peer_add(ctx->node, argv[0], &error);
+    struct home_buffer expanded;
+    meshsync_status status = meshsync_peer_add(ctx->node, home_address(argv[0], &expanded), &error);
     return status == MESHSYNC_OK ? print_result(ctx, "added", argv[0], "dialing")
                                  : cli_error(ctx, status, &error);
 }
@@ -103,7 +105,9 @@ int cmd_peer_remove(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status = meshsync_peer_remove(ctx->node, argv[0], &error);
+    struct home_buffer expanded;
+    meshsync_status status =
+        meshsync_peer_remove(ctx->node, home_address(argv[0], &expanded), &error);
     if (status == MESHSYNC_E_NOT_FOUND) {
         return cli_fail(ctx, status,
                         "'%s' is not a configured peer; 'meshnode peers' lists the addresses",

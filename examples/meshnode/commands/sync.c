@@ -7,6 +7,7 @@
 #include "alarms.h"
 #include "commands.h"
 #include "commit.h"
+#include "home_paths.h"
 #include "values/values.h"
 
 enum { SYNC_MS_DEFAULT = 30000 };
@@ -60,7 +61,8 @@ static int sync_start(struct cli_context *ctx)
     for (int i = 0;
          status == MESHSYNC_OK && (address = cli_text_at(&ctx->args, CLI_OPT_PEER, i)) != NULL;
          i++) {
-        status = meshsync_peer_add(ctx->node, address, &error);
+        struct home_buffer expanded;
+        status = meshsync_peer_add(ctx->node, home_address(address, &expanded), &error);
     }
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }

@@ -21,6 +21,7 @@
 #include "daemon/systemd_notify.h"
 #include "durations.h"
 #include "escape.h"
+#include "home_paths.h"
 #include "init_rollback.h"
 #include "values/values.h"
 
@@ -323,10 +324,12 @@ static int run_lan(struct cli_context *ctx, struct run_log *log)
 static int run_connect(struct cli_context *ctx, struct run_log *log)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
+    struct home_buffer expanded;
     const char *address = NULL;
     for (int i = 0; (address = cli_text_at(&ctx->args, CLI_OPT_LISTEN, i)) != NULL; i++) {
         char bound[MESHSYNC_ADDRESS_BYTES_MAX] = "";
-        meshsync_status status = meshsync_node_listen(ctx->node, address, bound, &error);
+        meshsync_status status =
+            meshsync_node_listen(ctx->node, home_address(address, &expanded), bound, &error);
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
@@ -338,7 +341,8 @@ static int run_connect(struct cli_context *ctx, struct run_log *log)
     }
     for (int i = 0; (address = cli_text_at(&ctx->args, CLI_OPT_PEER, i)) != NULL; i++) {
         run_log_info(log, "dialing %s", address);
-        meshsync_status status = meshsync_peer_add(ctx->node, address, &error);
+        meshsync_status status =
+            meshsync_peer_add(ctx->node, home_address(address, &expanded), &error);
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }

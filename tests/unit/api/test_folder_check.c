@@ -356,6 +356,9 @@ static void test_no_folder_above(void **state)
     meshsync_options options = api_options(path);
     assert_int_equal(meshsync_node_open(&options, &node, &error), MESHSYNC_E_NOT_FOUND);
     assert_non_null(strstr(error.message, "the folder above it is missing"));
+    const meshsync_options home = api_options("~/node");
+    assert_int_equal(meshsync_node_open(&home, &node, &error), MESHSYNC_E_NOT_FOUND);
+    assert_non_null(strstr(error.message, "replace ~ with"));
     api_join(path, folder, "link");
     assert_int_equal(symlink("missing", path), 0); /* As to a folder on a disk. */
     assert_int_equal(meshsync_node_open(&options, &node, &error), MESHSYNC_E_NOT_FOUND);
