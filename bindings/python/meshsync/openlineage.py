@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import uuid
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any
@@ -46,7 +47,8 @@ def facets(of: Frozen | Table) -> dict[str, Any]:
 def _datasets(name: str, given: Iterable[Frozen | Table], space: Space) -> list[dict[str, Any]]:
     """Return the arguments with which to construct the dataset of each table."""
     if isinstance(given, (str, Frozen, Table)):
-        raise TypeError(f"{name} must be a list of tables: pass [{given!r}]")
+        example = f"space.table({given!r})" if isinstance(given, str) else repr(given)
+        raise TypeError(f"{name} must be a list of tables: pass [{example}]")
     found = []
     for one in given:
         if isinstance(one, Frozen):
@@ -85,6 +87,11 @@ def emit(space: Space, job: str, inputs: Iterable[Frozen | Table] = (),
     if run is not None and not text("run", run):
         warn('run="" is treated as None, a new run')
     run = run or str(generate_new_uuid())
+    try:
+        uuid.UUID(run)
+    except ValueError:
+        raise Invalid(f"run={run!r} is not a UUID, which OpenLineage requires: pass the result of "
+                      "the run's first emit()") from None
     event = RunEvent(
         eventTime=datetime.now(UTC).isoformat(), producer=PRODUCER, eventType=RunState[state],
         run=Run(runId=run), job=Job(namespace=f"meshsync://{space.name}", name=job),

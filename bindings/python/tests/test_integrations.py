@@ -178,6 +178,10 @@ def test_events_of_openlineage_have_digests(frozen, space, tmp_path):
     run = openlineage.emit(space, "train", [frozen], state="START", client=client)
     scores["a"] = 0.5
     openlineage.emit(space, "train", [space.table("rows")], [scores], run=run, client=client)
+    with pytest.raises(ValueError, match="'run-1' is not a UUID"):
+        openlineage.emit(space, "train", run="run-1", client=client)
+    with pytest.raises(TypeError, match=r"pass \[space.table\('rows'\)\]"):
+        openlineage.emit(space, "train", "rows", client=client)
     first, last = map(json.loads, log.read_text().splitlines())
     assert (first["eventType"], last["eventType"]) == ("START", "COMPLETE")
     assert first["run"]["runId"] == last["run"]["runId"] == run

@@ -2,6 +2,8 @@
 """Summaries and messages show no control character that another device wrote."""
 
 import re
+import os
+import signal
 import subprocess
 import sys
 
@@ -63,3 +65,12 @@ def test_summaries_and_messages(joined):
                              capture_output=True).stdout.decode()
     assert "\nFORGED" not in summary
     assert_safe(summary.replace("\n", ""))
+
+
+def test_the_summary_ends_quietly_in_a_closed_pipe():
+    reader, writer = os.pipe()
+    os.close(reader)
+    with open(writer, "wb") as closed:
+        done = subprocess.run([sys.executable, "-m", "meshsync"], stdout=closed, timeout=60,
+                              stderr=subprocess.PIPE)
+    assert (done.returncode, done.stderr) == (-signal.SIGPIPE, b"")
