@@ -162,17 +162,6 @@ static meshsync_status commit_check(struct msy_commit *at, const struct msy_requ
 
 /* ---- Building the change ---- */
 
-/* Raises the version of the change being built to the version that a control record needs. */
-static void commit_raise_version(struct msy_change_header *header, const struct msy_intent *intent)
-{
-    meshsync_bytes array;
-    uint32_t version = msy_control_needs_v2(intent->path, intent->payload) ? 2 : 0;
-    if (msy_control_is(intent->path, "upgrade") && msy_control_array(intent->payload, &array)) {
-        version = msy_control_upgrade_version(array);
-    }
-    header->version = version > header->version ? version : header->version;
-}
-
 static meshsync_status commit_apply_request(struct msy_commit *at,
                                             const struct msy_request *request)
 {
@@ -185,8 +174,9 @@ static meshsync_status commit_apply_request(struct msy_commit *at,
             status = msy_commit_intent(at, &intent);
         }
         if (intent.collection.len == 0 &&
-            (at->space->row.version >= 2 || msy_control_is(intent.path, "upgrade"))) {
-            commit_raise_version(&at->replica->header, &intent);
+            (at->space->row.version == 2 || msy_control_is(intent.path, "upgrade"))) {
+            bool second = msy_control_needs_v2(intent.path, intent.payload);
+            at->replica->header.version = second ? 2 : at->replica->header.version;
             msy_track_control(at->space, intent.path);
         }
         at->space->control_dirty = at->space->control_dirty || intent.collection.len == 0;
