@@ -26,6 +26,7 @@ void msy_request_reset(struct msy_request *request)
     request->intents_count = 0;
     request->explicit_txn = false;
     request->mass = false;
+    request->bulk = false;
     request->dry_run = false;
     request->removals = (meshsync_bytes){NULL, 0};
     request->meta = (meshsync_bytes){NULL, 0};
@@ -61,26 +62,44 @@ meshsync_status msy_request_add(struct msy_request *request, const struct msy_in
     return MESHSYNC_OK;
 }
 
+static inline bool request_read_part(struct msy_cursor *cursor, meshsync_bytes *part)
+{
+    uint64_t len = 0;
+    if (cursor->at != cursor->end && *cursor->at < 0x80) {
+        len = *cursor->at++;
+    } else { /* The copy lets the caller's cursor stay in registers. */
+        struct msy_cursor copy = *cursor;
+        uint64_t long_len = 0;
+        if (!msy_cursor_varint_long(&copy, &long_len)) {
+            return false;
+        }
+        cursor->at = copy.at;
+        len = long_len;
+    }
+    if (len > (uint64_t)(cursor->end - cursor->at)) {
+        return false;
+    }
+    *part = (meshsync_bytes){cursor->at, (size_t)len};
+    cursor->at += len;
+    return true;
+}
+
 bool msy_request_next(const struct msy_request *request, size_t *at, struct msy_intent *intent)
 {
-    struct msy_cursor cursor;
     if (*at + INTENT_HEAD_BYTES > request->bytes.len) {
         return false;
     }
     const uint8_t *start = request->bytes.data + *at;
-    meshsync_bytes *parts[] = {&intent->collection, &intent->path, &intent->payload,
-                               &intent->context};
+    struct msy_cursor cursor = {start + INTENT_HEAD_BYTES, request->bytes.data + request->bytes.len,
+                                false};
     intent->type = (enum msy_intent_type)start[0];
     intent->condition = (enum meshsync_condition_kind)(start[1] & ~INTENT_EXACT);
     intent->exact = (start[1] & INTENT_EXACT) != 0;
-    msy_cursor_init(&cursor, (meshsync_bytes){start + INTENT_HEAD_BYTES,
-                                              request->bytes.len - *at - INTENT_HEAD_BYTES});
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
-        uint64_t len = 0;
-        if (!msy_cursor_varint(&cursor, &len) ||
-            !msy_cursor_bytes(&cursor, (size_t)len, parts[i])) {
-            return false;
-        }
+    if (!request_read_part(&cursor, &intent->collection) ||
+        !request_read_part(&cursor, &intent->path) ||
+        !request_read_part(&cursor, &intent->payload) ||
+        !request_read_part(&cursor, &intent->context)) {
+        return false;
     }
     *at = (size_t)(cursor.at - request->bytes.data);
     return true;

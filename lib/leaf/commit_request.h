@@ -65,6 +65,7 @@ struct msy_request {
                                 transactions. */
     bool mass;               /* True if the caller intends a mass deletion, so that the deletion
                                 guard allows it. */
+    bool bulk;               /* True if the request writes many adjacent keys in order. */
     bool dry_run;            /* True if the deletion guard should check the removals without
                                 recording them. */
     meshsync_bytes removals; /* Array of struct msy_removal for the guard; owned by the caller. */

@@ -473,6 +473,9 @@ meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_s
     for (uint32_t i = 0; i < count; i++) {
         ops += events[i].request->intents_count;
         bytes += events[i].request->bytes.len;
+        if (events[i].request->bulk) {
+            msy_store_expect_many(replica->txn);
+        }
     }
     msy_supersede_begin(&at, ops, bytes);
     status = msy_permit_begin(&at);
