@@ -21,9 +21,6 @@ _NEED_OWNER = (*_NEED_NETWORK, "clock_ahead_ms_max", "create", "remember", "stor
 # A client's default for busy_wait_ms, which is long enough for a restart or a takeover.
 _OWNER_WAIT_MS = 10_000
 _ONLY_FOR_OPENING = ("busy_wait_ms", "create", "mode")
-# These options affect no data, limit or guarantee. If the node is already open with another value,
-# open() only warns.
-_TUNING = ("compression", "keepalive_ms", "log_level", "readers_max", "retry_ms_max")
 # The names that an enumerated option accepts in addition to its numbers.
 _NAMED_VALUES = {"exchange": {"all": 0, "own": 1, "none": 2},
                  "log_level": {"error": 1, "warning": 2, "info": 3, "debug": 4},
@@ -102,7 +99,8 @@ def check_open_node(texts: Mapping[str, str], have: Mapping[str, str], path: str
                     network: bool) -> None:
     """Check options against an open node, whose options cannot change.
 
-    A different value raises WrongState if it would affect behavior, and causes a warning otherwise.
+    A different value raises WrongState. An option that has no effect in the node's mode causes a
+    warning, as it does for a new node.
     """
     idle = _NEED_WRITER if read_only else () if network else _NEED_NETWORK
     for name in _differing(texts, have):
@@ -111,7 +109,7 @@ def check_open_node(texts: Mapping[str, str], have: Mapping[str, str], path: str
             continue
         message = (f"{name}={texts[name]} cannot be applied: this process already has {path} open "
                    "with another value. Close that node first")
-        if waits or (name not in _TUNING and name not in idle):
+        if waits or name not in idle:
             raise WrongState(message)
         _arguments.warn(message)
 

@@ -86,13 +86,13 @@ def test_reopening_applies_or_refuses(tmp_path, node):
         assert ms.open(online.path, network=True, store_bytes_max=2**30, create=0, remember=True,
                        listen=LOOPBACK) is online and len(online.addresses) == 1
         for arguments in ({"network": False}, {"store_bytes_max": "2GiB"}, {"remember": False},
-                          {"send_day_bytes": "1MiB"}, {"snapshot_ms_max": 5}):
+                          {"send_day_bytes": "1MiB"}, {"snapshot_ms_max": 5},
+                          {"keepalive_ms": 500}, {"log_level": "debug"}, {"compression": 2},
+                          {"readers_max": 77}, {"retry_ms_max": 5000}):
             with pytest.raises(ms.WrongState, match=f"{next(iter(arguments))}=.*Close that node"):
                 ms.open(online.path, **arguments)
         with pytest.raises(ms.NotFound, match="nonsense"):
             ms.open(online.path, nonsense=1)
-        with warns("keepalive_ms=500 cannot be applied"):
-            assert ms.open(online.path, keepalive_ms=500) is online
         with pytest.raises(ms.Invalid, match="nonsense"):
             ms.open(online.path, peers=["127.0.0.1:1", "nonsense"])
     for arguments in ({"network": True}, {"peers": "127.0.0.1:1"}, {"listen": LOOPBACK}):
