@@ -99,7 +99,7 @@ static meshsync_status dispatch_attach(struct cli_context *ctx, meshsync_error *
     options.path = ctx->dir;
     options.mode = MESHSYNC_MODE_CLIENT;
     options.snapshot_ms_max = DISPATCH_SNAPSHOT_MS_MAX;
-    meshsync_status status = dispatch_has_file(ctx, "commit.sock")
+    meshsync_status status = dispatch_has_file(ctx, "commit.address")
                                  ? meshsync_node_open(&options, &ctx->node, error)
                                  : MESHSYNC_E_NOT_FOUND;
     if (status == MESHSYNC_OK) {

@@ -75,8 +75,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_start(meshsync_nod
  * Let other processes write to this node's folder, until the node is closed. They open it with
  * MESHSYNC_MODE_CLIENT, and must run as the same user or as root. Calling this again does nothing.
  *
- * The node serves the socket commit.sock in its folder. On a full disk, the call succeeds and the
- * socket is created once there is space. Sharing costs nothing while no client is attached.
+ * The node serves a socket, which the file commit.address in its folder names. Clients need write
+ * access to that file, and the owner's network namespace. If the disk is too full for the file, the
+ * call succeeds and creates it later. Sharing costs nothing while no client is attached.
  *
  * A client has the owner's identity and reads its own writes. These calls need the owner, and
  * return MESHSYNC_E_READ_ONLY in a client: listening, LAN discovery, port mapping, compaction, and

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <poll.h>
 
+#include "base/close_on_fork.h"
 #include "base/interrupt.h"
 
 /* Maximum time to wait for the owner to answer a query, and for it to answer a commit. An owner
@@ -86,9 +87,9 @@ static meshsync_status client_unreachable(const meshsync_node *node, meshsync_st
     return msy_fail(error, MESHSYNC_E_UNREACHABLE, "%s owns %.100s but %s", owner,
                     node->options.path,
                     why == MESHSYNC_E_TIMEOUT ? "does not answer: resume or end that process"
-                    : why == MESHSYNC_E_LIMIT
-                        ? "has too many connections: close other clients"
-                        : "does not share it: wait for that process to end, or let it share");
+                    : why == MESHSYNC_E_LIMIT ? "has too many connections: close other clients"
+                                              : "does not share it in this network namespace: wait "
+                                                "for that process to end, or let it share");
 }
 
 static meshsync_status client_status(const struct msy_share_message *reply, meshsync_error *error)
@@ -110,7 +111,14 @@ static meshsync_status client_connect(struct client_link *own, meshsync_error *e
         .a = MSY_SHARE_VERSION,
         .data = msy_bytes(node->client->store, sizeof node->client->store)};
     struct msy_share_message reply;
-    own->link.fd = msy_share_socket(node->folder_fd, false);
+    int proof_fd = -1;
+    own->link.fd = msy_share_connect(node->folder_fd, &proof_fd);
+    if (own->link.fd < 0 && errno == EROFS) {
+        return msy_fail(
+            error, MESHSYNC_E_PERMISSION,
+            "%.120s is mounted read-only: open the node read-only, or use a writable mount",
+            node->options.path);
+    }
     if (own->link.fd < 0) {
         return errno == EMFILE || errno == ENFILE
                    ? msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "connecting to the owner")
@@ -121,7 +129,8 @@ static meshsync_status client_connect(struct client_link *own, meshsync_error *e
                                         error);
     }
     own->deadline_ms = msy_clock_mono_ms() + MSY_CLIENT_QUERY_MS_MAX;
-    meshsync_status status = msy_share_send(&own->link, &hello, -1);
+    meshsync_status status = msy_share_send(&own->link, &hello, proof_fd);
+    msy_inherit_close(proof_fd);
     if (status == MESHSYNC_OK || status == MESHSYNC_E_UNREACHABLE) {
         status = msy_share_receive(&own->link, &reply); /* A refusal may precede the request. */
     }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The client's side of commit.sock. A client reads the store itself, and sends everything else to
- * the folder's owner. Its writer forwards each batch instead of running the state machine. */
+/* The client's side of the commit socket. A client reads the store itself, and sends everything
+ * else to the folder's owner. Its writer forwards each batch instead of running the state machine.
+ * */
 #ifndef MSY_NODE_SHARE_CLIENT_H
 #define MSY_NODE_SHARE_CLIENT_H
 

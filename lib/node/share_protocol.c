@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encodes, decodes, sends and receives the messages of commit.sock. */
+/* Encodes, decodes, sends and receives the messages of the commit socket. */
 #include "node/share_protocol.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <stdio.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
@@ -19,8 +17,7 @@ enum {
     /* Memory for a message is reserved in steps of this size, as its bytes arrive. A connection
      * keeps a buffer up to this size for the next message. */
     SHARE_STEP_BYTES = 256 << 10,
-    SHARE_FIRST_BYTES = 4096,
-    SHARE_BACKLOG = 256
+    SHARE_FIRST_BYTES = 4096
 };
 
 enum { SHARE_EXPLICIT = 1, SHARE_MASS = 2, SHARE_DRY_RUN = 4, SHARE_FLAGS = 7 };
@@ -49,40 +46,7 @@ meshsync_status msy_share_store_id(meshsync_node *node, int folder_fd,
     return status;
 }
 
-/* ---- The socket ---- */
-
-static bool share_attach(int fd, int folder_fd, bool listening)
-{
-    /* The folder's path may exceed the 107 bytes of a socket address, but this path never does. */
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    (void)snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/%s", folder_fd,
-                   MSY_SHARE_SOCKET_NAME);
-    const struct sockaddr *plain = (const struct sockaddr *)&address;
-    if (!listening) {
-        return connect(fd, plain, sizeof address) == 0;
-    }
-    /* The caller holds the writer lock, so an existing socket is stale. */
-    if (unlinkat(folder_fd, MSY_SHARE_SOCKET_NAME, 0) != 0 && errno != ENOENT) {
-        return false;
-    }
-    /* No client can connect before listen(), so the mode can be set after bind(). */
-    return bind(fd, plain, sizeof address) == 0 &&
-           fchmodat(folder_fd, MSY_SHARE_SOCKET_NAME, 0600, 0) == 0 &&
-           listen(fd, SHARE_BACKLOG) == 0;
-}
-
-int msy_share_socket(int folder_fd, bool listening)
-{
-    const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    msy_inherit_register(fd);
-    if (fd >= 0 && !share_attach(fd, folder_fd, listening)) {
-        const int errno_value = errno;
-        msy_inherit_close(fd);
-        errno = errno_value;
-        return -1;
-    }
-    return fd;
-}
+/* ---- Connections ---- */
 
 void msy_share_link_init(struct msy_share_link *link, struct msy_alloc *alloc,
                          meshsync_status (*wait)(struct msy_share_link *link, short events))

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The messages that a client process and the owner of a folder exchange over commit.sock, and the
- * socket I/O that both sides use (docs/internals/sharing.md). */
+/* The messages that a client process and the owner of a folder exchange over the commit socket, and
+ * the socket I/O that both sides use (docs/internals/sharing.md). */
 #ifndef MSY_NODE_SHARE_PROTOCOL_H
 #define MSY_NODE_SHARE_PROTOCOL_H
 
+#include "node/share_socket.h"
 #include "node/work_item.h"
 
-#define MSY_SHARE_SOCKET_NAME "commit.sock"
 /* Maximum size of a message. The largest is one full transaction, or one change of a bundle. */
 #define MSY_SHARE_MESSAGE_BYTES_MAX (32u << 20)
 /* The protocol version (1) and the release. Some replies are C structs, which a minor release may
@@ -73,9 +73,6 @@ meshsync_status msy_share_send(struct msy_share_link *link, const struct msy_sha
 /* Receives a message, which is valid until the next call. Returns E_UNREACHABLE at the end of the
  * connection, and E_PROTOCOL for a malformed message. */
 meshsync_status msy_share_receive(struct msy_share_link *link, struct msy_share_message *message);
-/* Opens a socket that listens on, or is connected to, commit.sock in the folder. Close it with
- * msy_inherit_close(). Returns -1 and sets errno on failure. */
-int msy_share_socket(int folder_fd, bool listening);
 
 /* The data of a BATCH request is a sequence of events, and that of its reply has one answer for
  * each event. */

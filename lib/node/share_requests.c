@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Has one handler for each operation of commit.sock. Every argument is foreign input, which the
- * handler checks before it calls the function that an application of the owner would reach. */
+/* Has one handler for each operation of the commit socket. Every argument is foreign input, which
+ * the handler checks before it calls the function that an application of the owner would reach. */
 #include "node/share_requests.h"
 
 #include <sys/stat.h>
@@ -59,6 +59,10 @@ static meshsync_status call_hello(struct call *call)
         return msy_fail(&call->error, MESHSYNC_E_STATE,
                         "the store was replaced after this process opened it: close the node and "
                         "open it again");
+    }
+    if (!msy_share_proves_access(call->session->folder_fd, call->session->link.passed_fd)) {
+        return msy_fail(&call->error, MESHSYNC_E_PERMISSION,
+                        "a client needs write access to the folder: open the node read-only");
     }
     call->session->greeted = true;
     return MESHSYNC_OK;
@@ -415,7 +419,7 @@ meshsync_status msy_share_execute(struct msy_share_session *session,
 void msy_share_session_init(struct msy_share_session *session, meshsync_node *node,
                             const uint8_t *store)
 {
-    *session = (struct msy_share_session){.node = node, .store = store};
+    *session = (struct msy_share_session){.node = node, .store = store, .folder_fd = -1};
     msy_share_link_init(&session->link, &node->alloc, NULL);
 }
 

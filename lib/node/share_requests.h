@@ -11,10 +11,11 @@ struct msy_share_session {
     meshsync_node *node;
     const uint8_t *store;        /* The id from msy_share_store_id(). Borrowed. */
     struct msy_mailbox *mailbox; /* Owned. NULL until the client asks for notifications. */
+    int folder_fd;               /* The node's folder. Borrowed. */
     bool greeted;                /* True once the handshake has succeeded. */
 };
 
-/* The caller must then set the link's socket and wait function. */
+/* The caller must then set the folder, and the link's socket and wait function. */
 void msy_share_session_init(struct msy_share_session *session, meshsync_node *node,
                             const uint8_t *store);
 void msy_share_session_fini(struct msy_share_session *session);

@@ -31,7 +31,7 @@ struct share_connection {
 struct msy_share {
     meshsync_node *node;
     int folder_fd;
-    int listen_fd; /* -1 while the disk is too full for the socket. */
+    int listen_fd; /* -1 while the disk is too full for the address file. */
     int wake_fd;   /* An eventfd that wakes the accepting thread. */
     int stop_fd;   /* An eventfd that stays readable once the threads must end. */
     atomic_bool stopping;
@@ -120,6 +120,7 @@ static meshsync_status share_add(struct msy_share *share, int fd)
     }
     connection->share = share;
     msy_share_session_init(&connection->session, share->node, share->store);
+    connection->session.folder_fd = share->folder_fd;
     connection->session.link.wait = share_wait;
     connection->session.link.fd = fd;
     const meshsync_status status = msy_thread_start(&connection->thread, "meshsync-serve", false,
@@ -185,12 +186,12 @@ static void *share_main(void *user)
         (void)eventfd_read(share->wake_fd, &count);
         share_reap(share, false);
         if (share->listen_fd < 0) {
-            share->listen_fd = msy_share_socket(share->folder_fd, true);
+            share->listen_fd = msy_share_listen(share->folder_fd, &share->node->entropy);
         }
         accepting = share->listen_fd >= 0 && share_accept(share);
     }
     if (share->listen_fd >= 0) {
-        (void)unlinkat(share->folder_fd, MSY_SHARE_SOCKET_NAME, 0); /* A stale one is harmless. */
+        (void)unlinkat(share->folder_fd, MSY_SHARE_ADDRESS_FILE, 0); /* A stale one is harmless. */
         (void)shutdown(share->listen_fd, SHUT_RDWR);
         msy_inherit_close(share->listen_fd);
         share->listen_fd = -1;
@@ -204,7 +205,7 @@ static void *share_main(void *user)
 static void share_free(struct msy_share *share)
 {
     if (share->listen_fd >= 0) {
-        (void)unlinkat(share->folder_fd, MSY_SHARE_SOCKET_NAME, 0);
+        (void)unlinkat(share->folder_fd, MSY_SHARE_ADDRESS_FILE, 0);
     }
     msy_inherit_close(share->listen_fd);
     msy_inherit_close(share->stop_fd);
@@ -236,10 +237,10 @@ static meshsync_status share_open(struct msy_share *share, meshsync_error *error
     if (status != MESHSYNC_OK) {
         return status;
     }
-    share->listen_fd = msy_share_socket(share->folder_fd, true);
+    share->listen_fd = msy_share_listen(share->folder_fd, &share->node->entropy);
     if (share->listen_fd < 0 && errno != ENOSPC && errno != EDQUOT) {
         return msy_fail_errno(error, MESHSYNC_E_IO, errno, "cannot create %.160s/%s", folder,
-                              MSY_SHARE_SOCKET_NAME);
+                              MSY_SHARE_ADDRESS_FILE);
     }
     if (share->listen_fd < 0) {
         msy_log_write(&node->log, MSY_LOG_WARN, "share",

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The owner's side of commit.sock. One thread accepts connections. Each connection has a thread
- * that executes its requests as an application thread would, so no client can delay another. */
+/* The owner's side of the commit socket. One thread accepts connections. Each connection has a
+ * thread that executes its requests as an application thread would, so no client can delay another.
+ * */
 #ifndef MSY_NODE_SHARE_SERVER_H
 #define MSY_NODE_SHARE_SERVER_H
 

@@ -59,7 +59,7 @@ def test(checks):
         subprocess.run(["mount", "--bind", node.folder, view], check=True)
         subprocess.run(["mount", "-o", "remount,ro,bind", view], check=True)
         # A reader that could ask the node would: here it has to open the store.
-        sockets = [os.path.join(view, name) for name in ("control.sock", "commit.sock")]
+        sockets = [os.path.join(view, "control.sock")]
         hide(sockets)
         try:
             for generation in range(ROUNDS):

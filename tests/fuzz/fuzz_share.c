@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fuzzes the owner's side of commit.sock, over a socket pair. If the first byte is even, the rest
+ * Fuzzes the owner's side of sharing, over a socket pair. If the first byte is even, the rest
  * is a stream of messages. Otherwise it describes one commit, which is encoded correctly so that
  * its validation is reached. No request may fail a batch of the writer or damage the space. The
  * node is never started, so no request can make it contact an address.

@@ -224,7 +224,7 @@ def test_the_commands_of_feast(tmp_path, monkeypatch, daemon):
         if daemon:
             ms.open(tmp_path / "node", network=False).close()
             owner = start(shutil.which("meshnode"), "-d", "node", "run", "--listen", "127.0.0.1:0")
-            until((tmp_path / "node" / "commit.sock").exists, owner)
+            until((tmp_path / "node" / "commit.address").exists, owner)
         assert start(*FEAST, "apply").wait(300) == 0
         server = start(*FEAST, "serve", "--workers", "2", "--port", str(port))
         until(lambda: (tmp_path / "log").read_text().count("startup complete") >= 2, server)

@@ -83,7 +83,7 @@ def cli(folder, *words):
 @needs_meshnode
 def test_a_script_works_beside_meshnode_run(start, folder, tmp_path):
     owner = start(MESHNODE, "-d", folder, "run", "--listen", "127.0.0.1:0")
-    assert stat.S_IMODE((folder / "commit.sock").stat().st_mode) == 0o600
+    assert stat.S_IMODE((folder / "commit.address").stat().st_mode) == 0o600
     with pytest.raises(ms.Locked, match='client=True or client="auto"'):
         ms.open(folder)
     with ms.open(folder, client=True) as node, ms.open(tmp_path / "b") as other:
@@ -263,7 +263,7 @@ def test_settings_are_applied_or_refused(folder):
             for options in ({"network": False}, {"busy_wait_ms": 1}):
                 with pytest.raises(ms.WrongState, match="cannot be applied"):
                     ms.open(folder, client=True, **options)
-    assert not (folder / "commit.sock").exists()
+    assert not (folder / "commit.address").exists()
 
 
 def test_paths_expand_the_home_folder(tmp_path, monkeypatch):

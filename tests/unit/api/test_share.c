@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
+#include "node/common.h"
 #include "node/share_protocol.h"
 
 enum { CLIENTS = 4, INCREMENTS = 25, ASYNC_COMMITS = 200, CONNECTIONS_MAX = 256 };
@@ -279,10 +280,20 @@ static meshsync_status link_wait(struct msy_share_link *link, short events)
     return poll(&polled, 1, API_WAIT_MS) > 0 ? MESHSYNC_OK : MESHSYNC_E_TIMEOUT;
 }
 
+static void fill_zeros(void *user, void *out, size_t len)
+{
+    (void)user;
+    memset(out, 0, len);
+}
+
 static int folder_socket(const char *folder, bool listening)
 {
     const int folder_fd = open(folder, O_PATH | O_CLOEXEC);
-    const int fd = msy_share_socket(folder_fd, listening);
+    const struct msy_entropy entropy = {.fill = fill_zeros};
+    int proof_fd = -1;
+    const int fd =
+        listening ? msy_share_listen(folder_fd, &entropy) : msy_share_connect(folder_fd, &proof_fd);
+    msy_inherit_close(proof_fd);
     assert_int_equal(close(folder_fd), 0);
     return fd;
 }
@@ -340,6 +351,32 @@ static void test_another_release_is_refused(void **state)
     msy_share_link_close(&link);
 }
 
+static void test_the_owner_requires_write_access_to_the_folder(void **state)
+{
+    struct pair *pair = *state;
+    meshsync_status status = MESHSYNC_OK;
+    meshsync_node *owner = msy_handle_get(pair->owner, MSY_HANDLE_NODE, &status, NULL);
+    const int folder_fd = open(pair->folder, O_PATH | O_CLOEXEC);
+    const int proofs[] = {-1, openat(folder_fd, MSY_SHARE_ADDRESS_FILE, O_RDONLY | O_CLOEXEC),
+                          openat(folder_fd, "other", O_RDWR | O_CREAT | O_CLOEXEC, 0600),
+                          openat(folder_fd, MSY_SHARE_ADDRESS_FILE, O_RDWR | O_CLOEXEC)};
+    uint8_t store[MSY_SHARE_STORE_BYTES];
+    assert_int_equal(msy_share_store_id(owner, folder_fd, store, NULL), MESHSYNC_OK);
+    for (size_t i = 0; i < 4; i++) {
+        struct msy_share_message message = {
+            .code = MSY_SHARE_HELLO, .a = MSY_SHARE_VERSION, .data = {store, sizeof store}};
+        struct msy_share_link link;
+        msy_share_link_init(&link, &owner->alloc, link_wait);
+        link.fd = folder_socket(pair->folder, false);
+        assert_int_equal(msy_share_send(&link, &message, proofs[i]), MESHSYNC_OK);
+        assert_int_equal(msy_share_receive(&link, &message), MESHSYNC_OK);
+        assert_int_equal(message.code, i < 3 ? MESHSYNC_E_PERMISSION : MESHSYNC_OK);
+        msy_share_link_close(&link);
+        assert_true(i == 0 || close(proofs[i]) == 0);
+    }
+    assert_int_equal(close(folder_fd), 0);
+}
+
 static void test_stalled_connections_are_limited_and_delay_nobody(void **state)
 {
     struct pair *pair = *state;
@@ -374,6 +411,7 @@ int main(void)
         PAIR_TEST(test_a_client_uses_the_next_owner),
         PAIR_TEST(test_an_unanswered_commit_is_not_sent_again),
         PAIR_TEST(test_another_release_is_refused),
+        PAIR_TEST(test_the_owner_requires_write_access_to_the_folder),
         PAIR_TEST(test_stalled_connections_are_limited_and_delay_nobody),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

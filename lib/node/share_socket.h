@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The commit socket. It has an abstract address, so that the folder holds only regular files and
+ * can be copied. The address file in the folder names the socket, and a client proves that it may
+ * write to the folder by passing a writable descriptor of that file. */
+#ifndef MSY_NODE_SHARE_SOCKET_H
+#define MSY_NODE_SHARE_SOCKET_H
+
+#include <stdbool.h>
+
+#include "base/entropy.h"
+
+#define MSY_SHARE_ADDRESS_FILE "commit.address"
+
+/* These two return a socket, or -1 with errno set. Close descriptors with msy_inherit_close(). */
+int msy_share_listen(int folder_fd, const struct msy_entropy *entropy);
+/* On success, *proof_fd is the descriptor to pass with HELLO. */
+int msy_share_connect(int folder_fd, int *proof_fd);
+/* Returns true if a descriptor from a client is the folder's address file, open for writing. */
+bool msy_share_proves_access(int folder_fd, int proof_fd);
+
+#endif
