@@ -23,15 +23,16 @@ PUBLIC_HEADERS := $(sort $(wildcard include/meshsync/*.h include/meshsync/*.hpp)
 # bench/profile.py, or reads TTL values, or limits the simulator. The others are optimized for size.
 FAST_SOURCES := $(wildcard lib/clock/*.c lib/table/*.c) \
     $(addprefix lib/api/,check_arguments.c read.c txn.c) \
-    $(addprefix lib/base/,alloc.c buf.c bytes.c callback_wrappers.c crc32c.c dynamic_array.c \
-        entropy.c file_owner.c path_encoding.c) \
+    $(addprefix lib/base/,alloc.c arena.c buf.c bytes.c callback_wrappers.c crc32c.c \
+        dynamic_array.c entropy.c file_owner.c path_encoding.c) \
     $(addprefix lib/leaf/,commit_request.c counter.c leaf.c) \
     $(addprefix lib/node/,handle_table.c writer_inbox.c) \
     $(addprefix lib/replica/,apply.c common.c intent.c step.c supersede.c writeset.c) \
-    $(addprefix lib/secure/,blake2b_avx2.c crypto.c lthash.c) \
+    $(addprefix lib/secure/,blake2b_avx2.c crypto.c lthash.c lthash_avx2.c) \
     $(addprefix lib/state/,merge_rules.c point_read.c scan.c ttl_read_filter.c) \
-    $(addprefix lib/store/,lmdb_assert_recovery.c lmdb_checked_btree.c lmdb_page_check.c \
-        lmdb_scan.c lmdb_small_tables.c memtable.c store.c store_lmdb.c store_memory.c treap.c) \
+    $(addprefix lib/store/,adjacent_rows.c lmdb_assert_recovery.c lmdb_checked_btree.c \
+        lmdb_page_check.c lmdb_scan.c lmdb_small_tables.c memtable.c store.c store_lmdb.c \
+        store_memory.c treap.c) \
     $(addprefix lib/wire/,change_hash.c change_parse.c msgpack_check.c msgpack_put.c value.c \
         value_ttl.c)
 ifneq ($(filter-out $(LIB_SOURCES),$(FAST_SOURCES)),)

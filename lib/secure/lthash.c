@@ -28,26 +28,29 @@ static inline void lthash_store(uint8_t *bytes, uint16_t value)
 #endif
 }
 
-void msy_lthash_add(struct msy_lthash *sum, const uint8_t key[32], const uint8_t nonce[12])
+static void lthash_update(struct msy_lthash *sum, const uint8_t key[32], const uint8_t nonce[12],
+                          int16_t factor)
 {
     uint8_t element[MSY_LTHASH_BYTES];
     uint8_t *restrict sums = sum->sums;
+    if (msy_lthash_avx2(sum, key, nonce, factor)) {
+        return;
+    }
     msy_stream(element, sizeof element, key, nonce);
     for (size_t i = 0; i < LTHASH_SUMS; i++) {
-        unsigned value = lthash_load(sums + 2 * i) + (unsigned)lthash_load(element + 2 * i);
-        lthash_store(sums + 2 * i, (uint16_t)value);
+        unsigned term = (unsigned)factor * lthash_load(element + 2 * i);
+        lthash_store(sums + 2 * i, (uint16_t)(lthash_load(sums + 2 * i) + term));
     }
+}
+
+void msy_lthash_add(struct msy_lthash *sum, const uint8_t key[32], const uint8_t nonce[12])
+{
+    lthash_update(sum, key, nonce, 1);
 }
 
 void msy_lthash_remove(struct msy_lthash *sum, const uint8_t key[32], const uint8_t nonce[12])
 {
-    uint8_t element[MSY_LTHASH_BYTES];
-    uint8_t *restrict sums = sum->sums;
-    msy_stream(element, sizeof element, key, nonce);
-    for (size_t i = 0; i < LTHASH_SUMS; i++) {
-        unsigned value = lthash_load(sums + 2 * i) - (unsigned)lthash_load(element + 2 * i);
-        lthash_store(sums + 2 * i, (uint16_t)value);
-    }
+    lthash_update(sum, key, nonce, -1);
 }
 
 void msy_lthash_merge(struct msy_lthash *sum, const struct msy_lthash *other)
