@@ -22,10 +22,9 @@ void msy_buf_fini(struct msy_buf *buf)
     buf->cap = 0;
 }
 
-void msy_buf_reset(struct msy_buf *buf)
-{
-    buf->len = 0;
-}
+extern inline void msy_buf_reset(struct msy_buf *buf);
+extern inline meshsync_status msy_buf_append_u8(struct msy_buf *buf, uint8_t value);
+extern inline meshsync_bytes msy_buf_bytes(const struct msy_buf *buf);
 
 static meshsync_status buf_failed(struct msy_buf *buf, meshsync_status status)
 {
@@ -62,20 +61,15 @@ meshsync_status msy_buf_reserve(struct msy_buf *buf, size_t n)
 
 meshsync_status msy_buf_append(struct msy_buf *buf, const void *data, size_t n)
 {
-    meshsync_status status = msy_buf_reserve(buf, n);
+    meshsync_status status = n <= buf->cap - buf->len ? MESHSYNC_OK : msy_buf_reserve(buf, n);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (n > 0) {
-        memcpy(buf->data + buf->len, data, n);
         buf->len += n;
+        memcpy(buf->data + buf->len - n, data, n);
     }
     return MESHSYNC_OK;
-}
-
-meshsync_status msy_buf_append_u8(struct msy_buf *buf, uint8_t value)
-{
-    return msy_buf_append(buf, &value, 1);
 }
 
 meshsync_status msy_buf_append_be16(struct msy_buf *buf, uint16_t value)
@@ -102,6 +96,10 @@ meshsync_status msy_buf_append_be64(struct msy_buf *buf, uint64_t value)
 meshsync_status msy_buf_append_varint(struct msy_buf *buf, uint64_t value)
 {
     uint8_t bytes[MSY_VARINT_BYTES_MAX];
+    if (buf->cap - buf->len >= sizeof bytes) {
+        buf->len += msy_put_varint(buf->data + buf->len, value);
+        return MESHSYNC_OK;
+    }
     return msy_buf_append(buf, bytes, msy_put_varint(bytes, value));
 }
 
@@ -115,9 +113,4 @@ void msy_buf_consume(struct msy_buf *buf, size_t n)
         memmove(buf->data, buf->data + n, buf->len - n);
         buf->len -= n;
     }
-}
-
-meshsync_bytes msy_buf_bytes(const struct msy_buf *buf)
-{
-    return (meshsync_bytes){buf->data, buf->len};
 }

@@ -12,6 +12,9 @@
 
 #include "base/alloc.h"
 
+/* The functions that are defined here with plain `inline` run several times for each op. Files that
+ * are optimized for size call the one copy in buf.c or bytes.c instead. */
+
 struct msy_buf {
     uint8_t *data; /* Owned. */
     size_t len;
@@ -24,12 +27,22 @@ struct msy_buf {
 void msy_buf_init(struct msy_buf *buf, struct msy_alloc *alloc, size_t max);
 void msy_buf_fini(struct msy_buf *buf);
 /* Empties the buffer and keeps its memory. */
-void msy_buf_reset(struct msy_buf *buf);
+inline void msy_buf_reset(struct msy_buf *buf)
+{
+    buf->len = 0;
+}
 /* Ensures capacity for n more bytes at data + len. On E_LIMIT or E_NO_MEMORY, the content is
  * unchanged. */
 meshsync_status msy_buf_reserve(struct msy_buf *buf, size_t n);
 meshsync_status msy_buf_append(struct msy_buf *buf, const void *data, size_t n);
-meshsync_status msy_buf_append_u8(struct msy_buf *buf, uint8_t value);
+inline meshsync_status msy_buf_append_u8(struct msy_buf *buf, uint8_t value)
+{
+    if (buf->len == buf->cap) {
+        return msy_buf_append(buf, &value, 1);
+    }
+    buf->data[buf->len++] = value;
+    return MESHSYNC_OK;
+}
 meshsync_status msy_buf_append_be16(struct msy_buf *buf, uint16_t value);
 meshsync_status msy_buf_append_be32(struct msy_buf *buf, uint32_t value);
 meshsync_status msy_buf_append_be64(struct msy_buf *buf, uint64_t value);
@@ -52,10 +65,19 @@ static inline meshsync_status msy_buf_end(struct msy_buf *buf, size_t start)
 }
 /* Removes the first n bytes. n must not exceed len. */
 void msy_buf_consume(struct msy_buf *buf, size_t n);
-meshsync_bytes msy_buf_bytes(const struct msy_buf *buf);
+inline meshsync_bytes msy_buf_bytes(const struct msy_buf *buf)
+{
+    return (meshsync_bytes){buf->data, buf->len};
+}
 
 void msy_put_be16(uint8_t *out, uint16_t value);
-void msy_put_be32(uint8_t *out, uint32_t value);
+inline void msy_put_be32(uint8_t *out, uint32_t value)
+{
+    out[0] = (uint8_t)(value >> 24);
+    out[1] = (uint8_t)(value >> 16);
+    out[2] = (uint8_t)(value >> 8);
+    out[3] = (uint8_t)value;
+}
 void msy_put_be64(uint8_t *out, uint64_t value);
 uint16_t msy_get_be16(const uint8_t *in);
 /* Reads a big-endian integer. It is inline because key comparisons use it, and a call would cost
@@ -71,7 +93,16 @@ static inline uint64_t msy_get_be64(const uint8_t *in)
 /* Maximum size of a varint: 64 bits need ten 7-bit groups. */
 enum { MSY_VARINT_BYTES_MAX = 10 };
 /* Writes a varint of at most MSY_VARINT_BYTES_MAX bytes and returns its length. */
-size_t msy_put_varint(uint8_t *out, uint64_t value);
+inline size_t msy_put_varint(uint8_t *out, uint64_t value)
+{
+    size_t n = 0;
+    while (value >= 0x80u) {
+        out[n++] = (uint8_t)(value | 0x80u);
+        value >>= 7;
+    }
+    out[n++] = (uint8_t)value;
+    return n;
+}
 
 /* A read position in a byte string. If the input is truncated or malformed, a read function returns
  * false and marks the cursor as failed. All later reads also fail and produce zeros. */

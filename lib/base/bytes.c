@@ -11,13 +11,8 @@ void msy_put_be16(uint8_t *out, uint16_t value)
     out[1] = (uint8_t)value;
 }
 
-void msy_put_be32(uint8_t *out, uint32_t value)
-{
-    out[0] = (uint8_t)(value >> 24);
-    out[1] = (uint8_t)(value >> 16);
-    out[2] = (uint8_t)(value >> 8);
-    out[3] = (uint8_t)value;
-}
+extern inline void msy_put_be32(uint8_t *out, uint32_t value);
+extern inline size_t msy_put_varint(uint8_t *out, uint64_t value);
 
 void msy_put_be64(uint8_t *out, uint64_t value)
 {
@@ -28,17 +23,6 @@ void msy_put_be64(uint8_t *out, uint64_t value)
 uint16_t msy_get_be16(const uint8_t *in)
 {
     return (uint16_t)((unsigned)in[0] << 8 | in[1]);
-}
-
-size_t msy_put_varint(uint8_t *out, uint64_t value)
-{
-    size_t n = 0;
-    while (value >= 0x80u) {
-        out[n++] = (uint8_t)(value | 0x80u);
-        value >>= 7;
-    }
-    out[n++] = (uint8_t)value;
-    return n;
 }
 
 bool msy_cursor_be16(struct msy_cursor *cursor, uint16_t *out)
@@ -110,19 +94,40 @@ bool msy_cursor_copy(struct msy_cursor *cursor, void *out, size_t n)
     return true;
 }
 
+/* Up to this length, comparing words in place is faster than a call of memcmp(). */
+enum { BYTES_SHORT_MAX = 32 };
+
+static inline int bytes_order(const uint8_t *a, const uint8_t *b, size_t n)
+{
+    size_t at = 0;
+    if (n > BYTES_SHORT_MAX) {
+        const int order = memcmp(a, b, n);
+        return (order > 0) - (order < 0);
+    }
+    for (; at + sizeof(uint64_t) <= n; at += sizeof(uint64_t)) {
+        const uint64_t left = msy_get_be64(a + at);
+        const uint64_t right = msy_get_be64(b + at);
+        if (left != right) {
+            return left < right ? -1 : 1;
+        }
+    }
+    for (; at < n; at++) {
+        if (a[at] != b[at]) {
+            return a[at] < b[at] ? -1 : 1;
+        }
+    }
+    return 0;
+}
+
 int msy_bytes_compare(meshsync_bytes a, meshsync_bytes b)
 {
-    size_t n = a.len < b.len ? a.len : b.len;
-    int order = n == 0 ? 0 : memcmp(a.data, b.data, n);
-    if (order != 0) {
-        return order < 0 ? -1 : 1;
-    }
-    return a.len < b.len ? -1 : a.len > b.len ? 1 : 0;
+    const int order = bytes_order(a.data, b.data, a.len < b.len ? a.len : b.len);
+    return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
 }
 
 bool msy_bytes_equal(meshsync_bytes a, meshsync_bytes b)
 {
-    return a.len == b.len && (a.len == 0 || memcmp(a.data, b.data, a.len) == 0);
+    return a.len == b.len && bytes_order(a.data, b.data, a.len) == 0;
 }
 
 /* Returns the length of the well-formed UTF-8 character at data, or 0 if it is malformed. The
@@ -163,7 +168,7 @@ bool msy_utf8_valid(meshsync_bytes bytes)
 {
     size_t at = 0;
     while (at < bytes.len) {
-        size_t n = utf8_length(bytes.data + at, bytes.len - at);
+        size_t n = bytes.data[at] < 0x80 ? 1 : utf8_length(bytes.data + at, bytes.len - at);
         if (n == 0) {
             return false;
         }

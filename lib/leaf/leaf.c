@@ -247,7 +247,8 @@ static void leaf_write_counter(const struct msy_leaf *leaf, struct msy_buf *out)
 meshsync_status msy_leaf_write(const struct msy_leaf *leaf, meshsync_bytes key, struct msy_buf *out)
 {
     size_t start = msy_buf_begin(out);
-    (void)msy_buf_append_be32(out, 0);
+    static const uint8_t no_crc[LEAF_CRC_BYTES];
+    (void)msy_buf_append(out, no_crc, sizeof no_crc);
     (void)msy_buf_append_u8(out, (uint8_t)(LEAF_VERSION | (leaf->has_counter ? LEAF_COUNTER : 0)));
     (void)msy_buf_append_varint(out, leaf->last_lsn);
     (void)msy_buf_append_varint(out, leaf->entries_count);
@@ -295,7 +296,9 @@ meshsync_status msy_leaf_add(struct msy_leaf *leaf, const struct msy_leaf_entry 
         return status;
     }
     uint32_t at = leaf_lower(leaf, entry->lsn, entry->index);
-    msy_array_open_gap(leaf->entries, leaf->entries_count, at, sizeof *leaf->entries);
+    if (at < leaf->entries_count) {
+        msy_array_open_gap(leaf->entries, leaf->entries_count, at, sizeof *leaf->entries);
+    }
     leaf->entries[at] = *entry;
     leaf->entries_count += 1;
     return MESHSYNC_OK;

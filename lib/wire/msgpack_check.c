@@ -49,13 +49,13 @@ static bool mp_fail(struct msy_cursor *cursor)
  * encoding would then be shorter. */
 static bool mp_number(struct msy_cursor *cursor, size_t width, uint64_t least, uint64_t *out)
 {
-    meshsync_bytes bytes;
+    const uint8_t *bytes = msy_cursor_take(cursor, width);
     uint64_t number = 0;
-    if (!msy_cursor_bytes(cursor, width, &bytes)) {
+    if (bytes == NULL) {
         return false;
     }
     for (size_t i = 0; i < width; i++) {
-        number = number << 8 | bytes.data[i];
+        number = number << 8 | bytes[i];
     }
     *out = number;
     return number >= least ? true : mp_fail(cursor);
@@ -96,9 +96,8 @@ static bool mp_data(struct msy_cursor *cursor, struct msy_msgpack_head *head,
     if (head->number > msy_cursor_left(cursor)) {
         return mp_fail(cursor);
     }
-    if (!msy_cursor_bytes(cursor, (size_t)head->number, &head->data)) {
-        return false;
-    }
+    head->data = (meshsync_bytes){cursor->at, (size_t)head->number};
+    cursor->at += head->number;
     return type != MSY_MP_STR || msy_utf8_valid(head->data) ? true : mp_fail(cursor);
 }
 
@@ -216,6 +215,10 @@ bool msy_mp_read(struct msy_cursor *cursor, struct msy_msgpack_head *head)
 bool msy_mp_uint(struct msy_cursor *cursor, uint64_t *out)
 {
     struct msy_msgpack_head head;
+    if (msy_cursor_left(cursor) > 0 && *cursor->at < 0x80) {
+        *out = *cursor->at++;
+        return true;
+    }
     *out = 0;
     if (!msy_mp_read(cursor, &head)) {
         return false;
@@ -227,6 +230,11 @@ bool msy_mp_uint(struct msy_cursor *cursor, uint64_t *out)
 bool msy_mp_array(struct msy_cursor *cursor, uint32_t *count)
 {
     struct msy_msgpack_head head;
+    const size_t left = msy_cursor_left(cursor);
+    if (left > 0 && (*cursor->at & 0xf0) == 0x90 && (*cursor->at & 0x0fu) < left) {
+        *count = *cursor->at++ & 0x0fu;
+        return true;
+    }
     *count = 0;
     if (!msy_mp_read(cursor, &head)) {
         return false;

@@ -15,7 +15,8 @@ struct put_target {
 static int put_write(void *data, const char *bytes, size_t len)
 {
     struct put_target *target = (struct put_target *)data;
-    target->status = msy_buf_append(target->buf, bytes, len);
+    target->status = len == 1 ? msy_buf_append_u8(target->buf, (uint8_t)bytes[0])
+                              : msy_buf_append(target->buf, bytes, len);
     return target->status == MESHSYNC_OK ? 0 : -1;
 }
 
@@ -48,6 +49,9 @@ meshsync_status msy_mp_put_uint(struct msy_buf *buf, uint64_t value)
 {
     struct put_target target;
     msgpack_packer packer;
+    if (value < 0x80) {
+        return msy_buf_append_u8(buf, (uint8_t)value);
+    }
     put_init(&target, &packer, buf);
     (void)msgpack_pack_uint64(&packer, value);
     return target.status;
@@ -138,6 +142,9 @@ meshsync_status msy_mp_put_array(struct msy_buf *buf, uint32_t count)
 {
     struct put_target target;
     msgpack_packer packer;
+    if (count < 16) {
+        return msy_buf_append_u8(buf, (uint8_t)(0x90 | count));
+    }
     put_init(&target, &packer, buf);
     (void)msgpack_pack_array(&packer, count);
     return target.status;
