@@ -10,6 +10,8 @@
 #include "state/state.h"
 
 enum { WRITESET_SLOTS_MIN = 1024 };
+/* After this many missing keys in ascending order, the next ones are probably missing too. */
+enum { WRITESET_RUN_MIN = 8 };
 
 void msy_writeset_init(struct msy_writeset *set, struct msy_alloc *alloc,
                        const uint8_t hash_key[16])
@@ -35,7 +37,7 @@ void msy_writeset_fini(struct msy_writeset *set)
     msy_free(set->alloc, set->sorted, set->sorted_cap * sizeof *set->sorted);
     msy_free(set->alloc, set->digests, set->digests_cap * sizeof *set->digests);
     msy_free(set->alloc, set->dots, set->dots_cap * sizeof *set->dots);
-    msy_free(set->alloc, set->parts, MSY_WS_CHUNKS_MAX * sizeof *set->parts);
+    msy_free(set->alloc, set->parts, set->parts_cap * sizeof *set->parts);
     msy_arena_fini(&set->arena);
     msy_buf_fini(&set->scratch);
 }
@@ -49,10 +51,13 @@ void msy_writeset_drop_leaves(struct msy_writeset *set)
 {
     /* Clear only the used slots: the table is sized for the largest batch, and most batches are
      * small. */
-    for (uint32_t i = 0; i < set->count; i++) {
+    for (uint32_t i = 0; i < set->linked; i++) {
         set->slots[writeset_at(set, i)->slot] = NULL;
     }
     set->count = 0;
+    set->linked = 0;
+    set->missing_count = 0;
+    set->gap.verified = false;
 }
 
 void msy_writeset_begin(struct msy_writeset *set, struct msy_store_txn *txn)
@@ -89,7 +94,7 @@ static meshsync_status writeset_grow_slots(struct msy_writeset *set)
     msy_free(set->alloc, set->slots, set->slots_cap * sizeof *set->slots);
     set->slots = slots;
     set->slots_cap = cap;
-    for (uint32_t i = 0; i < set->count; i++) {
+    for (uint32_t i = 0; i < set->linked; i++) {
         writeset_link(set, writeset_at(set, i));
     }
     return MESHSYNC_OK;
@@ -131,21 +136,76 @@ meshsync_bytes msy_writeset_keep(struct msy_writeset *set, meshsync_bytes bytes)
     return msy_bytes(copy, bytes.len);
 }
 
-static struct msy_ws_leaf *writeset_find(const struct msy_writeset *set, meshsync_bytes key,
-                                         uint64_t hash)
+static meshsync_bytes writeset_key(const struct msy_ws_leaf *leaf)
 {
-    if (set->slots_cap == 0) {
-        return NULL;
+    return msy_bytes(leaf->key, leaf->key_len);
+}
+
+/* Returns true if the key sorts after all leaves, which were added in key order. */
+static bool writeset_extends(const struct msy_writeset *set, meshsync_bytes key)
+{
+    return set->count == 0 ||
+           (set->ascending &&
+            msy_bytes_compare(key, writeset_key(writeset_at(set, set->count - 1))) > 0);
+}
+
+/* Looks a key up in the hash table. Leaves enter the table only now, so that a batch of sorted keys
+ * needs no hashing. */
+static struct msy_ws_leaf *writeset_search(struct msy_writeset *set, meshsync_bytes key,
+                                           uint64_t *hash)
+{
+    for (; set->linked < set->count; set->linked++) {
+        struct msy_ws_leaf *leaf = writeset_at(set, set->linked);
+        leaf->key_hash = msy_hash_short(set->hash_key, writeset_key(leaf));
+        writeset_link(set, leaf);
     }
+    *hash = msy_hash_short(set->hash_key, key);
     uint32_t mask = set->slots_cap - 1;
-    for (uint32_t at = (uint32_t)hash & mask; set->slots[at] != NULL; at = (at + 1) & mask) {
+    for (uint32_t at = (uint32_t)*hash & mask; set->slots[at] != NULL; at = (at + 1) & mask) {
         struct msy_ws_leaf *leaf = set->slots[at];
-        if (leaf->key_hash == hash && leaf->key_len == key.len &&
-            memcmp(leaf->key, key.data, key.len) == 0) {
+        if (leaf->key_hash == *hash && msy_bytes_equal(writeset_key(leaf), key)) {
             return leaf;
         }
     }
     return NULL;
+}
+
+/* A commit visits its keys twice in the same order, to check and then to apply them. Returns the
+ * leaf if it is the next one of such a pass, or the first. */
+static struct msy_ws_leaf *writeset_expected(const struct msy_writeset *set, meshsync_bytes key)
+{
+    struct msy_ws_leaf *leaf = writeset_at(set, set->next < set->count ? set->next : 0);
+    return msy_bytes_equal(writeset_key(leaf), key) ? leaf : NULL;
+}
+
+static meshsync_status writeset_look_ahead(struct msy_writeset *set, meshsync_bytes key,
+                                           meshsync_bytes *value)
+{
+    struct msy_store_gap *gap = &set->gap;
+    const struct msy_store_row *after = &gap->beside.after;
+    const meshsync_status status = msy_store_look_ahead(set->txn, MSY_TABLE_STATE, key, value, gap);
+    if (status == MESHSYNC_E_NOT_FOUND && !gap->verified) {
+        /* A damaged key at the end of the gap could hide the rows after it. */
+        gap->verified = after->key.data == NULL || msy_leaf_intact(after->key, after->value);
+    }
+    return status;
+}
+
+static meshsync_status writeset_read(struct msy_writeset *set, struct msy_ws_leaf *leaf)
+{
+    const meshsync_bytes key = writeset_key(leaf);
+    meshsync_bytes value;
+    meshsync_status status = set->ascending && set->missing_count >= WRITESET_RUN_MIN
+                                 ? writeset_look_ahead(set, key, &value)
+                                 : msy_store_get(set->txn, MSY_TABLE_STATE, key, &value);
+    set->missing_count = status == MESHSYNC_E_NOT_FOUND ? set->missing_count + 1 : 0;
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    value = msy_writeset_keep(set, value);
+    leaf->existed = true;
+    status = value.data == NULL ? MESHSYNC_E_NO_MEMORY : msy_leaf_read(&leaf->leaf, key, value);
+    return msy_store_flag_leaf(set->txn, key, status);
 }
 
 /* If the leaf has a counter, computes the digest element for the counter's totals and saves it in
@@ -161,10 +221,12 @@ static void writeset_note_total(const struct msy_writeset *set, struct msy_ws_le
 meshsync_status msy_writeset_leaf_key(struct msy_writeset *set, meshsync_bytes key,
                                       struct msy_ws_leaf **out)
 {
-    uint64_t hash = msy_hash_short(set->hash_key, key);
-    meshsync_bytes value;
-    *out = writeset_find(set, key, hash);
+    const bool extends = writeset_extends(set, key);
+    uint64_t hash = 0;
+    *out = extends ? NULL : writeset_expected(set, key);
+    *out = extends || *out != NULL ? *out : writeset_search(set, key, &hash);
     if (*out != NULL) {
+        set->next = (*out)->position + 1;
         return MESHSYNC_OK;
     }
     meshsync_status status = writeset_grow_slots(set);
@@ -179,24 +241,21 @@ meshsync_status msy_writeset_leaf_key(struct msy_writeset *set, meshsync_bytes k
     leaf->key = kept.data;
     leaf->key_len = (uint32_t)key.len;
     leaf->key_hash = hash;
+    leaf->position = set->count;
     leaf->space = msy_get_be32(key.data);
-    status = msy_store_get(set->txn, MSY_TABLE_STATE, kept, &value);
-    if (status == MESHSYNC_OK) {
-        value = msy_writeset_keep(set, value);
-        leaf->existed = true;
-        status =
-            value.data == NULL ? MESHSYNC_E_NO_MEMORY : msy_leaf_read(&leaf->leaf, kept, value);
-        status = msy_store_flag_leaf(set->txn, kept, status);
-    } else if (status == MESHSYNC_E_NOT_FOUND) {
-        status = MESHSYNC_OK;
+    set->ascending = extends;
+    status = writeset_read(set, leaf);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        writeset_note_total(set, leaf);
-        set->count += 1;
+    writeset_note_total(set, leaf);
+    set->next = ++set->count;
+    if (!extends) {
         writeset_link(set, leaf);
-        *out = leaf;
+        set->linked = set->count;
     }
-    return status;
+    *out = leaf;
+    return MESHSYNC_OK;
 }
 
 meshsync_status msy_writeset_leaf(struct msy_writeset *set, uint32_t space, uint32_t collection,
@@ -276,15 +335,11 @@ static void writeset_sum_chunk(void *user, uint32_t chunk)
  * may be queued until writeset_sum_finish() has collected the results. */
 static meshsync_status writeset_sum_begin(struct msy_writeset *set)
 {
-    if (set->parts == NULL && set->dots_count > 0) {
-        set->parts =
-            (struct msy_lthash *)msy_new_array(set->alloc, MSY_WS_CHUNKS_MAX, sizeof *set->parts);
-        if (set->parts == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
+    const uint32_t chunks = (set->dots_count + MSY_WS_CHUNK_DOTS - 1) / MSY_WS_CHUNK_DOTS;
+    if (!msy_array_grow(set->alloc, &set->parts, &set->parts_cap, chunks, sizeof *set->parts)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
-    msy_helper_start(set->helper, writeset_sum_chunk, set,
-                     (set->dots_count + MSY_WS_CHUNK_DOTS - 1) / MSY_WS_CHUNK_DOTS);
+    msy_helper_start(set->helper, writeset_sum_chunk, set, chunks);
     return MESHSYNC_OK;
 }
 
@@ -334,13 +389,13 @@ static int writeset_order(const void *a, const void *b)
 {
     const struct msy_ws_leaf *left = *(struct msy_ws_leaf *const *)a;
     const struct msy_ws_leaf *right = *(struct msy_ws_leaf *const *)b;
-    return msy_bytes_compare(msy_bytes(left->key, left->key_len),
-                             msy_bytes(right->key, right->key_len));
+    return msy_bytes_compare(writeset_key(left), writeset_key(right));
 }
 
-struct msy_ws_leaf *msy_writeset_cached(const struct msy_writeset *set, meshsync_bytes key)
+struct msy_ws_leaf *msy_writeset_cached(struct msy_writeset *set, meshsync_bytes key)
 {
-    return writeset_find(set, key, msy_hash_short(set->hash_key, key));
+    uint64_t hash = 0;
+    return writeset_extends(set, key) ? NULL : writeset_search(set, key, &hash);
 }
 
 meshsync_status msy_writeset_put(struct msy_writeset *set, meshsync_bytes key,
@@ -411,7 +466,7 @@ static meshsync_status writeset_write_leaves(struct msy_writeset *set)
             dirty += 1;
         }
     }
-    if (dirty > 1) {
+    if (dirty > 1 && !set->ascending) {
         qsort(set->sorted, dirty, sizeof *set->sorted, writeset_order);
     }
     meshsync_status status = MESHSYNC_OK;

@@ -18,6 +18,7 @@ struct msy_ws_leaf {
     uint32_t space;
     uint64_t key_hash;
     uint32_t slot;       /* Index in the set's hash table. */
+    uint32_t position;   /* Index in the pool. */
     uint64_t lsn_before; /* The previous value of leaf.last_lsn. Valid only if this batch has
                             written the leaf. */
     uint64_t reset_lsn;  /* LSN of the last local change that reset the counter. */
@@ -52,7 +53,7 @@ enum { MSY_WS_POOL_ROWS = 32, MSY_WS_POOL_LEAVES = 4096 };
 /* At most MSY_WS_DOTS_MAX digest updates are queued, one per dot. They are hashed in groups of
  * MSY_WS_CHUNK_DOTS. Each hash takes about a microsecond, so an idle thread can process the groups
  * while the leaves are being written. */
-enum { MSY_WS_DOTS_MAX = 4096, MSY_WS_CHUNK_DOTS = 64 };
+enum { MSY_WS_DOTS_MAX = 16384, MSY_WS_CHUNK_DOTS = 64 };
 enum { MSY_WS_CHUNKS_MAX = MSY_WS_DOTS_MAX / MSY_WS_CHUNK_DOTS };
 
 struct msy_writeset {
@@ -62,6 +63,11 @@ struct msy_writeset {
     struct msy_ws_leaf *pool[MSY_WS_POOL_ROWS]; /* Reusable rows of MSY_WS_POOL_LEAVES leaves. */
     uint32_t pool_rows;
     uint32_t count;
+    uint32_t next;   /* The leaf after the one that was returned last. */
+    uint32_t linked; /* The leaves before this one are in `slots`. */
+    bool ascending;  /* True if the leaves were added in key order. */
+    struct msy_store_gap gap;
+    uint32_t missing_count;     /* Number of consecutive new leaves that the store lacked. */
     struct msy_ws_leaf **slots; /* Open-addressing hash table of the leaves. */
     uint32_t slots_cap;
     struct msy_ws_leaf **sorted;
@@ -74,7 +80,7 @@ struct msy_writeset {
     bool (*totals)(void *user, uint32_t space);
     void *user;
     struct msy_ws_dot *dots;
-    uint32_t dots_count, dots_cap;
+    uint32_t dots_count, dots_cap, parts_cap;
     struct msy_lthash *parts;      /* Partial digest for each group of MSY_WS_CHUNK_DOTS queued
                                       updates. */
     bool mixed[MSY_WS_CHUNKS_MAX]; /* True if a group of updates spans several collections, so that
@@ -100,7 +106,7 @@ meshsync_status msy_writeset_digest(struct msy_writeset *set, uint32_t space, ui
 meshsync_status msy_writeset_dot(struct msy_writeset *set, const struct msy_ws_digest *digest,
                                  const uint8_t key[32], const uint8_t nonce[12], bool add);
 /* Returns the leaf if the batch has already read it, or NULL otherwise. */
-struct msy_ws_leaf *msy_writeset_cached(const struct msy_writeset *set, meshsync_bytes key);
+struct msy_ws_leaf *msy_writeset_cached(struct msy_writeset *set, meshsync_bytes key);
 /* Immediately writes a leaf that is not in the set. */
 meshsync_status msy_writeset_put(struct msy_writeset *set, meshsync_bytes key,
                                  const struct msy_leaf *leaf);

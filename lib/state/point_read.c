@@ -61,10 +61,10 @@ static bool view_begins_with(meshsync_bytes key, meshsync_bytes start)
  * in place, so it would be next to the position of the missing key. The checksums of the
  * neighbouring leaves reveal such damage, because they cover the key. */
 static meshsync_status view_absent(struct msy_view *view, meshsync_bytes key,
-                                   const struct msy_store_neighbours *beside)
+                                   const struct msy_store_neighbours *beside, bool verified)
 {
     const struct msy_store_row *rows[] = {&beside->before, &beside->after};
-    for (size_t i = 0; i < 2; i++) {
+    for (size_t i = 0; i < 2 && !verified; i++) {
         if (rows[i]->key.data != NULL && !msy_leaf_intact(rows[i]->key, rows[i]->value)) {
             return msy_store_flag_leaf(view->txn, key, MESHSYNC_E_STORE_CORRUPT);
         }
@@ -84,8 +84,17 @@ meshsync_status msy_view_value(struct msy_view *view, meshsync_bytes key, meshsy
                    ? msy_store_get(view->txn, MSY_TABLE_STATE, key, value)
                    : status;
     }
+    if (view->gap != NULL) {
+        struct msy_store_gap *gap = view->gap;
+        meshsync_status status = msy_store_look_ahead(view->txn, MSY_TABLE_STATE, key, value, gap);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            status = view_absent(view, key, &gap->beside, gap->verified);
+            gap->verified = status == MESHSYNC_E_NOT_FOUND;
+        }
+        return status;
+    }
     meshsync_status status = msy_store_look(view->txn, MSY_TABLE_STATE, key, value, &beside);
-    return status == MESHSYNC_E_NOT_FOUND ? view_absent(view, key, &beside) : status;
+    return status == MESHSYNC_E_NOT_FOUND ? view_absent(view, key, &beside, false) : status;
 }
 
 meshsync_status msy_view_leaf(const struct msy_view *view, meshsync_bytes key, meshsync_bytes value,

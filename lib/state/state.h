@@ -64,6 +64,7 @@ struct msy_view {
                                    state. Cannot be combined with `over`. */
     const struct msy_cut *cut;  /* Borrowed. The cut at which the `rewind` field reads, or NULL if
                                    the caller configured the rewind directly. */
+    struct msy_store_gap *gap;  /* Borrowed; may be NULL. Speeds up reads of new keys in order. */
     uint64_t now_ms;    /* Current Unix time. Values that have expired by this time are hidden. If
                            0, no values are hidden. */
     uint64_t expiry_ms; /* Expiry time of the last value returned; 0 if it does not expire. */

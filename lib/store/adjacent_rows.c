@@ -3,6 +3,7 @@
  * rows. */
 #include <string.h>
 
+#include "base/buf.h"
 #include "store/store_ops.h"
 
 meshsync_status msy_store_look_slowly(struct msy_store_txn *txn, enum msy_table table,
@@ -44,4 +45,31 @@ meshsync_status msy_store_look(struct msy_store_txn *txn, enum msy_table table, 
     }
     return txn->ops->look != NULL ? txn->ops->look(txn, table, key, value, beside)
                                   : msy_store_look_slowly(txn, table, key, value, beside);
+}
+
+meshsync_status msy_store_look_ahead(struct msy_store_txn *txn, enum msy_table table,
+                                     meshsync_bytes key, meshsync_bytes *value,
+                                     struct msy_store_gap *gap)
+{
+    if (gap->verified && gap->from_len > 0 && gap->changes_count == txn->changes_count &&
+        key.len <= MSY_STORE_KEY_BYTES_MAX &&
+        msy_bytes_compare(key, msy_bytes(gap->from, gap->from_len)) >= 0 &&
+        (gap->to.data == NULL || msy_bytes_compare(key, gap->to) < 0)) {
+        *value = (meshsync_bytes){NULL, 0};
+        return msy_store_read_fails(txn) ? txn->failed : MESHSYNC_E_NOT_FOUND;
+    }
+    gap->from_len = 0;
+    gap->verified = false;
+    const meshsync_status status = msy_store_look(txn, table, key, value, &gap->beside);
+    if (status == MESHSYNC_E_NOT_FOUND && key.len <= sizeof gap->from) {
+        const meshsync_bytes after = gap->beside.after.key;
+        const meshsync_bytes newer = gap->beside.newer.key;
+        memcpy(gap->from, key.data, key.len);
+        gap->from_len = key.len;
+        gap->changes_count = txn->changes_count;
+        gap->to = after.data == NULL || (newer.data != NULL && msy_bytes_compare(newer, after) < 0)
+                      ? newer
+                      : after;
+    }
+    return status;
 }

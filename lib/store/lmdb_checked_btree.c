@@ -400,12 +400,26 @@ static int validate_entry(struct msy_lmdb_txn *txn, const uint8_t *leaf, uint32_
 
 /* True if the key falls in the leaf page that was validated last. Most keys are near the previous
  * key, so this usually saves validating the same pages again. */
-static bool validate_near(const struct msy_lmdb_txn *txn, const struct msy_lmdb_checked *checked,
-                          meshsync_bytes key, bool beside, uint32_t *index)
+static bool validate_near(const struct msy_lmdb_txn *txn, struct msy_lmdb_checked *checked,
+                          meshsync_bytes key, bool beside)
 {
-    return checked->leaf != NULL && (checked->beside || !beside) &&
-           tree_find(checked->leaf, (size_t)txn->store->page_bytes, true, key, index) &&
-           *index > 0 && (*index < msy_page_count(checked->leaf) || checked->last);
+    const size_t page_bytes = (size_t)txn->store->page_bytes;
+    meshsync_bytes before;
+    meshsync_bytes after = checked->end;
+    if (checked->leaf == NULL || (beside && !checked->beside)) {
+        return false;
+    }
+    const uint32_t count = msy_page_count(checked->leaf);
+    const uint32_t index = checked->index;
+    if (index > 0 && msy_page_key(checked->leaf, page_bytes, index - 1, &before) &&
+        (index == count || msy_page_key(checked->leaf, page_bytes, index, &after)) &&
+        msy_bytes_compare(before, key) < 0 &&
+        (after.data == NULL || msy_bytes_compare(key, after) < 0)) {
+        return true; /* The key is between the same two rows as the last one. */
+    }
+    return tree_find(checked->leaf, page_bytes, true, key, &checked->index) && checked->index > 0 &&
+           (checked->index < count || checked->end.data == NULL ||
+            msy_bytes_compare(key, checked->end) < 0);
 }
 
 int msy_tree_validate(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *place, bool beside)
@@ -417,8 +431,8 @@ int msy_tree_validate(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *p
     if (store->covered == NULL || store->map == NULL) {
         return MDB_SUCCESS;
     }
-    if (validate_near(txn, checked, key, beside, &index)) {
-        return validate_entry(txn, checked->leaf, index);
+    if (validate_near(txn, checked, key, beside)) {
+        return validate_entry(txn, checked->leaf, checked->index);
     }
     const struct msy_page_tree *tree = msy_tree_of(txn, table);
     if (tree == NULL ||
@@ -426,18 +440,20 @@ int msy_tree_validate(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *p
         return MDB_CORRUPTED;
     }
     uint64_t number = tree->root;
-    bool last = true;
+    meshsync_bytes end = {NULL, 0};
     for (uint32_t level = 0; level < tree->depth; level++) {
         const uint8_t *page = store->map + number * store->page_bytes;
         bool leaf = level + 1 == tree->depth;
         (void)tree_find(page, (size_t)store->page_bytes, leaf, key, &index);
         if (leaf) {
-            *checked = (struct msy_lmdb_checked){page, last, beside};
+            *checked = (struct msy_lmdb_checked){
+                .leaf = page, .end = end, .index = index, .beside = beside};
             return validate_entry(txn, page, index);
         }
         bool leaves = level + 2 == tree->depth;
-        last = last && index + 1 == msy_page_count(page);
-        if (!validate_children(txn, page, index, leaves, beside || !leaves) ||
+        if ((index + 1 < msy_page_count(page) &&
+             !msy_page_key(page, (size_t)store->page_bytes, index + 1, &end)) ||
+            !validate_children(txn, page, index, leaves, beside || !leaves) ||
             !msy_page_child(page, (size_t)store->page_bytes, index, &number)) {
             return MDB_CORRUPTED;
         }

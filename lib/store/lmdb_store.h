@@ -54,7 +54,8 @@ struct msy_lmdb_iter {
 /* The B-tree leaf page that the writer validated last, together with its ancestors. */
 struct msy_lmdb_checked {
     const uint8_t *leaf; /* Address in the map, or NULL. */
-    bool last;           /* True if this is the last leaf of the tree. */
+    meshsync_bytes end;  /* The first key of the next leaf page's range, or NULL after the last. */
+    uint32_t index;      /* The position of the last key in the leaf. */
     bool beside;         /* True if the adjacent leaves were validated too. */
 };
 
@@ -76,6 +77,8 @@ struct msy_lmdb_txn {
     struct msy_page_tree trees[MSY_TABLE_COUNT + 1];
     uint32_t trees_known;
     struct msy_lmdb_checked checked[MSY_TABLE_COUNT + 1]; /* Writer only. Indexed like `trees`. */
+    uint32_t puts_count; /* Writer only. Number of puts in STATE. */
+    bool deleted;        /* Writer only. True once a row has been deleted. */
     uint64_t room_bytes; /* Writer only. Bytes that can be put before the used pages are
                             recounted. */
 };

@@ -46,6 +46,8 @@ struct msy_memtable {
     struct msy_memtable_entry *last_committed; /* The last entry before the current transaction. */
     struct msy_memtable_entry *last;
     struct msy_memtable_entry *head; /* Sentinel before all entries, with the maximum height. */
+    /* For each level, the last entry that is not after `last`. Writer only. */
+    struct msy_memtable_entry *path[MEMTABLE_HEIGHT_MAX];
 };
 
 /* A search target: the newest version of a key that is visible in a snapshot. */
@@ -188,6 +190,9 @@ static bool memtable_begin(struct msy_memtable *memtable)
     memtable->head = entry_new(memtable, MEMTABLE_HEIGHT_MAX, &none);
     memtable->last = memtable->head;
     memtable->last_committed = memtable->head;
+    for (uint32_t level = 0; level < MEMTABLE_HEIGHT_MAX; level++) {
+        memtable->path[level] = memtable->head;
+    }
     return memtable->head != NULL;
 }
 
@@ -277,9 +282,39 @@ static uint32_t memtable_random_height(struct msy_memtable *memtable)
     return height;
 }
 
+/* Moves memtable->path to the entries before `target`. A commit writes its rows in key order, so
+ * the search usually climbs only a few levels from the previous row instead of starting at the
+ * top. */
+static void memtable_move_path(struct msy_memtable *memtable, const struct memtable_target *target)
+{
+    struct msy_memtable_entry **path = memtable->path;
+    struct msy_memtable_entry *at = memtable->head;
+    const struct msy_memtable_entry *bound = NULL; /* Known to sort after the search key. */
+    uint32_t level = memtable->height;
+    if (entry_is_before(path[0], target)) {
+        for (level = 0; level < memtable->height; level++) {
+            const struct msy_memtable_entry *next = entry_next(path[level], level);
+            if (next == NULL || !entry_is_before(next, target)) {
+                bound = next;
+                break;
+            }
+            at = path[level];
+        }
+    }
+    while (level-- > 0) {
+        struct msy_memtable_entry *next = entry_next(at, level);
+        while (next != bound && entry_is_before(next, target)) {
+            at = next;
+            next = entry_next(at, level);
+        }
+        bound = next;
+        path[level] = at;
+    }
+}
+
 uint8_t *msy_memtable_put(struct msy_memtable *memtable, const struct msy_memtable_row *row)
 {
-    struct msy_memtable_entry *before[MEMTABLE_HEIGHT_MAX];
+    struct msy_memtable_entry **before = memtable->path;
     uint32_t height = memtable_random_height(memtable);
     struct msy_memtable_entry *entry = entry_new(memtable, height, row);
     if (entry == NULL) {
@@ -287,17 +322,7 @@ uint8_t *msy_memtable_put(struct msy_memtable *memtable, const struct msy_memtab
     }
     const struct memtable_target target = {row->table, row->key, MSY_MEMTABLE_NEWEST};
     memtable->height = height > memtable->height ? height : memtable->height;
-    struct msy_memtable_entry *at = memtable->head;
-    const struct msy_memtable_entry *bound = NULL; /* Known to sort after the search key. */
-    for (uint32_t level = memtable->height; level-- > 0;) {
-        struct msy_memtable_entry *next = entry_next(at, level);
-        while (next != bound && entry_is_before(next, &target)) {
-            at = next;
-            next = entry_next(at, level);
-        }
-        bound = next;
-        before[level] = at;
-    }
+    memtable_move_path(memtable, &target);
     entry->version = ++memtable->version;
     for (uint32_t level = 0; level < height; level++) {
         entry->next[level] = entry_next(before[level], level);
@@ -305,6 +330,7 @@ uint8_t *msy_memtable_put(struct msy_memtable *memtable, const struct msy_memtab
     /* The new entry's own links are set, so other threads may find it from now on. */
     for (uint32_t level = 0; level < height; level++) {
         __atomic_store_n(&before[level]->next[level], entry, __ATOMIC_RELEASE);
+        before[level] = entry;
     }
     memtable->last->after = entry;
     memtable->last = entry;

@@ -160,6 +160,23 @@ struct msy_store_neighbours {
 meshsync_status msy_store_look(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                                meshsync_bytes *value, struct msy_store_neighbours *beside);
 
+/* A range of missing keys that a lookup has found. Its owner must clear `verified` before using
+ * it with another transaction or table. */
+enum { MSY_STORE_GAP_KEY_BYTES = 96 };
+struct msy_store_gap {
+    uint8_t from[MSY_STORE_GAP_KEY_BYTES];
+    size_t from_len;
+    meshsync_bytes to; /* The next key that exists, or NULL. */
+    uint64_t changes_count;
+    struct msy_store_neighbours beside;
+    bool verified; /* Cleared by each search. The owner sets it if the neighbours are intact. */
+};
+/* Like msy_store_look(), but answers from `gap` if it is verified and has the key, and otherwise
+ * updates `gap`. A run of new keys in ascending order thus costs one search. */
+meshsync_status msy_store_look_ahead(struct msy_store_txn *txn, enum msy_table table,
+                                     meshsync_bytes key, meshsync_bytes *value,
+                                     struct msy_store_gap *gap);
+
 /*
  * Puts a row. Keys have 1 to 511 bytes, but at most 500 in small tables and 490 in BY_ACTOR. Values
  * have up to 16 MiB and must not point into this transaction's data.

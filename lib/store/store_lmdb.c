@@ -22,6 +22,8 @@ enum { LMDB_ENTRY_HEAD_BYTES = 16, LMDB_ENTRY_SPREAD = 2 };
 /* Maximum attempts to begin a read transaction. An attempt fails only if other commits
  * intervene. */
 enum { LMDB_RENEWS_MAX = 64 };
+/* After this many leaves, a transaction puts them with a cursor, which starts at the last page. */
+enum { LMDB_CURSOR_PUTS_MIN = 64 };
 
 static struct msy_lmdb_store *lmdb_store(struct msy_store *store)
 {
@@ -316,6 +318,8 @@ static meshsync_status lmdb_begin_write(struct msy_lmdb_store *store, struct msy
     struct msy_lmdb_txn *txn = &store->writer;
     txn->store = store;
     txn->room_bytes = 0;
+    txn->puts_count = 0;
+    txn->deleted = false;
     int result = mdb_txn_begin(store->env, NULL, 0, &txn->txn);
     if (result == MDB_SUCCESS) {
         result = msy_tree_begin_write(txn);
@@ -477,6 +481,14 @@ static meshsync_status lmdb_reserve(struct msy_store_txn *base, enum msy_table t
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (table == MSY_TABLE_STATE && !txn->deleted && ++txn->puts_count > LMDB_CURSOR_PUTS_MIN) {
+        struct msy_store_iter *iter = NULL;
+        status = msy_store_iter_open(base, table, &iter); /* An idle cursor keeps its position. */
+        status =
+            status == MESHSYNC_OK ? msy_lmdb_put_next(iter, key, value_len, mode, value) : status;
+        msy_store_iter_close(iter);
+        return status;
+    }
     uint8_t bytes[MSY_ROW_KEY_BYTES_MAX];
     MDB_val key_val;
     MDB_val value_val = {value_len, NULL};
@@ -515,6 +527,7 @@ static meshsync_status lmdb_del(struct msy_store_txn *base, enum msy_table table
     MDB_val key_val;
     MDB_dbi place = lmdb_place(txn->store, table, key, bytes, &key_val);
     int result = lmdb_validate(txn, table, &key_val, true);
+    txn->deleted = true; /* This invalidates the positions of cursors. */
     return lmdb_result(txn,
                        result == MDB_SUCCESS ? msy_lmdb_del(txn->txn, place, &key_val) : result);
 }
