@@ -316,6 +316,17 @@ static meshsync_status convert_sequence(const meshsync_cell *cell, struct msy_ar
 meshsync_status msy_cell_convert(const meshsync_cell *cell, const meshsync_type *type,
                                  struct msy_arena *arena, meshsync_cell *out, meshsync_error *error)
 {
+    if (type->kind == MESHSYNC_KIND_STR && cell->type.kind == MESHSYNC_KIND_STR &&
+        msy_type_is_scalar(type) && msy_type_is_scalar(&cell->type) && cell->bytes.data != NULL &&
+        msy_utf8_valid(cell->bytes)) { /* The most common case needs no copies of the cell. */
+        const char *name = cell->name;
+        const meshsync_bytes text = cell->bytes;
+        memset(out, 0, sizeof *out);
+        out->name = name;
+        out->type.kind = MESHSYNC_KIND_STR;
+        out->bytes = text;
+        return MESHSYNC_OK;
+    }
     meshsync_cell given = *cell;
     meshsync_cell result = {.name = cell->name, .type = *type};
     bool missing = msy_cell_is_null(cell);

@@ -137,7 +137,10 @@ static meshsync_status load_key_text(struct msy_load *load, meshsync_cell *cell,
     if (!msy_type_is_scalar(&type)) {
         return msy_fail(&load->error, MESHSYNC_E_TYPE, "a list cannot be a key");
     }
-    meshsync_status status = msy_cell_convert(cell, &type, &load->reader.arena, cell, &load->error);
+    meshsync_status status =
+        type.kind == MESHSYNC_KIND_I8
+            ? MESHSYNC_OK
+            : msy_cell_convert(cell, &type, &load->reader.arena, cell, &load->error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -340,7 +343,10 @@ static meshsync_status load_add_row(struct msy_load *load, struct msy_load_place
     memcpy(key, load->key.data, load->key.len);
     load->key_bytes += load->key.len;
     load->rows[load->rows_count++] =
-        (struct msy_load_row){.key = key, .key_len = (uint16_t)load->key.len, .row = row};
+        (struct msy_load_row){.key = key,
+                              .key_len = (uint16_t)load->key.len,
+                              .row = row,
+                              .batch = (load->batches_count - 1) & 0x7FFFu};
     return MESHSYNC_OK;
 }
 

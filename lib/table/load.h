@@ -31,8 +31,14 @@ struct msy_load_row {
     const uint8_t *key;
     uint32_t row; /* Number within the group. */
     uint16_t key_len;
-    bool rewrites; /* True if an earlier group wrote this key. */
+    unsigned batch : 15;
+    unsigned rewrites : 1; /* 1 if an earlier group wrote this key. */
 };
+
+static inline meshsync_bytes msy_load_key(const struct msy_load_row *row)
+{
+    return msy_bytes(row->key, row->key_len);
+}
 
 struct msy_load {
     meshsync_load_options options;
@@ -82,6 +88,8 @@ struct msy_load_place {
 
 /* Makes the plan from load->schema. The caller has acquired the table (load_plan.c). */
 meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table);
+/* Sorts at least one row, and sets `order` (load_sort.c). */
+void msy_load_sort(struct msy_load_row *rows, uint32_t count);
 /* Sorts the group, resolves repeated keys, and writes it (load_write.c). */
 meshsync_status msy_load_write(struct msy_load *load, bool last);
 

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Sorts a group of a load's rows by key, resolves repeated keys, and writes the rows in
  * transactions. */
-#include <stdlib.h>
-
 #include "api/check_arguments.h"
 #include "table/key_encoding.h"
 #include "table/load.h"
@@ -11,59 +9,19 @@
 /* A transaction is committed when it reaches either size. Larger ones are slower, because the
  * writer's data for them no longer fits in the processor's cache. */
 enum { WRITE_TXN_OPS = 8192, WRITE_TXN_BYTES = 4 << 20 };
-enum { WRITE_PREFETCH_ROWS = 4 };
+/* From this size on, writing the rows twice costs more than the syncs that the journal saves. */
+enum { WRITE_BULK_BYTES = 256 << 10 };
+/* Rows are prefetched in blocks of this many, so that their cache misses overlap. */
+enum { WRITE_PREFETCH_ROWS = 64 };
 
-static meshsync_bytes write_key(const struct msy_load_row *row)
+static struct msy_load_place write_place(const struct msy_load *load,
+                                         const struct msy_load_row *row)
 {
-    return msy_bytes(row->key, row->key_len);
+    const struct msy_load_batch *batch = &load->batches[row->batch];
+    return (struct msy_load_place){batch, batch->first + (row->row - batch->row)};
 }
 
-static struct msy_load_place write_place(const struct msy_load *load, uint32_t row)
-{
-    uint32_t low = 0;
-    for (uint32_t high = load->batches_count; high - low > 1;) {
-        const uint32_t middle = low + (high - low) / 2;
-        *(load->batches[middle].row <= row ? &low : &high) = middle;
-    }
-    const struct msy_load_batch *batch = &load->batches[low];
-    return (struct msy_load_place){batch, batch->first + (row - batch->row)};
-}
-
-/* ---- Sorting and repeated keys ---- */
-
-static int write_order(const void *a, const void *b)
-{
-    const struct msy_load_row *left = (const struct msy_load_row *)a;
-    const struct msy_load_row *right = (const struct msy_load_row *)b;
-    if (left->order != right->order) {
-        return left->order < right->order ? -1 : 1;
-    }
-    const int order = msy_bytes_compare(write_key(left), write_key(right));
-    return order != 0 ? order : (left->row > right->row) - (left->row < right->row);
-}
-
-static void write_sort(struct msy_load_row *rows, uint32_t count)
-{
-    size_t common = rows->key_len;
-    bool sorted = true;
-    for (uint32_t i = 1; i < count; i++) {
-        size_t same = 0;
-        while (same < common && same < rows[i].key_len && rows[i].key[same] == rows->key[same]) {
-            same++;
-        }
-        common = same;
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        uint8_t bytes[sizeof rows->order] = {0};
-        const size_t len = rows[i].key_len - common;
-        memcpy(bytes, rows[i].key + common, len < sizeof bytes ? len : sizeof bytes);
-        rows[i].order = msy_get_be64(bytes);
-        sorted = sorted && (i == 0 || write_order(&rows[i - 1], &rows[i]) < 0);
-    }
-    if (!sorted) {
-        qsort(rows, count, sizeof *rows, write_order);
-    }
-}
+/* ---- Repeated keys ---- */
 
 /* The repeated key that comes first in the input. */
 struct write_repeat {
@@ -80,14 +38,13 @@ static meshsync_status write_unique(struct msy_load *load, bool last, struct wri
     uint32_t kept = 0;
     for (uint32_t from = 0, to = 1; from < load->rows_count; from = to++) {
         while (to < load->rows_count && rows[to].order == rows[from].order &&
-               msy_bytes_equal(write_key(&rows[to]), write_key(&rows[from]))) {
+               msy_bytes_equal(msy_load_key(&rows[to]), msy_load_key(&rows[from]))) {
             to++;
         }
-        uint64_t first = remember || to - from > 1
-                             ? msy_load_position(load, write_place(load, rows[from].row))
-                             : 0;
+        uint64_t first =
+            remember || to - from > 1 ? msy_load_position(load, write_place(load, &rows[from])) : 0;
         const meshsync_status status =
-            remember ? msy_key_set_add(&load->earlier, write_key(&rows[from]), &first)
+            remember ? msy_key_set_add(&load->earlier, msy_load_key(&rows[from]), &first)
                      : MESHSYNC_OK;
         if (status == MESHSYNC_E_NO_MEMORY) {
             return status;
@@ -117,19 +74,77 @@ struct write_run {
     uint32_t done;    /* The rows before this one are committed. */
     bool direct;      /* True if the next transaction must not be committed in the background. */
     struct msy_load_commit commit;
+    struct msy_typed_cells typed;
 };
 
-/* Sorted rows are scattered over the input, so each value would otherwise be a cache miss. */
-static void write_prefetch(const struct msy_load *load, const struct msy_load_row *row)
+static uint64_t write_offset(const uint8_t *at, int64_t width)
 {
-    const struct msy_load_place at = write_place(load, row->row);
-    __builtin_prefetch(row->key);
+    uint64_t wide = 0;
+    uint32_t narrow = 0;
+    if (width == sizeof wide) {
+        memcpy(&wide, at, sizeof wide);
+    } else {
+        memcpy(&narrow, at, sizeof narrow);
+    }
+    return wide + narrow;
+}
+
+/* Returns the address of a row's value, or of the text that it refers to, or NULL. */
+static const uint8_t *write_address(const struct msy_load *load, const struct msy_load_row *row,
+                                    uint32_t input, bool text)
+{
+    const int64_t width = load->input.children[input].width;
+    const struct msy_load_place at = write_place(load, row);
+    const struct ArrowArray *array = at.batch->array.children[input];
+    const int64_t index = at.batch->array.offset + at.index;
+    if (msy_arrow_is_null(array, index)) {
+        return NULL;
+    }
+    const uint8_t *values = (const uint8_t *)array->buffers[1] + array->offset * width;
+    if (!text) {
+        return values + index * width;
+    }
+    const uint64_t start = write_offset(values + index * width, width);
+    const uint64_t size = write_offset(values + array->length * width, width);
+    const uint64_t size_max = width == sizeof size ? INT64_MAX : INT32_MAX;
+    return start < size && size <= size_max && array->buffers[2] != NULL
+               ? (const uint8_t *)array->buffers[2] + start
+               : NULL;
+}
+
+/* Reads bytes in a loop so short that their cache misses overlap. Prefetch instructions gain less,
+ * because processors may drop them. */
+static void write_touch(const uint8_t *const *addresses, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (addresses[i] != NULL) {
+            (void)*(const volatile uint8_t *)addresses[i];
+        }
+    }
+}
+
+/* Sorted rows are scattered over the input, so each value would otherwise be a cache miss. */
+static void write_prefetch(const struct msy_load *load, uint32_t first)
+{
+    const uint8_t *addresses[WRITE_PREFETCH_ROWS];
+    const struct msy_load_row *rows = &load->rows[first];
+    const uint32_t left = load->rows_count - first;
+    const uint32_t count = left < WRITE_PREFETCH_ROWS ? left : WRITE_PREFETCH_ROWS;
+    for (uint32_t k = 0; k < count; k++) {
+        addresses[k] = rows[k].key;
+    }
+    write_touch(addresses, count);
     for (uint32_t i = 0; i < load->columns_count; i++) {
-        const struct msy_arrow_field *field = &load->input.children[load->sources[i].input];
-        const struct ArrowArray *array = at.batch->array.children[load->sources[i].input];
-        if (field->form >= MSY_ARROW_NUMBER && field->form <= MSY_ARROW_BINARY_VIEW) {
-            __builtin_prefetch((const uint8_t *)array->buffers[1] +
-                               (at.batch->array.offset + array->offset + at.index) * field->width);
+        const uint32_t input = load->sources[i].input;
+        const enum msy_arrow_form form = load->input.children[input].form;
+        const int passes = form == MSY_ARROW_BINARY
+                               ? 2
+                               : form >= MSY_ARROW_NUMBER && form <= MSY_ARROW_BINARY_VIEW;
+        for (int pass = 0; pass < passes; pass++) {
+            for (uint32_t k = 0; k < count; k++) {
+                addresses[k] = write_address(load, &rows[k], input, pass == 1);
+            }
+            write_touch(addresses, count);
         }
     }
 }
@@ -138,24 +153,26 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
 {
     struct msy_load *load = run->load;
     const struct msy_load_row *row = &load->rows[run->next];
-    const struct msy_load_place at = write_place(load, row->row);
+    const struct msy_load_place at = write_place(load, row);
     /* The handle knows only the input's columns, so replacing keeps the others. Without any, it
      * knows all the table's columns instead. */
     const meshsync_table_write write = {.size = sizeof write,
-                                        .key = write_key(row),
+                                        .key = msy_load_key(row),
                                         .cells = load->cells,
                                         .cells_count = load->columns_count,
                                         .mode = load->columns_count > 0 ? MESHSYNC_ROW_REPLACE
                                                                         : MESHSYNC_ROW_UPDATE};
     meshsync_status status = MESHSYNC_OK;
-    if (run->next + WRITE_PREFETCH_ROWS < load->rows_count) {
-        write_prefetch(load, row + WRITE_PREFETCH_ROWS);
+    if (run->next % WRITE_PREFETCH_ROWS == 0) {
+        write_prefetch(load, run->next);
     }
     msy_arrow_reader_reset(&load->reader);
     for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
         status = msy_load_cell(load, at, i);
     }
-    status = status == MESHSYNC_OK ? msy_table_put(run->table, txn, &write, &load->error) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_table_put(run->table, txn, &write, &run->typed, &load->error)
+                 : status;
     run->next += status == MESHSYNC_OK ? 1 : 0;
     return status == MESHSYNC_OK ? status : msy_load_fail(load, status, at, write.key, NULL);
 }
@@ -224,6 +241,7 @@ static meshsync_status write_commit(struct write_run *run, meshsync_txn *txn, bo
                                              .mass = load->options.mass};
     meshsync_token version = {.len = 0};
     run->started = run->next;
+    object->work.request.bulk = object->work.request.bytes.len >= WRITE_BULK_BYTES;
     /* The first commit may create the table and record its columns, which the next one must see. */
     if (!ends && !run->direct && load->report.commits > 0 &&
         object->work.request.intents_count > 0) {
@@ -291,12 +309,14 @@ static meshsync_status write_in_transaction(struct write_run *run)
 
 meshsync_status msy_load_write(struct msy_load *load, bool last)
 {
-    struct write_run run = {.load = load};
+    struct write_run run = {
+        .load = load,
+        .typed = {.columns = {load->columns, load->columns_count}, .cells = load->cells}};
     struct write_repeat repeat = {.first = 0};
     if (load->rows_count == 0) {
         return MESHSYNC_OK;
     }
-    write_sort(load->rows, load->rows_count);
+    msy_load_sort(load->rows, load->rows_count);
     meshsync_status status = write_unique(load, last, &repeat);
     if (status == MESHSYNC_OK && repeat.second.key != NULL &&
         load->options.duplicates == MESHSYNC_DUPLICATES_REFUSE) {
@@ -304,8 +324,8 @@ meshsync_status msy_load_write(struct msy_load *load, bool last)
             msy_fail(&load->error, MESHSYNC_E_INVALID,
                      "the key is repeated from %s %llu: choose a unique key, or set duplicates",
                      msy_load_unit(load), (unsigned long long)repeat.first);
-        return msy_load_fail(load, status, write_place(load, repeat.second.row),
-                             write_key(&repeat.second), NULL);
+        return msy_load_fail(load, status, write_place(load, &repeat.second),
+                             msy_load_key(&repeat.second), NULL);
     }
     if (status == MESHSYNC_OK && load->options.check_only != 0) {
         write_count(&run, load->rows_count);

@@ -259,6 +259,35 @@ static meshsync_status put_cells(struct msy_row_write *write, const meshsync_tab
     return status;
 }
 
+/* Uses the cells as they are. Returns false if they are not those of the handle's layout. */
+static bool put_typed_cells(struct msy_row_write *write)
+{
+    meshsync_table *table = write->table;
+    const struct msy_layout *layout = table->known;
+    struct msy_typed_cells *typed = write->typed;
+    if (typed == NULL || table->known_clashes || layout->columns_count == 0) {
+        return false;
+    }
+    if (memcmp(typed->id, layout->id, sizeof layout->id) != 0) {
+        if (!msy_row_has_columns(layout, typed->columns.items, (uint32_t)typed->columns.count)) {
+            return false;
+        }
+        memcpy(typed->id, layout->id, sizeof layout->id);
+    }
+    msy_arena_reset(&table->write_arena);
+    write->roles = (uint8_t *)msy_arena_take(&table->write_arena, layout->columns_count);
+    if (write->roles == NULL) {
+        return false;
+    }
+    memset(write->roles, MSY_CELL_SET, layout->columns_count);
+    write->cells = typed->cells;
+    write->layout = layout;
+    write->count = layout->columns_count;
+    write->fits = write->complete = true;
+    table->stored.key = write->key;
+    return true;
+}
+
 /* ---- Writing ---- */
 
 static meshsync_status put_check(const meshsync_table_write *row, meshsync_error *error)
@@ -304,7 +333,7 @@ static meshsync_status put_prepare(struct msy_row_write *write, const meshsync_t
         return msy_fail(error, catalog->mismatch.status, "%s", catalog->mismatch.message);
     }
     status = status == MESHSYNC_OK ? msy_table_update_known(table, false, error) : status;
-    return status == MESHSYNC_OK ? put_cells(write, row, error) : status;
+    return status == MESHSYNC_OK && !put_typed_cells(write) ? put_cells(write, row, error) : status;
 }
 
 /* Like put_prepare(), but creates a missing table, and reads the columns again if the row has a
@@ -355,11 +384,12 @@ static meshsync_status put_fields(struct msy_row_write *write, const meshsync_ta
 }
 
 static meshsync_status put_row(meshsync_table *table, meshsync_txn *txn,
-                               const meshsync_table_write *row, meshsync_error *error)
+                               const meshsync_table_write *row, struct msy_typed_cells *typed,
+                               meshsync_error *error)
 {
     const meshsync_path key = {&row->key, 1};
     uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
-    struct msy_row_write write = {.table = table, .txn = txn, .key = row->key};
+    struct msy_row_write write = {.table = table, .txn = txn, .key = row->key, .typed = typed};
     int32_t type = 0;
     meshsync_status status = msy_table_check_space(table, txn->space, error);
     status = status == MESHSYNC_OK ? put_check(row, error) : status;
@@ -386,11 +416,12 @@ static meshsync_status put_row(meshsync_table *table, meshsync_txn *txn,
 }
 
 meshsync_status msy_table_put(meshsync_table *table, meshsync_txn *txn,
-                              const meshsync_table_write *row, meshsync_error *error)
+                              const meshsync_table_write *row, struct msy_typed_cells *typed,
+                              meshsync_error *error)
 {
     meshsync_status status = put_acquire(txn, &txn, error);
     if (status == MESHSYNC_OK) {
-        status = put_row(table, txn, row, error);
+        status = put_row(table, txn, row, typed, error);
         msy_exclusive_release(&txn->exclusive);
     }
     return status;
@@ -417,7 +448,7 @@ meshsync_status meshsync_table_put(meshsync_table *table, meshsync_txn *txn,
     }
     status = put_acquire(txn, &txn, error);
     if (status == MESHSYNC_OK) {
-        status = put_row(table, txn, &full, error);
+        status = put_row(table, txn, &full, NULL, error);
         msy_txn_rows_pause(txn);
         msy_exclusive_release(&txn->exclusive);
     }

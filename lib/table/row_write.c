@@ -230,8 +230,8 @@ struct write_result {
     uint8_t *roles;
 };
 
-static bool value_is_merged_layout(const struct msy_layout *layout, const meshsync_column *columns,
-                                   uint32_t count)
+bool msy_row_has_columns(const struct msy_layout *layout, const meshsync_column *columns,
+                         uint32_t count)
 {
     bool same = layout != NULL && layout->columns_count == count;
     for (uint32_t i = 0; i < count && same; i++) {
@@ -289,7 +289,7 @@ static meshsync_status value_merge_layout(meshsync_table *table, struct write_re
         }
         status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }
-    if (status == MESHSYNC_OK && !value_is_merged_layout(table->merged, columns, count)) {
+    if (status == MESHSYNC_OK && !msy_row_has_columns(table->merged, columns, count)) {
         msy_layout_free(table->merged);
         table->merged = NULL;
         status = msy_layout_new(table->catalog.alloc, (struct msy_columns){columns, count},

@@ -13,6 +13,7 @@ struct msy_row_write {
     meshsync_bytes key;
     meshsync_bytes path; /* The encoded key. */
     meshsync_condition condition;
+    struct msy_typed_cells *typed; /* May be NULL. */
     /* The first layout->columns_count cells are in the layout's order. The others follow. */
     meshsync_cell *cells;
     uint8_t *roles; /* An enum msy_cell_role for each cell. */
@@ -27,6 +28,9 @@ enum msy_cell_role {
     MSY_CELL_UNKNOWN /* Like MSY_CELL_SET, for a name that only the stored row can have. */
 };
 
+/* Returns true if a layout, which may be NULL, has exactly these columns in this order. */
+bool msy_row_has_columns(const struct msy_layout *layout, const meshsync_column *columns,
+                         uint32_t count);
 /* The caller rolls the transaction back if these functions fail. */
 meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_error *error);
 meshsync_status msy_row_write_fields(const struct msy_row_write *write, meshsync_error *error);

@@ -39,13 +39,21 @@ meshsync_status msy_table_next(meshsync_table *table, meshsync_scan *scan, meshs
  * of a row may then be missing, and cannot cause an error. NULL lifts the restriction. */
 void msy_table_select(meshsync_table *table, const struct msy_name_index *wanted);
 
+/* Describes rows whose cells are valid, and are either missing or have their column's type. */
+struct msy_typed_cells {
+    struct msy_columns columns;
+    meshsync_cell *cells;            /* The cells of the row, one for each column. */
+    uint8_t id[MSY_LAYOUT_ID_BYTES]; /* The last layout that was found to have these columns. */
+};
+
 /*
  * Like meshsync_table_put(), where `txn` is the application's handle, but keeps one snapshot for
- * all the writes of the transaction. The transaction's end or msy_table_put_pause() closes it. A
- * write is fastest if it has one cell for each column of msy_table_known(), in that order.
+ * all the writes of the transaction. The transaction's end or msy_table_put_pause() closes it. The
+ * cells need no conversion if `typed`, which may be NULL, has the columns of msy_table_known().
  */
 meshsync_status msy_table_put(meshsync_table *table, meshsync_txn *txn,
-                              const meshsync_table_write *row, meshsync_error *error);
+                              const meshsync_table_write *row, struct msy_typed_cells *typed,
+                              meshsync_error *error);
 void msy_table_put_pause(meshsync_txn *txn);
 
 #endif

@@ -41,6 +41,8 @@ meshsync_status msy_txn_rows_open(meshsync_txn *txn, const struct msy_txn_hooks 
     /* The view keeps its stamp and its schema, which need not be more recent than the transaction.
      * The exception is a collection that had no number, because it had no data. */
     rows->view.txn = read;
+    rows->view.gap = &rows->gap;
+    rows->gap.verified = false;
     rows->view.schema_known = rows->view.schema_known && rows->view.schema.collection != 0;
     rows->view.now_ms = msy_node_unix_ms(node);
     rows->view.brief = true;
@@ -125,12 +127,35 @@ static bool rows_grow(const meshsync_txn *txn)
     return true;
 }
 
+/* Returns true if a path sorts after all that the transaction has written in any table. */
+static bool rows_is_greatest(const meshsync_txn *txn, meshsync_bytes path)
+{
+    struct msy_txn_rows *rows = rows_of(txn);
+    const struct msy_request *request = &txn->work.request;
+    struct msy_intent next;
+    if (request->bytes.len == 0) {
+        return true;
+    }
+    meshsync_bytes greatest = {request->bytes.data + rows->greatest_at, rows->greatest_len};
+    while (msy_request_next(request, &rows->scanned_bytes, &next)) {
+        if (next.collection.len > 0 && msy_bytes_compare(next.path, greatest) > 0) {
+            greatest = next.path;
+        }
+    }
+    rows->greatest_at = (size_t)(greatest.data - request->bytes.data);
+    rows->greatest_len = greatest.len;
+    return msy_bytes_compare(path, greatest) > 0;
+}
+
 meshsync_status msy_txn_rows_find(meshsync_txn *txn, meshsync_bytes collection, meshsync_bytes path,
                                   struct msy_intent *intent)
 {
     struct msy_txn_rows *rows = rows_of(txn);
     struct msy_intent next;
     size_t offset = rows->indexed_bytes;
+    if (collection.len > 0 && rows_is_greatest(txn, path)) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
     while (msy_request_next(&txn->work.request, &offset, &next)) {
         if (!rows_grow(txn)) {
             return MESHSYNC_E_NO_MEMORY;
@@ -208,6 +233,9 @@ void msy_txn_rows_rollback(meshsync_txn *txn, const struct msy_txn_mark *mark)
     while (rows->records_count > 0 && rows->records[rows->records_count - 1] >= mark->bytes) {
         rows->records_count -= 1;
         rows_restamp(txn);
+    }
+    if (rows->scanned_bytes > mark->bytes) {
+        rows->scanned_bytes = rows->greatest_at = rows->greatest_len = 0;
     }
     if (rows->indexed_bytes > mark->bytes) {
         memset(rows->slots, 0, rows->slots_cap * sizeof *rows->slots);

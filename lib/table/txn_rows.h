@@ -10,6 +10,10 @@ struct msy_txn_rows {
     struct msy_txn_hooks hooks; /* Must be the first member. */
     struct msy_view view;       /* view.txn is NULL between calls. */
     bool has_view;
+    struct msy_store_gap gap;
+    /* While keys are written in order, none of them needs the index. `greatest` has the offset and
+     * length of the greatest path in the first `scanned_bytes`, without the layout records. */
+    size_t scanned_bytes, greatest_at, greatest_len;
     /* A hash table of the last intent for each path, with two numbers per entry. The
      * transaction's own snapshot would cost far more, and would hide collections created later. */
     uint32_t *slots;

@@ -137,6 +137,9 @@ def _column(name: Any, target: Target) -> Column:
 def _pandas_values(series: Any) -> Any:
     """Return a part of a pandas column as a masked array or a list."""
     numpy = sys.modules["numpy"]
+    if series.dtype == object and sys.modules["pandas"].api.types.infer_dtype(
+            series, skipna=False) == "string":
+        return series.tolist()  # This is several times faster than looking for missing values.
     dtype, absent = series.dtype, numpy.asarray(series.isna())
     if str(dtype).startswith("datetime64") and getattr(dtype, "tz", None) is not None:
         return series.dt.tz_convert("UTC").dt.tz_localize(None).to_numpy()

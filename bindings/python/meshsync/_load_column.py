@@ -485,6 +485,10 @@ class Column:
                               [0.0] * self.shape[0] if self.shape else ())
             items = self.items.encode(list(chain.from_iterable(lists)), first_row)
             return () if self.shape else (_offsets(lists),), (items,)
+        if self.kind in ("str", "text") and set(self.first) == {"str"}:
+            strings = converted(None, "")
+            if (joined := "".join(strings)).isascii():  # Each character is then one byte.
+                return (_offsets(strings), joined.encode()), ()
         if self.format in ("U", "Z"):
             encoders: dict[str, Callable[[Any], bytes]] = {
                 "str": str.encode, "bytes": bytes, "uuid": lambda value: str(value).encode(),
