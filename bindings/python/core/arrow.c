@@ -36,83 +36,59 @@ void core_batch_release(struct core_batch *batch)
     free(batch);
 }
 
-static void schema_release(struct ArrowSchema *schema)
-{
-    for (int64_t i = 0; i < schema->n_children; i++) {
-        if (schema->children[i]->release != NULL) {
-            schema->children[i]->release(schema->children[i]);
-        }
+/* Defines name_release() and name_share(). Schemas and arrays are trees with the same members. */
+#define ARROW_TREE(name, tag)                                                                      \
+    static void name##_release(struct tag *node)                                                   \
+    {                                                                                              \
+        for (int64_t i = 0; i < node->n_children; i++) {                                           \
+            if (node->children[i]->release != NULL) {                                              \
+                node->children[i]->release(node->children[i]);                                     \
+            }                                                                                      \
+        }                                                                                          \
+        free(node->children);                                                                      \
+        core_batch_release(node->private_data);                                                    \
+        node->release = NULL;                                                                      \
+    }                                                                                              \
+                                                                                                   \
+    static void name##_share(struct core_batch *batch, const struct tag *from, struct tag *out,    \
+                             int *failed)                                                          \
+    {                                                                                              \
+        const size_t count = (size_t)from->n_children;                                             \
+        *out = *from;                                                                              \
+        out->n_children = 0;                                                                       \
+        out->children = calloc(count + 1, sizeof *out->children + sizeof **out->children);         \
+        out->release = name##_release;                                                             \
+        out->private_data = batch_retain(batch);                                                   \
+        *failed = out->children == NULL ? ENOMEM : 0;                                              \
+        for (size_t i = 0; *failed == 0 && i < count; i++) {                                       \
+            out->children[i] = (struct tag *)(void *)(out->children + count) + i;                  \
+            out->n_children += 1;                                                                  \
+            name##_share(batch, from->children[i], out->children[i], failed);                      \
+        }                                                                                          \
+        if (*failed != 0) {                                                                        \
+            name##_release(out);                                                                   \
+        }                                                                                          \
     }
-    free(schema->children);
-    core_batch_release(schema->private_data);
-    schema->release = NULL;
-}
 
-static int schema_share(struct core_batch *batch, const struct ArrowSchema *from,
-                        struct ArrowSchema *out)
-{
-    const size_t count = (size_t)from->n_children;
-    *out = *from;
-    out->n_children = 0;
-    out->children = calloc(count + 1, sizeof *out->children + sizeof **out->children);
-    out->release = schema_release;
-    out->private_data = batch_retain(batch);
-    int failed = out->children == NULL ? ENOMEM : 0;
-    for (size_t i = 0; failed == 0 && i < count; i++) {
-        out->children[i] = (struct ArrowSchema *)(void *)(out->children + count) + i;
-        out->n_children += 1;
-        failed = schema_share(batch, from->children[i], out->children[i]);
-    }
-    if (failed != 0) {
-        schema_release(out);
-    }
-    return failed;
-}
-
-static void array_release(struct ArrowArray *array)
-{
-    for (int64_t i = 0; i < array->n_children; i++) {
-        if (array->children[i]->release != NULL) {
-            array->children[i]->release(array->children[i]);
-        }
-    }
-    free(array->children);
-    core_batch_release(array->private_data);
-    array->release = NULL;
-}
-
-static int array_share(struct core_batch *batch, const struct ArrowArray *from,
-                       struct ArrowArray *out)
-{
-    const size_t count = (size_t)from->n_children;
-    *out = *from;
-    out->n_children = 0;
-    out->children = calloc(count + 1, sizeof *out->children + sizeof **out->children);
-    out->release = array_release;
-    out->private_data = batch_retain(batch);
-    int failed = out->children == NULL ? ENOMEM : 0;
-    for (size_t i = 0; failed == 0 && i < count; i++) {
-        out->children[i] = (struct ArrowArray *)(void *)(out->children + count) + i;
-        out->n_children += 1;
-        failed = array_share(batch, from->children[i], out->children[i]);
-    }
-    if (failed != 0) {
-        array_release(out);
-    }
-    return failed;
-}
+ARROW_TREE(schema, ArrowSchema)
+ARROW_TREE(array, ArrowArray)
 
 static int stream_schema(struct ArrowArrayStream *stream, struct ArrowSchema *out)
 {
     struct core_batch *batch = ((struct arrow_stream *)stream->private_data)->batch;
-    return schema_share(batch, &batch->schema, out);
+    int failed = 0;
+    schema_share(batch, &batch->schema, out, &failed);
+    return failed;
 }
 
 static int stream_next(struct ArrowArrayStream *stream, struct ArrowArray *out)
 {
     struct arrow_stream *own = stream->private_data;
     *out = (struct ArrowArray){.release = NULL}; /* A released array marks the end of the stream. */
-    const int failed = own->taken ? 0 : array_share(own->batch, &own->batch->array, out);
+    int failed = 0;
+    if (!own->taken) {
+        array_share(own->batch, &own->batch->array, out, &failed);
+    }
     own->taken = failed == 0;
     return failed;
 }

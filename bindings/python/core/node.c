@@ -28,32 +28,36 @@ static int node_options(PyObject *given, meshsync_options *options)
     return 0;
 }
 
+/* Parses the arguments ({name: text}). */
+static int node_options_from(PyObject *args, meshsync_options *options)
+{
+    PyObject *given = NULL;
+    meshsync_options_init(options, sizeof *options);
+    const int failed =
+        PyArg_ParseTuple(args, "O!", &PyDict_Type, &given) ? node_options(given, options) : -1;
+    options->path = NULL;
+    return failed;
+}
+
 /* options({name: text}): validates the options and returns them as bytes. Equivalent settings give
  * identical bytes. */
 static PyObject *node_check_options(PyObject *module, PyObject *args)
 {
-    PyObject *given = NULL;
     meshsync_options options;
     (void)module;
-    meshsync_options_init(&options, sizeof options);
-    if (!PyArg_ParseTuple(args, "O!", &PyDict_Type, &given) || node_options(given, &options) != 0) {
-        return NULL;
-    }
-    options.path = NULL;
-    return PyBytes_FromStringAndSize((const char *)&options, sizeof options);
+    return node_options_from(args, &options) != 0
+               ? NULL
+               : PyBytes_FromStringAndSize((const char *)&options, sizeof options);
 }
 
 /* busy_wait_ms({name: text}): returns that option as a number, whichever unit it was given in. */
 static PyObject *node_busy_wait_ms(PyObject *module, PyObject *args)
 {
-    PyObject *given = NULL;
     meshsync_options options;
     (void)module;
-    meshsync_options_init(&options, sizeof options);
-    if (!PyArg_ParseTuple(args, "O!", &PyDict_Type, &given) || node_options(given, &options) != 0) {
-        return NULL;
-    }
-    return PyLong_FromUnsignedLongLong(options.busy_wait_ms);
+    return node_options_from(args, &options) != 0
+               ? NULL
+               : PyLong_FromUnsignedLongLong(options.busy_wait_ms);
 }
 
 /* Node(path, {name: text}): the option names are those of meshsync_options_set(). */

@@ -55,6 +55,13 @@ class _SharedPosition:
         return _Position(*pickle.loads(self.memory.numpy()[1:].tobytes()))
 
 
+def _position_field(name: str, doc: str) -> Any:
+    """Return a property of Batches whose value the workers share."""
+    return property(lambda self: getattr(self._position, name),
+                    lambda self, value: self._move(self._position._replace(**{name: value})),
+                    doc=doc)
+
+
 class Batches(IterableDataset):
     """An iterable dataset of shuffled batches.
 
@@ -185,23 +192,8 @@ class Batches(IterableDataset):
         made.__setstate__({**self.__getstate__(), "_shared": _SharedPosition(self._position)})
         return made
 
-    @property
-    def seed(self) -> Any:
-        """The seed of the shuffle."""
-        return self._position.seed
-
-    @seed.setter
-    def seed(self, seed: int) -> None:
-        self._move(self._position._replace(seed=seed))
-
-    @property
-    def epoch(self) -> Any:
-        """The epoch of the next iteration."""
-        return self._position.epoch
-
-    @epoch.setter
-    def epoch(self, epoch: int) -> None:
-        self._move(self._position._replace(epoch=epoch))
+    seed = _position_field("seed", "The seed of the shuffle.")
+    epoch = _position_field("epoch", "The epoch of the next iteration.")
 
     def _steps(self) -> int:
         rows = self.frozen.rows
