@@ -48,8 +48,8 @@ static uint32_t old_open_python(meshsync_bytes payload, struct msy_cursor *curso
                : 0;
 }
 
-static meshsync_status old_parse(struct msy_old_schemas *old, meshsync_bytes payload,
-                                 struct msy_old_version *version)
+meshsync_status msy_old_schemas_parse(struct msy_old_schemas *old, meshsync_bytes payload,
+                                      struct msy_old_version *version)
 {
     struct msy_cursor cursor;
     struct msy_schema schema;
@@ -141,7 +141,7 @@ static meshsync_status old_add(void *user, const struct msy_pathlog_change *chan
     meshsync_status status = old_author(walk->view, change->lsn, &version.author);
     version.author.order.index = index;
     if (status == MESHSYNC_OK && op->kind == MSY_OP_VALUE) {
-        status = old_parse(old, op->payload, &version);
+        status = msy_old_schemas_parse(old, op->payload, &version);
     }
     if (status == MESHSYNC_OK && !msy_array_grow(old->arena.alloc, &old->versions, &old->cap,
                                                  old->count + 1, sizeof *old->versions)) {

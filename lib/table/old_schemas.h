@@ -46,6 +46,9 @@ struct msy_old_schemas {
 
 void msy_old_schemas_init(struct msy_old_schemas *old, struct msy_alloc *alloc, bool of_fields);
 void msy_old_schemas_fini(struct msy_old_schemas *old);
+/* Sets a version's columns from an op's payload. It gets none unless that is a schema. */
+meshsync_status msy_old_schemas_parse(struct msy_old_schemas *old, meshsync_bytes payload,
+                                      struct msy_old_version *version);
 /* Reads the versions from the log, if the stored leaf of the schema has changed. */
 meshsync_status msy_old_schemas_load(struct msy_old_schemas *old, struct msy_view *view,
                                      meshsync_bytes path, const struct msy_leaf *leaf);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzzes the parsers of schema, layout and drop records. The input is a record's array. A record
- * that is accepted must survive writing and parsing again. */
+/* Fuzzes the parsers of schema, layout and drop records, and of the Python schemas of release 0.2.
+ * The input is a msgpack value. An accepted record must survive writing and parsing again. */
 #include <stdlib.h>
 
 #include "table/layout_records.h"
+#include "table/old_schemas.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -51,6 +52,22 @@ static void take(meshsync_bytes payload, struct msy_buf *array, struct msy_buf *
     }
 }
 
+/* Each column of an old schema must have a name from the input, and a valid type or none. */
+static void take_old(struct msy_alloc *alloc, meshsync_bytes payload, bool of_fields)
+{
+    struct msy_old_schemas old;
+    struct msy_old_version version = {.columns_count = 0};
+    msy_old_schemas_init(&old, alloc, of_fields);
+    must(msy_old_schemas_parse(&old, payload, &version) == MESHSYNC_OK);
+    must(version.columns_count <= MESHSYNC_FIELDS_MAX);
+    for (uint32_t i = 0; i < version.columns_count; i++) {
+        const meshsync_column *column = &version.columns[i];
+        must(memmem(payload.data, payload.len, column->name, strlen(column->name)) != NULL);
+        must(column->type.kind == MESHSYNC_KIND_NULL || msy_type_valid(&column->type));
+    }
+    msy_old_schemas_fini(&old);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct msy_alloc alloc;
@@ -61,7 +78,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     if (wrap(msy_bytes(data, size), &buffers[0])) {
         take(msy_buf_bytes(&buffers[0]), &buffers[1], &buffers[2]);
+        take_old(&alloc, msy_buf_bytes(&buffers[0]), false);
+        take_old(&alloc, msy_buf_bytes(&buffers[0]), true);
     }
+    take_old(&alloc, msy_bytes(data, size), false); /* A payload of any type. */
     for (size_t i = 0; i < 3; i++) {
         msy_buf_fini(&buffers[i]);
     }

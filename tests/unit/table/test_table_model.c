@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests that partitioned sites with random layouts, undos, drops, compaction and a revocation read
- * the same rows as a model made of plain arrays. An argument gives the number of seeds. */
+ * the same rows as a model made of plain arrays. */
+#include "tries.h"
 #include "unit/table/table_kit.h"
 
 enum { KEYS = 4, NAMES = 5, ROUNDS = 6, STEPS = 14 };
-
-static uint64_t seeds_count = 8;
 
 /* A cell is 0 if it is missing. Each cell, or each whole row, has the time of its last write in
  * this
@@ -211,16 +210,18 @@ static void run(uint64_t seed)
 
 static void test_sites_agree_with_the_model(void **state)
 {
+    const uint64_t base = number_of("MESHSYNC_SEED", 1);
+    uint64_t count = number_of("MESHSYNC_TABLE_SEEDS", 8);
     (void)state;
-    for (uint64_t seed = 1; seed <= seeds_count; seed++) {
+    for (uint64_t i = 0; tries_go_on(i, &count); i++) {
+        const uint64_t seed = base + i;
         print_message("seed %llu\n", (unsigned long long)seed);
         run(seed);
     }
 }
 
-int main(int count, char **arguments)
+int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_sites_agree_with_the_model)};
-    seeds_count = count > 1 ? strtoull(arguments[1], NULL, 10) : seeds_count;
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
