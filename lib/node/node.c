@@ -11,6 +11,7 @@
 
 #include "base/callback_wrappers.h"
 #include "base/close_on_fork.h"
+#include "base/interrupt.h"
 #include "node/folder_check.h"
 #include "node/net_callbacks.h"
 #include "node/share_client.h"
@@ -78,7 +79,9 @@ static meshsync_status node_open_store(meshsync_node *node, meshsync_error *erro
     meshsync_status status = msy_store_open_lmdb(&options, &node->store, error);
     while (status == MESHSYNC_E_STORE_LOCKED && msy_clock_mono_ms() < deadline_ms) {
         (void)nanosleep(&pause, NULL); /* A signal only shortens the pause. */
-        status = msy_store_open_lmdb(&options, &node->store, error);
+        status = msy_interrupt_poll(error);
+        status =
+            status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &node->store, error) : status;
     }
     struct msy_store_stats stats;
     if (status == MESHSYNC_OK && msy_store_get_stats(node->store, &stats) == MESHSYNC_OK &&

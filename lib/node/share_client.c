@@ -160,6 +160,20 @@ static meshsync_status client_reach(struct client_link *own, uint64_t until_ms,
     return status;
 }
 
+meshsync_status msy_client_await_owner(meshsync_node *node, meshsync_error *error)
+{
+    const uint64_t until_ms = msy_clock_after(msy_clock_mono_ms(), node->options.busy_wait_ms);
+    meshsync_status status = MESHSYNC_OK;
+    int32_t pid = 0;
+    while (status == MESHSYNC_OK && !msy_store_find_writer(node->folder_fd, &pid)) {
+        status =
+            msy_clock_mono_ms() < until_ms && msy_progress_sleep(&node->progress, CLIENT_RETRY_MS)
+                ? msy_interrupt_poll(error)
+                : client_unreachable(node, MESHSYNC_E_UNREACHABLE, error);
+    }
+    return status;
+}
+
 /* ---- Requests ---- */
 
 /* True for a request that must not be executed twice. */

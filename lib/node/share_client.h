@@ -27,6 +27,9 @@ meshsync_status msy_client_call(meshsync_node *node, struct msy_client_call *cal
 /* Makes a WAIT or WAIT_SYNCED request, and repeats it until the deadline. */
 meshsync_status msy_client_wait(meshsync_node *node, struct msy_share_message request,
                                 uint64_t deadline_ms, meshsync_error *error);
+/* Waits up to busy_wait_ms for the folder to have an owner. A commit calls this before it joins a
+ * batch, in which it can no longer be interrupted. */
+meshsync_status msy_client_await_owner(meshsync_node *node, meshsync_error *error);
 /* Sends a batch of the writer, and calls `done` with a DONE effect for each event. If it fails,
  * some events have no effect yet. */
 meshsync_status msy_client_forward(meshsync_node *node, const struct msy_replica_event *events,

@@ -489,6 +489,12 @@ meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work
         writer->simulation->call(writer->simulation->user, work);
         return answer->status;
     }
+    if (writer->node->client != NULL &&
+        (answer->status = msy_client_await_owner(writer->node, &answer->error)) != MESHSYNC_OK) {
+        work->answer = NULL;
+        work->release(work);
+        return answer->status;
+    }
     meshsync_status status =
         writer_lead(writer, work) ? MESHSYNC_OK : msy_writer_put(writer, work, MSY_WRITER_BLOCK);
     if (status != MESHSYNC_OK) {

@@ -164,7 +164,6 @@ static int columns_fill(struct columns_read *read, PyObject *wanted, struct core
     }
     read->options.range = gather ? NULL : &read->range.options;
     read->options.merge = table->merge == NULL ? NULL : columns_merge;
-    read->checked_ms = columns_now_ms();
     if (!gather || read->options.keys_count >= COLUMNS_BRIEF_KEYS) {
         read->state = PyEval_SaveThread();
     }

@@ -183,3 +183,49 @@ def test_waits(tmp_path, monkeypatch, call):
         with pytest.raises(KeyboardInterrupt):
             call(space)
         assert time.monotonic() - started < 60, "the wait ran until its timeout"
+
+
+@pytest.mark.parametrize("share, options", [(True, {}), (False, {"client": True}),
+                                            (False, {"client": "auto"})])
+def test_open_while_it_waits_for_another_process(tmp_path, run, share, options):
+    with ms.open(tmp_path / "node", share=share):
+        assert run(f"""
+            import signal, sys, meshsync as ms
+            signal.signal(signal.SIGINT, signal.default_int_handler)
+            try:
+                print(flush=True)
+                ms.open(sys.argv[1], busy_wait_ms=60_000, **{options})
+            except KeyboardInterrupt:
+                print("stopped")""", tmp_path / "node", interrupt=True) == "\nstopped\n"
+
+
+@pytest.mark.parametrize("call", ["space.wait(peers=1, timeout=600)", "owner.close(); node.peers()",
+                                  "owner.close(); table['a'] = 1"])
+def test_a_client_that_waits(tmp_path, run, call):
+    assert run(f"""
+        import signal, sys, meshsync as ms
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        owner = ms.open(sys.argv[1])
+        node = ms.open(sys.argv[1], client=True, busy_wait_ms=60_000)
+        space = node.space("lab")
+        table = space.table("t")
+        try:
+            print(flush=True)
+            {call}
+        except KeyboardInterrupt:
+            print("stopped")""", tmp_path / "node", interrupt=True) == "\nstopped\n"
+
+
+def test_calls_of_a_table(space, press):
+    table, rows = space.table("t"), {"id": range(20000), "v": range(20000)}
+    empty = space.version
+    for owner, function, call in (
+            (_core, "load", lambda: table.load(rows, key="id")), (_core, "columns", table.columns),
+            (_core, "columns", lambda: table.gather(map(str, rows["id"]))),
+            (_core, "undo", lambda: space.undo(to=empty, dry_run=True))):
+        results, version = press(owner, function), space.version
+        with pytest.raises(KeyboardInterrupt):
+            call()
+        assert not results and space.version == version
+        call()
+    assert len(table) == 20000

@@ -322,13 +322,14 @@ static void test_an_unanswered_commit_is_not_sent_again(void **state)
     meshsync_error error = {0};
     pthread_t thread;
     API_OK(meshsync_node_close(pair->owner));
+    pair->owner = api_open(pair->folder); /* It only holds the lock. */
     int fd = folder_socket(pair->folder, true);
     assert_int_equal(pthread_create(&thread, NULL, answer_nothing, &fd), 0);
     API_FAILS(MESHSYNC_E_IO, put(pair->space, "a", &error));
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_int_equal(poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 0), 0);
     msy_inherit_close(fd);
-    pair_share(pair);
+    API_OK(meshsync_node_share(pair->owner, &error));
     API_OK(put(pair->space, "b", &error));
     assert_value(pair->space, "a", "");
 }
