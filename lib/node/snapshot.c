@@ -263,6 +263,7 @@ meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *
     uint64_t age_ms_max = snapshot->space->node->options.snapshot_ms_max;
     if (snapshot->open &&
         (atomic_load_explicit(&snapshot->holds, memory_order_relaxed) > 0 ||
+         (snapshot->of_txn && snapshot->scans != NULL) || /* It could not be resumed. */
          msy_node_mono_ms(snapshot->space->node) - snapshot->opened_ms <= age_ms_max)) {
         return MESHSYNC_OK;
     }
@@ -303,6 +304,9 @@ meshsync_scan *msy_scan_new(meshsync_snapshot *snapshot)
 
 void msy_scan_free(meshsync_scan *scan)
 {
+    if (scan->snapshot->of_txn) {
+        scan->snapshot->opened_ms = msy_node_mono_ms(scan->snapshot->space->node);
+    }
     scan_end(scan);
     msy_handle_end(scan->handle, scan->snapshot->space->node->finishing);
     *scan->link = scan->next;

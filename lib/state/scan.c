@@ -299,8 +299,11 @@ static meshsync_status scan_load(struct msy_scanner *walk, meshsync_bytes key, m
     memcpy(view->key, key.data, key.len);
     view->key_len = key.len;
     meshsync_status status = msy_view_leaf(view, key, value, &view->leaf);
-    return status == MESHSYNC_OK ? status
-                                 : msy_fail(error, status, "a record in the scan is damaged");
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status, "%s",
+                          status == MESHSYNC_E_STORE_CORRUPT ? "a record in the scan is damaged"
+                                                             : meshsync_strerror(status));
 }
 
 /* Switches to the collection with this number during a conflict scan. */

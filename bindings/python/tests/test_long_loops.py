@@ -98,3 +98,16 @@ def test_an_abandoned_loop_releases_the_store(space):
     outlive(space)
     until(lambda: space.node.stats()["snapshot_oldest_ms"] == 0)
     assert list(scan) == ["old"] * (len(KEYS) - 1)
+
+
+def test_a_loop_inside_a_transaction(tmp_path):
+    with ms.open(tmp_path / "slower", network=False, snapshot_ms_max=500) as node:
+        space = node.space("lab")
+        table = space.table("t", {"n": int})
+        table.update((key, {"n": 1}) for key in KEYS)
+        with space.txn():
+            for key, row in table.items():
+                if key == KEYS[1]:
+                    outlive(space)
+                table[key] = {"n": row["n"] + table[key]["n"]}
+        assert dict(table) == {key: {"n": 2} for key in KEYS}
