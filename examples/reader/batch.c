@@ -38,6 +38,7 @@ static void batch_release_schema(struct ArrowSchema *schema)
 static const char *batch_format(int32_t kind)
 {
     switch (kind) {
+    case MESHSYNC_KIND_NULL: return "n";
     case MESHSYNC_KIND_BOOL: return "b";
     case MESHSYNC_KIND_U8: return "L";
     case MESHSYNC_KIND_F2:
@@ -61,7 +62,7 @@ static void batch_describe(const struct batch_field *field, struct batch_names *
     char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
     const char *texts[] = {"meshsync.type", meshsync_type_format(&field->type, type),
                            "ARROW:extension:name", "arrow.json"};
-    const int32_t pairs = field->kind == MESHSYNC_KIND_JSON ? 2 : 1;
+    const int32_t pairs = field->kind == MESHSYNC_KIND_JSON ? 2 : field->kind != MESHSYNC_KIND_NULL;
     char *at = mempcpy(names->metadata, &pairs, sizeof pairs);
     for (int32_t i = 0; i < 2 * pairs; i++) {
         const int32_t len = (int32_t)strlen(texts[i]);
@@ -177,8 +178,9 @@ static bool batch_value(struct ArrowArray *array, int32_t kind, const meshsync_c
     static const uint8_t zeros[16];
     struct batch_buffers *buffers = array->private_data;
     const int32_t days = (int32_t)cell->integer;
-    array->n_buffers = 2;
+    array->n_buffers = kind != MESHSYNC_KIND_NULL ? 2 : 0;
     switch (kind) {
+    case MESHSYNC_KIND_NULL: return true;
     case MESHSYNC_KIND_BOOL: return batch_bit(buffers, 1, array->length, cell->integer != 0);
     case MESHSYNC_KIND_F2:
     case MESHSYNC_KIND_F4:

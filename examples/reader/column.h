@@ -45,7 +45,8 @@ struct column_sample {
 
 struct column {
     const char *name;
-    meshsync_type type; /* The declared type, or the inferred one after column_decide(). */
+    meshsync_type type; /* The declared type, or the inferred one after column_decide(). It is
+                           all zeros if the column has no values. */
     bool declared;
     bool key;           /* True for a part of the key, whose spelling must be canonical. */
     bool escaped;       /* True for a key that may be in base64, as 'meshnode export' writes it. */
@@ -54,8 +55,10 @@ struct column {
     unsigned traits[2]; /* Properties of the values, for each decimal separator. */
     struct list_shape list; /* The items of all lists, and the length of the first. */
     uint64_t values;
-    uint64_t numbers, words; /* Number of CSV values that resemble a number, and of others. */
-    struct column_sample ambiguous, mixed, word;
+    bool has_text, has_empty; /* True if a field would be a string, or is "" in a CSV file. */
+    uint64_t numbers, words;  /* Number of CSV values that resemble a number, and of others. */
+    uint64_t others; /* Number of values that are neither numbers nor amounts such as $5. */
+    struct column_sample ambiguous, mixed, word, amount;
     struct text scratch; /* Memory of the last cell. */
     uint8_t digits[16];
 };
@@ -75,6 +78,10 @@ uint64_t column_decide(struct column *column, const struct notation *notation,
                        char message[COLUMN_MESSAGE_BYTES]);
 /* Returns the first value that kept a column of mostly numbers from being numeric, or NULL. */
 const struct column_sample *column_stray(const struct column *column);
+/* Returns the first amount of a text column that has only numbers and amounts, or NULL. */
+const struct column_sample *column_amount(const struct column *column);
+/* Returns true if a column of numbers has the name and the values of a spreadsheet's dates. */
+bool column_has_serials(const struct column *column);
 /* Converts a field. Lists and vectors become "json" cells; see
  * column_cell_kind(). The cell is valid until the next call. */
 bool column_convert(struct column *column, const struct notation *notation,
@@ -98,6 +105,8 @@ enum column_reading {
 };
 /* Returns true if the field is a missing value. `typed` is false in a text column. */
 bool field_is_missing(const struct field *field, const struct notation *notation, bool typed);
+/* Returns true for a number of days that a spreadsheet shows as a date from 1954 to 2064. */
+bool field_is_serial(const struct field *field);
 /* Rewrites a number that uses the given decimal separator as meshsync_cell_parse() takes it. */
 bool number_to_json(const char *text, size_t len, char decimal,
                     char json[CELL_NUMBER_BYTES_MAX + 1]);

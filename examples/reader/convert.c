@@ -31,6 +31,13 @@ bool field_is_missing(const struct field *field, const struct notation *notation
     return typed && len == 0;
 }
 
+bool field_is_serial(const struct field *field)
+{
+    return field->text[0] >= '2' && field->text[0] <= '5' &&
+           strspn(field->text, "0123456789") == 5 &&
+           (field->len == 5 || field->text[5] == '.' || field->text[5] == ',');
+}
+
 /* Returns true for digits with at most a sign and one decimal point, which is the usual case. */
 static bool number_is_simple(const char *text, size_t len, char decimal)
 {
@@ -146,6 +153,10 @@ static bool convert_date(struct column *column, const struct notation *notation,
     if (!plain &&
         !date_read(field->text, field->len,
                    column->readings == READ_MDY ? DATE_ORDER_MDY : DATE_ORDER_DMY, &date)) {
+        if (field_is_serial(field)) {
+            *hint = "if it is a spreadsheet's serial number, format the column as dates and save "
+                    "the file again";
+        }
         return convert_parse(column, field->text, field->len, cell);
     }
     if (date.short_year && notation->date_order == DATE_ORDER_UNKNOWN) {
@@ -318,6 +329,9 @@ static bool convert_is_missing(const struct column *column, const struct notatio
                                const struct field *field)
 {
     const int32_t kind = column_cell_kind(column);
+    if (kind == MESHSYNC_KIND_NULL) {
+        return true;
+    }
     if (column->key && field->len == 0 &&
         (kind == MESHSYNC_KIND_STR || kind == MESHSYNC_KIND_BYTES)) {
         return field_is_missing(field, notation, false);

@@ -101,7 +101,9 @@ static const meshsync_type *load_declared(const struct load *load, const char **
         index = spelled != NULL ? json_object_get(load->declared, spelled) : NULL;
         *name = spelled != NULL ? spelled : *name;
     }
-    return index != NULL ? &load->file->table.columns[json_integer_value(index)].type : NULL;
+    const meshsync_table_info *table = &load->file->table;
+    const size_t at = index != NULL ? (size_t)json_integer_value(index) : SIZE_MAX;
+    return at < table->columns_count - table->untyped_count ? &table->columns[at].type : NULL;
 }
 
 static struct column *load_add(struct load *load, const char *name, const meshsync_type *type)
@@ -289,7 +291,8 @@ static void load_note_stray(struct load *load, const struct column *column)
 {
     const struct column_sample *stray = column_stray(column);
     char shown[CELL_SHOWN_BYTES];
-    if (stray != NULL && load->file->warnings[FILE_WARNING_STRAY][0] == '\0') {
+    if (stray != NULL && column_amount(column) == NULL &&
+        load->file->warnings[FILE_WARNING_STRAY][0] == '\0') {
         (void)snprintf(
             load->file->warnings[FILE_WARNING_STRAY], FILE_MESSAGE_BYTES,
             "column '%s' has mostly numbers, but was loaded as text because of '%s' in %s %" PRIu64
@@ -299,15 +302,38 @@ static void load_note_stray(struct load *load, const struct column *column)
     }
 }
 
+static void load_note_notation(struct load *load, const struct column *column)
+{
+    const struct column_sample *amount = column_amount(column);
+    char(*warnings)[FILE_MESSAGE_BYTES] = load->file->warnings;
+    char shown[CELL_SHOWN_BYTES];
+    (void)cell_show(column->name, strlen(column->name), shown);
+    if (amount != NULL && warnings[FILE_WARNING_AMOUNT][0] == '\0') {
+        (void)snprintf(warnings[FILE_WARNING_AMOUNT], FILE_MESSAGE_BYTES,
+                       "column '%s' was loaded as text because of '%s' in %s %" PRIu64
+                       ": to get numbers, write them without quotes, units or currency signs, and "
+                       "with a leading minus; to keep text, declare the column as str",
+                       shown, amount->text, load->file->input.sheet ? "row" : "line", amount->line);
+    }
+    if (column_has_serials(column) && warnings[FILE_WARNING_SERIAL][0] == '\0') {
+        (void)snprintf(warnings[FILE_WARNING_SERIAL], FILE_MESSAGE_BYTES,
+                       "column '%s' was loaded as numbers, but they may be a spreadsheet's serial "
+                       "numbers of dates: format the column as dates and save the file again, or "
+                       "declare it with a numeric type",
+                       shown);
+    }
+}
+
 static void load_note_empty(struct load *load, const struct column *column)
 {
     char *warning = load->file->warnings[FILE_WARNING_EMPTY];
     char shown[CELL_SHOWN_BYTES];
-    if (!column->declared && column->values == 0 && load->rows_count > 0 && warning[0] == '\0') {
-        (void)snprintf(warning, FILE_MESSAGE_BYTES,
-                       "column '%s' has no values, so its type is now str, also for later loads: "
-                       "to get another type, declare the column before the first load",
-                       cell_show(column->name, strlen(column->name), shown));
+    if (!column->declared && column->values == 0 && column->has_text && warning[0] == '\0') {
+        (void)snprintf(
+            warning, FILE_MESSAGE_BYTES,
+            "column '%s' has only blanks or words such as NA, so its type is now str; " OPTION(
+                "missing TEXT") " reads such a value as missing",
+            cell_show(column->name, strlen(column->name), shown));
     }
 }
 
@@ -325,6 +351,7 @@ static bool load_decide(struct load *load)
             return load_fail(load, line, column->name, message);
         }
         load_note_stray(load, column);
+        load_note_notation(load, column);
         load_note_empty(load, column);
         load->fields[i] =
             (struct batch_field){column->name, column->type, column_cell_kind(column)};
@@ -534,8 +561,9 @@ void load_report_warn(const meshsync_load_report *report,
                       void (*warn)(void *user, const char *message), void *user)
 {
     if (report->ambiguous_keys != 0) {
-        warn(user, "a key column contains '/', which also joins the key's parts, so different rows "
-                   "can get the same key and overwrite each other: give the table a typed key");
+        warn(user,
+             "a key column contains '/', which also joins the key's parts, so the parts 'x/y', '1' "
+             "and 'x', 'y/1' would overwrite each other: give the table a typed key");
     }
     if (report->replaced_values != 0) {
         warn(user, "some keys held plain values, which the loaded rows replaced: undo the load to "

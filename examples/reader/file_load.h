@@ -11,7 +11,14 @@
 
 enum { FILE_MESSAGE_BYTES = 1024 };
 /* A load reports the first case of each kind. */
-enum { FILE_WARNING_STRAY, FILE_WARNING_EMPTY, FILE_WARNING_FLOAT_KEY, FILE_WARNINGS };
+enum {
+    FILE_WARNING_STRAY,
+    FILE_WARNING_EMPTY,
+    FILE_WARNING_FLOAT_KEY,
+    FILE_WARNING_AMOUNT,
+    FILE_WARNING_SERIAL,
+    FILE_WARNINGS
+};
 
 /* Computes a row's key: one "bytes" cell, or one cell of the exact type for each column of a typed
  * key. The cells must stay valid until the next call. Returns false to cancel the load. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Infers the type and the notation of a column from all of its fields. A column gets a type other
  * than text only if that alters none of its values. */
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -15,11 +16,13 @@ enum trait {
     TRAIT_CLOCK = 32,
     TRAIT_NANOS = 64,
     TRAIT_NOT_NS = 128,
-    TRAIT_RAGGED = 256
+    TRAIT_RAGGED = 256,
+    TRAIT_NOT_SERIAL = 512
 };
 
 /* A double preserves 15 decimal digits, and 17 identify it. */
 enum { EXACT_DIGITS = 15, DOUBLE_DIGITS = 17 };
+enum { UNIT_LETTERS_MAX = 3 };
 
 void column_init(struct column *column, const char *name, const meshsync_type *declared)
 {
@@ -217,18 +220,76 @@ static unsigned infer_readings(struct column *column, const struct notation *not
     return allowed;
 }
 
+/* Returns the length of the currency sign, minus or bracket at the start of a text, or 0. */
+static size_t infer_sign(const char *text)
+{
+    static const char *const signs[] = {"$", "\u20ac", "\u00a3", "\u00a5", "\u20b9", "\u00a0",
+                                        "%", "-",      "(",      ")",      " "};
+    for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++) {
+        if (strncmp(text, signs[i], strlen(signs[i])) == 0) {
+            return strlen(signs[i]);
+        }
+    }
+    return 0;
+}
+
+/* Returns true for $5, 5%, (5), 5- and 5 kg, and for a JSON string that holds a fraction. */
+static bool infer_is_amount(const struct field *field)
+{
+    const char *at = field->text;
+    while (infer_sign(at) > 0) {
+        at += infer_sign(at);
+    }
+    const size_t digits = at[0] >= '0' && at[0] <= '9' ? strspn(at, "0123456789.,") : 0;
+    const char *point = memchr(at, '.', digits);
+    const bool fraction = point != NULL && strchr(point + 1, '.') == NULL;
+    const size_t marks = strspn(field->text, " -");
+    const bool decorated =
+        field->text + marks != at || at[digits + strspn(at + digits, " ")] != '\0';
+    for (at += digits; infer_sign(at) > 0;) {
+        at += infer_sign(at);
+    }
+    size_t unit = 0;
+    while (digits > 0 && at[-1] == ' ' && unit < UNIT_LETTERS_MAX && isalpha((uint8_t)at[unit])) {
+        unit++;
+    }
+    return digits > 0 && at[unit] == '\0' &&
+           (decorated || (field->form == FIELD_STRING && fraction));
+}
+
+/* Counts a value as a number, an amount or a word, for the warnings about text columns. */
+static void infer_count(struct column *column, const struct field *field, uint64_t line)
+{
+    const bool amount =
+        column->others == 0 && field->form <= FIELD_STRING && infer_is_amount(field);
+    const bool number = strspn(field->text, "0123456789+-.,eE ") == field->len;
+    if (amount) {
+        infer_sample(&column->amount, field, line);
+    }
+    column->others += amount || number ? 0 : 1;
+    column->traits[0] |= field_is_serial(field) ? 0 : TRAIT_NOT_SERIAL;
+    if (field->form == FIELD_TEXT && number) {
+        column->numbers++;
+    } else if (column->words++ == 0) {
+        infer_sample(&column->word, field, line);
+    }
+}
+
 void column_observe(struct column *column, const struct notation *notation,
                     const struct field *field, uint64_t line)
 {
     struct field trimmed = *field;
     bool differs = false;
+    if (field->form == FIELD_TEXT && field->len == 0) {
+        column->has_empty = true;
+    } else if (!column->has_text) {
+        column->has_text = !field_is_missing(field, notation, false);
+    }
     if ((column->readings == 0 && column->declared) || field_is_missing(field, notation, true)) {
         return;
     }
-    if (field->form == FIELD_TEXT && strspn(field->text, "0123456789+-.,eE ") == field->len) {
-        column->numbers++;
-    } else if (column->words++ == 0) {
-        infer_sample(&column->word, field, line);
+    if (!column->declared) {
+        infer_count(column, field, line);
     }
     if (column->readings == 0 && field->form == FIELD_TEXT) {
         return;
@@ -379,7 +440,9 @@ uint64_t column_decide(struct column *column, const struct notation *notation,
                        column->mixed.text);
         return column->mixed.line;
     }
-    column->type = infer_type(column);
+    if (column->has_text || (column->has_empty && notation->empty_strings)) {
+        column->type = infer_type(column);
+    }
     return 0;
 }
 
@@ -387,4 +450,25 @@ const struct column_sample *column_stray(const struct column *column)
 {
     const bool text = !column->declared && column->type.kind == MESHSYNC_KIND_STR;
     return text && column->words > 0 && column->numbers > column->words ? &column->word : NULL;
+}
+
+const struct column_sample *column_amount(const struct column *column)
+{
+    const bool text = !column->declared && column->type.kind == MESHSYNC_KIND_STR;
+    return text && column->others == 0 && column->amount.line != 0 ? &column->amount : NULL;
+}
+
+bool column_has_serials(const struct column *column)
+{
+    static const char *const words[] = {"date", "datum", "fecha", "day", "time",
+                                        "born", "birth", "dob",   "_at", "_on"};
+    const bool number =
+        column->type.kind == MESHSYNC_KIND_I8 || column->type.kind == MESHSYNC_KIND_F8;
+    bool named = false;
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        named = named || strcasestr(column->name, words[i]) != NULL;
+    }
+    return named && number && !column->declared &&
+           column->type.lists + column->type.dims_count == 0 &&
+           (column->traits[0] & TRAIT_NOT_SERIAL) == 0;
 }

@@ -134,8 +134,9 @@ typedef enum meshsync_duplicates {
 typedef struct meshsync_load_options {
     size_t size;                     /**< Set this to the sizeof of the struct. */
     const char *const *key;          /**< The input columns that form the key. Without a typed key,
-                                          their texts are joined with "/". NULL selects the columns
-                                          of the typed key. */
+                                          their texts are joined with "/", and only numbers and
+                                          dates may follow a part that contains it. NULL selects the
+                                          columns of the typed key. */
     size_t key_count;                /**< Number of key columns. */
     const char *line_column;         /**< An int64 input column that holds each row's line in a
                                           file, or NULL. It is used in errors and is not stored. */
@@ -165,13 +166,12 @@ typedef struct meshsync_load_report {
     uint64_t skipped;                /**< Number of rows skipped for a missing or repeated key. */
     uint64_t commits;                /**< Number of transactions committed. */
     meshsync_token version;          /**< The version after the last commit. */
-    char id[MESHSYNC_LOAD_ID_BYTES]; /**< Identifies all commits of the load to meshsync_undo().
-                                          Empty if the load used the caller's transaction. */
-    uint8_t ambiguous_keys;  /**< 1 if a part of a joined key contains "/", so that other parts
-                                          could give the same key. A typed key avoids this. */
-    uint8_t replaced_values; /**< 1 if a row replaced a plain value, such as a number, in a
-                                          table that had no columns. */
-    uint8_t reserved[5];     /**< Always 0. */
+    char id[MESHSYNC_LOAD_ID_BYTES]; /**< Identifies all commits of the load to meshsync_undo(). In
+                                          the caller's transaction, it selects all of that. */
+    uint8_t ambiguous_keys;          /**< 1 if a key part with "/" precedes a text part that spells
+                                          a number. A typed key keeps such parts apart. */
+    uint8_t replaced_values;         /**< 1 if a row replaced a plain value, such as a number. */
+    uint8_t reserved[5];             /**< Always 0. */
 } meshsync_load_report;
 
 /**
@@ -180,9 +180,10 @@ typedef struct meshsync_load_report {
  *
  * A new column gets the type in its field's "meshsync.type" metadata, or else the type that matches
  * its Arrow type. Times without a zone are in UTC. Outside lists, nanoseconds give "time" or
- * "duration". Structs and maps give "json", and a column of the null type is not recorded. Key
- * columns are also stored as columns if the table has them. A key is missing if any part of it is
- * null, NaN or empty, except that a "str" or "bytes" column of a typed key may be empty.
+ * "duration". Structs and maps give "json", decimals get 38 digits, and the null type gives an
+ * untyped column. Key columns are also stored as columns if the table has them. A key is missing if
+ * any part of it is null, NaN or empty, except that a "str" or "bytes" column of a typed key may be
+ * empty.
  *
  * Rows are checked and sorted in groups of up to two million, before any row of the group is
  * written. Errors identify a row by its line, or else by its position, counted from 0.

@@ -3,6 +3,10 @@
  * @file cell.h
  * @brief The column types of tables, and cells, which are the typed values of a row.
  *
+ * NULL: the constructors store `name` without reading it, so it may be NULL, as for a list's items.
+ * A function that returns a status returns MESHSYNC_E_INVALID for any NULL pointer other than
+ * `error`, unless it says otherwise.
+ *
  * Threads: the functions in this header may be called from any thread, and never block.
  */
 #ifndef MESHSYNC_CELL_H
@@ -96,6 +100,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_type_parse(const char *
 
 /**
  * Write the name of a type to a buffer of MESHSYNC_TYPE_TEXT_BYTES_MAX bytes, and return @p out.
+ * A type that is NULL or malformed gives "invalid". If @p out is NULL, the result is "".
  *
  * @threads Any. Does not block.
  * @since 0.3
@@ -110,9 +115,20 @@ MESHSYNC_API meshsync_cell meshsync_cell_bool(const char *name, int32_t truth);
 MESHSYNC_API meshsync_cell meshsync_cell_int(const char *name, int64_t number);
 /** Make an "f8" cell. @threads Any. @since 0.3 */
 MESHSYNC_API meshsync_cell meshsync_cell_float(const char *name, double number);
-/** Make a "str" cell from zero-terminated UTF-8. @threads Any. @since 0.3 */
+/**
+ * Make a "str" cell from zero-terminated UTF-8. If @p text is NULL, the cell is a missing value.
+ *
+ * @threads Any.
+ * @since 0.3
+ */
 MESHSYNC_API meshsync_cell meshsync_cell_string(const char *name, const char *text);
-/** Make a vector of @p length elements of a numeric @p kind. @threads Any. @since 0.3 */
+/**
+ * Make a vector of @p length elements of a numeric @p kind. If @p elements is NULL, the cell is
+ * malformed, and a call that reads it returns MESHSYNC_E_INVALID.
+ *
+ * @threads Any.
+ * @since 0.3
+ */
 MESHSYNC_API meshsync_cell meshsync_cell_vector(const char *name, meshsync_kind kind,
                                                 const void *elements, uint32_t length);
 

@@ -97,6 +97,9 @@ typedef struct meshsync_table_info {
     uint64_t by_column;             /**< 1 if new rows are stored as map fields. */
     uint64_t key_clashes;           /**< Number of other keys that nodes concurrently gave the
                                          table. The rows that have such keys stay readable. */
+    uint64_t untyped_count;         /**< Number of columns, at the end of `columns`, that a load
+                                         added without values. They read as "str" until a load, a
+                                         declaration or a written row gives them a type. */
 } meshsync_table_info;
 
 /**
@@ -109,6 +112,18 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_get_info(meshsync
                                                                         meshsync_snapshot *snapshot,
                                                                         meshsync_table_info *info,
                                                                         meshsync_error *error);
+
+/**
+ * Like meshsync_table_get_info(), but also report the clashes that only the rows show. A row that
+ * was written concurrently with a drop keeps its types, even if the table now has others.
+ *
+ * @threads One at a time per table and snapshot. Reads all rows of a table that was once dropped.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_inspect(meshsync_table *table,
+                                                                       meshsync_snapshot *snapshot,
+                                                                       meshsync_table_info *info,
+                                                                       meshsync_error *error);
 
 /** A row that was read from a table. */
 typedef struct meshsync_table_row {
@@ -264,8 +279,7 @@ typedef struct meshsync_drop_options {
  * Earlier versions stay readable. Rows that another node writes concurrently survive, and the table
  * then exists again with its columns, as it does if the drop is undone. A write through an open
  * handle creates the table again. The policy of the collection stays. Counters, sets and maps can
- * be
- * dropped too. A large table takes several commits; repeat an interrupted call.
+ * be dropped too. A large table takes several commits; repeat an interrupted call.
  *
  * @param[in]  options  The options, or NULL.
  * @param[out] token    Receives the version after the last commit. May be NULL.

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The public undo function. It selects the changes to undo, and reverts them in one or more
- * ordinary commits. */
+/* Selects the changes to undo, and reverts them in one or more ordinary commits. */
+#include "api/undo.h"
+
 #include <meshsync/sync.h>
-#include <meshsync/undo.h>
 #include <meshsync/write.h>
 
 #include <stdio.h>
@@ -20,6 +20,7 @@ enum { UNDO_TRIES_MAX = 64, UNDO_NOTE_BYTES_MAX = 2048 };
 struct undo_run {
     meshsync_space *space;
     meshsync_undo_selection selection;
+    msy_undone_fn finish;
     struct msy_undo_filter choice;
     struct msy_cut cut; /* The version given by the field selection.to, as a set of changes. */
     struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
@@ -330,6 +331,11 @@ static meshsync_status undo_passes(struct undo_run *run, meshsync_error *error)
     return undo_steps(run, error);
 }
 
+static bool undo_includes(const void *user, uint64_t lsn)
+{
+    return (msy_undo_flags((const struct msy_undo *)user, lsn) & MSY_UNDO_SELECTED) != 0;
+}
+
 static meshsync_status undo_all(struct undo_run *run, meshsync_error *error)
 {
     const struct msy_undo_report *told = &run->undo.report;
@@ -337,6 +343,10 @@ static meshsync_status undo_all(struct undo_run *run, meshsync_error *error)
     if (status == MESHSYNC_OK) {
         undo_note_selection(run);
         status = undo_passes(run, error);
+    }
+    if (status == MESHSYNC_OK && !run->cancelled && run->selection.dry_run == 0) {
+        const struct msy_undone undone = {run->space, &run->selection, undo_includes, &run->undo};
+        status = run->finish(&undone, error);
     }
     if (run->cancelled) {
         status = msy_fail(error, MESHSYNC_E_CANCELLED,
@@ -380,8 +390,9 @@ static meshsync_status undo_run(struct undo_run *run, meshsync_undo_report *repo
     return status;
 }
 
-meshsync_status meshsync_undo(meshsync_space *space, const meshsync_undo_selection *selection,
-                              meshsync_undo_report *report, meshsync_error *error)
+meshsync_status msy_api_undo(meshsync_space *space, const meshsync_undo_selection *selection,
+                             msy_undone_fn finish, meshsync_undo_report *report,
+                             meshsync_error *error)
 {
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
@@ -398,6 +409,7 @@ meshsync_status meshsync_undo(meshsync_space *space, const meshsync_undo_selecti
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     run->space = space;
+    run->finish = finish;
     run->selection.size = sizeof run->selection;
     run->report.size = sizeof run->report;
     status =

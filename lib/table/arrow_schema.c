@@ -107,11 +107,8 @@ static bool schema_decimal(struct msy_cursor *text, struct msy_arrow_field *fiel
         field->factor > MSY_DECIMAL_DIGITS_MAX || field->factor < -MSY_DECIMAL_DIGITS_MAX) {
         return false;
     }
-    /* Arrow allows a scale that is negative or larger than the precision. */
-    digits = field->factor < 0 ? digits - field->factor : digits;
-    digits = digits < field->factor ? field->factor : digits;
-    field->type.precision =
-        (uint8_t)(digits < MSY_DECIMAL_DIGITS_MAX ? digits : MSY_DECIMAL_DIGITS_MAX);
+    /* Writers often derive the precision from the values, so later rows may need more digits. */
+    field->type.precision = MSY_DECIMAL_DIGITS_MAX;
     field->type.scale = (uint8_t)(field->factor > 0 ? field->factor : 0);
     field->width = bits / 8;
     return bits == 32 || bits == 64 || bits == 128 || bits == 256;

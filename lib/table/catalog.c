@@ -438,7 +438,9 @@ static meshsync_status build_leaf(struct catalog_read *read, meshsync_bytes rest
         meshsync_bytes payload;
         status = msy_control_payload(read->at.view->txn, &read->leaf.entries[i], &payload);
         if (status == MESHSYNC_OK && msy_layout_path_id(rest, id)) {
-            status = build_record(catalog, id, payload);
+            const bool omitted = catalog->omits != NULL &&
+                                 catalog->omits(catalog->omits_user, read->leaf.entries[i].lsn);
+            status = omitted ? status : build_record(catalog, id, payload);
         } else if (status == MESHSYNC_OK && rest.len == 0 && msy_drop_record_read(payload, &drop)) {
             const uint64_t first = read->has_rows ? drop.previous : drop.generation;
             if (drop.generation > catalog->generation ||
@@ -483,13 +485,36 @@ static meshsync_status build_layouts(struct catalog_build *build, struct catalog
     }
     for (uint32_t i = 0; i < cache->count; i++) {
         listed[count] = cache->items[i];
-        count += cache->items[i]->listed == catalog->builds ? 1 : 0;
+        count +=
+            listed[count]->listed == catalog->builds && listed[count]->rank != MSY_RANK_UNTYPED;
     }
     qsort((void *)listed, count, sizeof *listed, build_rank_order);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         status = build_layout(build, listed[i]->layout);
     }
     msy_free(catalog->alloc, (void *)listed, cache->count * sizeof *listed);
+    return status;
+}
+
+/* Adds the untyped columns whose names no layout or declaration has. */
+static meshsync_status build_untyped(struct catalog_build *build)
+{
+    struct msy_catalog *catalog = build->catalog;
+    const uint32_t typed = catalog->slots_count;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < catalog->layouts.count; i++) {
+        const struct msy_cached_layout *cached = catalog->layouts.items[i];
+        const bool untyped = cached->listed == catalog->builds && cached->rank == MSY_RANK_UNTYPED;
+        for (uint32_t k = 0; untyped && k < cached->layout->columns_count; k++) {
+            const meshsync_column *column = &cached->layout->columns[k];
+            if (status == MESHSYNC_OK &&
+                msy_name_index_find(&catalog->index, msy_key_name(column->name)) ==
+                    MSY_NAME_ABSENT) {
+                status = build_column(build, column, false);
+            }
+        }
+    }
+    catalog->untyped_count = catalog->slots_count - typed;
     return status;
 }
 
@@ -611,6 +636,7 @@ static meshsync_status catalog_revise(struct msy_catalog *catalog)
     msy_buf_reset(out);
     const size_t start = msy_buf_begin(out);
     describe_columns(catalog->columns, catalog->columns_count, out);
+    (void)msy_buf_append_varint(out, catalog->untyped_count);
     describe_columns(key == NULL ? NULL : key->key, key == NULL ? 0 : key->key_count, out);
     const meshsync_status status = msy_buf_end(out, start);
     if (status == MESHSYNC_OK &&
@@ -640,6 +666,7 @@ static meshsync_status catalog_build(struct catalog_read *read)
     if (status == MESHSYNC_OK && catalog->declared != NULL) {
         status = declared_add(&build);
     }
+    status = status == MESHSYNC_OK ? build_untyped(&build) : status;
     status = status == MESHSYNC_OK ? build_group(&build) : status;
     if (status == MESHSYNC_OK && catalog->declared != NULL) {
         declared_apply(catalog);
@@ -647,6 +674,7 @@ static meshsync_status catalog_build(struct catalog_read *read)
     msy_free(catalog->alloc, build.chains, build.chains_cap * sizeof *build.chains);
     if (status != MESHSYNC_OK) {
         catalog->columns_count = catalog->slots_count = catalog->keys_count = 0;
+        catalog->untyped_count = 0;
         return status;
     }
     return catalog_revise(catalog);

@@ -33,6 +33,9 @@ struct msy_catalog {
     const char *name; /* Borrowed. */
     const struct msy_layout
         *declared; /* Borrowed, or NULL. Its columns are added to the table's. */
+    bool (*omits)(const void *user,
+                  uint64_t lsn); /* True to ignore a layout record. May be NULL. */
+    const void *omits_user;
     struct msy_layout_cache layouts;
     struct msy_old_schemas python, fields;
 
@@ -53,7 +56,8 @@ struct msy_catalog {
     uint32_t columns_count, columns_cap;
     struct msy_slot *slots; /* Owned. */
     uint32_t slots_count, slots_cap;
-    uint32_t recorded_count; /* The slots from here on are only declared. */
+    uint32_t recorded_count; /* The slots from here on are only declared, or untyped. */
+    uint32_t untyped_count;  /* Number of untyped columns, which are the last slots. */
     struct msy_name_index index;
     uint32_t clashes;
     const struct msy_layout **keys; /* Owned. One layout for each typed key, oldest first. */

@@ -9,6 +9,7 @@
 #include "base/callback_wrappers.h"
 #include "base/path_encoding.h"
 #include "table/handle.h"
+#include "table/records_write.h"
 
 /* Maximum number of keys per commit. Deleting a key that has fields writes a version vector. */
 enum { DROP_VALUES_MAX = MESHSYNC_TXN_OPS_MAX - 8, DROP_MAPS_MAX = 8192 };
@@ -26,19 +27,6 @@ struct drop {
     uint32_t permille;
 };
 
-static meshsync_status drop_add_record(struct drop *drop, meshsync_txn *txn, meshsync_bytes path,
-                                       meshsync_status encoded, meshsync_error *error)
-{
-    const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK,
-                                  .bytes = msy_buf_bytes(&drop->table->encoded)};
-    struct msy_intent intent = {.type = MSY_INTENT_PUT, .path = path};
-    const meshsync_status status = encoded == MESHSYNC_OK
-                                       ? msy_txn_encode(txn, &value, &intent.payload, error)
-                                       : msy_fail(error, encoded, "out of memory");
-    msy_buf_reset(&drop->table->encoded);
-    return status == MESHSYNC_OK ? msy_txn_add(txn, &intent, error) : status;
-}
-
 static meshsync_status drop_add_records(struct drop *drop, meshsync_txn *txn,
                                         const struct msy_schema *stored, meshsync_error *error)
 {
@@ -50,21 +38,11 @@ static meshsync_status drop_add_records(struct drop *drop, meshsync_txn *txn,
     schema.born = MSY_BORN_DROPPED;
     schema.views = 0;
     schema.flags |= MSY_SCHEMA_DROPPED | MSY_SCHEMA_AFTER_DROP | MSY_SCHEMA_IMPLICIT;
-    /* The delete makes the commit require that right, even if the table has no rows. */
-    struct msy_intent remove = {.type = MSY_INTENT_DELETE,
-                                .path = msy_layout_path(path, table->name, NULL, NULL)};
-    meshsync_status status = msy_txn_add(txn, &remove, error);
-    if (status == MESHSYNC_OK) {
-        status = drop_add_record(drop, txn, remove.path,
-                                 msy_drop_record_write(&record, &table->encoded), error);
-    }
-    if (status == MESHSYNC_OK) {
-        status = drop_add_record(drop, txn, msy_schema_path(path, name),
-                                 msy_schema_write(&schema, &table->encoded), error);
-    }
+    meshsync_status status = msy_records_add_drop(txn, table->name, &record, &schema, error);
     if (status == MESHSYNC_OK && !table->catalog.python_removed) {
-        remove.collection = msy_key_name(MSY_OLD_SCHEMAS_TABLE);
-        remove.path.len = 0;
+        struct msy_intent remove = {.type = MSY_INTENT_DELETE,
+                                    .collection = msy_key_name(MSY_OLD_SCHEMAS_TABLE),
+                                    .path = {path, 0}};
         (void)msy_path_append(path, &remove.path.len, sizeof path, name);
         status = msy_txn_add(txn, &remove, error);
     }

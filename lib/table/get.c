@@ -60,7 +60,8 @@ meshsync_status msy_table_info(meshsync_table *table, meshsync_snapshot *snapsho
                                   .revision = catalog->revision,
                                   .by_column = catalog->type == 0 ? table->by_column
                                                                   : catalog->type == MESHSYNC_MAP,
-                                  .key_clashes = keys > 1 ? keys - 1 : 0};
+                                  .key_clashes = keys > 1 ? keys - 1 : 0,
+                                  .untyped_count = catalog->untyped_count};
     return MESHSYNC_OK;
 }
 

@@ -2,6 +2,8 @@
 /* Opens and closes table handles, and keeps track of the columns that a handle knows. */
 #include "table/handle.h"
 
+#include "table/records_write.h"
+
 meshsync_table *msy_table_new(meshsync_space *space, meshsync_bytes name)
 {
     struct msy_alloc *alloc = &space->node->alloc;
@@ -37,6 +39,7 @@ void msy_table_free(meshsync_table *table)
     msy_row_reader_fini(&table->stored);
     msy_row_reader_fini(&table->reader);
     msy_catalog_fini(&table->catalog);
+    msy_layout_free(table->untyped);
     msy_layout_free(table->merged);
     msy_layout_free(table->retired);
     msy_layout_free(table->known);
@@ -122,6 +125,10 @@ static bool known_includes(const meshsync_table *table, const struct msy_slot *s
     if (table->declared != NULL && table->declared->columns_count > 0) {
         return slot->declared;
     }
+    if (table->only_key &&
+        slot >= table->catalog.slots + table->catalog.slots_count - table->catalog.untyped_count) {
+        return false;
+    }
     return before == NULL || msy_layout_find(before, name) != MSY_NAME_ABSENT;
 }
 
@@ -206,6 +213,20 @@ meshsync_status msy_table_learn(meshsync_table *table, meshsync_error *error)
 {
     const meshsync_status status = table_refresh_now(table, NULL, error);
     return status == MESHSYNC_OK ? msy_table_update_known(table, true, error) : status;
+}
+
+meshsync_status msy_table_record_untyped(meshsync_table *table, meshsync_txn *txn,
+                                         meshsync_error *error)
+{
+    const struct msy_cached_layout cached = {.layout = table->untyped, .rank = MSY_RANK_UNTYPED};
+    if (table->untyped == NULL) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_records_add_layout(txn, table->name, &cached, table->catalog.generation, error);
+    msy_layout_free(table->untyped);
+    table->untyped = NULL;
+    return status;
 }
 
 /* ---- Opening ---- */
@@ -300,7 +321,7 @@ static meshsync_status open_table(meshsync_table *table, const meshsync_table_op
     if (!catalog->exists && table->declared == NULL && options->missing_ok == 0) {
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no collection \"%s\"", table->name);
     }
-    const bool adds = catalog->slots_count > catalog->recorded_count ||
+    const bool adds = catalog->slots_count > catalog->recorded_count + catalog->untyped_count ||
                       (table->known->key_count > 0 && catalog->keys_count == 0);
     return adds && options->create != 0 ? msy_table_record_known(table, error) : MESHSYNC_OK;
 }

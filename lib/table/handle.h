@@ -19,6 +19,7 @@ struct meshsync_table {
     void *handle;           /* The application's handle, or NULL for an internal table. */
     struct msy_exclusive exclusive;
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    bool only_key;  /* True for a load without typed columns. It must not fix any column's type. */
     bool by_column; /* The storage with which the handle creates the table. */
     struct msy_catalog catalog;
     struct msy_layout *declared; /* Owned, or NULL. */
@@ -28,6 +29,8 @@ struct meshsync_table {
     bool known_clashes;          /* True if the handle has not chosen the type of a known column. */
     struct msy_layout
         *retired; /* Owned. The previous `known`, whose names a caller may still use. */
+    struct msy_layout *untyped; /* Owned, or NULL. A load's new columns that have no values. */
+    bool replaced_value;        /* True once a row has replaced a plain value. */
 
     struct msy_row_reader reader; /* The row that was returned last. */
     uint8_t key[MESHSYNC_PATH_BYTES_MAX];
@@ -60,6 +63,9 @@ meshsync_status msy_table_check_type(const meshsync_table *table, int32_t type,
 meshsync_status msy_table_check_space(const meshsync_table *table, const meshsync_space *space,
                                       meshsync_error *error);
 
+/* Adds the record of table->untyped, once, to a transaction object that has written a row. */
+meshsync_status msy_table_record_untyped(meshsync_table *table, meshsync_txn *txn,
+                                         meshsync_error *error);
 /* Commits this device's record of table->known. */
 meshsync_status msy_table_record_known(meshsync_table *table, meshsync_error *error);
 

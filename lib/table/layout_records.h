@@ -11,6 +11,8 @@
 
 /* The rank of a layout that adds no columns to its table. */
 #define MSY_RANK_UNLISTED UINT64_MAX
+/* The rank of a layout of columns that a load had no values for. Any other type replaces theirs. */
+#define MSY_RANK_UNTYPED (UINT64_MAX - 1)
 
 struct msy_layout_record {
     uint64_t generation; /* Number of drops that the author had seen. */

@@ -77,7 +77,7 @@ static meshsync_status load_report_failure(const struct msy_load *load, meshsync
         (void)snprintf(written, sizeof written, "; %llu %s written: %s%s", rows,
                        rows == 1 ? "row was" : "rows were",
                        load->options.txn != NULL ? "abort the transaction" : "undo load ",
-                       load->report.id);
+                       load->options.txn != NULL ? "" : load->report.id);
     }
     size_t len = strnlen(cause, MESHSYNC_ERROR_MESSAGE_BYTES_MAX - 1 - strlen(written));
     while (((uint8_t)cause[len] & 0xC0) == 0x80) { /* Do not split a character. */
@@ -152,16 +152,25 @@ static meshsync_status load_key_text(struct msy_load *load, meshsync_cell *cell,
     return status == MESHSYNC_E_LIMIT ? load_key_too_long(load) : status;
 }
 
-/* Only text can contain the separator, so a joined key with one text part is unambiguous. */
-static void load_note_ambiguity(struct msy_load *load, uint32_t texts)
+/* Checks the part of a joined key that starts at `start`. If text could follow a part that contains
+ * the separator, "x/y" and "z" would get the same key as "x" and "y/z". */
+static meshsync_status load_check_part(struct msy_load *load, const meshsync_cell *cell,
+                                       size_t start, bool *separated)
 {
-    uint32_t separators = 0;
-    for (size_t i = 0; texts > 1 && i < load->key.len; i++) {
-        separators += load->key.data[i] == '/' ? 1 : 0;
+    if (!load_is_text(cell->type.kind) && cell->type.kind != MESHSYNC_KIND_JSON) {
+        return MESHSYNC_OK;
     }
-    if (separators >= load->key_count) {
-        load->report.ambiguous_keys = 1;
+    for (size_t i = start; *separated && i < load->key.len; i++) {
+        if (strchr("0123456789-.: ", load->key.data[i]) == NULL) {
+            return msy_fail(
+                &load->error, MESHSYNC_E_INVALID,
+                "an earlier part of the key contains \"/\", which also joins the parts, "
+                "so other rows could get this key: use a typed key, or join the parts yourself");
+        }
+        load->report.ambiguous_keys = 1; /* A file gives numbers and dates as text. */
     }
+    *separated = *separated || memchr(load->key.data + start, '/', load->key.len - start) != NULL;
+    return MESHSYNC_OK;
 }
 
 /* Makes a row's key in load->key. It is left empty if the key is missing and the row is skipped. */
@@ -172,7 +181,7 @@ static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
     meshsync_cell cells[MESHSYNC_KEY_COLUMNS_MAX];
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t path_len = 0;
-    uint32_t texts = 0;
+    bool separated = false;
     meshsync_status status = MESHSYNC_OK;
     msy_buf_reset(&load->key);
     for (uint32_t i = 0; i < load->key_count; i++) {
@@ -187,14 +196,16 @@ static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
             status = msy_fail(&load->error, MESHSYNC_E_INVALID,
                               "the key is missing: fill it in, or set skip_missing_keys");
         }
+        const size_t start = i > 0 ? load->key.len + 1 : 0;
         status = status == MESHSYNC_OK && !typed ? load_key_text(load, cell, i == 0) : status;
+        if (status == MESHSYNC_OK && !typed && load->key_count > 1) {
+            status = load_check_part(load, cell, start, &separated);
+        }
         if (status != MESHSYNC_OK) {
             return msy_load_fail(load, status, at, none,
                                  load->input.children[load->key_inputs[i]].name);
         }
-        texts += load_is_text(cell->type.kind) || cell->type.kind == MESHSYNC_KIND_JSON;
     }
-    load_note_ambiguity(load, typed ? 0 : texts);
     if (typed) {
         status = msy_key_encode(load->typed_key, cells, load->key_count, &load->reader.arena,
                                 &load->key, &load->error);
@@ -235,8 +246,7 @@ static void load_close_snapshot(struct msy_load *load)
     load->snapshot = NULL;
 }
 
-/* Fails if the stored row has a value that replacing the row would remove. Notes a
- * plain value in the report. */
+/* Fails if the stored row has a value that replacing the row would remove. */
 static meshsync_status load_guard(struct msy_load *load, struct msy_load_place at)
 {
     const meshsync_bytes key = msy_buf_bytes(&load->key);
@@ -251,12 +261,6 @@ static meshsync_status load_guard(struct msy_load *load, struct msy_load_place a
     if (status == MESHSYNC_OK) {
         status = meshsync_table_get(load->table, load->snapshot, key, &row, &load->error);
     }
-    if (status == MESHSYNC_OK && row.is_row == 0) {
-        load->report.replaced_values = 1;
-    }
-    if (load->options.mode != MESHSYNC_ROW_REPLACE) {
-        return MESHSYNC_OK; /* The write decides whether an unreadable row is an error. */
-    }
     for (size_t i = 0; status == MESHSYNC_OK && i < row.cells_count; i++) {
         if (!msy_cell_is_null(&row.cells[i]) &&
             msy_name_index_find(&load->input_names, msy_key_name(row.cells[i].name)) ==
@@ -270,7 +274,7 @@ static meshsync_status load_guard(struct msy_load *load, struct msy_load_place a
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Columns outlive their rows, for example if the load that added them is undone. */
+/* Columns outlive their rows, for example if all rows were deleted. */
 static void load_suggest_drop(struct msy_load *load)
 {
     const meshsync_error cause = load->error;
@@ -476,7 +480,7 @@ static void load_init(struct msy_load *load, meshsync_space *space)
     msy_arena_init(&load->keys, load->alloc);
     msy_arrow_reader_init(&load->reader, load->alloc, &load->error);
     msy_buf_init(&load->key, load->alloc, (size_t)2 * MESHSYNC_PATH_BYTES_MAX);
-    if (load->options.txn == NULL) {
+    if (load->options.txn == NULL || !msy_load_id_of(load->options.txn, load->report.id)) {
         msy_load_new_id(space->node, load->report.id);
     }
 }

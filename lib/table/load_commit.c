@@ -21,6 +21,20 @@ meshsync_txn *msy_load_txn(const meshsync_txn *handle, meshsync_error *error)
     return (meshsync_txn *)msy_handle_get(handle, MSY_HANDLE_TXN, &status, error);
 }
 
+bool msy_load_id_of(const meshsync_txn *handle, char *id)
+{
+    const meshsync_txn *txn = msy_load_txn(handle, NULL);
+    meshsync_bytes note;
+    const bool found = txn != NULL &&
+                       msy_note_find(msy_buf_bytes(&txn->meta), MSY_LOAD_NOTE, &note) &&
+                       note.len == MESHSYNC_LOAD_ID_BYTES - 1;
+    if (found) {
+        memcpy(id, note.data, note.len);
+        id[note.len] = '\0';
+    }
+    return found;
+}
+
 static meshsync_status commit_add_note(meshsync_txn *txn, const char *id, meshsync_error *error)
 {
     struct msy_lineage_storage storage;

@@ -18,6 +18,8 @@ struct msy_load_commit {
 void msy_load_new_id(meshsync_node *node, char *id);
 /* Returns the object behind the handle of an open transaction, or NULL. */
 meshsync_txn *msy_load_txn(const meshsync_txn *handle, meshsync_error *error);
+/* Gets the id of the load that a transaction is marked with. Returns false if there is none. */
+bool msy_load_id_of(const meshsync_txn *handle, char *id);
 /* Starts to commit a transaction that is not empty, and ends it. The caller must have called
  * msy_check_enter(), and must call msy_load_commit_wait() before it leaves or starts another. */
 void msy_load_commit_start(struct msy_load_commit *commit, meshsync_txn *txn, bool mass);

@@ -3,14 +3,15 @@
 #include <stdio.h>
 
 #include "api/check_arguments.h"
+#include "table/handle.h"
 #include "table/load.h"
-#include "table/table.h"
 
 enum { PLAN_NAME_BYTES = 48 };
 
 /* What is known about one input column. */
 struct plan_input {
     bool in_key, stored, clashes;
+    bool untyped;    /* True if the table has the column, but without a type. */
     uint32_t column; /* Its position in load->columns, if it is stored. */
 };
 
@@ -124,7 +125,7 @@ static meshsync_status plan_new_columns(struct msy_load *load, struct plan_input
                             "column \"%s\" has several types: open the table with the one to write",
                             shown);
         }
-        if (is_new && !allowed) {
+        if (is_new && !allowed && !inputs[i].untyped) {
             return msy_fail(&load->error, MESHSYNC_E_INVALID,
                             "table %s has no columns for \"%s\": leave it out, or set add_columns",
                             table, shown);
@@ -134,6 +135,46 @@ static meshsync_status plan_new_columns(struct msy_load *load, struct plan_input
         }
     }
     return MESHSYNC_OK;
+}
+
+/* Notes the input columns that are among the table's untyped columns, whose type is still open. */
+static void plan_known_untyped(struct msy_load *load, struct plan_input *inputs,
+                               const meshsync_table_info *info)
+{
+    for (size_t i = info->columns_count - info->untyped_count; i < info->columns_count; i++) {
+        const uint32_t input =
+            msy_name_index_find(&load->input_names, msy_key_name(info->columns[i].name));
+        if (input != MSY_NAME_ABSENT) {
+            inputs[input].untyped = true;
+        }
+    }
+}
+
+/* Gives the load's handle the new columns that have no values. */
+static meshsync_status plan_new_untyped(struct msy_load *load, const struct plan_input *inputs)
+{
+    meshsync_column *columns = load->columns + load->columns_count; /* The unused part. */
+    meshsync_table *table = NULL;
+    size_t count = 0;
+    for (uint32_t i = 0; i < load->input.children_count; i++) {
+        if (!inputs[i].stored && !inputs[i].in_key && !inputs[i].untyped && i != load->line_input) {
+            columns[count++] =
+                (meshsync_column){load->input.children[i].name, msy_type_of(MESHSYNC_KIND_STR)};
+        }
+    }
+    meshsync_status status = msy_table_acquire(load->table, &table, &load->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (count > 0) {
+        status = msy_layout_new(load->alloc, (struct msy_columns){columns, count},
+                                (struct msy_columns){NULL, 0}, &table->untyped, &load->error);
+    }
+    table->only_key = load->columns_count == 0;
+    if (status == MESHSYNC_OK && table->only_key) {
+        status = msy_table_update_known(table, true, &load->error);
+    }
+    return msy_table_release(table, status);
 }
 
 static bool plan_has_rows(struct msy_load *load, const char *table)
@@ -161,10 +202,14 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
     if (status != MESHSYNC_OK) {
         return status;
     }
-    plan_known(load, inputs, (struct msy_columns){info->columns, info->columns_count}, false);
+    plan_known(load, inputs,
+               (struct msy_columns){info->columns, info->columns_count - info->untyped_count},
+               false);
+    plan_known_untyped(load, inputs, info);
     plan_known(load, inputs, given, true);
     /* The rows of a table without columns may hold anything. */
-    if (info->columns_count == 0 && plan_has_rows(load, msy_table_name(table))) {
+    if (info->columns_count == 0 && load->options.mode == MESHSYNC_ROW_REPLACE &&
+        plan_has_rows(load, msy_table_name(table))) {
         load->guards = true;
     }
     status =
@@ -178,10 +223,11 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
                                             .key_count = info->key_count,
                                             .by_column = load->by_column ? 1 : 0,
                                             .missing_ok = 1};
-    return status == MESHSYNC_OK
-               ? meshsync_table_open((meshsync_space *)load->space->handle, msy_table_name(table),
-                                     &options, &load->table, &load->error)
-               : status;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_table_open((meshsync_space *)load->space->handle, msy_table_name(table),
+                                     &options, &load->table, &load->error);
+    }
+    return status == MESHSYNC_OK ? plan_new_untyped(load, inputs) : status;
 }
 
 /* Gets the table's columns. Those that the caller's transaction adds count too. */

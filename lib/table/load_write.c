@@ -2,9 +2,9 @@
 /* Sorts a group of a load's rows by key, resolves repeated keys, and writes the rows in
  * transactions. */
 #include "api/check_arguments.h"
+#include "table/handle.h"
 #include "table/key_encoding.h"
 #include "table/load.h"
-#include "table/table.h"
 
 /* A transaction is committed when it reaches either size. Larger ones are slower, because the
  * writer's data for them no longer fits in the processor's cache. */
@@ -174,6 +174,10 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
                  ? msy_table_put(run->table, txn, &write, &run->typed, &load->error)
                  : status;
     run->next += status == MESHSYNC_OK ? 1 : 0;
+    if (status == MESHSYNC_OK && run->table->untyped != NULL) {
+        status = msy_table_record_untyped(run->table, msy_load_txn(txn, NULL), &load->error);
+    }
+    load->report.replaced_values = run->table->replaced_value ? 1 : 0;
     return status == MESHSYNC_OK ? status : msy_load_fail(load, status, at, write.key, NULL);
 }
 
@@ -294,6 +298,9 @@ static meshsync_status write_in_transaction(struct write_run *run)
     meshsync_status status = load->options.lineage != NULL
                                  ? meshsync_txn_explain(txn, load->options.lineage, &load->error)
                                  : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && !msy_load_id_of(txn, load->report.id)) {
+        status = meshsync_txn_set_load(txn, load->report.id, &load->error);
+    }
     if (status == MESHSYNC_OK && load->options.ttl_ms != 0) {
         status = meshsync_txn_set_ttl(txn, load->options.ttl_ms, &load->error);
     }

@@ -160,6 +160,7 @@ static meshsync_status write_check_stored(const struct msy_row_write *write, mes
     const bool all = write->complete && write->count >= write->table->catalog.slots_count;
     if ((status == MESHSYNC_E_TYPE && all) ||
         (status == MESHSYNC_OK && !stored->is_row && write->complete)) {
+        write->table->replaced_value = write->table->replaced_value || status == MESHSYNC_OK;
         return msy_row_begin(stored, write->key, error);
     }
     return status == MESHSYNC_OK && !stored->is_row

@@ -57,8 +57,6 @@ struct msy_undo_path {
 
 /* Counts units of work, and regularly polls undo->cancelled. Returns E_CANCELLED or OK. */
 meshsync_status msy_undo_poll(struct msy_undo *undo, uint64_t work);
-/* Returns the flags (enum msy_undo_flag) of the change at an LSN. */
-uint8_t msy_undo_flags(const struct msy_undo *undo, uint64_t lsn);
 /* Sets flags on a change, and lowers undo->from to its LSN if necessary. */
 meshsync_status msy_undo_mark(struct msy_undo *undo, uint64_t lsn, uint8_t flags);
 /* Returns true if the change at an LSN is left out when the undo recomputes the current path. */

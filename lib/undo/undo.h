@@ -134,6 +134,8 @@ void msy_undo_fini(struct msy_undo *undo);
  * one of the commits or the collection does not exist. */
 meshsync_status msy_undo_select(struct msy_undo *undo, struct msy_store_txn *txn,
                                 const struct msy_undo_filter *choice, meshsync_error *error);
+/* Returns the flags (enum msy_undo_flag) of the change at an LSN. */
+uint8_t msy_undo_flags(const struct msy_undo *undo, uint64_t lsn);
 /* Appends the intents of the next step to an empty request. The request stays empty when the undo
  * is complete. */
 meshsync_status msy_undo_step(struct msy_undo *undo, struct msy_store_txn *txn,

@@ -320,6 +320,9 @@ int core_table_writable(const struct core_table *table);
 int core_table_refresh(struct core_table *table, struct core_snapshot *snapshot);
 /* Does the same with the table's own snapshot or the latest state. */
 int core_table_refresh_now(struct core_table *table);
+/* Returns the result of _inspect(). The snapshot is locked, and the handle is borrowed. */
+PyObject *core_table_inspect(const struct core_table *table, meshsync_table *handle,
+                             const struct core_snapshot *snapshot);
 
 /* ---- table_key.c: without a typed key, these functions return keys unchanged ---- */
 

@@ -274,8 +274,9 @@ static void load_in_txn(struct load_call *call, PyObject *source)
     core_unlock_object(node, &txn->lock);
 }
 
-/* Appends (rows, skipped, id, version) to the list, and keeps any exception. */
-static void load_report(const meshsync_load_report *report, PyObject *list)
+/* Appends (rows, skipped, id, version) to the list, and keeps any exception. The id is empty
+ * if there is nothing to undo. */
+static void load_report(const meshsync_load_report *report, bool in_txn, PyObject *list)
 {
     PyObject *type = NULL, *value = NULL, *traceback = NULL;
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX] = "";
@@ -283,8 +284,9 @@ static void load_report(const meshsync_load_report *report, PyObject *list)
         meshsync_token_format(&report->version, version);
     }
     PyErr_Fetch(&type, &value, &traceback);
-    PyObject *item = Py_BuildValue("KKss", (unsigned long long)report->rows,
-                                   (unsigned long long)report->skipped, report->id, version);
+    PyObject *item =
+        Py_BuildValue("KKss", (unsigned long long)report->rows, (unsigned long long)report->skipped,
+                      (in_txn ? report->rows : report->commits) > 0 ? report->id : "", version);
     if (item != NULL) {
         (void)PyList_Append(list, item);
         Py_DECREF(item);
@@ -330,7 +332,7 @@ static PyObject *load_run(PyObject *module, PyObject *args)
     if (call.handle != NULL) {
         (call.txn != NULL ? load_in_txn : load_source)(&call, source);
         core_table_return(call.table, call.handle);
-        load_report(&call.report, reports);
+        load_report(&call.report, call.txn != NULL, reports);
         load_report_warn(&call.report, load_warn, call.warnings);
     }
     for (size_t i = 0; i < call.texts_count; i++) {

@@ -258,76 +258,17 @@ static PyObject *table_unpack(PyObject *object, PyObject *key)
     return found;
 }
 
-/* Adds (name, type) to a set for each cell whose type is not that of the cell above it. */
-static int table_add_types(const meshsync_table_row *row, meshsync_type *above, size_t count,
-                           PyObject *types)
-{
-    int failed = 0;
-    for (size_t i = 0; i < row->cells_count && i < count && failed == 0; i++) {
-        const meshsync_cell *cell = &row->cells[i];
-        char text[MESHSYNC_TYPE_TEXT_BYTES_MAX];
-        if (cell->type.kind != MESHSYNC_KIND_NULL &&
-            memcmp(&cell->type, &above[i], sizeof *above) != 0) {
-            PyObject *pair =
-                Py_BuildValue("ss", cell->name, meshsync_type_format(&cell->type, text));
-            failed = pair == NULL ? -1 : PySet_Add(types, pair);
-            Py_XDECREF(pair);
-            above[i] = cell->type;
-        }
-    }
-    return failed;
-}
-
-static PyObject *table_survey_rows(const char *name, meshsync_table *handle,
-                                   meshsync_snapshot *snapshot)
-{
-    meshsync_table_info info = {.size = sizeof info};
-    meshsync_error error = {.status = 0};
-    meshsync_scan *scan = NULL;
-    meshsync_status status = meshsync_table_get_info(handle, snapshot, &info, &error);
-    if (status == MESHSYNC_OK) {
-        status = info.columns_count + info.key_count == 0
-                     ? MESHSYNC_E_END
-                     : meshsync_scan_open(snapshot, name, NULL, &scan, &error);
-    }
-    bool other_keys = info.key_clashes > 0;
-    meshsync_type *above = PyMem_Calloc(info.columns_count + 1, sizeof *above);
-    PyObject *types = above == NULL ? PyErr_NoMemory() : PySet_New(NULL);
-    while (types != NULL && status == MESHSYNC_OK) {
-        meshsync_table_row row = {.size = sizeof row};
-        meshsync_cell key[MESHSYNC_KEY_COLUMNS_MAX];
-        status = meshsync_table_next(handle, scan, &row, &error);
-        if (status == MESHSYNC_OK) {
-            other_keys = other_keys || (info.key_count > 0 &&
-                                        !core_key_read(handle, row.key, info.key_count, key));
-            if (table_add_types(&row, above, info.columns_count, types) != 0) {
-                Py_CLEAR(types);
-            }
-        }
-        /* A row that cannot be read has no types to report. */
-        status = status == MESHSYNC_E_TYPE && row.key.len > 0 ? MESHSYNC_OK : status;
-    }
-    meshsync_scan_close(scan);
-    PyMem_Free(above);
-    if (types != NULL && status != MESHSYNC_E_END && status != MESHSYNC_E_NOT_FOUND) {
-        Py_DECREF(types);
-        return core_raise(status, &error);
-    }
-    return types == NULL ? NULL : Py_BuildValue("NO", types, other_keys ? Py_True : Py_False);
-}
-
-/* _survey(): reads all rows. Returns (the set of the (name, type) of their cells, whether the table
- * has keys of several types). */
-static PyObject *table_survey(PyObject *object, PyObject *args)
+/* _inspect(): returns (each column with each of its types, whether keys have several types). */
+static PyObject *table_inspect(PyObject *object, PyObject *args)
 {
     struct core_table *self = (struct core_table *)object;
     struct core_snapshot *source = core_table_source(self, false);
     PyObject *found = NULL;
     (void)args;
-    if (source != NULL && core_snapshot_lock(source) == 0) {
+    if (source != NULL && core_snapshot_lock_long(source) == 0) {
         meshsync_table *handle = core_table_borrow(self);
         if (handle != NULL) {
-            found = table_survey_rows(self->name, handle, source->handle);
+            found = core_table_inspect(self, handle, source);
             core_table_return(self, handle);
         }
         core_snapshot_unlock(source);
@@ -337,7 +278,7 @@ static PyObject *table_survey(PyObject *object, PyObject *args)
 }
 
 static PyMethodDef table_methods[] = {
-    {"_survey", table_survey, METH_NOARGS, NULL},
+    {"_inspect", table_inspect, METH_NOARGS, NULL},
     {"get", (PyCFunction)(void (*)(void))table_get, METH_FASTCALL, NULL},
     {"_entry", table_entry, METH_VARARGS, NULL},
     {"_put", core_table_put, METH_VARARGS, NULL},

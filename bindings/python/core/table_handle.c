@@ -135,15 +135,30 @@ static PyObject *handle_columns(const meshsync_column *columns, size_t count)
     return all;
 }
 
+PyObject *core_table_inspect(const struct core_table *table, meshsync_table *handle,
+                             const struct core_snapshot *snapshot)
+{
+    meshsync_table_info info = {.size = sizeof info};
+    meshsync_error error = {.status = 0};
+    PyThreadState *state = core_release_gil(table->space->node);
+    const meshsync_status status = meshsync_table_inspect(handle, snapshot->handle, &info, &error);
+    core_acquire_gil(table->space->node, state);
+    return status != MESHSYNC_OK
+               ? core_raise(status, &error)
+               : Py_BuildValue("NO", handle_columns(info.columns, info.columns_count),
+                               info.key_clashes > 0 ? Py_True : Py_False);
+}
+
 static int handle_describe(struct core_table *table, const meshsync_table_info *info)
 {
     const meshsync_table_options *given = &table->options;
     const meshsync_column *key = given->key_count > 0 ? given->key : info->key;
     const size_t key_count = given->key_count > 0 ? given->key_count : info->key_count;
     PyObject *described = PyObject_CallMethod(
-        core.cells, "describe", "NNNO", handle_columns(given->columns, given->columns_count),
+        core.cells, "describe", "NNNOK", handle_columns(given->columns, given->columns_count),
         handle_columns(info->columns, info->columns_count), handle_columns(key, key_count),
-        table->described == NULL ? Py_None : table->described);
+        table->described == NULL ? Py_None : table->described,
+        (unsigned long long)info->untyped_count);
     if (described == NULL) {
         return -1;
     }

@@ -64,13 +64,15 @@ class Described(NamedTuple):
     key: Schema
     kinds: Schema
     clashes: dict[str, tuple[str, ...]]
+    untyped: frozenset[str]
+    """The columns that a load added without values. The next load may give them any type."""
 
     def knowing_all(self) -> Described:
         return self._replace(known=self.names)
 
 
 def describe(given: _Columns, stored: _Columns, key: _Columns,
-             before: Described | None) -> Described:
+             before: Described | None, untyped: int) -> Described:
     """Combine the schema that a table was opened with and the table's stored columns.
 
     An object never reorders its columns, because programs use their positions, and because the
@@ -89,7 +91,8 @@ def describe(given: _Columns, stored: _Columns, key: _Columns,
          for name in names},
         tuple((name, kind) for name, kind, _ in key),
         tuple((name, next(iter(found[name]))) for name in names),
-        {name: tuple(sorted(found[name])) for name in names if len(found[name]) > 1})
+        {name: tuple(sorted(found[name])) for name in names if len(found[name]) > 1},
+        frozenset(name for name, _, _ in stored[len(stored) - untyped:]))
 
 
 # Errors.

@@ -105,11 +105,6 @@ def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target) -> Sourc
     target.check_names(columns)
     for column in columns.values():
         column.decide()
-    if empty := [name for name, column in columns.items()
-                 if column.kind == "str" and not column.first]:
-        target.warnings.append(
-            f"column {empty[0]!r} has no values, so its type is now str, also for later loads: to "
-            "get another type, declare the column before the first load")
 
     def batches() -> Iterator[Array]:
         start = 0

@@ -12,6 +12,7 @@ import importlib
 import re
 import tempfile
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Any
 
 from ._errors import Invalid, Unsupported
@@ -77,21 +78,51 @@ def _open_choices(schema: Any, target: Target) -> list[str]:
          field.type.unit == "ns"))]
 
 
+def _lost_nan(schema: Any, target: Target) -> dict[str, Any]:
+    """Return the float lists whose missing items were NaN until pandas wrote them, with their type.
+
+    Only numpy arrays have floats narrower than 64 bits, and a vector cannot have a missing item.
+    """
+    types = require("pyarrow", "Arrow data").types
+    objects = {column.get("field_name") for column in (schema.pandas_metadata or {}).get(
+        "columns", ()) if column.get("numpy_type") == "object"}
+    return {field.name: field.type for field in schema if field.name in objects and
+            types.is_list(field.type) and types.is_floating(field.type.value_type) and
+            (field.type.value_type.bit_width < 64 or
+             re.match(r"f\d\[", target.columns.get(field.name, "")))}
+
+
+def _with_nan(batch: Any, lists: dict[str, Any]) -> Any:
+    """Replace the missing items of these list columns with NaN."""
+    pyarrow, compute = require("pyarrow", "Arrow data"), require("pyarrow.compute", "Arrow data")
+    arrays = dict(zip(batch.schema.names, batch.columns))
+    for name, kind in lists.items():
+        if arrays[name].values.null_count:
+            array = pyarrow.concat_arrays([arrays[name]])  # from_arrays() takes no slice.
+            items = compute.fill_null(array.values.cast("float64"), float("nan"))
+            arrays[name] = pyarrow.ListArray.from_arrays(
+                array.offsets, items.cast(kind.value_type), type=kind, mask=array.is_null())
+    return pyarrow.RecordBatch.from_arrays(list(arrays.values()), schema=batch.schema)
+
+
 def _observe(array: Any) -> int:
-    """Return 1 for times that have nanoseconds, the length of lists that are vectors, or else 0."""
+    """Return 1 for times that have nanoseconds, the length of lists that are vectors, or else 0.
+
+    The length is negative if the lists would be vectors but have missing items.
+    """
     pyarrow, compute = require("pyarrow", "Arrow data"), require("pyarrow.compute", "Arrow data")
     if pyarrow.types.is_temporal(array.type):
         counts = array.cast("int64")
         return int(not compute.multiply(compute.divide(counts, 1000), 1000).equals(counts))
     lengths = compute.unique(compute.list_value_length(array)).drop_null().to_pylist()
-    fixed = len(lengths) == 1 and lengths[0] > 1 and not array.flatten().null_count
-    return lengths[0] if fixed else 0
+    length: int = lengths[0] if len(lengths) == 1 and lengths[0] > 1 else 0
+    return -length if array.flatten().null_count else length
 
 
 def _annotated(field: Any, observed: set[int]) -> Any:
     """Add the type of the new column to the field's metadata, if the values suggest one."""
     types = require("pyarrow", "Arrow data").types
-    if observed <= {0}:
+    if max(observed, default=0) <= 0:
         return field
     if types.is_temporal(field.type):
         kind = "time_ns" if types.is_timestamp(field.type) else "duration_ns"
@@ -134,6 +165,8 @@ def _from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int 
         raise Invalid(f"the input has several columns named {name!r}: rename or drop them")
     schema, batches = _with_range_index(schema, batches, total, target)
     target.check_names(schema.names)
+    if lists := _lost_nan(schema, target):
+        batches = partial(lambda read: (_with_nan(batch, lists) for batch in read()), batches)
     seen: dict[str, set[int]] = {name: set() for name in _open_choices(schema, target)}
     keys: dict[str, list[Any]] = {name: [] for name in target.key if target.function is not None}
     for batch in batches() if seen or keys else ():
@@ -142,6 +175,11 @@ def _from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int 
                 observed.add(_observe(batch[name]))
         for name, part in (_keys(target, batch.to_pylist()) if keys else {}).items():
             keys[name] += part
+    for name, observed in seen.items():
+        if schema.pandas_metadata and len(set(map(abs, observed))) == 1 and min(observed) < 0:
+            target.warnings.append(
+                f"column {name!r} became a list, because pandas writes NaN as a missing item: to "
+                f"read such items as NaN, declare the column as f8[{-min(observed)}]")
     computed = {name: pyarrow.array(part) for name, part in keys.items()}
     # pandas stores an index without a name under this name. A DataFrame's is not loaded either.
     fields = [_annotated(field, seen.get(field.name, set())) for field in schema if

@@ -336,7 +336,7 @@ class Column:
     def _choose_kind(self) -> str:
         kinds = set(self.first)
         if not kinds:
-            known = self.declared or self.key
+            known = self.declared or not self.depth
             return "float" if self.nan else "missing" if known else "str"
         if self.declared == "json" or (self.items is not None and "json" in self.items.first):
             return "json"

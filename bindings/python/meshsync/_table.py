@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import (Callable, ItemsView, Iterable, Iterator, KeysView, Mapping,
-                             MutableMapping, ValuesView)
+                             MappingView, MutableMapping, ValuesView)
 from datetime import datetime
 from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple, Self, cast
@@ -50,49 +50,38 @@ class Entry(NamedTuple):
     """All concurrent values. More than one value means a conflict."""
 
 
-class _Keys(KeysView[Any]):
+class _View(MappingView):
+    """The keys, values or items of a range of a table."""
+
+    _what: int
+
     def __init__(self, of: _core.Table, part: _Range) -> None:
         super().__init__(cast("TableBase", of))
         self._of, self._part = of, part
 
     def __iter__(self) -> Iterator[Any]:
-        return self._of._scan(_KEYS, self._part)
+        return self._of._scan(self._what, self._part)
 
     def __len__(self) -> int:
         return self._of._count(self._part)
 
+    def __contains__(self, wanted: object) -> bool:
+        return any(wanted == one for one in self)
+
+
+class _Keys(_View, KeysView[Any]):
+    _what = _KEYS
+
     def __contains__(self, key: object) -> bool:
-        return key in self._of and (self._part == _EVERYTHING or any(key == one for one in self))
+        return key in self._of and (self._part == _EVERYTHING or super().__contains__(key))
 
 
-class _Values(ValuesView[Any]):
-    def __init__(self, of: _core.Table, part: _Range) -> None:
-        super().__init__(cast("TableBase", of))
-        self._of, self._part = of, part
-
-    def __iter__(self) -> Iterator[Any]:
-        return self._of._scan(_VALUES, self._part)
-
-    def __len__(self) -> int:
-        return len(_Keys(self._of, self._part))
-
-    def __contains__(self, value: object) -> bool:
-        return any(value == one for one in self)
+class _Values(_View, ValuesView[Any]):
+    _what = _VALUES
 
 
-class _Items(ItemsView[Any, Any]):
-    def __init__(self, of: _core.Table, part: _Range) -> None:
-        super().__init__(cast("TableBase", of))
-        self._of, self._part = of, part
-
-    def __iter__(self) -> Iterator[tuple[Any, Any]]:
-        return self._of._scan(_ITEMS, self._part)
-
-    def __len__(self) -> int:
-        return len(_Keys(self._of, self._part))
-
-    def __contains__(self, item: object) -> bool:
-        return any(item == one for one in self)
+class _Items(_View, ItemsView[Any, Any]):
+    _what = _ITEMS
 
 
 def _range(table: _core.Table, prefix: Key, start: Key, stop: Key, reverse: bool,
@@ -150,20 +139,18 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
 
     @property
     def clashes(self) -> dict[str, tuple[str, ...]]:
-        """The columns that have several types, with those types. This reads all rows.
+        """The columns that have several types, with those types.
 
-        If the table has keys of several types, "key" maps to the types of the key in use.
+        If the table has keys of several types, "key" maps to the types of the key in use. This
+        reads all rows of a table that was once dropped.
         """
-        described = self._describe()[0]
-        kinds = dict(described.kinds)
-        clashes = dict(described.clashes)
-        # Only the rows show the types of columns from before a drop.
-        written, other_keys = converter(self.space, self.name, self._snapshot)._survey()
-        for name, kind in sorted(written):
-            if name not in described.clashes and kinds.get(name, kind) != kind:
-                clashes[name] = tuple(sorted((*clashes.get(name, (kinds[name],)), kind)))
+        columns, other_keys = converter(self.space, self.name, self._snapshot)._inspect()
+        kinds: dict[str, list[str]] = {}
+        for name, kind, _ in columns:
+            kinds.setdefault(name, []).append(kind)
+        clashes = {name: tuple(sorted(found)) for name, found in kinds.items() if len(found) > 1}
         if other_keys:
-            clashes["key"] = tuple(kind for _, kind in described.key)
+            clashes["key"] = tuple(kind for _, kind in self.key_kinds or ())
         return clashes
 
     def _columns_added(self) -> None:

@@ -34,7 +34,7 @@ class LoadResult(int):
     skipped: int
     """The number of rows that were skipped because their key was missing or repeated."""
     id: str
-    """Identifies the commits of the load on every node. Empty inside a transaction."""
+    """Identifies the commits of the load on every node, or the transaction that contains it."""
     version: str
     """The version after the last commit, or "" if the load committed nothing."""
 
@@ -129,7 +129,9 @@ class LoadMixin(_core.Table):
             names = tuple(name for name, _ in typed) or ("key",)
         elif not (names := _arguments.texts("key", key)):
             raise Invalid("key is empty, so all rows would get the same key: name a column")
-        return Target(dict(table.columns_kinds or ()), tuple(kind for _, kind in typed), names,
+        described = table._describe()[0]
+        columns = {name: kind for name, kind in described.kinds if name not in described.untyped}
+        return Target(columns, tuple(kind for _, kind in typed), names,
                       key if callable(key) else None, cleanup,
                       key is None or names == tuple(name for name, _ in typed), [])
 

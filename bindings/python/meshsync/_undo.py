@@ -9,7 +9,6 @@ from typing import Any, NamedTuple, Protocol
 from . import _core
 from ._access import Access, device_of
 from ._arguments import flag
-from ._errors import Invalid
 from ._history import converter, stored_prefix, version_or_none
 
 
@@ -79,9 +78,7 @@ class UndoMixin(_core.Space):
             if not hasattr(load, "id"):
                 raise TypeError("load must be the result of Table.load() or its id, not "
                                 f"{type(load).__name__}")
-            if not load.id and load:
-                raise Invalid("the load was part of a transaction: undo that transaction's commit")
-            if not load.id or not load.version:
+            if not load.id:
                 return Undone(0, 0, 0, 0, 0, 0, 0, "")
             load = load.id
         if table and not (isinstance(prefix, str) and not prefix):

@@ -2,6 +2,9 @@
 """Tables whose keys or rows have other types than the table."""
 
 import contextlib
+import re
+import shutil
+import subprocess
 from datetime import date
 
 import pytest
@@ -65,33 +68,64 @@ def test_a_row_that_survives_a_drop_is_a_reported_clash(sites):
                 table.columns()
             with pytest.raises(ms.WrongType, match=r'key "b".*rewrite or delete the row'):
                 space.table(name, {"x": str}).columns()
+            if shutil.which("meshnode"):
+                listed = subprocess.run(["meshnode", "-d", space.node.path, "collection", "list",
+                                         space.name], capture_output=True, text=True, timeout=60)
+                assert re.search(f"{name}.*clashing types of x", listed.stdout), listed
             table["b"] = {"x": "3"}
             assert table.clashes == {} and table.columns().rows == 2
 
 
-def test_rows_that_an_undo_restores_across_a_drop_are_a_reported_clash(lab):
+@pytest.mark.parametrize("written", [True, False])
+def test_an_undo_across_a_drop_restores_the_columns_and_the_key(lab, written):
     lab.table("u", {"a": int})["1"] = {"a": 5}
     lab.tag("v1")
     lab.drop("u")
-    lab.table("u", {"a": str}, key={"id": int})[1] = {"a": "z"}
-    lab.undo(to="v1")
-    table = lab.table("u")
-    assert table.clashes == {"a": ("i8", "str"), "key": ("i8",)}
-    assert dict(table) == {b"1": {"a": 5}}
-    assert lab.at("v1")["u"].clashes == {}
-    with pytest.raises(ms.WrongType, match="move it to a key of this type"):
-        table.columns()
-    table[1] = {"a": str(table.pop(b"1")["a"])}
-    assert table.clashes == {} and table.columns().rows == 1
+    lab.table("u", {"a": str, "b": int}, key={"id": int}).update({1: {"a": "z"}} if written else {})
+    lab.tag("v2")
+    for tag in "v1", "v2", "v1":
+        lab.undo(to=tag, dry_run=True)
+        lab.undo(to=tag)
+        table, tagged = lab.table("u"), lab.at(tag)["u"]
+        assert (table.columns_kinds, table.key_kinds) == (tagged.columns_kinds, tagged.key_kinds)
+        assert dict(table) == dict(tagged) and not table.clashes
+    table["2"] = {"a": 6}
+    assert list(table.columns()["a"]) == [5, 6]
+
+
+def test_an_undone_first_load_leaves_no_types(lab):
+    table, keyed = lab.table("t", merge="max"), lab.table("k", {"w": int}, key={"id": int})
+    view = lab._collection("t")["view"]
+    for one in table, keyed:
+        lab.undo(load=one.load([{"id": 1, "v": "bad"}], key="id", add_columns=True))
+    assert (table.columns_kinds, keyed.columns_kinds) == (None, (("w", "i8"),))
+    for one in table, keyed:
+        one.load([{"id": 1, "v": 2}], key="id", add_columns=True)
+        assert not one.clashes
+    assert (dict(table), dict(keyed)) == ({"1": {"v": 2}}, {1: {"w": None, "v": 2}})
+    assert lab._collection("t")["view"] == view
+
+
+def test_rows_of_an_undone_load_bring_its_columns_back(sites):
+    loads = [sites.spaces[0].table(name).load([{"id": 1, "v": "a"}], key="id") for name in "tu"]
+    sites.sync()
+    here, there = sites.spaces
+    there.table("t")["2"] = {"v": "b"}
+    here.undo(load=loads[0])
+    here.undo(here.undo(load=loads[1]).version)
+    sites.sync()
+    for space in sites.spaces:
+        assert dict(space.table("t")) == {"2": {"v": "b"}}
+        assert dict(space.table("u")) == {"1": {"v": "a"}}
 
 
 def test_a_type_error_in_a_table_without_rows_suggests_a_drop(lab):
     table = lab.table("t")
-    first = table.load([{"id": 1, "v": "bad"}], key="id")
+    table.load([{"id": 1, "v": "bad"}], key="id")
     with pytest.raises(ms.WrongType) as refused:
         table.load([{"id": 1, "v": 2}], key="id")
     assert "drop" not in str(refused.value)
-    lab.undo(load=first)
+    table.clear()
     with pytest.raises(ms.WrongType, match="no rows, so you can drop it"):
         table.load([{"id": 1, "v": 2}], key="id")
     lab.drop("t")

@@ -4,6 +4,7 @@
 import io
 import shutil
 import subprocess
+from decimal import Decimal
 
 import meshsync as ms
 import pytest
@@ -48,11 +49,41 @@ def test_value_is_a_column_unless_it_holds_exported_rows(space):
         space.table("c").load(io.StringIO('{"key":"k","value":{"x":1},"due_ms":9}\n'))
 
 
-def test_a_column_without_values_warns(space):
-    for name, source in ("a", [{"id": 1, "v": None}]), ("b", io.StringIO("id,v\n1,\n")):
-        with pytest.warns(ms.ArgumentWarning, match="column 'v' has no values"):
-            space.table(name).load(source, key="id")
-        assert space.table(name)["1"] == {"v": None}
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize("by_column", [False, True])
+@pytest.mark.parametrize("empty, later, kind, value", [
+    ([{"id": 1, "v": None, "w": 1}], "id,v\n2,5\n", "i8", 5),
+    ("id,v,w\n1,,1\n", [{"id": 2, "v": 0.5}], "f8", 0.5),
+    ('"id","v"\n"1",""\n', "id,v\n2,x\n", "str", "x"),
+    ('{"id":1,"v":null}\n', [{"id": 2, "v": True}], "bool", True)])
+def test_a_column_without_values_gets_its_type_later(space, by_column, empty, later, kind, value):
+    table = space.table("t", {"w": "i8"}, by_column=by_column)
+    table["1"] = {"w": 1}
+    for at, source in enumerate([empty, empty, later, empty]):
+        space.table("t").load(io.StringIO(source) if isinstance(source, str) else source, key="id",
+                              add_columns=at == 0)
+        assert table["1"] == {"w": 1, "v": None}
+    assert dict(table.columns_kinds) == {"w": "i8", "v": kind} and not table.clashes
+    assert table["2"]["v"] == value and table.columns().rows == 2
+
+
+def test_a_declaration_or_a_row_also_gives_the_type(space):
+    for name in "ab":
+        space.table(name).load([{"id": 1, "v": None}], key="id")
+        assert dict(space.table(name)) == {"1": {"v": None}}
+    space.table("a", {"v": "f4"})
+    assert space.table("a").columns_kinds == (("v", "f4"),)
+    space.table("b")["2"] = {"v": "x"}
+    with pytest.raises(ms.WrongType):
+        space.table("b").load([{"id": 3, "v": 1}], key="id")
+
+
+def test_a_column_of_missing_value_markers_warns(space):
+    with pytest.warns(ms.ArgumentWarning, match="column 'v' has only blanks or words such as NA"):
+        space.table("a").load(io.StringIO("id,v\n1,NA\n"), key="id")
+    space.table("b").load(io.StringIO("id,v\n1,NA\n"), key="id", missing="NA")
+    space.table("b").load(io.StringIO("id,v\n2,3\n"), key="id")
+    assert (space.table("a")["1"], space.table("b")["2"]) == ({"v": "NA"}, {"v": 3})
 
 
 def test_a_whole_float_as_a_csv_key_warns(space):
@@ -90,27 +121,111 @@ def test_replace_protects_the_members_of_dict_rows(space):
 
 
 @pytest.mark.filterwarnings("error")
-def test_an_ambiguous_joined_key_warns(space):
+def test_joined_keys_cannot_collide_across_loads(space):
     table = space.table("t")
-    table.load([{"a": "x", "b": "y", "v": 1}], key=["a", "b"])
+    table.load([{"a": "x", "b": "y/z", "v": 1}], key=["a", "b"])
     table.load([{"a": "x/y", "b": 1, "v": 1}], key=["a", "b"])
-    for source in [{"a": "x/y", "b": "z", "v": 1}], io.StringIO("a,b,v\nx,y/z,2\n"):
-        with pytest.warns(ms.ArgumentWarning, match="typed key"):
+    for source in [{"a": "x/y", "b": "z", "v": 2}], io.StringIO("a,b,v\nx/y,z,2\n"):
+        with pytest.raises(ms.Invalid, match="use a typed key.*nothing was written"):
             table.load(source, key=["a", "b"])
-    assert table["x/y/z"] == {"v": 2}
+    with pytest.warns(ms.ArgumentWarning, match="typed key"):
+        table.load(io.StringIO("a,b,v\nx/y,1,3\n"), key=["a", "b"])
+    assert dict(table) == {"x/y/1": {"v": 3}, "x/y/z": {"v": 1}}
 
 
-def test_import_warns_about_an_ambiguous_key(tmp_path):
+def test_import_refuses_an_ambiguous_key(tmp_path):
     with ms.open(tmp_path / "node", network=False) as node:
         node.space("lab").table("t", {"v": "i8"})
-    (tmp_path / "t.csv").write_text("a,b,v\nx,y/z,2\n")
-    done = meshnode(tmp_path / "node", "import", "lab", "t", tmp_path / "t.csv", "--key", "a,b")
-    assert b"typed key" in done.stderr
+    (tmp_path / "t.csv").write_text("a,b,v\nx/y,z,2\n")
+    with pytest.raises(subprocess.CalledProcessError) as failed:
+        meshnode(tmp_path / "node", "import", "lab", "t", tmp_path / "t.csv", "--key", "a,b")
+    assert b"line 2" in failed.value.stderr and b"typed key" in failed.value.stderr
 
 
 def test_replacing_a_plain_value_warns(space):
     table = space.table("t")
-    table["2"] = 5
-    with pytest.warns(ms.ArgumentWarning, match="plain values"):
-        table.load([{"id": 2, "b": 3}], key="id")
-    assert table["2"] == {"b": 3}
+    table.update({"2": 5, "3": 6})
+    for key in 2, 3:  # The table has columns only in the second load.
+        with pytest.warns(ms.ArgumentWarning, match="plain values"):
+            table.load([{"id": key, "b": 3}], key="id")
+        assert table[str(key)] == {"b": 3}
+
+
+def test_decimals_and_embeddings_get_one_type_from_any_source(space, tmp_path):
+    pandas, pyarrow = pytest.importorskip("pandas"), pytest.importorskip("pyarrow")
+    numpy = pytest.importorskip("numpy")
+    vectors = [numpy.array([0.5, numpy.nan], "f4"), None, numpy.array([1, 2], "f4")]
+    frame = pandas.DataFrame({"id": [1, 2, 3], "d": [Decimal("1.10")] * 3, "e": vectors})
+    frame.to_parquet(tmp_path / "t")
+    for name, source in zip("abc", (frame, tmp_path / "t", pyarrow.Table.from_pandas(frame))):
+        space.table(name).load(source, key="id")
+        assert dict(space.table(name).columns_kinds) == {"d": "decimal(38,2)", "e": "f4[2]"}
+        assert numpy.isnan(space.table(name)["1"]["e"][1]) and space.table(name)["2"]["e"] is None
+
+    # In a list of doubles, a missing item may also have been None.
+    pandas.DataFrame({"id": [1], "e": [numpy.array([0.5, numpy.nan])]}).to_parquet(tmp_path / "t")
+    with pytest.warns(ms.ArgumentWarning, match=r"declare the column as f8\[2\]"):
+        space.table("list").load(tmp_path / "t", key="id")
+    space.table("vector", {"e": "f8[2]"}).load(tmp_path / "t", key="id")
+    assert numpy.isnan(space.table("vector")["1"]["e"][1])
+
+
+def test_the_loads_of_a_transaction_share_an_id(space):
+    tables = [space.table(name) for name in "ab"]
+    with space.txn(why="both"):
+        results = [table.load([{"id": 1, "v": 1}], key="id") for table in tables]
+    assert results[0].id == results[1].id != ""
+    assert next(space.table("a").history("1")).why == "both"
+    space.undo(load=results[0])
+    assert len(space.table("a")) == len(space.table("b")) == 0
+
+
+def test_export_writes_keys_that_lack_the_types_of_the_key(space):
+    table = space.table("t", {"v": "i8"}, key={"a": "i8", "b": "str"})
+    table[7, "x"] = {"v": 1}
+    ms._core.Table(space, "t", None, None, None)["plain"] = {"v": 2}
+    for form, lines in (("csv", [b"a,b,v", b"plain,,2", b"7,x,1"]),
+                        ("jsonl", [b'{"key":"plain","value":{"v":2}}',
+                                   b'{"key":[7,"x"],"value":{"v":1}}'])):
+        done = meshnode(space.node.path, "export", "lab", "t", "--format", form)
+        assert done.stdout.splitlines() == lines and b"(1 of them)" in done.stderr
+    assert table.clashes == {"key": ("i8", "str")}
+
+
+def test_a_dropped_table_keeps_its_history(space):
+    table = space.table("t", {"v": "i8"})
+    table["a"] = {"v": 41}
+    space.drop("t")
+    assert [change.ops[0].value for change in table.history("a")] == [None, {"v": 41}]
+    assert b'{"v":41}' in meshnode(space.node.path, "history", "lab", "t", "a").stdout
+    with pytest.raises(subprocess.CalledProcessError) as failed:
+        meshnode(space.node.path, "history", "lab", "never", "a")
+    assert b"there is no collection" in failed.value.stderr
+
+
+@pytest.mark.parametrize("value", ["$12.5", "12,50 €", "-£3", "45%", "12.5-", "(12.5)", "3 kg"])
+def test_amounts_that_stay_text_warn(space, value):
+    with pytest.warns(ms.ArgumentWarning, match="'v' was loaded as text because of .* in line 3"):
+        space.table("t").load(io.StringIO(f"id;v\n1;7\n2;{value}\n"), key="id")
+    assert space.table("t")["2"] == {"v": value}
+
+
+def test_numbers_in_json_strings_warn(space):
+    with pytest.warns(ms.ArgumentWarning, match="because of '12.5' in line 1.*without quotes"):
+        space.table("t").load(io.StringIO('{"id":1,"v":"12.5"}\n'), key="id")
+
+
+def test_date_serials_warn_or_fail(space):
+    text = "id,Order Date\n1,45322\n2,45325.5\n"
+    with pytest.warns(ms.ArgumentWarning, match="'Order Date' .* serial numbers of dates"):
+        space.table("t").load(io.StringIO(text), key="id")
+    with pytest.raises(ms.Invalid, match="line 2.*serial number"):
+        space.table("d", {"Order Date": "date"}).load(io.StringIO(text), key="id")
+
+
+@pytest.mark.filterwarnings("error")
+def test_ordinary_codes_and_numbers_do_not_warn(space):
+    space.table("t").load(io.StringIO("id,price,day,zip,phone,ip,seat,street\n"
+                                      "1,45322,31,007,555-1234,10.0.0.1,12A,5 Elm Road\n"),
+                          key="id")
+    space.table("j").load(io.StringIO('{"id":1,"zip":"12345","version":"1.2.3"}\n'), key="id")

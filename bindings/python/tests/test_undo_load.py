@@ -26,10 +26,9 @@ def test_a_load_without_commits_of_its_own(space):
     assert space.undo(load=failure.value.load).changed == 0
     with space.txn():
         result = table.load({"id": [1], "x": [5]}, key="id")
-    with pytest.raises(ms.Invalid, match="part of a transaction"):
-        space.undo(load=result)
     with pytest.raises(TypeError, match="result of Table.load"):
         space.undo(load=1)
     with pytest.raises(ms.NotFound, match="no commit of load"):
         space.undo(load="0" * 32)
     assert len(table) == 1
+    assert space.undo(load=result).changed == 1 and len(table) == 0

@@ -13,7 +13,8 @@ struct history_run {
     meshsync_space *space;
     struct tables *tables;
     const char *collection;
-    int32_t type;         /* Collection type. */
+    int32_t type; /* Collection type. */
+    bool dropped;
     uint64_t limit;       /* Maximum number of changes to print. */
     struct field_path at; /* The requested key, field or element. */
 };
@@ -179,6 +180,12 @@ static int history_all(const struct history_run *run, const char *collection, co
     if (code != CLI_EXIT_DONE || shown > 0) {
         return code;
     }
+    if (run->dropped) {
+        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
+                        "'%s' was dropped, and has no history of '%s'; if it had a typed key, "
+                        "declare the table with that key again to look the key up",
+                        collection, key);
+    }
     return field == NULL ? cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
                                     "nothing was ever written to '%s' in '%s'", key, collection)
                          : cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
@@ -199,6 +206,20 @@ static int history_path(struct history_run *run, int argc, char **argv)
     return problem == NULL ? CLI_EXIT_DONE : cli_usage(run->ctx, "FIELD '%s' %s", argv[3], problem);
 }
 
+/* A dropped collection keeps its history, although nothing else finds it. */
+static bool history_is_dropped(meshsync_space *space, const char *collection)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    const meshsync_bytes key = meshsync_bytes_of("key");
+    meshsync_history *history = NULL;
+    const bool dropped =
+        meshsync_collection_find(space, collection, &info, NULL) == MESHSYNC_E_NOT_FOUND &&
+        meshsync_history_open(space, collection, &(meshsync_path){&key, 1}, &history, NULL) ==
+            MESHSYNC_OK;
+    meshsync_history_close(history);
+    return dropped;
+}
+
 int cmd_history(struct cli_context *ctx, int argc, char **argv)
 {
     struct history_run run = {.ctx = ctx, .limit = UINT64_MAX};
@@ -208,7 +229,8 @@ int cmd_history(struct cli_context *ctx, int argc, char **argv)
         return cli_usage(ctx, "--limit takes a positive integer, not '%s'", limit);
     }
     int code = find_space(ctx, argv[0], &run.space);
-    if (code == CLI_EXIT_DONE) {
+    run.dropped = code == CLI_EXIT_DONE && history_is_dropped(run.space, argv[1]);
+    if (code == CLI_EXIT_DONE && !run.dropped) {
         code = find_collection(ctx, run.space, argv[1], &info);
     }
     struct table_key key;

@@ -151,7 +151,7 @@ int declare_show(struct cli_context *ctx, const char *name, json_t *line)
     meshsync_table_info info = {.size = sizeof info};
     const struct open_table *table = tables_find(&tables, name);
     int code = CLI_EXIT_DONE;
-    if (table == NULL || (table->typed && tables_info(&tables, table, &info) != MESHSYNC_OK)) {
+    if (table == NULL || (table->typed && tables_inspect(&tables, table, &info) != MESHSYNC_OK)) {
         code = cli_error(ctx, tables.error.status, &tables.error);
     }
     json_t *clashes = json_array();

@@ -14,8 +14,8 @@ void tables_close(struct tables *tables)
     tables->opened = 0;
 }
 
-meshsync_status tables_info(struct tables *tables, const struct open_table *table,
-                            meshsync_table_info *info)
+static meshsync_status tables_describe(struct tables *tables, const struct open_table *table,
+                                       bool inspect, meshsync_table_info *info)
 {
     meshsync_snapshot *own = NULL;
     *info = (meshsync_table_info){.size = sizeof *info};
@@ -26,11 +26,23 @@ meshsync_status tables_info(struct tables *tables, const struct open_table *tabl
                                  ? MESHSYNC_OK
                                  : meshsync_snapshot_open(tables->space, &own, &tables->error);
     if (status == MESHSYNC_OK) {
-        status = meshsync_table_get_info(table->handle, own != NULL ? own : tables->snapshot, info,
-                                         &tables->error);
+        status = (inspect ? meshsync_table_inspect : meshsync_table_get_info)(
+            table->handle, own != NULL ? own : tables->snapshot, info, &tables->error);
     }
     meshsync_snapshot_close(own);
     return status;
+}
+
+meshsync_status tables_info(struct tables *tables, const struct open_table *table,
+                            meshsync_table_info *info)
+{
+    return tables_describe(tables, table, false, info);
+}
+
+meshsync_status tables_inspect(struct tables *tables, const struct open_table *table,
+                               meshsync_table_info *info)
+{
+    return tables_describe(tables, table, true, info);
 }
 
 static struct open_table *tables_open(struct tables *tables, const char *name,

@@ -38,6 +38,9 @@ struct open_table *tables_reload(struct tables *tables, const char *name);
 /* Gets the columns. They are valid until the next call on the table. */
 meshsync_status tables_info(struct tables *tables, const struct open_table *table,
                             meshsync_table_info *info);
+/* Like tables_info(), with the clashes that only the rows show. */
+meshsync_status tables_inspect(struct tables *tables, const struct open_table *table,
+                               meshsync_table_info *info);
 
 /* ---- keys.c ---- */
 enum key_use {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Exports a table with columns, with one line for each row. */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,8 +10,9 @@ struct table_export {
     struct export_run *run;
     struct tables *tables;
     struct open_table *table;
-    json_t *names;     /* The CSV header after the key, as the members of an object. */
-    uint64_t revision; /* Of the row whose names were last added. */
+    json_t *names;       /* The CSV header after the key, as the members of an object. */
+    uint64_t revision;   /* Of the row whose names were last added. */
+    uint64_t other_keys; /* Number of keys that lack the types of the table's key. */
     bool started;
 };
 
@@ -67,15 +69,17 @@ static uint64_t export_expiry(struct table_export *export, meshsync_bytes key)
     return expires ? last_ms : 0;
 }
 
-static int export_read_key(struct table_export *export, meshsync_bytes key, meshsync_cell *cells,
-                           size_t *count)
+/* Returns the number of cells of a typed key, or 0 for a key that is written as it is stored. */
+static size_t export_read_key(struct table_export *export, meshsync_bytes key, meshsync_cell *cells)
 {
-    *count = 0;
-    return export->table->key_count == 0 ||
-                   meshsync_table_key_read(export->table->handle, key, cells, count, NULL) ==
-                       MESHSYNC_OK
-               ? CLI_EXIT_DONE
-               : export_refuse(export, key, "it does not have the types of the table's key");
+    size_t count = 0;
+    if (export->table->key_count > 0 &&
+        (meshsync_table_key_read(export->table->handle, key, cells, &count, NULL) != MESHSYNC_OK ||
+         count != export->table->key_count)) {
+        export->other_keys += 1;
+        return 0;
+    }
+    return count;
 }
 
 static json_t *export_key_json(meshsync_bytes key, const meshsync_cell *cells, size_t count)
@@ -91,11 +95,7 @@ static int export_row_jsonl(struct table_export *export, const meshsync_table_ro
 {
     struct cli_context *ctx = export->run->reading.ctx;
     meshsync_cell cells[MESHSYNC_KEY_COLUMNS_MAX];
-    size_t count = 0;
-    int code = export_read_key(export, row->key, cells, &count);
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
+    const size_t count = export_read_key(export, row->key, cells);
     json_t *object = row->is_row != 0 ? row_json(export->tables, row) : NULL;
     if (row->is_row != 0 && object == NULL) {
         return export_refuse(export, row->key, export->tables->error.message);
@@ -180,16 +180,12 @@ static int export_row_csv(struct table_export *export, const meshsync_table_row 
     struct export_run *run = export->run;
     const size_t width = json_object_size(export->names);
     meshsync_cell key[MESHSYNC_KEY_COLUMNS_MAX];
-    size_t count = 0;
-    int code = export_read_key(export, row->key, key, &count);
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
+    const size_t count = export_read_key(export, row->key, key);
     const meshsync_cell **cells = calloc(width + 1, sizeof(const meshsync_cell *));
     export_start_line(run);
     bool good = cells != NULL && (count > 0 || export_cell(run, row->key));
-    for (size_t i = 0; good && i < count; i++) {
-        good = export_typed(run, &key[i]);
+    for (size_t i = count > 0 ? 0 : 1; good && i < export->table->key_count; i++) {
+        good = export_typed(run, i < count ? &key[i] : NULL);
     }
     for (size_t i = 0; good && i < row->cells_count; i++) {
         const json_t *place = json_object_get(export->names, row->cells[i].name);
@@ -243,13 +239,17 @@ static int export_columns(struct table_export *export)
 int export_table(struct export_run *run, struct open_table *table, bool csv)
 {
     struct table_export export = {.run = run, .tables = &run->reading.tables, .table = table};
-    if (!csv) {
-        return export_each(&export, export_row_jsonl);
-    }
     export.names = json_object();
-    int code = export_each(&export, export_row_names);
-    code = code == CLI_EXIT_DONE ? export_columns(&export) : code;
-    code = code == CLI_EXIT_DONE ? export_each(&export, export_row_csv) : code;
+    int code = export_each(&export, csv ? export_row_names : export_row_jsonl);
+    code = code == CLI_EXIT_DONE && csv ? export_columns(&export) : code;
+    code = code == CLI_EXIT_DONE && csv ? export_each(&export, export_row_csv) : code;
     json_decref(export.names);
+    if (code == CLI_EXIT_DONE && export.other_keys > 0) {
+        cli_warn(
+            run->reading.ctx,
+            "keys that lack the types of the table's key were written as they are stored (%" PRIu64
+            " of them); correct them before you import the file",
+            export.other_keys);
+    }
     return code;
 }

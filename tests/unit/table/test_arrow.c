@@ -261,8 +261,9 @@ static void test_reads_sliced_arrays_of_each_layout(void **state)
     (void)state;
     expect_loaded(sliced(column("x", "b", 2, bits, NULL), 8), "x:bool=true");
     expect_loaded(sliced(column("x", "u", 2, ends, "abcdef"), 1), "x:str=\"def\"");
-    expect_loaded(sliced(column("x", "d:5,2,64", 2, numbers, NULL), 1), "x:decimal(5,2)=\"-0.07\"");
-    expect_loaded(column("x", "d:5,-2,64", 2, numbers, NULL), "x:decimal(7,0)=\"600\"");
+    expect_loaded(sliced(column("x", "d:5,2,64", 2, numbers, NULL), 1),
+                  "x:decimal(38,2)=\"-0.07\"");
+    expect_loaded(column("x", "d:5,-2,64", 2, numbers, NULL), "x:decimal(38,0)=\"600\"");
     expect_loaded(column("x", "tdD", 2, ends, NULL), "x:date=\"1970-01-02\"");
     expect_loaded(with(sliced(column("x", "+l", 2, ends, NULL), 1),
                        sliced(column("", "l", 6, numbers, NULL), 1)),
@@ -340,6 +341,11 @@ static void test_missing_and_repeated_keys(void **state)
     with(with(input, column("b", "u", 3, other_ends, "rq/rs")),
          column("line", "l", 3, lines, NULL));
     meshsync_load_options options = {.key = both, .key_count = 2, .line_column = "line"};
+    refused(load(input, options), MESHSYNC_E_INVALID, "line 2, column \"b\": an earlier part");
+
+    input = frame(ids, 3, column("a", "u", 3, (const int32_t[]){0, 1, 2, 2}, "pp"));
+    with(with(input, column("b", "u", 3, (const int32_t[]){0, 3, 6, 7}, "q/rq/rs")),
+         column("line", "l", 3, lines, NULL));
     refused(load(input, options), MESHSYNC_E_INVALID, "line 9, column \"a\": the key is missing");
     options.skip_missing_keys = 1;
     refused(load(input, options), MESHSYNC_E_INVALID,
@@ -381,10 +387,13 @@ static void test_writes_in_the_callers_transaction(void **state)
     (void)state;
     API_OK(meshsync_txn_begin(space, &txn, &error));
     API_OK(LOAD(frame(ids, 3, column("x", "l", 3, ids, NULL)), .txn = txn));
-    assert_true(report.rows == 3 && report.commits == 0 && report.id[0] == '\0');
+    assert_true(report.rows == 3 && report.commits == 0);
     assert_int_equal(count_rows(), 0);
     API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
     assert_int_equal(count_rows(), 3);
+    const meshsync_undo_selection selection = {.size = sizeof selection, .load = report.id};
+    API_OK(meshsync_undo(space, &selection, NULL, &error));
+    assert_int_equal(count_rows(), 0);
 }
 
 enum { MANY = 4100 }; /* In batches of one row, this is more than one group. */

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Adds drop records, and layout records that belong to no row, to a transaction. */
+#include "table/records_write.h"
+
+#include "table/txn_rows.h"
+
+/* Writes `array`, which was encoded with the status `encoded`, and empties it. */
+static meshsync_status records_add(meshsync_txn *txn, meshsync_bytes path, struct msy_buf *array,
+                                   meshsync_status encoded, meshsync_error *error)
+{
+    const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = msy_buf_bytes(array)};
+    struct msy_intent intent = {.type = MSY_INTENT_PUT, .path = path};
+    const meshsync_status status = encoded == MESHSYNC_OK
+                                       ? msy_txn_encode(txn, &value, &intent.payload, error)
+                                       : msy_fail(error, encoded, "out of memory");
+    msy_buf_reset(array);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    /* A transaction that has written rows must also see the record when it reads them. */
+    return txn->hooks != NULL ? msy_txn_rows_add_record(txn, &intent, error)
+                              : msy_txn_add(txn, &intent, error);
+}
+
+meshsync_status msy_records_add_drop(meshsync_txn *txn, const char *table,
+                                     const struct msy_drop_record *record,
+                                     const struct msy_schema *schema, meshsync_error *error)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    struct msy_buf array;
+    msy_buf_init(&array, &txn->space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    /* The delete makes the commit require that right, even if the table has no rows. */
+    const struct msy_intent remove = {.type = MSY_INTENT_DELETE,
+                                      .path = msy_layout_path(path, table, NULL, NULL)};
+    meshsync_status status = msy_txn_add(txn, &remove, error);
+    if (status == MESHSYNC_OK) {
+        status =
+            records_add(txn, remove.path, &array, msy_drop_record_write(record, &array), error);
+    }
+    if (status == MESHSYNC_OK && schema != NULL) {
+        status = records_add(txn, msy_schema_path(path, msy_key_name(table)), &array,
+                             msy_schema_write(schema, &array), error);
+    }
+    msy_buf_fini(&array);
+    return status;
+}
+
+meshsync_status msy_records_add_layout(meshsync_txn *txn, const char *table,
+                                       const struct msy_cached_layout *cached, uint64_t generation,
+                                       meshsync_error *error)
+{
+    const struct msy_layout_record record = {generation, cached->rank, cached->layout->encoding};
+    /* The record of untyped columns must not replace this device's record of an equal layout. */
+    const uint8_t *device = cached->rank == MSY_RANK_UNTYPED ? NULL : txn->space->node->id;
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    struct msy_buf array;
+    msy_buf_init(&array, &txn->space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    const meshsync_status status =
+        records_add(txn, msy_layout_path(path, table, cached->layout->id, device), &array,
+                    msy_layout_record_write(&record, &array), error);
+    msy_buf_fini(&array);
+    return status;
+}
