@@ -6,6 +6,7 @@
 
 #if defined(__x86_64__)
 #include <nmmintrin.h>
+#include <wmmintrin.h>
 #endif
 
 /*
@@ -121,13 +122,50 @@ __attribute__((target("sse4.2,crc32"))) static uint32_t crc32c_sse42(uint32_t cr
     }
     return ~tail;
 }
+
+enum { CRC_STRIPE_BYTES = 128, CRC_BLOCK_BYTES = 3 * CRC_STRIPE_BYTES };
+enum { CRC_LINE_BYTES = 64, CRC_PREFETCH_BYTES_MAX = 2048 };
+
+/* The CRC instruction takes three cycles, but one can start in each cycle. Three stripes are thus
+ * summed at once, and then shifted into place by a carry-less multiplication. */
+__attribute__((target("sse4.2,crc32,pclmul"))) static uint32_t
+crc32c_striped(uint32_t crc, const uint8_t *at, size_t n)
+{
+    /* x^(8n - 33) modulo the polynomial, for shifts by n bytes: two stripes, and one stripe. */
+    const __m128i shifts = _mm_set_epi64x(0xB9E02B86, 0x0D3B6092);
+    uint64_t sum = ~crc;
+    /* A stored value is rarely in the cache, and ends before the processor starts to read ahead. */
+    for (size_t i = 0; i < n && i < CRC_PREFETCH_BYTES_MAX; i += CRC_LINE_BYTES) {
+        __builtin_prefetch(at + i);
+    }
+    for (; n >= CRC_BLOCK_BYTES; n -= CRC_BLOCK_BYTES, at += CRC_BLOCK_BYTES) {
+        uint64_t second = 0;
+        uint64_t third = 0;
+        for (size_t i = 0; i < CRC_STRIPE_BYTES; i += sizeof sum) {
+            uint64_t words[3];
+            memcpy(&words[0], at + i, sizeof sum);
+            memcpy(&words[1], at + i + CRC_STRIPE_BYTES, sizeof sum);
+            memcpy(&words[2], at + i + (size_t)2 * CRC_STRIPE_BYTES, sizeof sum);
+            sum = _mm_crc32_u64(sum, words[0]);
+            second = _mm_crc32_u64(second, words[1]);
+            third = _mm_crc32_u64(third, words[2]);
+        }
+        const __m128i sums = _mm_set_epi64x((int64_t)sum, (int64_t)second);
+        const __m128i shifted = _mm_xor_si128(_mm_clmulepi64_si128(sums, shifts, 0x00),
+                                              _mm_clmulepi64_si128(sums, shifts, 0x11));
+        sum = _mm_crc32_u64(0, (uint64_t)_mm_cvtsi128_si64(shifted)) ^ third;
+    }
+    return crc32c_sse42(~(uint32_t)sum, at, n);
+}
 #endif
 
 uint32_t msy_crc32c(uint32_t crc, const void *data, size_t n)
 {
 #if defined(__x86_64__)
     if (__builtin_cpu_supports("sse4.2")) {
-        return crc32c_sse42(crc, data, n);
+        return n >= CRC_BLOCK_BYTES && __builtin_cpu_supports("pclmul")
+                   ? crc32c_striped(crc, data, n)
+                   : crc32c_sse42(crc, data, n);
     }
 #endif
     return msy_crc32c_portable(crc, data, n);

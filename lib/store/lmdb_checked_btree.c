@@ -12,6 +12,8 @@
 
 enum tree_side { TREE_FIRST, TREE_LAST, TREE_KEY };
 enum { TREE_MAP_TRIES = 16 };
+/* The offsets of a leaf page's entries usually take this many cache lines. */
+enum { TREE_OFFSET_LINES = 3, TREE_LINE_BYTES = 64 };
 
 static const uint8_t *tree_page(const struct msy_lmdb_txn *txn, uint64_t number, bool leaf)
 {
@@ -19,7 +21,19 @@ static const uint8_t *tree_page(const struct msy_lmdb_txn *txn, uint64_t number,
         return NULL;
     }
     const uint8_t *page = txn->store->map + number * txn->store->page_bytes;
+    for (size_t line = 1; leaf && line < TREE_OFFSET_LINES; line++) {
+        __builtin_prefetch(page + line * TREE_LINE_BYTES);
+    }
     return msy_page_is(page, number, leaf) ? page : NULL;
+}
+
+/* Returns the address of an entry for prefetching. Even in a damaged page, it is within the page. */
+static inline const uint8_t *tree_entry_address(const uint8_t *page, size_t page_bytes,
+                                                uint32_t index)
+{
+    uint16_t at;
+    memcpy(&at, page + MSY_PAGE_HEAD_BYTES + index * sizeof at, sizeof at);
+    return page + (at & (page_bytes - 1));
 }
 
 /* Finds the index for a key in a page. In a leaf page, this is the first entry with a key >= `key`.
@@ -33,6 +47,10 @@ static bool tree_find(const uint8_t *page, size_t page_bytes, bool leaf, meshsyn
     while (from < to) {
         uint32_t middle = from + (to - from) / 2;
         meshsync_bytes found;
+        if (leaf && to - from > 2) { /* Leaves are rarely cached, so fetch both next probes now. */
+            __builtin_prefetch(tree_entry_address(page, page_bytes, (from + middle) / 2));
+            __builtin_prefetch(tree_entry_address(page, page_bytes, (middle + 1 + to) / 2));
+        }
         if (!msy_page_key(page, page_bytes, middle, &found)) {
             return false;
         }

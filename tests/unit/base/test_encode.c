@@ -53,7 +53,7 @@ static void crc32c_is_the_same_with_and_without_hardware(void **state)
     (void)state;
     struct msy_prng prng;
     msy_prng_init(&prng, 1);
-    uint8_t bytes[300];
+    uint8_t bytes[1200]; /* Long enough for three blocks of stripes. */
     msy_prng_fill(&prng, bytes, sizeof bytes);
     for (size_t from = 0; from < 9; from++) {
         for (size_t n = 0; n + from <= sizeof bytes; n++) {
