@@ -109,7 +109,9 @@ static meshsync_status batch_commit(struct msy_writer *writer, struct msy_work *
         (void)msy_writer_call(writer, work, work->answer); /* This may save a thread switch. */
         return MESHSYNC_OK;
     }
-    const meshsync_status status = work != NULL ? msy_writer_put_all(writer, work) : MESHSYNC_OK;
+    const meshsync_status status = work != NULL && !msy_writer_lead(writer, work)
+                                       ? msy_writer_put_all(writer, work)
+                                       : MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
         return status;
     }

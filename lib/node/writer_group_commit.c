@@ -436,28 +436,33 @@ static void writer_run(struct msy_writer *writer)
 /*
  * Returns true if the calling thread may run its commit itself instead of queueing it for the
  * writer thread. This requires an empty inbox and no running batch. If the last batch had several
- * commits, the result is false, because more commits will soon arrive and should be grouped. It is
- * also false for MESHSYNC_ACK_QUEUED, because such a caller must return before the batch ends. The
- * caller must hold the lock.
+ * commits, the result is false for a single commit, because more will soon arrive and should be
+ * grouped. It is also false for MESHSYNC_ACK_QUEUED, because such a caller must return before the
+ * batch ends. The caller must hold the lock.
  */
 static bool writer_may_lead(const struct msy_writer *writer, const struct msy_work *work)
 {
-    return writer->idle && !writer->led && !writer->thread_waiting && writer->first == NULL &&
-           writer->last_count <= 1 && !writer->stopping && writer->frozen == MESHSYNC_OK &&
-           work->event.type == MSY_REPLICA_COMMIT && work->event.early == 0;
+    bool may = writer->idle && !writer->led && !writer->thread_waiting && writer->first == NULL &&
+               (writer->last_count <= 1 || work->next != NULL) && !writer->stopping &&
+               writer->frozen == MESHSYNC_OK;
+    for (; may && work != NULL; work = work->next) {
+        may = work->event.type == MSY_REPLICA_COMMIT && work->event.early == 0;
+    }
+    return may;
 }
 
-/* Runs a commit on the calling thread if the writer thread is idle. This saves two thread wake-ups,
- * which together take as long as the commit itself. Returns false if the item must be queued in the
- * inbox instead. */
-static bool writer_lead(struct msy_writer *writer, struct msy_work *work)
+bool msy_writer_lead(struct msy_writer *writer, struct msy_work *work)
 {
     struct msy_thread_guard guard;
     (void)pthread_mutex_lock(&writer->lock);
     bool leads = writer_may_lead(writer, work);
     if (leads) {
         writer->led = true;
-        msy_writer_add(writer, work);
+        while (work != NULL) {
+            struct msy_work *next = work->next;
+            msy_writer_add(writer, work);
+            work = next;
+        }
         writer_take(writer);
     }
     (void)pthread_mutex_unlock(&writer->lock);
@@ -495,8 +500,10 @@ meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work
         work->release(work);
         return answer->status;
     }
-    meshsync_status status =
-        writer_lead(writer, work) ? MESHSYNC_OK : msy_writer_put(writer, work, MSY_WRITER_BLOCK);
+    work->next = NULL;
+    meshsync_status status = msy_writer_lead(writer, work)
+                                 ? MESHSYNC_OK
+                                 : msy_writer_put(writer, work, MSY_WRITER_BLOCK);
     if (status != MESHSYNC_OK) {
         work->answer = NULL;
         work->release(work);

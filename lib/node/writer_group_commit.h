@@ -124,6 +124,10 @@ void msy_writer_stop(struct msy_writer *writer);
 void msy_writer_join(struct msy_writer *writer);
 void msy_writer_fini(struct msy_writer *writer);
 
+/* Runs the commits that are linked from `work` on the calling thread if the writer thread is idle.
+ * This saves two thread wake-ups, which together take as long as a commit. Items that exceed one
+ * batch are left to the writer thread. Returns false if the caller must queue the items instead. */
+bool msy_writer_lead(struct msy_writer *writer, struct msy_work *work);
 /* Submits a work item and waits for the result, which is always stored in *answer. Always takes
  * ownership of work. */
 meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work,
