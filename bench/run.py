@@ -27,7 +27,7 @@ DOCUMENT = os.path.join(ROOT, "docs", "reference", "performance.md")
 MARKS = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- figures end -->)", re.DOTALL)
 PLOT = "performance.svg"
 PROGRAMS = ("local", "read", "replicate", "catchup", "heal", "memory", "idle", "session",
-            "turns")
+            "turns", "client", "arrow")
 LARGE = ("read", "memory", "catchup", "heal")
 SIZE_BYTES_MAX = 3 << 19
 SIZES = {"normal": ["--puts", "10000", "--rounds", "10"],
@@ -75,6 +75,9 @@ TARGETS = {
     "turns: keys of ten devices": ("18", 1 / 1.5),
     "catchup: single ops of 50 actors": ("17", 0.5),
     "catchup: single ops of 1000 actors": ("17", 0.5),
+    "client: single": ("19", 0.8),
+    "client: batched": ("19", 0.8),
+    "client: 64 threads singly": ("19", 0.8),
 }
 
 # The tables of the manual. Each maps the name of a result to its title and its baseline.
@@ -91,11 +94,17 @@ TABLES = {
         "turns: keys of ten devices": ("Shared keys, single puts", "meshsync, unshared keys"),
         "turns: keys of ten devices, 20 together":
             ("Shared keys, batches of 20", "meshsync, unshared keys"),
+        "client: single": ("Client process, single puts", "Owner with a reader attached"),
+        "client: batched": ("Client process, batches", "Owner with a reader attached"),
+        "client: 64 threads singly":
+            ("Client process, single puts, 64 threads", "Owner with a reader attached"),
+        "arrow: load of shuffled rows": ("Table load from Arrow", "meshsync, sorted puts"),
     },
     "reads": {
         "read: random get": ("Random get", "LMDB with checksums"),
         "read: random get, 2 threads": ("Random get, 2 threads", "meshsync, 1 thread"),
         "read: ordered scan": ("Ordered scan", "LMDB with checksums"),
+        "arrow: read as Arrow arrays": ("Table read as Arrow", "meshsync, scan of plain values"),
     },
     "replication": {
         "replicate: throughput, pipelined": ("Replication, 100 batches in flight", "Copy loop"),

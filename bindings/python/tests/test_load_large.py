@@ -29,8 +29,8 @@ def test_loads_between_and_over_stored_rows(tmp_path, shape):
                 del table[key], model[key]
         assert dict(table.items()) == model
     if shutil.which("meshnode") is not None:
-        subprocess.run(["meshnode", "--dir", tmp_path, "verify", "lab"], capture_output=True, check=True,
-                       timeout=120)
+        subprocess.run(["meshnode", "--dir", tmp_path, "verify", "lab"], capture_output=True,
+                       check=True, timeout=120)
 
 
 def test_a_transaction_finds_its_earlier_rows_in_any_order(space):
