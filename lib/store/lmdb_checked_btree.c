@@ -27,7 +27,7 @@ static const uint8_t *tree_page(const struct msy_lmdb_txn *txn, uint64_t number,
     return msy_page_is(page, number, leaf) ? page : NULL;
 }
 
-/* Returns the address of an entry for prefetching. Even in a damaged page, it is within the page. */
+/* Returns the address of an entry for prefetching. It is always within the page. */
 static inline const uint8_t *tree_entry_address(const uint8_t *page, size_t page_bytes,
                                                 uint32_t index)
 {
