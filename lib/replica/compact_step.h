@@ -56,7 +56,8 @@ struct msy_compact_step {
 static inline bool msy_compact_enough(struct msy_compact_step *at, uint32_t ops)
 {
     at->ops += ops;
-    at->enough = at->enough || at->limiter->enough(at->limiter) || at->ops >= at->ops_max;
+    at->enough = at->enough || at->ops >= at->ops_max ||
+                 (at->limiter != NULL && at->limiter->enough(at->limiter));
     return at->enough;
 }
 

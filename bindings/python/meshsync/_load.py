@@ -105,11 +105,6 @@ def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target) -> Sourc
     target.check_names(columns)
     for column in columns.values():
         column.decide()
-    if empty := [name for name, column in columns.items()
-                 if column.kind == "str" and not column.first]:
-        target.warnings.append(
-            f"column {empty[0]!r} has no values, so its type is now str, also for later loads: to "
-            "get another type, declare the column before the first load")
 
     def batches() -> Iterator[Array]:
         start = 0
@@ -137,6 +132,9 @@ def _column(name: Any, target: Target) -> Column:
 def _pandas_values(series: Any) -> Any:
     """Return a part of a pandas column as a masked array or a list."""
     numpy = sys.modules["numpy"]
+    if series.dtype == object and sys.modules["pandas"].api.types.infer_dtype(
+            series, skipna=False) == "string":
+        return series.tolist()  # This is several times faster than looking for missing values.
     dtype, absent = series.dtype, numpy.asarray(series.isna())
     if str(dtype).startswith("datetime64") and getattr(dtype, "tz", None) is not None:
         return series.dt.tz_convert("UTC").dt.tz_localize(None).to_numpy()

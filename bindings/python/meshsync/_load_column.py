@@ -336,7 +336,7 @@ class Column:
     def _choose_kind(self) -> str:
         kinds = set(self.first)
         if not kinds:
-            known = self.declared or self.key
+            known = self.declared or not self.depth
             return "float" if self.nan else "missing" if known else "str"
         if self.declared == "json" or (self.items is not None and "json" in self.items.first):
             return "json"
@@ -485,6 +485,10 @@ class Column:
                               [0.0] * self.shape[0] if self.shape else ())
             items = self.items.encode(list(chain.from_iterable(lists)), first_row)
             return () if self.shape else (_offsets(lists),), (items,)
+        if self.kind in ("str", "text") and set(self.first) == {"str"}:
+            strings = converted(None, "")
+            if (joined := "".join(strings)).isascii():  # Each character is then one byte.
+                return (_offsets(strings), joined.encode()), ()
         if self.format in ("U", "Z"):
             encoders: dict[str, Callable[[Any], bytes]] = {
                 "str": str.encode, "bytes": bytes, "uuid": lambda value: str(value).encode(),
