@@ -41,6 +41,7 @@ TESTS := \
     tests/laws/test_diff.c \
     tests/laws/test_exclude.c \
     tests/laws/test_forks.c \
+    tests/laws/test_image.c \
     tests/laws/test_no_resurrection.c \
     tests/laws/test_past_reads.c \
     tests/laws/test_repair.c \
@@ -220,6 +221,7 @@ TEST_SUPPORT := \
     tests/history/history.c \
     tests/laws/compaction.c \
     tests/laws/decisions.c \
+    tests/laws/image_lab.c \
     tests/laws/lab.c \
     tests/laws/lab_check.c \
     tests/laws/lab_exclude.c \
@@ -228,6 +230,7 @@ TEST_SUPPORT := \
     tests/laws/model_undo.c \
     tests/laws/naive_compaction.c \
     tests/laws/naive_compaction_history.c \
+    tests/laws/naive_image.c \
     tests/laws/read_state.c \
     tests/laws/revocations.c \
     tests/laws/rules.c \

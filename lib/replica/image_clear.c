@@ -81,7 +81,8 @@ meshsync_status msy_image_add_clear(struct msy_image_job *job, const struct msy_
     return changed ? msy_pins_put(&job->pins, key, msy_buf_bytes(&job->value)) : MESHSYNC_OK;
 }
 
-/* Checks whether the visited change, which follows a fork, is an ancestor of the one at `lsn`. */
+/* Checks whether the visited change, which follows a fork, is an ancestor of the one at `lsn`.
+ * job->vector holds the vector of that change's op. */
 static meshsync_status clear_saw_branch(struct msy_image_job *job, uint64_t lsn, bool *saw)
 {
     struct msy_record record;
@@ -94,11 +95,14 @@ static meshsync_status clear_saw_branch(struct msy_image_job *job, uint64_t lsn,
     meshsync_status status = msy_watermark_read(clear.txn, clear.space, &watermark);
     job->now.guessed = job->now.guessed || watermark.past > job->now.visit.lsn;
     if (status == MESHSYNC_OK) {
-        status = msy_control_record_at(clear.txn, clear.space, lsn, &record, &job->header);
+        status = msy_history_follow(clear.txn, clear.space, lsn, &record);
     }
+    status = status == MESHSYNC_OK ? msy_control_header(&record, &job->header) : status;
+    *saw = false;
     msy_clear_init(&clear, job->alloc);
-    if (status == MESHSYNC_OK) {
-        status = msy_clear_has_ancestor(&clear, &job->now.visit.tip, job->now.visit.lsn, saw);
+    if (status == MESHSYNC_OK && lsn > job->now.visit.lsn) {
+        status =
+            msy_clear_covers(&clear, &job->vector, &job->now.visit.tip, job->now.visit.lsn, saw);
     }
     msy_clear_fini(&clear);
     return status;
@@ -113,9 +117,6 @@ static meshsync_status clear_compare(struct msy_image_job *job, const struct msy
         return MESHSYNC_OK;
     }
     memcpy(visit->clear_key, row->key.data, sizeof visit->clear_key);
-    if (visit->on_branch) {
-        return clear_saw_branch(job, msy_get_be64(row->value.data), &visit->cleared);
-    }
     msy_vector_reset(&job->vector);
     for (size_t at = CLEAR_LSN_BYTES;
          at + CLEAR_ENTRY_BYTES <= row->value.len && status == MESHSYNC_OK;
@@ -123,6 +124,9 @@ static meshsync_status clear_compare(struct msy_image_job *job, const struct msy
         struct msy_tip tip = {.seq = msy_get_be64(row->value.data + at + MESHSYNC_ACTOR_ID_BYTES)};
         memcpy(tip.actor.id, row->value.data + at, sizeof tip.actor.id);
         status = msy_vector_raise(&job->vector, &tip);
+    }
+    if (status == MESHSYNC_OK && visit->on_branch) {
+        return clear_saw_branch(job, msy_get_be64(row->value.data), &visit->cleared);
     }
     return status == MESHSYNC_OK
                ? msy_history_includes(job->pins.txn, job->pins.space, &job->vector,

@@ -76,7 +76,8 @@ static meshsync_status read_plan_erasure(struct image_reader *reader)
         const uint64_t lsn = erased.next;
         struct msy_record record;
         bool covers = true;
-        status = msy_control_record_at(pins->txn, pins->space, lsn, &record, &reader->header);
+        status = msy_history_follow(pins->txn, pins->space, lsn, &record);
+        status = status == MESHSYNC_OK ? msy_control_header(&record, &reader->header) : status;
         if (status == MESHSYNC_OK) {
             struct msy_tip tip = {.actor = reader->header.actor, .seq = reader->header.seq};
             memcpy(tip.hash, record.hash, sizeof tip.hash);
