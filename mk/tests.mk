@@ -185,13 +185,14 @@ TESTS := \
     tests/unit/sync/test_digest_mismatch.c \
     tests/unit/sync/test_fetch_parallel.c \
     tests/unit/sync/test_fetch_repair.c \
+    tests/unit/sync/test_image_download.c \
     tests/unit/sync/test_no_duplicates.c \
     tests/unit/sync/test_pace_metered.c \
     tests/unit/sync/test_pace_priority.c \
     tests/unit/sync/test_pace_quota.c \
     tests/unit/sync/test_pace_rate.c \
     tests/unit/sync/test_serve_compress.c \
-    tests/unit/sync/test_stubs.c \
+    tests/unit/sync/test_snapshots.c \
     tests/unit/sync/test_trimmed.c \
     tests/unit/table/test_arrow.c \
     tests/unit/table/test_cells.c \

@@ -59,7 +59,7 @@ static void put_some(uint32_t node, uint32_t round)
 static bool are_same(uint32_t count)
 {
     for (uint32_t i = 1; i < count; i++) {
-        if (!rig_same(&rig, 0, i) || rig_owes(&rig, i)) {
+        if (!rig_same(&rig, 0, i)) {
             return false;
         }
     }

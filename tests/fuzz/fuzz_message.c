@@ -10,6 +10,7 @@
 
 #include "wire/message.h"
 #include "wire/message_sketch.h"
+#include "wire/message_snapshot.h"
 #include "wire/message_swim.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -308,11 +309,31 @@ static bool again_tally(struct msy_buf *out, meshsync_bytes content)
     return true;
 }
 
+static bool again_snapshot(struct msy_buf *out, uint8_t type, meshsync_bytes content)
+{
+    struct msy_snapshot_message snapshot;
+    struct msy_get_image get;
+    struct msy_image_message image;
+    if (type == MSY_MESSAGE_SNAPSHOT && msy_message_get_snapshot(content, &snapshot)) {
+        must(snapshot.ids.len <= MSY_SNAPSHOT_IDS_MAX * MSY_CERT_ID_BYTES);
+        must(msy_message_put_snapshot(out, &snapshot) == MESHSYNC_OK);
+    } else if (type == MSY_MESSAGE_GET_IMAGE && msy_message_get_get_image(content, &get)) {
+        must(get.after.len <= MSY_IMAGE_KEY_BYTES_MAX);
+        must(msy_message_put_get_image(out, &get) == MESHSYNC_OK);
+    } else if (type == MSY_MESSAGE_IMAGE && msy_message_get_image(content, &image)) {
+        must(msy_message_put_image(out, &image) == MESHSYNC_OK);
+    }
+    return out->len > 0;
+}
+
 static bool again(struct msy_buf *out, uint8_t type, meshsync_bytes content)
 {
     switch (type) {
     case MSY_MESSAGE_MEMBERS: return again_members(out, content);
     case MSY_MESSAGE_SIGHT: return again_sight(out, content);
+    case MSY_MESSAGE_SNAPSHOT:
+    case MSY_MESSAGE_GET_IMAGE:
+    case MSY_MESSAGE_IMAGE: return again_snapshot(out, type, content);
     case MSY_MESSAGE_TALLY: return again_tally(out, content);
     case MSY_MESSAGE_SPACES: return again_spaces(out, content);
     case MSY_MESSAGE_OPEN: return again_open(out, content);
@@ -377,8 +398,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     /* The first types by their remainder; those that came later by themselves. */
-    uint8_t type =
-        data[0] > MSY_MESSAGE_PACKED && data[0] <= MSY_MESSAGE_FETCH ? data[0] : data[0] % 18;
+    uint8_t type = (data[0] > MSY_MESSAGE_PACKED && data[0] <= MSY_MESSAGE_IMAGE) ||
+                           data[0] == MSY_MESSAGE_SNAPSHOT
+                       ? data[0]
+                       : data[0] % 18;
     meshsync_bytes content = {data + 1, size - 1};
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_buf_init(&out, &alloc, 16 << 20);

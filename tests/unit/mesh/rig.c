@@ -111,6 +111,8 @@ static void node_machines(struct rig_node *node)
                                     .exchange = node->exchange,
                                     .retry_ms_max = 2000};
     mesh.ports.user = node;
+    mesh.ports.image_read =
+        node->image_read != NULL ? node->image_read : msy_couple_ports(NULL).image_read;
     assert_int_equal(msy_replica_open(&replica, rig_unix_ms(rig), &node->replica, NULL),
                      MESHSYNC_OK);
     assert_int_equal(msy_mesh_open(&mesh, rig->now_ms, &node->mesh, NULL), MESHSYNC_OK);
@@ -322,8 +324,8 @@ void rig_rest(struct rig *rig, uint32_t index)
 
 static void node_remember(struct rig_node *node, const struct msy_mesh_effect *effect)
 {
-    struct msy_replica_event event = {
-        .type = MSY_REPLICA_SAVE_PEER, .space = effect->space, .bytes = effect->bytes};
+    struct msy_replica_event event;
+    (void)msy_couple_to_replica(effect, &event);
     node_commit(node, &event);
 }
 
@@ -435,10 +437,33 @@ static void rig_deliver(struct rig *rig, const struct rig_event *event)
     rig_event(rig, link->node[event->side], &to);
 }
 
+static bool node_goes_on(struct msy_replica_limiter *brake)
+{
+    (void)brake;
+    return false; /* A step has bounds of its own. */
+}
+
+/* Runs one step of a replica's background work, if it has any. */
+static bool node_work(struct rig_node *node)
+{
+    struct msy_replica_limiter limiter = {.enough = node_goes_on};
+    struct msy_replica_event event = {.type = MSY_REPLICA_WORK, .limiter = &limiter};
+    const bool works = !node->busy && msy_replica_has_work(node->replica);
+    if (works) {
+        node_commit(node, &event);
+    }
+    return works;
+}
+
 /* The next event of all, or a timer, at most at until_ms; false: there is none. */
 static bool rig_step(struct rig *rig, uint64_t until_ms)
 {
     uint32_t best = UINT32_MAX;
+    for (uint32_t i = 0; i < rig->count; i++) {
+        if (node_work(&rig->nodes[i])) {
+            return true;
+        }
+    }
     for (uint32_t i = 0; i < rig->events_count; i++) {
         if (best == UINT32_MAX || rig->events[i].at_ms < rig->events[best].at_ms ||
             (rig->events[i].at_ms == rig->events[best].at_ms &&
@@ -518,6 +543,11 @@ static void node_tell(struct rig_node *node, const struct msy_replica_effect *ef
 {
     struct msy_mesh_event event;
     node->alarms += effect->type == MSY_REPLICA_ALARM ? 1 : 0;
+    node->installs += effect->type == MSY_REPLICA_SWAPPED ? 1 : 0;
+    if (effect->type == MSY_REPLICA_ALARM) {
+        msy_log_write(&node->rig->log, MSY_LOG_WARN, "alarm", "node %u: %s", node->index,
+                      effect->error.message);
+    }
     if (effect->type == MSY_REPLICA_HELD && node->hasty) {
         return;
     }
@@ -541,6 +571,7 @@ static void node_commit(struct rig_node *node, struct msy_replica_event *event)
     for (uint32_t i = 0; i < count; i++) {
         if (copies[i].type == MSY_REPLICA_DONE) {
             assert_int_equal(copies[i].status, MESHSYNC_OK);
+            node->more = copies[i].space != 0;
             if (copies[i].space != 0) {
                 node->space = copies[i].space;
             }
@@ -606,8 +637,6 @@ void rig_found(struct rig *rig)
         .type = MSY_REPLICA_CREATE, .id = 1, .bytes = msy_key_name("rig")};
     struct msy_space_row_descriptor row;
     struct msy_store_txn *txn = NULL;
-    uint8_t invite[32];
-    struct msy_buf record;
     uint32_t space = 0;
     node_commit(node, &event);
     assert_int_equal(msy_store_begin(node->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
@@ -618,8 +647,17 @@ void rig_found(struct rig *rig)
     memcpy(rig->ticket.founder, row.founder, sizeof row.founder);
     memcpy(rig->ticket.nonce, row.nonce, sizeof row.nonce);
     memcpy(rig->ticket.discovery, row.discovery, sizeof row.discovery);
-    memset(rig->ticket.invite_seed, 77, sizeof rig->ticket.invite_seed);
     memcpy(rig->ticket.name, "rig", 4);
+    rig_invite(rig, 77);
+    rig_prioritize(rig, 0, "c", MESHSYNC_PRIORITY_NORMAL);
+}
+
+void rig_invite(struct rig *rig, uint8_t seed)
+{
+    struct rig_node *node = &rig->nodes[0];
+    uint8_t invite[32];
+    struct msy_buf record;
+    memset(rig->ticket.invite_seed, seed, sizeof rig->ticket.invite_seed);
     msy_sign_public(invite, rig->ticket.invite_seed);
     msy_buf_init(&record, &rig->alloc, 1024);
     assert_int_equal(msy_mp_put_array(&record, 4), MESHSYNC_OK);
@@ -631,7 +669,6 @@ void rig_found(struct rig *rig)
     }
     node_put_record(node, "invite", msy_bytes(invite, sizeof invite), &record);
     msy_buf_fini(&record);
-    rig_prioritize(rig, 0, "c", MESHSYNC_PRIORITY_NORMAL);
 }
 
 void rig_prioritize(struct rig *rig, uint32_t node, const char *collection,
@@ -724,31 +761,31 @@ void rig_delete(struct rig *rig, uint32_t node, const char *key)
 
 /* --- forgetting ------------------------------------------------------------------------------ */
 
-static bool node_goes_on(struct msy_replica_limiter *brake)
-{
-    (void)brake;
-    return false; /* A step has bounds of its own. */
-}
-
 void rig_forget(struct rig *rig, uint32_t index)
 {
     struct rig_node *node = &rig->nodes[index];
     struct msy_replica_limiter brake = {.enough = node_goes_on};
-    struct msy_watermark floor = {.lsn = 0};
-    uint64_t before = 0;
+    uint32_t steps = 0;
     do {
         struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
                                           .space = node->space,
                                           .id = 1,
                                           .lsn = UINT64_MAX,
+                                          .ask_bytes = 1,
                                           .limiter = &brake};
-        struct msy_store_txn *txn = NULL;
-        before = floor.lsn;
         node_commit(node, &event);
-        assert_int_equal(msy_store_begin(node->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-        assert_int_equal(msy_watermark_read(txn, node->space, &floor), MESHSYNC_OK);
-        msy_store_abort(txn);
-    } while (floor.lsn != before);
+        assert_true(++steps < RIG_STEPS_MAX);
+        while (node_work(node)) {
+            assert_true(++steps < RIG_STEPS_MAX);
+        }
+    } while (node->more);
+}
+
+uint32_t rig_copy(struct rig *rig, uint32_t node, struct msy_store_txn *txn)
+{
+    uint32_t number = 0;
+    assert_int_equal(msy_space_copy(txn, rig->nodes[node].space, &number), MESHSYNC_OK);
+    return number;
 }
 
 void rig_tell(struct rig *rig, uint32_t index, struct msy_replica_event *event)
@@ -756,41 +793,6 @@ void rig_tell(struct rig *rig, uint32_t index, struct msy_replica_event *event)
     event->space = rig->nodes[index].space;
     event->id = 1;
     node_commit(&rig->nodes[index], event);
-}
-
-/* Records in the log; those that are only names are counted in *names, too. */
-static uint64_t rig_records(struct rig *rig, uint32_t node, uint64_t *names)
-{
-    struct msy_store_txn *txn = NULL;
-    struct msy_record record;
-    uint64_t records = 0;
-    *names = 0;
-    assert_int_equal(msy_store_begin(rig->nodes[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    for (uint64_t lsn = 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn++) {
-        records += 1;
-        *names += msy_record_is_stub(&record) ? 1 : 0;
-    }
-    msy_store_abort(txn);
-    return records;
-}
-
-uint64_t rig_names(struct rig *rig, uint32_t node)
-{
-    uint64_t names = 0;
-    (void)rig_records(rig, node, &names);
-    return names;
-}
-
-bool rig_owes(struct rig *rig, uint32_t node)
-{
-    struct msy_store_txn *txn = NULL;
-    struct msy_actor actor = {{0}};
-    uint64_t seq = 0;
-    assert_int_equal(msy_store_begin(rig->nodes[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    meshsync_status status = msy_history_next_pending(txn, rig->nodes[node].space, &actor, &seq);
-    msy_store_abort(txn);
-    assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_END);
-    return status == MESHSYNC_OK;
 }
 
 /* --- looking --------------------------------------------------------------------------------- */
@@ -805,7 +807,7 @@ bool rig_lives(struct rig *rig, uint32_t node, const char *key)
     meshsync_entry entry;
     assert_true(msy_path_append(path, &len, sizeof path, msy_key_name(key)));
     assert_int_equal(msy_store_begin(rig->nodes[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_view_init(&view, &rig->alloc, txn, NULL, rig->nodes[node].space, &merge),
+    assert_int_equal(msy_view_init(&view, &rig->alloc, txn, NULL, rig_copy(rig, node, txn), &merge),
                      MESHSYNC_OK);
     meshsync_status status =
         msy_view_get(&view, msy_key_name("c"), msy_bytes(path, len), &entry, NULL);
@@ -817,22 +819,40 @@ bool rig_lives(struct rig *rig, uint32_t node, const char *key)
 
 uint64_t rig_changes(struct rig *rig, uint32_t node)
 {
-    uint64_t names = 0;
-    return rig_records(rig, node, &names);
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    uint64_t records = 0;
+    assert_int_equal(msy_store_begin(rig->nodes[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    const uint32_t copy = rig_copy(rig, node, txn);
+    for (uint64_t lsn = 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn++) {
+        records += record.space == copy || copy == rig->nodes[node].space ? 1 : 0;
+    }
+    msy_store_abort(txn);
+    return records;
 }
 
 bool rig_same(struct rig *rig, uint32_t a, uint32_t b)
 {
     uint8_t digests[2][32];
+    struct msy_vector vectors[2];
     const uint32_t nodes[2] = {a, b};
     for (uint32_t i = 0; i < 2; i++) {
-        struct rig_node *node = &rig->nodes[nodes[i]];
         struct msy_store_txn *txn = NULL;
-        assert_int_equal(msy_store_begin(node->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-        assert_int_equal(rig_digest(NULL, txn, node->space, digests[i]), MESHSYNC_OK);
+        msy_vector_init(&vectors[i], &rig->alloc);
+        assert_int_equal(msy_store_begin(rig->nodes[nodes[i]].store, MSY_TXN_READ, &txn),
+                         MESHSYNC_OK);
+        const uint32_t copy = rig_copy(rig, nodes[i], txn);
+        assert_int_equal(rig_digest(NULL, txn, copy, digests[i]), MESHSYNC_OK);
+        assert_int_equal(msy_history_vector(txn, copy, &vectors[i]), MESHSYNC_OK);
         msy_store_abort(txn);
     }
-    return memcmp(digests[0], digests[1], 32) == 0 && rig_changes(rig, a) == rig_changes(rig, b);
+    bool same = memcmp(digests[0], digests[1], 32) == 0 && vectors[0].count == vectors[1].count;
+    for (uint32_t i = 0; i < vectors[0].count && same; i++) {
+        same = memcmp(vectors[0].tips[i].hash, vectors[1].tips[i].hash, MSY_TIP_PREFIX_BYTES) == 0;
+    }
+    msy_vector_fini(&vectors[0]);
+    msy_vector_fini(&vectors[1]);
+    return same;
 }
 
 uint64_t rig_sessions(struct rig *rig, uint32_t node)

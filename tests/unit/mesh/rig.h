@@ -45,6 +45,12 @@ struct rig_node {
     bool busy;         /* They are given to it when rig_rest says so: */
     struct msy_replica_event late[RIG_LATE_MAX]; /* these; their bytes are owned. */
     uint32_t late_count;
+    bool more; /* Its last COMPACT event left work. */
+    uint32_t installs;
+    /* Replaces msy_image_read(), from its next start on. */
+    meshsync_status (*image_read)(struct msy_store_txn *txn, uint32_t space,
+                                  const uint8_t digest[32], struct msy_image_position *position,
+                                  size_t budget_bytes, struct msy_buf *out);
     uint32_t alarms, synced, came, went, dialled, beacons_due;
     uint8_t beacon[1024]; /* The last it made. */
     size_t beacon_len;
@@ -110,6 +116,8 @@ uint32_t rig_add(struct rig *rig);
 uint32_t rig_clone(struct rig *rig, uint32_t node);
 /* Node 0 founds a space with an invitation; the others join and dial 0 (all: dial each other). */
 void rig_found(struct rig *rig);
+/* Node 0 issues a new ticket, with which nodes join from now on. */
+void rig_invite(struct rig *rig, uint8_t seed);
 void rig_join(struct rig *rig, uint32_t node);
 void rig_leave(struct rig *rig, uint32_t node);
 void rig_erase(struct rig *rig, uint32_t node);
@@ -139,10 +147,8 @@ bool rig_lives(struct rig *rig, uint32_t node, const char *key);
 void rig_forget(struct rig *rig, uint32_t node);
 /* Gives the node's replica an event in its space, as a changed program could. */
 void rig_tell(struct rig *rig, uint32_t node, struct msy_replica_event *event);
-/* How many changes are only names at a node. */
-uint64_t rig_names(struct rig *rig, uint32_t node);
-/* Does it owe answers for names that it took? */
-bool rig_owes(struct rig *rig, uint32_t node);
+/* Returns the number under which `txn` sees the node's space. */
+uint32_t rig_copy(struct rig *rig, uint32_t node, struct msy_store_txn *txn);
 /* How many changes a node holds. */
 uint64_t rig_changes(struct rig *rig, uint32_t node);
 bool rig_same(struct rig *rig, uint32_t a, uint32_t b);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests that a small mesh converges under random compaction, writes, deletes, joins, restarts and
- * link failures, at any point of a stream or a live-set reconciliation. Deleted values must stay
+ * link failures, at any point of a stream or a download. Deleted values must stay
  * deleted, and no other value may be lost. MESHSYNC_SEEDS sets the number of meshes.
  */
 #include <setjmp.h>
@@ -31,7 +31,7 @@ struct story {
      * what the first has. */
     bool old;
     bool lives[NODES_MAX][KEYS]; /* Of each node's own keys, which nobody else writes. */
-    uint64_t names;              /* That nodes had at the end. */
+    uint64_t installs;
 };
 
 static uint32_t draw(struct story *story, uint32_t below)
@@ -118,7 +118,7 @@ static void step(struct story *story)
 static bool is_over(const struct story *story)
 {
     for (uint32_t i = 0; i < story->nodes; i++) {
-        if (rig.nodes[i].space == 0 || !rig_same(&rig, 0, i) || rig_owes(&rig, i)) {
+        if (rig.nodes[i].space == 0 || !rig_same(&rig, 0, i)) {
             return false;
         }
     }
@@ -129,7 +129,7 @@ static void check(struct story *story)
 {
     char key[32];
     for (uint32_t i = 0; i < story->nodes; i++) {
-        story->names += rig_names(&rig, i);
+        story->installs += rig.nodes[i].installs;
         if (rig.nodes[i].alarms != 0 || rig.nodes[i].failed) {
             fail_msg("seed %llu: node %u: %u alarms", (unsigned long long)story->seed, i,
                      rig.nodes[i].alarms);
@@ -172,10 +172,9 @@ static void play(struct story *story)
     }
     if (!is_over(story)) {
         for (uint32_t i = 0; i < story->nodes; i++) {
-            print_message("node %u: space %u, %llu changes, %llu names, %s, %s\n", i,
+            print_message("node %u: space %u, %llu changes, %u installs, %s\n", i,
                           rig.nodes[i].space, (unsigned long long)rig_changes(&rig, i),
-                          (unsigned long long)rig_names(&rig, i), rig_owes(&rig, i) ? "owes" : "-",
-                          rig_same(&rig, 0, i) ? "same" : "differs");
+                          rig.nodes[i].installs, rig_same(&rig, 0, i) ? "same" : "differs");
         }
         fail_msg("seed %llu: not equal after %d s", (unsigned long long)story->seed, END_MS / 1000);
     }
@@ -188,16 +187,16 @@ static void all_end_equal(void **state)
 {
     uint64_t count = number_of("MESHSYNC_SEEDS", SEEDS_DEFAULT);
     uint64_t first = number_of("MESHSYNC_SEED", 1);
-    uint64_t names = 0;
+    uint64_t installs = 0;
     (void)state;
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
         struct story story = {.seed = first + i};
         play(&story);
-        names += story.names;
+        installs += story.installs;
     }
-    print_message("%llu meshes, in which nodes ended with %llu names\n", (unsigned long long)count,
-                  (unsigned long long)names);
-    assert_true(names > count);
+    print_message("%llu meshes, with %llu installs\n", (unsigned long long)count,
+                  (unsigned long long)installs);
+    assert_true(installs > count / 4);
 }
 
 int main(void)

@@ -16,7 +16,6 @@
 #include "replica/machine.h"
 #include "sync/fetch.h"
 #include "unit/mesh/rig.h"
-#include "verify/verify.h"
 
 enum { SETTLE_MS = 120000, WAIT_MS = 20000, RECORD_BYTES_MAX = 4096, LSNS_MAX = 64 };
 
@@ -380,10 +379,43 @@ static void only_the_very_change_is_written(void **state)
     rig_close(&rig);
 }
 
-/* ---- Names of forgotten changes ---- */
+/* ---- Stubs of release 0.2 ---- */
 
-/* Cuts the first row of names. */
-static void spoil_names(uint32_t node)
+/* Replaces the record at `lsn` with its stub, as release 0.2 did. */
+static void make_stub(uint32_t node, uint64_t lsn)
+{
+    uint8_t key[8];
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    struct msy_change_header header;
+    meshsync_bytes parts[2];
+    const uint8_t *signature = NULL;
+    assert_int_equal(msy_store_begin(rig.nodes[node].store, MSY_TXN_WRITE, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_history_record(txn, lsn, &record), MESHSYNC_OK);
+    assert_int_equal(
+        msy_change_parse_header(record.change, &header, &parts[0], &signature, &parts[1]),
+        MESHSYNC_OK);
+    struct msy_tip tip = {.actor = header.actor, .seq = header.seq};
+    memcpy(tip.hash, record.hash, sizeof tip.hash);
+    assert_int_equal(msy_log_need(txn, MSY_NEED_COMPACTED), MESHSYNC_OK);
+    assert_int_equal(msy_stubs_put(txn, rig.nodes[node].space, lsn, &tip, 0), MESHSYNC_OK);
+    assert_int_equal(msy_store_del(txn, MSY_TABLE_LOG, msy_key_log(key, lsn)), MESHSYNC_OK);
+    assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
+}
+
+static bool is_stub(uint32_t node, uint64_t lsn)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    assert_int_equal(msy_store_begin(rig.nodes[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    const bool stub =
+        msy_history_record(txn, lsn, &record) == MESHSYNC_OK && msy_record_is_stub(&record);
+    msy_store_abort(txn);
+    return stub;
+}
+
+/* Cuts the first row of stubs. */
+static void spoil_stubs(uint32_t node)
 {
     uint8_t prefix[5] = {0, 0, 0, 0, MSY_NAME_ROW_STUBS};
     uint8_t key[MSY_KEY_BYTES_MAX];
@@ -406,20 +438,8 @@ static void spoil_names(uint32_t node)
     write_row(node, MSY_TABLE_NAMES, msy_bytes(key, key_len), msy_bytes(copy.bytes, copy.len - 1));
 }
 
-static meshsync_status verify(uint32_t node)
-{
-    struct msy_store_txn *txn = NULL;
-    meshsync_verify_report report = {.size = sizeof report};
-    meshsync_error error = {0};
-    assert_int_equal(msy_store_begin(rig.nodes[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    meshsync_status status =
-        msy_verify_space(&rig.alloc, txn, rig.nodes[node].space, &report, &error);
-    msy_store_abort(txn);
-    return status;
-}
-
-/* They come from a peer that has the changes whole, and stay names: nothing lives again. */
-static void names_come_back(void **state)
+/* They come from a peer that has the changes whole, and stay stubs: nothing lives again. */
+static void stubs_come_back(void **state)
 {
     (void)state;
     begin(2);
@@ -428,22 +448,20 @@ static void names_come_back(void **state)
         rig_run(&rig, 50);
     }
     assert_true(rig_settle(&rig, SETTLE_MS));
-    rig_forget(&rig, 0);
-    const uint64_t names = rig_names(&rig, 0);
     const uint64_t last = rig_changes(&rig, 0);
-    assert_true(names >= 5);
-    assert_int_equal(verify(0), MESHSYNC_OK);
-    spoil_names(0);
-    assert_int_equal(verify(0), MESHSYNC_E_STORE_CORRUPT);
+    for (uint64_t lsn = last - 5; lsn < last - 2; lsn++) {
+        make_stub(0, lsn);
+    }
+    spoil_stubs(0);
+    assert_false(is_stub(0, last - 4));
     for (int round = 0; round < 5; round++) {
         for (uint64_t lsn = 1; lsn <= last; lsn++) {
             (void)read_record(0, lsn);
         }
         rig_run(&rig, WAIT_MS);
     }
-    assert_int_equal(rig_names(&rig, 0), names);
+    assert_true(is_stub(0, last - 5) && is_stub(0, last - 4) && is_stub(0, last - 3));
     assert_int_equal(damaged_count(0), 0);
-    assert_int_equal(verify(0), MESHSYNC_OK);
     assert_true(rig_same(&rig, 0, 1));
     rig_close(&rig);
 }
@@ -487,7 +505,7 @@ int main(void)
         cmocka_unit_test(an_earlier_version_is_not_asked),
         cmocka_unit_test(who_breaks_the_rules_is_sent_away),
         cmocka_unit_test(another_change_is_a_breach),
-        cmocka_unit_test(names_come_back),
+        cmocka_unit_test(stubs_come_back),
         cmocka_unit_test(only_the_very_change_is_written),
         cmocka_unit_test(whichever_it_is_they_meet_again),
     };

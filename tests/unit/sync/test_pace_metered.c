@@ -233,8 +233,8 @@ static void the_most_valuable_comes_first(void **state)
     rig_close(&rig);
 }
 
-/* What a node that pays lacks was forgotten: a round brings the names, and what lives. */
-static void a_round_holds_a_roll_call(void **state)
+/* The changes that a metered node lacks were discarded, so a round brings the image. */
+static void a_round_installs_a_snapshot(void **state)
 {
     char key[16];
     (void)state;
@@ -251,9 +251,32 @@ static void a_round_holds_a_roll_call(void **state)
     rig_forget(&rig, 0);
     assert_true(rig_lives(&rig, 1, "gone"));
     assert_false(round_of(1, 2, ROUND_BYTES).more);
-    assert_false(rig_owes(&rig, 1));
     assert_false(rig_lives(&rig, 1, "gone"));
     assert_true(rig_same(&rig, 0, 1));
+    rig_close(&rig);
+}
+
+/* An image that exceeds the budget takes several rounds, and nothing is sent between them. */
+static void rounds_continue_an_image(void **state)
+{
+    char key[16];
+    uint64_t rounds = 1;
+    (void)state;
+    pair(MESHSYNC_METERED_NOTES, MSY_FEATURE_PACKED);
+    for (uint32_t i = 0; i < 100; i++) {
+        (void)snprintf(key, sizeof key, "%u", i % 50);
+        rig_put_large(&rig, 0, key, 2000);
+    }
+    rig_forget(&rig, 0);
+    for (bool more = true; more; rounds++) {
+        const uint64_t before = rig.links[0].bytes;
+        assert_true(rounds <= 8);
+        more = round_of(1, rounds, 20000).more;
+        rig_run(&rig, 5000);
+        assert_true(rig.links[0].bytes - before < 26000);
+    }
+    assert_true(rounds > 5 && rig_same(&rig, 0, 1));
+    assert_int_equal(rig.nodes[1].installs, 1);
     rig_close(&rig);
 }
 
@@ -408,7 +431,8 @@ int main(void)
         cmocka_unit_test(rounds_count_what_is_sent),
         cmocka_unit_test(rounds_send_as_well),
         cmocka_unit_test(the_most_valuable_comes_first),
-        cmocka_unit_test(a_round_holds_a_roll_call),
+        cmocka_unit_test(a_round_installs_a_snapshot),
+        cmocka_unit_test(rounds_continue_an_image),
         cmocka_unit_test(rounds_end),
         cmocka_unit_test(a_round_is_cut),
         cmocka_unit_test(who_paid_comes_back),
