@@ -11,6 +11,8 @@
 #include "replica/install_job.h"
 
 enum {
+    INSTALL_STALLS_MAX = 16,
+    INSTALL_CHANGE_UNITS = 5, /* Units of work that replaying a small change takes. */
     /* The copy of a change takes up to this many times its size, with its leaves and indexes. */
     INSTALL_SPACE_FACTOR = 3,
     INSTALL_UNITS_PER_CHECK = 256, /* Units of work between two checks of the free space. */
@@ -259,15 +261,24 @@ static uint64_t install_missing(const struct msy_install_job *job)
                : 0;
 }
 
-/* Returns the LSN up to which this step must replay, whatever its limiter says. Otherwise commits
- * that arrive faster than the steps replay them would prevent the swap. */
+/* Returns the units that this step must do, whatever its limiter says. That is none, unless commits
+ * arrive faster than the steps replay them, which would prevent the swap. A step then replays twice
+ * what has arrived since the last one. */
 static uint64_t install_quota(struct msy_install_job *job)
 {
-    const uint64_t last = job->replica->lsn_last;
-    const bool follows =
-        job->phase == MSY_INSTALL_SWAP || (job->phase == MSY_INSTALL_REPLAY && job->item > 0);
-    /* Each new record is replayed as another one, which must then be passed as well. */
-    return follows && job->seen_lsn != 0 ? job->queued_lsn + 2 * (last - job->seen_lsn) + 1 : 0;
+    const struct msy_replica *replica = job->replica;
+    const uint64_t backlog = replica->lsn_last - job->queued_lsn;
+    const uint64_t ops = replica->stats.ops_in + replica->stats.ops_local - job->seen_ops;
+    if (job->phase != MSY_INSTALL_SWAP && (job->phase != MSY_INSTALL_REPLAY || job->item == 0)) {
+        job->backlog = UINT64_MAX;
+        return 0;
+    }
+    if (job->stalls < INSTALL_STALLS_MAX) {
+        job->stalls = backlog < job->backlog ? 0 : job->stalls + 1;
+        job->backlog = backlog < job->backlog ? backlog : job->backlog;
+        return 0;
+    }
+    return 2 * (INSTALL_CHANGE_UNITS * (replica->lsn_last - job->seen_lsn) + ops / MSY_INSTALL_SLICE_OPS);
 }
 
 static meshsync_status install_advance(struct msy_install_job *job,
@@ -284,10 +295,10 @@ static meshsync_status install_advance(struct msy_install_job *job,
             return MESHSYNC_OK;
         }
         status = install_unit(job);
-        const bool owes = job->queued_lsn < quota && job->queued_lsn < job->replica->lsn_last;
-        enough = limiter != NULL && limiter->enough(limiter) && !owes;
+        enough = limiter != NULL && limiter->enough(limiter) && units >= quota;
     }
     job->seen_lsn = job->replica->lsn_last;
+    job->seen_ops = job->replica->stats.ops_in + job->replica->stats.ops_local;
     return status;
 }
 

@@ -13,8 +13,6 @@
 #include "replica/install_job.h"
 #include "replica/rebuild_leaves.h"
 
-enum { APPLY_SLICE_OPS = 128 }; /* About half a millisecond of work. */
-
 /* What the images say about a change. */
 struct apply_join {
     bool pinned;
@@ -371,7 +369,7 @@ static meshsync_status apply_slice(struct msy_install_job *job)
     }
     const struct msy_op_range range = {change->lsn, change->next,
                                        change->next +
-                                           (left < APPLY_SLICE_OPS ? left : APPLY_SLICE_OPS)};
+                                           (left < MSY_INSTALL_SLICE_OPS ? left : MSY_INSTALL_SLICE_OPS)};
     meshsync_status status = change->optional ? apply_weight(job, &before) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
         status = msy_apply_ops(replica, &job->copy, &change->parsed, change->hashes.data,
@@ -490,6 +488,9 @@ static meshsync_status apply_finish(struct msy_install_job *job)
     }
     if (status == MESHSYNC_OK && change->parsed.form != MSY_FORM_FULL) {
         status = msy_log_need(replica->txn, MSY_NEED_TRIMMED);
+    }
+    if (status == MESHSYNC_OK && change->parsed.form == MSY_FORM_PARTIAL) {
+        status = msy_history_raise_floor(replica->txn, copy->number, &change->tip.actor, change->tip.seq);
     }
     if (status == MESHSYNC_OK) {
         status = msy_reset_recompute(replica, copy, &change->parsed, false);

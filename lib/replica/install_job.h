@@ -15,6 +15,8 @@
 #include "log/staging.h"
 #include "replica/machine.h"
 
+enum { MSY_INSTALL_SLICE_OPS = 128 }; /* Ops in one unit of work: about half a millisecond. */
+
 enum msy_install_phase {
     MSY_INSTALL_ROWS = 0, /* Copy collection numbers, floors and the peers' rows. */
     MSY_INSTALL_PINS,     /* Copy the pins of the staged and the held images. */
@@ -90,7 +92,11 @@ struct msy_install_job {
     uint32_t images_count, images_cap;
     uint8_t held[MSY_CERT_ID_BYTES]; /* Identifies the set of slots that the current copy held. */
     uint64_t queued_lsn;             /* Later records of the current copy are not in a queue. */
-    uint64_t seen_lsn;               /* The end of the log after the last step. */
+    struct msy_tip run_last; /* The last CHANGE row, which ends a run of consecutive ones. */
+    uint64_t run_first;
+    uint64_t seen_lsn, seen_ops; /* The log's end and the replica's op count after the last step. */
+    uint64_t backlog; /* The least number of records that remained to be replayed. */
+    uint32_t stalls;  /* Steps that did not lower it. */
     uint64_t needed_bytes;           /* Estimated size of the finished copy. */
     uint64_t applied_bytes;
     bool lean;   /* True to leave out the covered changes that no image pins. */

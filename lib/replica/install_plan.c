@@ -279,15 +279,40 @@ meshsync_status msy_install_copy_rows(struct msy_install_job *job)
                         sizeof rows / sizeof rows[0]);
 }
 
-/* Counts the changes of an actor that no earlier image covers. */
-static meshsync_status plan_epoch(struct msy_install_job *job, const struct msy_tip *last)
+/* Counts the changes of an actor that no earlier image covers. If a staged image lacks the last of
+ * them, that is the floor. */
+static meshsync_status plan_epoch(struct msy_install_job *job, const struct msy_pins *from,
+                                  const struct msy_tip *last)
 {
+    struct msy_image_change pin;
     uint64_t before = 0;
-    const meshsync_status status = msy_install_epoch_end(job, job->item, &last->actor, &before);
+    meshsync_status status = msy_install_epoch_end(job, job->item, &last->actor, &before);
     job->copy.changes += last->seq > before ? last->seq - before : 0;
-    return status == MESHSYNC_OK && job->item < job->staged_count
-               ? msy_history_raise_floor(job->replica->txn, job->copy.number, &last->actor,
-                                         last->seq)
+    if (status == MESHSYNC_OK && job->item < job->staged_count) {
+        status = msy_pins_get_change(from, last, &pin);
+    }
+    return status == MESHSYNC_E_NOT_FOUND
+               ? msy_history_raise_floor(from->txn, job->copy.number, &last->actor, last->seq)
+               : status;
+}
+
+/* Otherwise the floor is just before the run of consecutive changes that ends with the last one.
+ * The copy can then send that run to a peer as changes. */
+static meshsync_status plan_change(struct msy_install_job *job, const struct msy_pins *from,
+                                   const struct msy_tip *tip)
+{
+    struct msy_image_epoch epoch;
+    const bool follows = msy_actor_equal(&job->run_last.actor, &tip->actor) &&
+                         job->run_last.seq + 1 == tip->seq;
+    job->run_first = follows ? job->run_first : tip->seq;
+    job->run_last = *tip;
+    const meshsync_status status = msy_pins_get_epoch(from, &tip->actor, &epoch);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        return msy_install_problem(job, MSY_INSTALL_INVALID, job->item,
+                                   "it has a change that is outside its cut");
+    }
+    return status == MESHSYNC_OK && epoch.last.seq == tip->seq
+               ? msy_history_raise_floor(from->txn, job->copy.number, &tip->actor, job->run_first - 1)
                : status;
 }
 
@@ -307,9 +332,16 @@ static meshsync_status plan_copy_pin(struct msy_install_job *job)
     if (status == MESHSYNC_OK) {
         status = msy_pins_put(&to, msy_bytes(job->from, job->from_len), msy_buf_bytes(&job->row));
     }
-    return status == MESHSYNC_OK && row.type == MSY_IMAGE_EPOCH && image->kind == MSY_SLOT_SNAPSHOT
-               ? plan_epoch(job, &row.epoch.last)
-               : status;
+    if (status != MESHSYNC_OK || image->kind != MSY_SLOT_SNAPSHOT) {
+        return status;
+    }
+    if (row.type == MSY_IMAGE_EPOCH) {
+        job->run_last.seq = UINT64_MAX;
+        return plan_epoch(job, &from, &row.epoch.last);
+    }
+    return row.type == MSY_IMAGE_CHANGE && job->item < job->staged_count
+               ? plan_change(job, &from, &row.change.tip)
+               : MESHSYNC_OK;
 }
 
 meshsync_status msy_install_copy_pins(struct msy_install_job *job)
