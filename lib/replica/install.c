@@ -226,17 +226,12 @@ static meshsync_status install_fail(struct msy_install_job *job, struct msy_spac
 static meshsync_status install_unit(struct msy_install_job *job)
 {
     static meshsync_status (*const phases[])(struct msy_install_job *) = {
-        [MSY_INSTALL_ROWS] = msy_install_copy_rows,
-        [MSY_INSTALL_PINS] = msy_install_copy_pins,
-        [MSY_INSTALL_BODIES] = msy_install_queue_bodies,
-        [MSY_INSTALL_OLD] = msy_install_queue_old,
-        [MSY_INSTALL_COVERED] = msy_install_covered,
-        [MSY_INSTALL_SIGNERS] = msy_install_signers,
-        [MSY_INSTALL_REPLAY] = msy_install_replay,
-        [MSY_INSTALL_LATE] = msy_install_late,
-        [MSY_INSTALL_ACCESS] = msy_install_access,
-        [MSY_INSTALL_PROOFS] = msy_install_proofs,
-        [MSY_INSTALL_SWAP] = msy_install_replay};
+        [MSY_INSTALL_ROWS] = msy_install_copy_rows,      [MSY_INSTALL_PINS] = msy_install_copy_pins,
+        [MSY_INSTALL_BODIES] = msy_install_queue_bodies, [MSY_INSTALL_OLD] = msy_install_queue_old,
+        [MSY_INSTALL_COVERED] = msy_install_covered,     [MSY_INSTALL_SUMS] = msy_install_sums,
+        [MSY_INSTALL_SIGNERS] = msy_install_signers,     [MSY_INSTALL_REPLAY] = msy_install_replay,
+        [MSY_INSTALL_LATE] = msy_install_late,           [MSY_INSTALL_ACCESS] = msy_install_access,
+        [MSY_INSTALL_PROOFS] = msy_install_proofs,       [MSY_INSTALL_SWAP] = msy_install_replay};
     if (job->change.stage != MSY_APPLY_IDLE) {
         return msy_install_apply(job);
     }
@@ -278,7 +273,8 @@ static uint64_t install_quota(struct msy_install_job *job)
         job->backlog = backlog < job->backlog ? backlog : job->backlog;
         return 0;
     }
-    return 2 * (INSTALL_CHANGE_UNITS * (replica->lsn_last - job->seen_lsn) + ops / MSY_INSTALL_SLICE_OPS);
+    return 2 * (INSTALL_CHANGE_UNITS * (replica->lsn_last - job->seen_lsn) +
+                ops / MSY_INSTALL_SLICE_OPS);
 }
 
 static meshsync_status install_advance(struct msy_install_job *job,

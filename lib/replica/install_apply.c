@@ -180,6 +180,7 @@ static meshsync_status apply_choose_ops(struct msy_install_job *job, const struc
     struct msy_install_change *change = &job->change;
     /* The image has already left out what a sealed CLEAR op removes. */
     const bool cleared = join->sealed && !join->whole;
+    const bool summed = join->covered && job->copy.row.version >= 3; /* See install_sums.c. */
     const bool trusted = !change->optional || change->old_lsn != 0;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < change->dead.len * 8 && status == MESHSYNC_OK; i++) {
@@ -194,9 +195,9 @@ static meshsync_status apply_choose_ops(struct msy_install_job *job, const struc
         } else if (op->kind == MSY_OP_CLEAR) {
             dead = cleared;
             op->kind = cleared && trusted ? MSY_OP_ERASE : op->kind;
-        } else if (op->kind == MSY_OP_ERASE || op->kind == MSY_OP_ADD || op->kind == MSY_OP_RESET) {
-            dead = false; /* Images list all counter ops. */
-        } else if (dead) {
+        } else if (op->kind == MSY_OP_ERASE) {
+            dead = false;
+        } else if (dead || (op->kind == MSY_OP_ADD && summed)) {
             op->kind = MSY_OP_ERASE;
         }
         apply_set_dead(change, i, dead);
@@ -257,12 +258,12 @@ static meshsync_status apply_has_causes(struct msy_install_job *job, bool *has)
 
 /* Returns true if an op would change the state or the permissions even though it is not live. An
  * image pins every change that has such an op. */
-static bool apply_needs_pin(const struct msy_change *parsed)
+static bool apply_needs_pin(const struct msy_change *parsed, bool folds)
 {
     bool needs = false;
     for (uint32_t i = 0; i < parsed->ops_count && !needs; i++) {
         const struct msy_op *op = &parsed->ops[i];
-        needs = op->kind == MSY_OP_ADD || op->kind == MSY_OP_RESET ||
+        needs = (!folds && (op->kind == MSY_OP_ADD || op->kind == MSY_OP_RESET)) ||
                 (op->form != MSY_OP_DROPPED &&
                  msy_image_op_is_permanent(parsed->collections[op->collection], op->path));
     }
@@ -275,7 +276,8 @@ static meshsync_status apply_verify(struct msy_install_job *job, const struct ap
 {
     struct msy_install_change *change = &job->change;
     bool good = true;
-    *wanted = !change->optional || (!job->lean && !apply_needs_pin(&change->parsed));
+    *wanted = !change->optional ||
+              (!job->lean && !apply_needs_pin(&change->parsed, job->copy.row.version >= 3));
     meshsync_status status = *wanted ? msy_change_check(&job->replica->hasher, &change->parsed,
                                                         change->tip.hash, &change->hashes)
                                      : MESHSYNC_OK;
@@ -367,9 +369,9 @@ static meshsync_status apply_slice(struct msy_install_job *job)
     if (change->lsn == 0) { /* Commits between the slices get later LSNs. */
         change->lsn = ++replica->lsn_last;
     }
-    const struct msy_op_range range = {change->lsn, change->next,
-                                       change->next +
-                                           (left < MSY_INSTALL_SLICE_OPS ? left : MSY_INSTALL_SLICE_OPS)};
+    const struct msy_op_range range = {
+        change->lsn, change->next,
+        change->next + (left < MSY_INSTALL_SLICE_OPS ? left : MSY_INSTALL_SLICE_OPS)};
     meshsync_status status = change->optional ? apply_weight(job, &before) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
         status = msy_apply_ops(replica, &job->copy, &change->parsed, change->hashes.data,
@@ -490,7 +492,8 @@ static meshsync_status apply_finish(struct msy_install_job *job)
         status = msy_log_need(replica->txn, MSY_NEED_TRIMMED);
     }
     if (status == MESHSYNC_OK && change->parsed.form == MSY_FORM_PARTIAL) {
-        status = msy_history_raise_floor(replica->txn, copy->number, &change->tip.actor, change->tip.seq);
+        status = msy_history_raise_floor(replica->txn, copy->number, &change->tip.actor,
+                                         change->tip.seq);
     }
     if (status == MESHSYNC_OK) {
         status = msy_reset_recompute(replica, copy, &change->parsed, false);

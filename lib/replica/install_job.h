@@ -23,6 +23,7 @@ enum msy_install_phase {
     MSY_INSTALL_BODIES,   /* Queue the staged changes. */
     MSY_INSTALL_OLD,      /* Queue the changes of the current copy. */
     MSY_INSTALL_COVERED,  /* Apply the changes that a staged image covers. */
+    MSY_INSTALL_SUMS,     /* Join the counter sums of the images. */
     MSY_INSTALL_SIGNERS,  /* Check the cuts and the signers' rights. */
     MSY_INSTALL_REPLAY,   /* Apply the other changes of the current copy. */
     MSY_INSTALL_LATE,     /* Receive the staged changes that no image covers. */
@@ -95,9 +96,9 @@ struct msy_install_job {
     struct msy_tip run_last; /* The last CHANGE row, which ends a run of consecutive ones. */
     uint64_t run_first;
     uint64_t seen_lsn, seen_ops; /* The log's end and the replica's op count after the last step. */
-    uint64_t backlog; /* The least number of records that remained to be replayed. */
-    uint32_t stalls;  /* Steps that did not lower it. */
-    uint64_t needed_bytes;           /* Estimated size of the finished copy. */
+    uint64_t backlog;            /* The least number of records that remained to be replayed. */
+    uint32_t stalls;             /* Steps that did not lower it. */
+    uint64_t needed_bytes;       /* Estimated size of the finished copy. */
     uint64_t applied_bytes;
     bool lean;   /* True to leave out the covered changes that no image pins. */
     bool legacy; /* True if the current copy has stubs that no image covers. */
@@ -208,6 +209,10 @@ meshsync_status msy_install_queue_old(struct msy_install_job *job);
 meshsync_status msy_install_covered(struct msy_install_job *job);
 meshsync_status msy_install_replay(struct msy_install_job *job);
 meshsync_status msy_install_late(struct msy_install_job *job);
+
+/* ---- install_sums.c ---- */
+
+meshsync_status msy_install_sums(struct msy_install_job *job);
 
 /* ---- install_swap.c ---- */
 

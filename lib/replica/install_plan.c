@@ -6,11 +6,7 @@
 #include "replica/common.h"
 #include "replica/install_job.h"
 
-enum {
-    TASK_KEY_BYTES = 6 + 8 + MSY_CERT_TIP_BYTES,
-    PLAN_WHOLE_TABLE = -1,
-    PLAN_ROW_FLOOR = 20 /* log/floor.c */
-};
+enum { TASK_KEY_BYTES = 6 + 8 + MSY_CERT_TIP_BYTES, PLAN_WHOLE_TABLE = -1 };
 
 /* ---- Queues ---- */
 
@@ -273,7 +269,7 @@ meshsync_status msy_install_copy_rows(struct msy_install_job *job)
         int type;
     } rows[] = {{MSY_TABLE_NAMES, MSY_NAME_ROW_COLLECTION},
                 {MSY_TABLE_NAMES, MSY_NAME_ROW_NUMBER},
-                {MSY_TABLE_NAMES, PLAN_ROW_FLOOR},
+                {MSY_TABLE_NAMES, MSY_NAME_ROW_FLOOR},
                 {MSY_TABLE_PEERS, PLAN_WHOLE_TABLE}};
     return plan_advance(job, plan_copy_row(job, rows[job->item].table, rows[job->item].type),
                         sizeof rows / sizeof rows[0]);
@@ -302,8 +298,8 @@ static meshsync_status plan_change(struct msy_install_job *job, const struct msy
                                    const struct msy_tip *tip)
 {
     struct msy_image_epoch epoch;
-    const bool follows = msy_actor_equal(&job->run_last.actor, &tip->actor) &&
-                         job->run_last.seq + 1 == tip->seq;
+    const bool follows =
+        msy_actor_equal(&job->run_last.actor, &tip->actor) && job->run_last.seq + 1 == tip->seq;
     job->run_first = follows ? job->run_first : tip->seq;
     job->run_last = *tip;
     const meshsync_status status = msy_pins_get_epoch(from, &tip->actor, &epoch);
@@ -312,7 +308,8 @@ static meshsync_status plan_change(struct msy_install_job *job, const struct msy
                                    "it has a change that is outside its cut");
     }
     return status == MESHSYNC_OK && epoch.last.seq == tip->seq
-               ? msy_history_raise_floor(from->txn, job->copy.number, &tip->actor, job->run_first - 1)
+               ? msy_history_raise_floor(from->txn, job->copy.number, &tip->actor,
+                                         job->run_first - 1)
                : status;
 }
 
