@@ -92,6 +92,7 @@ static const char create_details[] =
     "can join.\n"
     "--version 2 creates a strict space: only administrators can change policies and\n"
     "erase data, and all history is kept forever unless you also pass --compactable.\n"
+    "Nodes of release 0.2 can join versions 1 and 2, but not the default, version 3.\n"
     "See docs/guides/access.md for a comparison.\n";
 
 static const char upgrade_details[] =
@@ -116,7 +117,7 @@ static const char erase_details[] =
 
 static const char invite_details[] =
     "By default, a ticket admits any number of devices and never expires. --role,\n"
-    "--uses, --mine and --withdraw require a version 2 space.\n";
+    "--uses, --mine and --withdraw require space version 2 or later.\n";
 
 static const char grant_details[] =
     "Requires an administrator of the space. Specify a device by its full ID or a\n"

@@ -6,7 +6,7 @@
  * In a version 1 space, every member has all rights, and no member can be removed until
  * meshsync_space_upgrade() is called.
  *
- * In a version 2 space, administrators grant and revoke rights. Each grant or revocation is an
+ * From space version 2 on, administrators grant and revoke rights. Each grant or revocation is an
  * access decision. Every administrator has a level, and a smaller level outranks a larger one. The
  * recovery key has level 0, the founder has level 1, and other administrators have levels 2 to
  * MESHSYNC_LEVEL_MAX. An administrator can change the rights of ordinary members, and of
@@ -32,7 +32,7 @@ typedef enum meshsync_access_reason {
     MESHSYNC_ACCESS_UNPROVEN = 3,  /**< The device's proof that it holds the ticket is invalid. */
     MESHSYNC_ACCESS_INVITED = 4,   /**< The device joined with a valid ticket. */
     MESHSYNC_ACCESS_FOUNDER = 5,   /**< The device created the space. */
-    /* The remaining reasons occur only in version 2 spaces. */
+    /* The remaining reasons do not occur in version 1 spaces. */
     MESHSYNC_ACCESS_RECOVERY = 6, /**< The id is that of the recovery key. */
     MESHSYNC_ACCESS_DECIDED = 7,  /**< An administrator set the device's rights. */
     MESHSYNC_ACCESS_REMOVED = 8,  /**< An administrator revoked the device. */
@@ -154,7 +154,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_set_name(meshsyn
 /** Options for meshsync_space_create_with(). */
 typedef struct meshsync_space_plan {
     size_t size;          /**< Set this to the sizeof of the struct. */
-    uint64_t version;     /**< The kind of space. 0 creates the default, a version 2 space. 1
+    uint64_t version;     /**< The kind of space. 0 creates the default, a version 3 space. 1
                                creates a version 1 space, which has no administrators and which
                                nodes of release 0.1 can join. 2 creates a strict version 2 space, in
                                which only administrators may change policies and erase values. */
@@ -167,7 +167,7 @@ typedef struct meshsync_space_plan {
 /**
  * Create a space like meshsync_space_create(), with a choice of space version and a recovery key.
  *
- * The recovery key of a version 2 space outranks the founder. If the founder's device is lost or
+ * The recovery key of a space outranks the founder. If the founder's device is lost or
  * stolen, meshsync_access_recover() uses the key to replace that device. The library does not store
  * the key, so write it down and keep it off the devices. Anyone who has the key has full control of
  * the space.

@@ -57,7 +57,7 @@ typedef struct meshsync_erase_report {
  * this node and on every node that receives the change. Concurrent writes to the keys survive.
  * The limits on mass deletion (meshsync_policy) do not apply.
  *
- * In a version 2 space the device needs all rights, and in a strict space it must be an
+ * From space version 2 on the device needs all rights, and in a strict space it must be an
  * administrator. The keys are deleted immediately. Their values are destroyed once every
  * administrator has acknowledged the change. If a peer is connected, the call waits up to 3 seconds
  * for the acknowledgements. After that, the node completes the erasure in the background.

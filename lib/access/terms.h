@@ -11,7 +11,7 @@
 #include "base/buf.h"
 
 /* Version 2 adds administrators. Version 3 adds named signers and folded counters. */
-enum { MSY_SPACE_VERSION_DEFAULT = 2, MSY_SPACE_VERSION_MAX = 3 };
+enum { MSY_SPACE_VERSION_DEFAULT = 3, MSY_SPACE_VERSION_MAX = 3 };
 
 enum { MSY_TERMS_NONCE_BYTES = 16, MSY_TERMS_RANDOM_BYTES = 16 };
 

@@ -262,6 +262,11 @@ static meshsync_status folded_runs_start(const struct msy_rewind *rewind, uint64
 static meshsync_status folded_list_undone(struct msy_rewind *rewind, struct msy_folded_reset by,
                                           struct msy_cancelled_list *list)
 {
+    const struct msy_writers_query writers = {.txn = rewind->pathlog.txn,
+                                              .space = rewind->pathlog.space,
+                                              .collection = msy_key_name(rewind->collection),
+                                              .path = rewind->path,
+                                              .dead_too = true}; /* Folded increments are marked. */
     uint64_t lsn = by.lsn;
     uint64_t start = 0;
     meshsync_status status = folded_runs_start(rewind, &start);
@@ -289,8 +294,8 @@ static meshsync_status folded_list_undone(struct msy_rewind *rewind, struct msy_
             const struct msy_cancelled item = {msy_folded_single(found, undone), by};
             status = msy_cancelled_add(list, &item);
         }
-        if (status == MESHSYNC_OK && before == 0 && lsn > start) {
-            status = msy_rewind_cross_break(rewind, rewind->path, lsn, &before);
+        if (status == MESHSYNC_OK && before == 0 && lsn > start && rewind->horizon > 0) {
+            status = msy_writers_before(&rewind->writers, &writers, lsn, &before);
         }
         lsn = before;
     }

@@ -200,8 +200,10 @@ static meshsync_status rewind_kills(struct msy_rewind *rewind,
 
 /* ---- Breaks in the history of a path ---- */
 
-meshsync_status msy_rewind_cross_break(struct msy_rewind *rewind, meshsync_bytes path, uint64_t lsn,
-                                       uint64_t *before)
+/* Finds the previous write to a path when the change at lsn has no link to it. The link is missing
+ * if the change was discarded, or if compaction had deleted the path's empty leaf. */
+static meshsync_status rewind_cross_break(struct msy_rewind *rewind, meshsync_bytes path,
+                                          uint64_t lsn, uint64_t *before)
 {
     const struct msy_writers_query of = {.txn = rewind->pathlog.txn,
                                          .space = rewind->pathlog.space,
@@ -296,9 +298,8 @@ static meshsync_status rewind_removals_at(struct msy_rewind *rewind, meshsync_by
         lsn = leaf.last_lsn;
         msy_leaf_fini(&leaf);
     } else if (status == MESHSYNC_E_NOT_FOUND) {
-        status = down_to < rewind->horizon
-                     ? msy_rewind_cross_break(rewind, path, rewind->horizon, &lsn)
-                     : MESHSYNC_OK;
+        status = down_to < rewind->horizon ? rewind_cross_break(rewind, path, rewind->horizon, &lsn)
+                                           : MESHSYNC_OK;
     }
     while (status == MESHSYNC_OK && lsn != 0 && lsn >= down_to) {
         struct msy_pathlog_change *found = NULL;
@@ -318,7 +319,7 @@ static meshsync_status rewind_removals_at(struct msy_rewind *rewind, meshsync_by
             }
         }
         if (before == 0 && status == MESHSYNC_OK && down_to < rewind->horizon) {
-            status = msy_rewind_cross_break(rewind, path, lsn, &before);
+            status = rewind_cross_break(rewind, path, lsn, &before);
         }
         lsn = before;
     }
@@ -702,7 +703,7 @@ static meshsync_status rewind_list_all(struct msy_rewind *rewind, uint64_t lsn)
             }
         }
         if (status == MESHSYNC_OK && lsn == 0) {
-            status = msy_rewind_cross_break(rewind, rewind->path, at, &lsn);
+            status = rewind_cross_break(rewind, rewind->path, at, &lsn);
         }
     }
     if (rewind->names_count > 1) {
@@ -766,7 +767,7 @@ static meshsync_status rewind_continue(struct msy_rewind *rewind, uint64_t lsn, 
     meshsync_status status = rewind_drop_compacted(rewind);
     return status != MESHSYNC_OK || (!seeks && rewind->names_open == 0)
                ? status
-               : msy_rewind_cross_break(rewind, rewind->path, lsn, before);
+               : rewind_cross_break(rewind, rewind->path, lsn, before);
 }
 
 meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct msy_leaf *leaf)
@@ -777,7 +778,7 @@ meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct
     rewind->newest = 0;
     if (status == MESHSYNC_OK && lsn == 0 && rewind->from < rewind->watermark) {
         /* The leaf is missing, possibly because compaction deleted it. */
-        status = msy_rewind_cross_break(rewind, rewind->path, rewind->watermark, &lsn);
+        status = rewind_cross_break(rewind, rewind->path, rewind->watermark, &lsn);
     }
     if (status == MESHSYNC_OK) {
         status = rewind_load_ancestors(rewind, key, rewind->from);

@@ -173,10 +173,6 @@ bool msy_rewind_in_source(const struct msy_rewind *rewind, const struct msy_path
  * change is omitted. A counter reset can cover an omitted change, but only if that change was
  * received. */
 bool msy_rewind_exists(const struct msy_rewind *rewind, uint64_t lsn);
-/* Finds the previous write to a path when the change at lsn has no link to it. The link is missing
- * if the change was discarded, or if compaction had deleted the path's empty leaf. */
-meshsync_status msy_rewind_cross_break(struct msy_rewind *rewind, meshsync_bytes path, uint64_t lsn,
-                                       uint64_t *before);
 struct msy_tip msy_rewind_tip(const struct msy_pathlog_change *found);
 /* Sets *killed to true if a newly arrived dot was already superseded by an op of an included
  * change. lsn identifies the last change that wrote the path before the dot arrived. */

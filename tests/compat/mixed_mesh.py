@@ -80,7 +80,7 @@ def after_0_1(checks, old, new, late):
     new.run("space", "create", "first", "--version", "1")
     old.run("space", "join", "-", data=new.run("space", "invite", "first").out)
     checks.that(converged((old, new), "first", 60), "the older joins a new space of version 1")
-    new.run("space", "create", "ruled")
+    new.run("space", "create", "ruled", "--version", "2")
     answer = old.run("space", "join", "-", data=new.run("space", "invite", "ruled").out)
     checks.that(answer.code != 0 and "mst2" in answer.err, "no space of version 2", answer)
     for node in (old, new, late):
@@ -97,7 +97,7 @@ def after_0_1(checks, old, new, late):
 
 
 def after_0_2(checks, old, new, late):
-    new.run("space", "create", "ruled")
+    new.run("space", "create", "ruled", "--version", "2", "--compactable")
     new.run("collection", "ruled", "notes", "--type", "register")
     ticket = new.run("space", "invite", "ruled", "--uses", "1").out
     checks.equal(old.run("space", "join", "-", data=ticket).code, 0, "a single-use ticket")

@@ -34,9 +34,13 @@ REWORDED = {
     ("0.2", "tests/e2e/versions.py"): [("as its maker had it", "matches its creator's data")],
     ("0.2", "tests/e2e/test_files.py"): [("no number", "not a number"),
                                          ("no whole number", "not a whole number")],
+    # New default spaces report version 3.
+    ("0.2", "tests/e2e/test_access.py"): [('(2, 2), "version 2', '(3, 2), "version 3')],
     ("0.2", "tests/e2e/test_mistake.py"): [("is no version", "is not a version")],
     ("0.2", "bindings/python/tests/test_decide.py"): [
-        ("has ended: it let in 1 of 1, to read,", "is closed: admitted 1 of 1, allowed to read,")],
+        ("has ended: it let in 1 of 1, to read,", "is closed: admitted 1 of 1, allowed to read,"),
+        ('there.info()["space_version"] == 2', 'there.info()["space_version"] == 3'),
+        ('version=1).info()["space_version"] == 2', 'version=1).info()["space_version"] == 3')],
     # A schema with other columns now adds them. Changing a column's type is still refused.
     ("0.2", "bindings/python/tests/test_tables.py"): [
         ("5 is no str", "5 is not a valid str"), ('match="added"', 'match="count"'),

@@ -57,11 +57,11 @@ def repair_with_bad_store(checks, place):
     checks.that(joined.code == 0 and "existing identity" in joined.err, "the same node", joined)
 
 
-def upgrade_of_version_2(checks, node):
+def upgrade_of_a_default_space(checks, node):
     checks.equal(node.json("space", "upgrade", "s").one(),
-                 {"too_old": [], "away": [], "space_version": 2}, "the recovery key is not away")
+                 {"too_old": [], "away": [], "space_version": 3}, "the recovery key is not away")
     checks.equal(node.run("space", "upgrade", "s").out,
-                 "'s' has version 2 already; there is nothing to upgrade\n", "no warning")
+                 "'s' has version 3 already; there is nothing to upgrade\n", "no warning")
 
 
 def flags_and_commands(checks, node):
@@ -101,7 +101,7 @@ def test(checks):
         repair_with_bad_key(checks, place)
         repair_with_bad_store(checks, place)
         node = new_node(place, "node")
-        upgrade_of_version_2(checks, node)
+        upgrade_of_a_default_space(checks, node)
         flags_and_commands(checks, node)
 
 

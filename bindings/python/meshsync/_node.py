@@ -96,17 +96,20 @@ class Node(NodeBase):
         Args:
             name: The name of the space.
             create: Pass False to raise NotFound instead of creating the space.
-            version: The space version of a new space, 1 or 2 (the default). A space of version 1
-                has no administrators, and nodes of release 0.1 can join it.
+            version: 1 or 2 to create a space that earlier releases can join, instead of one of
+                version 3. Release 0.2 can join version 2. Release 0.1 can join version 1, which
+                has no administrators.
         """
         if version is not DEFAULT:
             if version not in (1, 2):
                 raise ValueError(f"version must be 1 or 2, not {version!r}")
             version = integer("version", version, 1, 2)
         creates = flag("create", create) and not self.read_only
-        if creates and version == 1:
+        if creates and version is not DEFAULT:
             with contextlib.suppress(Exists):
                 _core.access_create(self, name, 1, False)
+                if version == 2:  # A space that is created with version 2 would be strict.
+                    self._space_of(name, 0, None).upgrade()
         space = self._space_of(name, 1 if creates else 0, None)
         if version is not DEFAULT and version != (found := space.info()["space_version"]):
             warn(f"version={version} has no effect: space {name!r} exists and has version {found}. "

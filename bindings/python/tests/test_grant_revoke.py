@@ -219,13 +219,17 @@ def test_the_usual_space_has_an_administrator(mesh):
     ben = mesh("ben")
     for home in (founder.space("home"), keyed):
         there = ben.join(home.invite(), wait=20)
-        assert there.info()["space_version"] == 2 and there.info()["members"] == 2
+        assert there.info()["space_version"] == 3 and there.info()["members"] == 2
         there.table("notes")["k"] = 1
         there.set_policy("notes", guard_keys=5)
         there.compact()
         home.revoke(ben.id)
         assert not home.explain(ben.id, "read")
-    assert founder.space("home", version=1).info()["space_version"] == 2
+    assert founder.space("home", version=1).info()["space_version"] == 3
+    older = ben.join(founder.space("older", version=2).invite(), wait=20)
+    assert older.info()["space_version"] == 2
+    older.table("notes")["k"] = 1
+    older.set_policy("notes", guard_keys=5)  # The space is not strict.
     with pytest.raises(ValueError, match="1 or 2"):
         founder.space("other", version=3)
 
