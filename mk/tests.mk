@@ -42,6 +42,9 @@ TESTS := \
     tests/laws/test_exclude.c \
     tests/laws/test_forks.c \
     tests/laws/test_image.c \
+    tests/laws/test_image_job.c \
+    tests/laws/test_image_read.c \
+    tests/laws/test_image_vectors.c \
     tests/laws/test_no_resurrection.c \
     tests/laws/test_past_reads.c \
     tests/laws/test_repair.c \
