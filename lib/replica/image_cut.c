@@ -249,6 +249,17 @@ meshsync_status msy_image_find_ancestor(struct msy_image_job *job, const struct 
 
 /* ---- Bases ---- */
 
+/* Notes whether a held snapshot that is not a base has counters. */
+static meshsync_status cut_note_sums(struct msy_image_job *job, uint32_t slot)
+{
+    const struct msy_pins other = {job->pins.txn, job->pins.space, slot};
+    const uint8_t type = MSY_IMAGE_SUM;
+    struct msy_image_row row;
+    const meshsync_status status = msy_pins_next(&other, msy_bytes(&type, 1), &row);
+    job->now.other_sums = job->now.other_sums || status == MESHSYNC_OK;
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 meshsync_status msy_image_add_base(struct msy_image_job *job, uint32_t number,
                                    const struct msy_slot *slot)
 {
@@ -268,7 +279,7 @@ meshsync_status msy_image_add_base(struct msy_image_job *job, uint32_t number,
         status = msy_pins_seals_all(&job->pins, &slot->cert, &contains);
     }
     if (!contains) {
-        return status;
+        return status == MESHSYNC_OK && msy_slot_seals(slot) ? cut_note_sums(job, number) : status;
     }
     if (!msy_array_grow(job->alloc, &job->bases, &job->bases_cap, job->now.bases_count + 1,
                         sizeof *job->bases)) {
@@ -370,6 +381,9 @@ meshsync_status msy_image_use_marks(struct msy_image_job *job)
     struct msy_watermark watermark;
     if (job->now.marks_end > 0) {
         return MESHSYNC_OK;
+    }
+    if (job->now.folds && job->now.other_sums) {
+        return MESHSYNC_E_FORGOTTEN; /* No mark stands in for a discarded increment. */
     }
     meshsync_status status = msy_watermark_read(job->pins.txn, job->pins.space, &watermark);
     if (status == MESHSYNC_OK && (job->cert.flags & MSY_CERT_FORCED) != 0) {

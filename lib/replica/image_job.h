@@ -123,6 +123,7 @@ struct msy_image_job {
         bool reinstated;      /* A CLEAR op that a base excluded has taken effect. */
         bool folds;           /* The space has version 3 at the cut. */
         bool folds_base;      /* It had an earlier version at the cut of a base. */
+        bool other_sums;      /* A held snapshot that is not a base has SUM rows. */
         uint32_t undone_count;
         bool guessed;
         uint64_t marks_end;   /* If dead marks are used, the end of their causes in the log. */
