@@ -44,6 +44,7 @@ TESTS := \
     tests/laws/test_image.c \
     tests/laws/test_image_job.c \
     tests/laws/test_image_read.c \
+    tests/laws/test_image_stubs.c \
     tests/laws/test_image_vectors.c \
     tests/laws/test_no_resurrection.c \
     tests/laws/test_past_reads.c \
