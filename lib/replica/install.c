@@ -122,18 +122,16 @@ static meshsync_status install_abandon(struct msy_replica *replica, uint32_t spa
     return status == MESHSYNC_OK ? msy_install_note_put(replica->txn, space, &note) : status;
 }
 
-/* Gets the complete images of a space. Sets *due unless they all wait for a further one. */
+/* Gets the images of a space that are ready to be installed. */
 static meshsync_status install_complete(struct msy_replica *replica, uint32_t space,
                                         struct msy_staging list[MSY_STAGING_IMAGES_MAX],
-                                        uint32_t *count, bool *due)
+                                        uint32_t *count)
 {
     uint32_t all = 0;
     const meshsync_status status = msy_staging_list(replica->txn, space, list, &all);
     *count = 0;
-    *due = false;
     for (uint32_t i = 0; i < all; i++) {
-        if (list[i].state == MSY_STAGING_COMPLETE) {
-            *due = *due || !list[i].waits;
+        if (list[i].state == MSY_STAGING_COMPLETE && !list[i].waits) {
             list[(*count)++] = list[i];
         }
     }
@@ -143,7 +141,6 @@ static meshsync_status install_complete(struct msy_replica *replica, uint32_t sp
 static meshsync_status install_start(struct msy_replica *replica, struct msy_space_state *old)
 {
     struct msy_alloc *alloc = replica->alloc;
-    bool due = false;
     struct msy_install_job *job = msy_install_state(replica) == MESHSYNC_OK
                                       ? (struct msy_install_job *)msy_new(alloc, sizeof *job)
                                       : NULL;
@@ -165,7 +162,7 @@ static meshsync_status install_start(struct msy_replica *replica, struct msy_spa
     job->lean = replica->install->lean == old->number;
     replica->install->job = job;
     replica->hidden = &job->copy;
-    return install_complete(replica, old->number, job->staged, &job->staged_count, &due);
+    return install_complete(replica, old->number, job->staged, &job->staged_count);
 }
 
 /* Gives up the complete images of a space for now. See msy_staged_postpone(). */
@@ -175,11 +172,10 @@ static meshsync_status install_postpone(struct msy_replica *replica, struct msy_
     struct msy_staging list[MSY_STAGING_IMAGES_MAX];
     uint32_t count = 0;
     uint64_t delay_ms = 0;
-    bool due = false;
     msy_store_use_reserve(replica->txn);
     meshsync_status status = install_abandon(replica, space->number);
     if (status == MESHSYNC_OK) {
-        status = install_complete(replica, space->number, list, &count, &due);
+        status = install_complete(replica, space->number, list, &count);
     }
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         status = i == 0 ? msy_staged_postpone(replica, space, &list[i], missing_bytes, &delay_ms)
@@ -201,12 +197,10 @@ static meshsync_status install_fail(struct msy_install_job *job, struct msy_spac
     struct msy_staging culprit = job->staged[job->culprit];
     enum msy_staged_result result = MSY_STAGED_REFUSED;
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < job->staged_count && status == MESHSYNC_OK; i++) {
-        /* Only the culprit waits. The others may be installable without it. */
-        job->staged[i].waits =
-            problem == MSY_INSTALL_WAITS && (job->staged[i].waits || i == job->culprit);
-        job->staged[i].active_ms = replica->now_ms;
-        status = msy_staging_put(replica->txn, old->number, &job->staged[i]);
+    if (problem == MSY_INSTALL_WAITS) { /* The other images are installed without it. */
+        culprit.waits = true;
+        culprit.active_ms = replica->now_ms;
+        status = msy_staging_put(replica->txn, old->number, &culprit);
     }
     replica->install->lean = problem == MSY_INSTALL_LEAN ? old->number : replica->install->lean;
     replica->install->review_ms = replica->now_ms;
@@ -334,19 +328,18 @@ static meshsync_status install_find(struct msy_replica *replica, struct msy_spac
     struct msy_staging list[MSY_STAGING_IMAGES_MAX];
     struct msy_install_note note;
     uint32_t count = 0;
-    bool due = false;
     *found = NULL;
     for (uint32_t i = 0; i < replica->spaces_count && *found == NULL; i++) {
         struct msy_space_state *space = &replica->spaces[i];
         meshsync_status status = msy_install_note_get(replica->txn, space->number, &note);
         if (status == MESHSYNC_OK) {
-            status = install_complete(replica, space->number, list, &count, &due);
+            status = install_complete(replica, space->number, list, &count);
         }
         if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_CORRUPT) {
             return status;
         }
         *leftover = note.hidden != 0;
-        *found = status == MESHSYNC_OK && !space->erased && (due || *leftover) ? space : NULL;
+        *found = status == MESHSYNC_OK && !space->erased && (count > 0 || *leftover) ? space : NULL;
     }
     return MESHSYNC_OK;
 }
@@ -357,8 +350,7 @@ static uint64_t install_lacking(struct msy_replica *replica, uint32_t space)
     struct msy_staging list[MSY_STAGING_IMAGES_MAX];
     uint32_t count = 0;
     uint64_t bytes = 1;
-    bool due = false;
-    (void)install_complete(replica, space, list, &count, &due);
+    (void)install_complete(replica, space, list, &count);
     for (uint32_t i = 0; i < count; i++) {
         bytes += list[i].bytes;
     }

@@ -448,11 +448,11 @@ static meshsync_status apply_record(struct msy_install_job *job)
     meshsync_status status = msy_history_indexed(replica->txn, job->copy.number, &change->tip.actor,
                                                  change->tip.seq, NULL, &twin);
     const bool forks = status == MESHSYNC_OK;
-    if (forks && change->optional) { /* Nothing vouches for this fork. */
-        return msy_install_problem(job, MSY_INSTALL_LEAN, 0, NULL);
-    }
     if (forks || status == MESHSYNC_E_NOT_FOUND) {
         status = msy_install_epoch_end(job, job->images_count, &change->tip.actor, &counted);
+    }
+    if (status == MESHSYNC_OK && forks && !job->lean && change->tip.seq <= counted) {
+        return msy_install_problem(job, MSY_INSTALL_LEAN, 0, NULL); /* No image has this fork. */
     }
     if (status == MESHSYNC_OK && change->inner) {
         status = apply_listed(job, &before);

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The job that builds a hidden copy, shared by the install_*.c files. It runs these phases in
- * order, in units of work that take well under a millisecond for ordinary changes:
- *
- *   ROWS -> PINS -> BODIES -> OLD -> COVERED -> SIGNERS -> REPLAY -> LATE -> ACCESS -> PROOFS -> SWAP
+ * The job that builds a hidden copy, shared by the install_*.c files. It runs the phases below in
+ * order, in units of work that take well under a millisecond for ordinary changes.
  *
  * Its progress is not stored. After a restart the hidden copy is deleted, and is built again from
  * the staged images.
@@ -147,6 +145,8 @@ meshsync_error *msy_install_alarm(struct msy_replica *replica, uint32_t space);
 enum { MSY_STAGED_KEY_BYTES = 5 + MSY_CERT_TIP_BYTES };
 meshsync_bytes msy_staged_key(uint8_t key[MSY_STAGED_KEY_BYTES], uint32_t area,
                               const struct msy_tip *tip);
+/* Lets the images that wait for an erasure be tried again. */
+meshsync_status msy_staged_wake(struct msy_replica *replica, uint32_t space);
 /* Deletes a staged image, and sets its state to NONE. */
 meshsync_status msy_staged_drop(struct msy_replica *replica, uint32_t space,
                                 struct msy_staging *staging);

@@ -55,6 +55,20 @@ uint64_t msy_staged_missing(struct msy_replica *replica, uint64_t bytes)
     return bytes > free_bytes ? bytes - free_bytes : 0;
 }
 
+meshsync_status msy_staged_wake(struct msy_replica *replica, uint32_t space)
+{
+    struct msy_staging list[MSY_STAGING_IMAGES_MAX];
+    uint32_t count = 0;
+    meshsync_status status = msy_staging_list(replica->txn, space, list, &count);
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        if (list[i].waits) {
+            list[i].waits = false;
+            status = msy_staging_put(replica->txn, space, &list[i]);
+        }
+    }
+    return status;
+}
+
 /* ---- Giving up ---- */
 
 meshsync_status msy_staged_drop(struct msy_replica *replica, uint32_t space,
@@ -326,8 +340,10 @@ static meshsync_status stage_store(struct stage *at)
     at->result = at->next.state == MSY_STAGING_COMPLETE ? MSY_STAGED_COMPLETE : MSY_STAGED_MORE;
     if (at->result == MSY_STAGED_COMPLETE) {
         msy_background_request(replica, MSY_JOB_INSTALL);
+        status = msy_staged_wake(replica, at->space->number);
     }
-    return msy_staging_put(replica->txn, at->space->number, &at->next);
+    return status == MESHSYNC_OK ? msy_staging_put(replica->txn, at->space->number, &at->next)
+                                 : status;
 }
 
 /* ---- The event ---- */

@@ -254,6 +254,7 @@ static void swap_memory(struct msy_install_job *job, const struct msy_space_stat
     if (copy->row.joining && old->row.joining) { /* It may have a new ticket. */
         memcpy(copy->row.invite_seed, old->row.invite_seed, sizeof copy->row.invite_seed);
     }
+    copy->row.left = copy->row.left || old->row.left;
     copy->warned = old->warned;
     copy->erasure_hold_ms = old->erasure_hold_ms;
     copy->dirty = true;
@@ -383,6 +384,7 @@ meshsync_status msy_install_swap(struct msy_install_job *job)
     for (uint32_t i = 0; i < job->staged_count && status == MESHSYNC_OK; i++) {
         status = msy_staged_drop(replica, job->old, &job->staged[i]);
     }
+    status = status == MESHSYNC_OK ? msy_staged_wake(replica, job->old) : status;
     status = status == MESHSYNC_OK ? swap_small_rows(job) : status;
     if (status != MESHSYNC_OK) {
         return status;

@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Nodes write, compact, restart and install each other's snapshots at random, and commit between
+ * the steps of an installation. No step shows a partial state, every installed copy verifies, and
+ * all nodes end with the state of a node that never discards anything.
+ */
+#include <stdlib.h>
+
+#include "install_kit.h"
+
+enum { NODES = 4, ACTIONS = 70, SEEDS = 18, KEYS = 10 };
+
+struct fleet {
+    struct kit nodes[NODES];
+    struct kit archive; /* Receives each change at once. */
+    struct msy_prng prng;
+    uint32_t swaps, joins;
+};
+
+static uint32_t draw(struct fleet *fleet, uint32_t bound)
+{
+    return (uint32_t)msy_prng_below(&fleet->prng, bound);
+}
+
+static void write_randomly(struct fleet *fleet, struct kit *node)
+{
+    static const uint8_t small[1] = {5};
+    const uint64_t before = node->machine->lsn_last;
+    const uint32_t key = draw(fleet, KEYS);
+    const meshsync_bytes none = {NULL, 0};
+    struct msy_request request;
+    msy_request_init(&request, &node->alloc);
+    switch (draw(fleet, 10)) {
+    case 0: add_intent(&request, MSY_INTENT_DELETE, "values", key, 0, none); break;
+    case 1: add_intent(&request, MSY_INTENT_DELETE, "maps", key % 2, 0, none); break;
+    case 2:
+        for (uint32_t i = 1; i <= 3; i++) {
+            add_intent(&request, MSY_INTENT_PUT, "maps", key % 2, i + key, msy_bytes(small, 1));
+        }
+        break;
+    case 3: add_intent(&request, MSY_INTENT_ADD, "counts", key % 2, 0, msy_bytes(small, 1)); break;
+    case 4: add_intent(&request, MSY_INTENT_DELETE, "counts", key % 2, 0, none); break;
+    case 5: put_keys(node, 0, KEYS, 300); break;
+    default: put_keys(node, key, 1 + draw(fleet, 5), 40); break;
+    }
+    if (request.intents_count > 0) {
+        commit_request(node, &request);
+    }
+    send_changes(&fleet->archive, node, before);
+}
+
+/* Runs the background work in small steps. Only commits and the swap change what readers see. */
+static void work_and_write(struct fleet *fleet, struct kit *node)
+{
+    while (msy_replica_has_work(node->machine)) {
+        struct reports reports = {0};
+        const uint64_t lsn = node->machine->lsn_last;
+        const bool building = node->machine->hidden != NULL;
+        const meshsync_digest before = digest_of(node);
+        OK(try_work(node, 1 + draw(fleet, 40), &reports));
+        const meshsync_digest after = digest_of(node);
+        if (reports.alarms > 0) {
+            fail_msg("%s", reports.alarm);
+        }
+        if (reports.swaps > 0) {
+            fleet->swaps += 1;
+            assert_verifies(node);
+        } else if (building) {
+            assert_memory_equal(before.digest, after.digest, sizeof after.digest);
+        }
+        send_changes(&fleet->archive, node, lsn); /* An administrator writes checkpoints. */
+        if (node->machine->hidden != NULL && draw(fleet, 12) == 0 && digest_of(node).changes > 5) {
+            write_randomly(fleet, node);
+        }
+        if (draw(fleet, 150) == 0) {
+            kit_reopen(node);
+        }
+    }
+}
+
+static void pull(struct fleet *fleet, struct kit *to, struct kit *from, bool writes)
+{
+    struct download load;
+    uint32_t held = 0;
+    const uint64_t before = to->machine->lsn_last;
+    send_changes(to, from, 0);
+    for (; download_open(&load, from, held); held++) {
+        struct reports reports = {0};
+        struct msy_replica_event offer = {
+            .type = MSY_REPLICA_OFFER, .space = to->space, .bytes = load.cert.bytes};
+        enum msy_offer_result result = kit_step(to, &offer).offer;
+        for (uint32_t i = 0; i < 3 && result == MSY_OFFER_ADOPTING; i++) {
+            finish_work(to, NULL);
+            result = kit_step(to, &offer).offer;
+        }
+        assert_int_not_equal(result, MSY_OFFER_REFUSED);
+        if (result == MSY_OFFER_NEEDS_CHANGES || result == MSY_OFFER_NEEDS_IMAGE) {
+            download_all(&load, to, 1 + draw(fleet, 3000), &reports);
+            assert_int_equal(reports.staged, MSY_STAGED_COMPLETE);
+        }
+        download_close(&load);
+        if (writes && draw(fleet, 2) == 0) {
+            work_and_write(fleet, to);
+        }
+    }
+    fleet->joins += held > 1 ? 1 : 0;
+    if (writes) {
+        work_and_write(fleet, to);
+    }
+    finish_work(to, NULL);
+    send_changes(to, from, 0);
+    send_changes(&fleet->archive, to, before);
+}
+
+static void act(struct fleet *fleet)
+{
+    struct kit *node = &fleet->nodes[draw(fleet, NODES)];
+    struct kit *peer = &fleet->nodes[draw(fleet, NODES)];
+    const uint64_t before = node->machine->lsn_last;
+    const uint32_t action = draw(fleet, 20);
+    if (action < 11) {
+        write_randomly(fleet, node);
+    } else if (action < 15 && peer != node) {
+        pull(fleet, node, peer, true);
+    } else if (action < 19) {
+        compact(node);
+        send_changes(&fleet->archive, node, before);
+    } else {
+        kit_reopen(node);
+    }
+}
+
+static void run(uint64_t seed, uint32_t *swaps, uint32_t *joins)
+{
+    struct fleet *fleet = (struct fleet *)calloc(1, sizeof *fleet);
+    struct msy_ticket ticket;
+    assert_non_null(fleet);
+    struct kit *founder = &fleet->nodes[0];
+    msy_prng_init(&fleet->prng, seed);
+    found_space(founder, (int32_t)(seed % 2 == 0 ? 1 : 2 + seed / 2 % 2), &ticket);
+    add_member(&fleet->archive, 9, founder, &ticket);
+    for (uint8_t i = 1; i < NODES; i++) {
+        add_member(&fleet->nodes[i], i + 1, founder, &ticket);
+    }
+    send_changes(&fleet->archive, founder, 0);
+    for (uint32_t i = 0; i < ACTIONS; i++) {
+        act(fleet);
+    }
+    for (uint32_t i = 1; i < NODES; i++) { /* Heal along a line, and back. */
+        pull(fleet, &fleet->nodes[i], &fleet->nodes[i - 1], false);
+    }
+    for (uint32_t round = 0; round < 2; round++) {
+        for (uint32_t i = NODES; i > 0; i--) {
+            pull(fleet, &fleet->nodes[i - 1], &fleet->nodes[i % NODES], false);
+        }
+    }
+    for (uint32_t i = 0; i < NODES; i++) {
+        assert_same(&fleet->nodes[i], &fleet->archive);
+        assert_verifies(&fleet->nodes[i]);
+        assert_no_leftovers(&fleet->nodes[i]);
+        kit_close(&fleet->nodes[i]);
+    }
+    kit_close(&fleet->archive);
+    *swaps += fleet->swaps;
+    *joins += fleet->joins;
+    free(fleet);
+}
+
+static void test_schedules(void **state)
+{
+    const char *first_text = getenv("SEED_FIRST");
+    const char *count_text = getenv("SEED_COUNT");
+    const uint64_t first = first_text != NULL ? strtoull(first_text, NULL, 10) : 0;
+    const uint64_t count = count_text != NULL ? strtoull(count_text, NULL, 10) : SEEDS;
+    uint32_t swaps = 0;
+    uint32_t joins = 0;
+    (void)state;
+    for (uint64_t seed = first; seed < first + count; seed++) {
+        if (count_text != NULL) {
+            print_message("seed %llu\n", (unsigned long long)seed);
+        }
+        run(seed, &swaps, &joins);
+    }
+    print_message("%u swaps, %u joins\n", swaps, joins);
+    assert_true(count < SEEDS || (swaps >= SEEDS && joins >= SEEDS));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_schedules)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
