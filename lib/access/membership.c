@@ -11,7 +11,7 @@
 #include "leaf/control.h"
 #include "leaf/leaf.h"
 #include "leaf/path_history.h"
-#include "log/space_copy.h"
+#include "log/log.h"
 #include "secure/ticket_format.h"
 #include "wire/msgpack_check.h"
 

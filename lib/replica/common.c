@@ -4,7 +4,6 @@
 #include "replica/common.h"
 
 #include "base/dynamic_array.h"
-#include "log/space_copy.h"
 #include "state/state.h"
 
 /* ---- Effects ---- */

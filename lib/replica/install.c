@@ -3,7 +3,6 @@
  * up after a failure, a restart or the swap. */
 #include "replica/install.h"
 
-#include "log/space_copy.h"
 #include "replica/access_update.h"
 #include "replica/background.h"
 #include "replica/common.h"

@@ -9,8 +9,6 @@
 #ifndef MSY_REPLICA_INSTALL_JOB_H
 #define MSY_REPLICA_INSTALL_JOB_H
 
-#include "log/pins.h"
-#include "log/staging.h"
 #include "replica/machine.h"
 
 enum { MSY_INSTALL_SLICE_OPS = 128 }; /* Ops in one unit of work: about half a millisecond. */

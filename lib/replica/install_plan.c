@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Creates a hidden copy, gives it the pins of its images, and queues the changes that it needs. */
 #include "base/dynamic_array.h"
-#include "log/space_copy.h"
 #include "replica/apply.h"
 #include "replica/common.h"
 #include "replica/install_job.h"

@@ -6,7 +6,6 @@
 #include "replica/common.h"
 #include "replica/install.h"
 #include "replica/install_job.h"
-#include "store/free_bytes.h"
 #include "wire/change_trim.h"
 
 enum {

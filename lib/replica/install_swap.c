@@ -2,7 +2,6 @@
 /* Makes the last checks of a hidden copy, and swaps it in. */
 #include "base/dynamic_array.h"
 #include "base/error.h"
-#include "log/space_copy.h"
 #include "replica/access_update.h"
 #include "replica/apply.h"
 #include "replica/clock_held.h"

@@ -4,7 +4,6 @@
 #include "replica/replica.h"
 
 #include "base/error.h"
-#include "log/space_copy.h"
 #include "replica/access_update.h"
 #include "replica/common.h"
 #include "replica/compact.h"

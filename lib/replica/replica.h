@@ -18,7 +18,7 @@
 #include "base/metrics.h"
 #include "base/parallel_job.h"
 #include "clock/dot.h"
-#include "log/staging.h"
+#include "log/log.h"
 #include "secure/identity.h"
 #include "secure/ticket_format.h"
 #include "state/state.h"

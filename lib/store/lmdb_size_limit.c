@@ -2,8 +2,6 @@
 /* Enforces the size limit of an LMDB store, and estimates its remaining capacity. */
 #include "store/lmdb_size_limit.h"
 
-#include "store/free_bytes.h"
-
 /*
  * Weight of free disk space in msy_lmdb_capacity(), which determines how large the memtable may
  * grow. Free disk space is multiplied by this factor, but the room below the size limit is not. The

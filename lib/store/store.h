@@ -130,6 +130,9 @@ void msy_store_use_reserve(struct msy_store_txn *txn);
 /* Estimates how many bytes a transaction can add. The estimate includes half of the space that is
  * reserved for deleting data. */
 uint64_t msy_store_spare(struct msy_store_txn *txn);
+/* Returns the bytes that ordinary writes can add before they reach the size limit or fill the disk.
+ * The reserve is not included. Returns UINT64_MAX for a store in memory. */
+uint64_t msy_store_free_bytes(struct msy_store_txn *txn);
 /* Hints that a write transaction will change many adjacent rows. The store then bypasses the
  * memtable and writes the rows directly to the B-tree. This is cheaper per row, and leaves nothing
  * to flush later. */

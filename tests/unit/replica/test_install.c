@@ -479,7 +479,7 @@ static void test_waiting_changes_and_expiry_survive(void **state)
 }
 
 /* The founder revokes `member`, whose changes up to `seen` stay authorized. */
-static void revoke_member(struct kit *founder, const struct kit *member, const struct msy_tip *seen)
+static void revoke_member(struct kit *founder, const struct kit *member, struct msy_tip *seen)
 {
     struct msy_decision decision = {.revokes = true, .level = MSY_RULES_LEVELS};
     struct msy_buf bufs[3]; /* The tips, the record and the value. */
@@ -513,7 +513,7 @@ static void test_excluded_changes_stay_excluded(void **state)
         add_member(&thief, 3, &hub, &ticket);
         put_keys(&hub, 20, 6, 4);
         send_changes(&thief, &hub, 0);
-        const struct msy_tip seen = thief.machine->spaces[0].own.last;
+        struct msy_tip seen = thief.machine->spaces[0].own.last;
         put_keys(&thief, 20, 2, 4);
         revoke_member(&hub, &thief, &seen);
         send_changes(&hub, &thief, 0);
