@@ -182,6 +182,7 @@ static meshsync_status update_range(struct update_scan *scan, const uint8_t devi
             return MESHSYNC_OK;
         }
     }
+    const bool overtaken = scan->overtaken;
     for (uint64_t next = behind + 1; next <= last && status == MESHSYNC_OK;) {
         uint64_t seq = next;
         uint64_t lsn = 0;
@@ -196,6 +197,8 @@ static meshsync_status update_range(struct update_scan *scan, const uint8_t devi
         }
         next = seq + 1;
     }
+    /* Without the earlier permissions, a reader's discarded records look like discarded writes. */
+    scan->overtaken = scan->before == NULL && now.member ? overtaken : scan->overtaken;
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
@@ -246,6 +249,20 @@ static meshsync_status update_walk(struct update_scan *scan, const uint8_t devic
     }
 }
 
+/* Returns true if this node has only now learned that a snapshot seals a device's changes up to
+ * `tip` against a decision. A new copy has no earlier permissions, so the current copy is asked. */
+static bool update_is_news(const struct update_scan *scan, const struct msy_tip *tip)
+{
+    struct msy_store_txn *txn = scan->replica->txn;
+    const struct msy_space_state *current =
+        scan->space->hidden ? msy_replica_current(scan->replica, scan->space->first) : NULL;
+    bool sealed = false;
+    if (scan->before != NULL || current == NULL || current->row.joining) {
+        return scan->before != NULL;
+    }
+    return msy_pins_sealed(txn, current->number, tip, &sealed) == MESHSYNC_OK && !sealed;
+}
+
 static meshsync_status update_scan_old(struct update_scan *scan)
 {
     struct msy_replica *replica = scan->replica;
@@ -267,7 +284,7 @@ static meshsync_status update_scan_old(struct update_scan *scan)
             !update_is_provisional(scan, epoch.device)) {
             scan->overtaken = false;
             status = update_walk(scan, epoch.device, vector.tips[i]);
-            if (status == MESHSYNC_OK && scan->overtaken && scan->before != NULL) {
+            if (status == MESHSYNC_OK && scan->overtaken && update_is_news(scan, &vector.tips[i])) {
                 status = update_alarm_overtaken(scan, epoch.device);
             }
         }

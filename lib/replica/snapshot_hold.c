@@ -122,7 +122,7 @@ meshsync_status msy_seal_check_void(struct msy_replica *replica, struct msy_spac
     status = msy_replica_put_row(replica, space);
     return status == MESHSYNC_OK
                ? msy_seal_alarm(replica, space, signer,
-                                "is void, because that device was stolen. This node has stopped "
+                                "is void: that device was stolen. This node has stopped "
                                 "syncing: leave the space, erasing the local copy, and join again")
                : status;
 }

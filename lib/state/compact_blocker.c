@@ -90,9 +90,8 @@ static meshsync_status blocker_list_signers(const struct blocker *at,
         const struct msy_rules_answer rights = msy_perms_now(params->perms, device);
         const enum msy_signer_role role = msy_signer_role(rights, at->version);
         uint64_t flags = 0;
-        if (role == MSY_SIGNER_NONE || rights.level == 0 ||
-            memcmp(device, at->query->self, 32) == 0) {
-            continue; /* The recovery key, at level 0, runs no node. */
+        if (role == MSY_SIGNER_NONE || memcmp(device, at->query->self, 32) == 0) {
+            continue;
         }
         if (role == MSY_SIGNER_NAMED && !signers->connected) {
             signers->named = device;

@@ -13,8 +13,10 @@ enum msy_signer_role msy_signer_role(struct msy_rules_answer rights, uint32_t sp
     if (rights.signer && space_version >= 3) {
         return MSY_SIGNER_NAMED;
     }
-    return rights.member && rights.level < MSY_RULES_LEVELS ? MSY_SIGNER_ADMINISTRATOR
-                                                            : MSY_SIGNER_NONE;
+    /* Level 0 is the recovery key, which runs no node. */
+    return rights.member && rights.level > 0 && rights.level < MSY_RULES_LEVELS
+               ? MSY_SIGNER_ADMINISTRATOR
+               : MSY_SIGNER_NONE;
 }
 
 /* ---- The changes in a certificate's cut ---- */

@@ -156,20 +156,6 @@ void club_days_pass(uint64_t days)
     club_run(2 * MINUTE_MS);
 }
 
-uint32_t club_took_names(void)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < NODES; i++) {
-        struct msy_store_txn *txn = NULL;
-        struct msy_actor actor = {{0}};
-        uint64_t seq = 0;
-        assert_int_equal(msy_store_begin(club->nodes[i]->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-        count += msy_history_next_stub_dep(txn, club->nodes[i]->space, &actor, &seq) == MESHSYNC_OK;
-        msy_store_abort(txn);
-    }
-    return count;
-}
-
 /* ---- Decisions ---- */
 
 const uint8_t *club_key_of(uint32_t node)

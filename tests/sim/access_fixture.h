@@ -43,8 +43,6 @@ void club_write_over(uint32_t node, const char *key);
 uint32_t club_newcomer(uint32_t through, uint32_t ticket_version);
 /* The nodes are off but for the last minutes, which spares the simulation their signs of life. */
 void club_days_pass(uint64_t days);
-/* How many nodes have taken names of forgotten changes. */
-uint32_t club_took_names(void);
 const uint8_t *club_key_of(uint32_t node);
 meshsync_status club_commit_record(uint32_t node, const char *word, const uint8_t key[32],
                                    const struct msy_buf *array);

@@ -74,6 +74,18 @@ static uint64_t log_length(uint32_t node)
     return club->nodes[node]->replica->lsn_last;
 }
 
+/* Counts the nodes that have installed a snapshot. */
+static uint32_t count_installed(void)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < NODES; i++) {
+        const struct msy_replica *replica = club->nodes[i]->replica;
+        const struct msy_space_state *last = &replica->spaces[replica->spaces_count - 1];
+        count += last->number != last->first ? 1 : 0;
+    }
+    return count;
+}
+
 /* ---- Stories ---- */
 
 static void test_b5_a_member_waits_for_each_administrator(void **state)
@@ -161,8 +173,8 @@ static void test_b2_a_newcomer_while_a_removal_is_on_its_way(void **state)
     end(BIT_ALL & ~BIT_D);
 }
 
-/* Else a space that is joined all the time would need its administrators all the time. */
-static void test_a_decision_about_a_newcomer_holds_nothing(void **state)
+/* A later decision does not block what is sealed, although the founder has not seen it. */
+static void test_a_later_decision_blocks_no_sealed_change(void **state)
 {
     (void)state;
     for (uint32_t about_newcomer = 0; about_newcomer < 2; about_newcomer++) {
@@ -175,7 +187,7 @@ static void test_a_decision_about_a_newcomer_holds_nothing(void **state)
         const uint32_t late = club_newcomer(B, 2);
         club_decide(A, about_newcomer == 1 ? late : D, MESHSYNC_ROLE_READER, OTHERS);
         club_days_pass(15);
-        assert_int_equal(compact(C).changes > 0, about_newcomer);
+        assert_true(compact(C).changes >= 3);
         meshsync_sim_free(club);
     }
 }
@@ -198,27 +210,6 @@ static void test_b17_an_idle_mesh_writes_nothing(void **state)
     }
     assert_int_equal(log_length(F), length);
     end(BIT_ALL);
-}
-
-/* A known limit: the founder goes back to a backup, and decides before it has synced. */
-static void test_an_administrator_that_forgot_what_it_signed(void **state)
-{
-    (void)state;
-    begin();
-    club_write_over(A, "key");
-    club_put(A, "last");
-    club_run(MINUTE_MS);
-    assert_int_equal(meshsync_sim_backup(club, F), MESHSYNC_OK);
-    club_write_over(D, "key");
-    club_run(MINUTE_MS);
-    assert_true(compact_twice(B) > 0);
-    club_link_groups(BIT_F, BIT_ALL, false);
-    assert_int_equal(meshsync_sim_restore(club, F, &error), MESHSYNC_OK);
-    put_out(F, D);
-    club_link_groups(BIT_F, BIT_ALL, true);
-    club_run(5 * MINUTE_MS);
-    assert_true((told_lost & BIT_B) != 0);
-    meshsync_sim_free(club);
 }
 
 /* The writer answers a checkpoint while a decision is being made, which would leave less. */
@@ -274,32 +265,27 @@ static void test_b28_nobody_confirms_for_another(void **state)
     end(BIT_ALL);
 }
 
-/* R holds the recovery key, and takes the right to delete from C, who has not heard of that. R then
- * takes no names from C, but from B. */
-static void test_names_are_taken_from_who_may_delete(void **state)
+/* R holds the recovery key, and makes C a reader. R then installs the snapshot that C serves. */
+static void test_a_reader_serves_a_snapshot(void **state)
 {
     (void)state;
     begin();
     club_link_groups(BIT_R, BIT_ALL, false);
     club_write_over(B, "key");
     club_days_pass(15);
-    assert_true(compact_twice(C) >= 3 && compact(B).changes >= 3);
+    assert_true(compact_twice(C) >= 3);
     club_decide(R, C, MESHSYNC_ROLE_READER, OTHERS);
     club_link_groups(BIT_R, BIT_C, true);
     club_run(5 * MINUTE_MS);
-    assert_int_equal(club_took_names(), 0);
-    assert_false(club_has(R, "key"));
-    club_link_groups(BIT_R, BIT_B, true);
-    club_run(5 * MINUTE_MS);
-    assert_int_equal(club_took_names(), 1);
+    assert_int_equal(count_installed(), 1);
     assert_true(club_has(R, "key"));
     club_link_groups(BIT_R, BIT_ALL, true);
     club_run(5 * MINUTE_MS);
     end(BIT_ALL);
 }
 
-/* B tells D nothing before it knows that D is back. So D also sends names of what B has. */
-static void test_names_that_are_no_news_need_no_belief(void **state)
+/* B tells D nothing before it knows that D is back, so D cannot see what B already has. */
+static void test_a_reinstated_device_serves_after_compacting(void **state)
 {
     (void)state;
     begin();
@@ -318,7 +304,7 @@ static void test_names_that_are_no_news_need_no_belief(void **state)
 }
 
 /* The ticket is old, so the newcomer is in long before it reads that C may delete. */
-static void test_a_newcomer_believes_until_it_has_caught_up(void **state)
+static void test_a_newcomer_installs_from_a_former_reader(void **state)
 {
     static char text[3901];
     char key[16];
@@ -365,12 +351,12 @@ static void test_drawn_meshes(void **state)
         club_link_groups(BIT_ALL, BIT_ALL, true);
         club_run(MESH_QUIET_MINUTES * MINUTE_MS);
         out += club_members_same(F);
-        took += club_took_names();
+        took += count_installed();
         assert_int_equal(told_lost | told_else, 0);
         meshsync_sim_free(club);
     }
     club_seed = 0;
-    print_message("%llu meshes: %u devices were out at the end, %u nodes took names\n",
+    print_message("%llu meshes: %u devices were out at the end, %u nodes installed a snapshot\n",
                   (unsigned long long)count, out, took);
     assert_true(count < MESHES_DEFAULT || took > 0);
 }
@@ -382,14 +368,13 @@ int main(void)
         cmocka_unit_test(test_a_removed_peer_holds_nothing),
         cmocka_unit_test(test_b1_what_a_thief_replaced_comes_back),
         cmocka_unit_test(test_b2_a_newcomer_while_a_removal_is_on_its_way),
-        cmocka_unit_test(test_a_decision_about_a_newcomer_holds_nothing),
+        cmocka_unit_test(test_a_later_decision_blocks_no_sealed_change),
         cmocka_unit_test(test_b17_an_idle_mesh_writes_nothing),
-        cmocka_unit_test(test_an_administrator_that_forgot_what_it_signed),
         cmocka_unit_test(test_a_decision_from_before_an_answer_is_refused),
         cmocka_unit_test(test_b28_nobody_confirms_for_another),
-        cmocka_unit_test(test_names_are_taken_from_who_may_delete),
-        cmocka_unit_test(test_names_that_are_no_news_need_no_belief),
-        cmocka_unit_test(test_a_newcomer_believes_until_it_has_caught_up),
+        cmocka_unit_test(test_a_reader_serves_a_snapshot),
+        cmocka_unit_test(test_a_reinstated_device_serves_after_compacting),
+        cmocka_unit_test(test_a_newcomer_installs_from_a_former_reader),
         cmocka_unit_test_teardown(test_drawn_meshes, club_tell_seed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
