@@ -42,7 +42,9 @@ meshsync_status msy_compact_sweep_begin(struct msy_compact_step *at, bool asked)
     uint64_t image_bytes = 0;
     meshsync_status status = sweep_slots(at, &slots, &image_bytes);
     const bool first = (sweep->flags & MSY_SWEEP_HAS_RUN) == 0;
-    const bool finds = slots != sweep->slots || (sweep->flags & ~MSY_SWEEP_HAS_RUN) != 0;
+    /* What the last sweep had to leave can go only after a watermark has advanced. */
+    const bool finds = slots != sweep->slots ||
+                       ((sweep->flags & ~MSY_SWEEP_HAS_RUN) != 0 && sweep->passed_bytes > 0);
     const bool pays = sweep->read_bytes < SWEEP_CHEAP_BYTES ||
                       sweep->passed_bytes >= sweep->read_bytes / 4 ||
                       image_bytes < sweep->image_bytes - sweep->image_bytes / 8 ||
