@@ -16,6 +16,16 @@ MESHSYNC_BEGIN_DECLS
 /** Size of a buffer for the text of a ticket, including the terminating zero. */
 #define MESHSYNC_TICKET_TEXT_BYTES_MAX 4096
 
+/** The progress of installing a signed snapshot, which a node does if it lacks changes that its
+ * peers have discarded. Meanwhile, reads and writes use the data that the node had before. */
+typedef enum meshsync_install_state {
+    MESHSYNC_INSTALL_NONE = 0,        /**< No snapshot is being installed. */
+    MESHSYNC_INSTALL_DOWNLOADING = 1, /**< A part of the snapshot has arrived. */
+    MESHSYNC_INSTALL_APPLYING = 2,    /**< The snapshot is complete, and is being verified and
+                                           applied. */
+    MESHSYNC_INSTALL_NO_ROOM = 3      /**< The disk is too full. The node tries again later. */
+} meshsync_install_state;
+
 /** Information about a space. */
 typedef struct meshsync_space_info {
     size_t size;                             /**< Set this to the sizeof of the struct. */
@@ -44,16 +54,27 @@ typedef struct meshsync_space_info {
                                                   readable. See compact.h. */
     uint64_t space_version;                  /**< The space version: 1, or 2 or 3 for a space with
                                                   administrators. See access.h. */
+    uint64_t install_state;                  /**< enum meshsync_install_state. Since 0.3. */
+    uint64_t install_bytes;                  /**< Bytes of the signed snapshot that have been
+                                                  downloaded. Since 0.3. */
+    uint64_t install_total_bytes;            /**< Its approximate size. Since 0.3. */
+    uint64_t install_missing_bytes;          /**< Disk space that the last attempt lacked, or 0.
+                                                  Since 0.3. */
+    uint64_t outdated_peers;                 /**< Number of peers that need an update, because their
+                                                  release cannot exchange compacted history with
+                                                  this node. Only the process that runs the node
+                                                  knows them. Since 0.3. */
+    uint8_t outdated_peer[MESHSYNC_NODE_ID_BYTES]; /**< One of those peers. Since 0.3. */
 } meshsync_space_info;
 
 /**
  * Create a space. @p name must be 1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8. The name is local,
  * so other nodes may use a different name for the same space.
  *
- * The result is a version 2 space with this device as its administrator (see access.h). The space
+ * The result is a version 3 space with this device as its administrator (see access.h). The space
  * has no recovery key, so no other device can replace this one if it is lost. Use
- * meshsync_space_create_with() to get a recovery key, or to create a version 1 space, which nodes
- * of release 0.1 can join.
+ * meshsync_space_create_with() to get a recovery key, or to create a space of version 1 or 2,
+ * which nodes of earlier releases can join.
  *
  * @param[out] space  Receives the handle, which the node owns.
  *

@@ -181,6 +181,16 @@ void msy_network_agreement(struct msy_network *net, uint32_t space, uint64_t lsn
     (void)pthread_mutex_unlock(&net->mesh_lock);
 }
 
+void msy_network_outdated(struct msy_network *net, uint32_t space, struct msy_outdated *outdated)
+{
+    *outdated = (struct msy_outdated){.count = 0};
+    (void)pthread_mutex_lock(&net->mesh_lock);
+    if (net->mesh != NULL) {
+        msy_mesh_outdated(net->mesh, space, outdated);
+    }
+    (void)pthread_mutex_unlock(&net->mesh_lock);
+}
+
 bool msy_network_lacking(struct msy_network *net, uint32_t space, const struct msy_tip *tip)
 {
     (void)pthread_mutex_lock(&net->mesh_lock);

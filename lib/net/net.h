@@ -124,6 +124,8 @@ void msy_network_get_peer_time(struct msy_network *net, struct msy_peer_time *pe
 /* Calls msy_mesh_agreement(). Reports no agreeing peers while there is no mesh state machine. */
 void msy_network_agreement(struct msy_network *net, uint32_t space, uint64_t lsn,
                            struct msy_agreement *agreement);
+/* Calls msy_mesh_outdated(). Reports no peers while there is no mesh state machine. */
+void msy_network_outdated(struct msy_network *net, uint32_t space, struct msy_outdated *outdated);
 /* Calls msy_mesh_holders(). Returns E_UNREACHABLE while there is no mesh state machine. */
 meshsync_status msy_network_holders(struct msy_network *net, uint32_t space,
                                     const struct msy_tip *tip, const uint8_t *peer,

@@ -52,6 +52,44 @@ static meshsync_status admin_clashes(struct msy_store_txn *txn, uint32_t space, 
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+/* Describes the staged image that is furthest along. */
+static meshsync_status admin_install(meshsync_node *node, struct msy_store_txn *txn, uint32_t space,
+                                     meshsync_space_info *info)
+{
+    struct msy_staging *staged =
+        msy_new_array(&node->alloc, MSY_STAGING_IMAGES_MAX, sizeof *staged);
+    struct msy_install_note note = {.missing_bytes = 0};
+    uint32_t count = 0;
+    meshsync_status status =
+        staged != NULL ? msy_staging_list(txn, space, staged, &count) : MESHSYNC_E_NO_MEMORY;
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        const struct msy_pins pins = {.txn = txn, .space = staged[i].area, .slot = 1};
+        const uint64_t state = staged[i].state == MSY_STAGING_COMPLETE
+                                   ? MESHSYNC_INSTALL_APPLYING
+                                   : MESHSYNC_INSTALL_DOWNLOADING;
+        struct msy_slot slot;
+        if (state < info->install_state ||
+            (state == info->install_state && staged[i].bytes < info->install_bytes)) {
+            continue;
+        }
+        status = msy_pins_get_slot(&pins, &slot);
+        const bool larger = status == MESHSYNC_OK && state == MESHSYNC_INSTALL_DOWNLOADING &&
+                            slot.cert.image_bytes > staged[i].bytes;
+        info->install_state = state;
+        info->install_bytes = staged[i].bytes;
+        info->install_total_bytes = larger ? slot.cert.image_bytes : staged[i].bytes;
+    }
+    msy_free(&node->alloc, staged, MSY_STAGING_IMAGES_MAX * sizeof *staged);
+    if (status == MESHSYNC_OK) {
+        status = msy_install_note_get(txn, space, &note);
+    }
+    if (count == 0 && note.missing_bytes > 0) {
+        info->install_state = MESHSYNC_INSTALL_NO_ROOM;
+        info->install_missing_bytes = note.missing_bytes;
+    }
+    return status;
+}
+
 static meshsync_status admin_info_read(meshsync_space *space, struct msy_store_txn *txn,
                                        struct msy_vector *vector, meshsync_space_info *info,
                                        meshsync_error *error)
@@ -90,6 +128,9 @@ static meshsync_status admin_info_read(meshsync_space *space, struct msy_store_t
         return status;
     }
     status = admin_clashes(txn, msy_space_in(txn, space->number), &info->clashes);
+    if (status == MESHSYNC_OK) {
+        status = admin_install(space->node, txn, msy_space_in(txn, space->number), info);
+    }
     return status == MESHSYNC_OK
                ? msy_limit_horizon_ms(txn, msy_space_in(txn, space->number), &info->readable_ms)
                : status;
@@ -108,6 +149,12 @@ meshsync_status msy_admin_info(meshsync_space *space, meshsync_space_info *info,
     status = admin_info_read(space, txn, &vector, info, error);
     msy_node_end_read(txn);
     msy_vector_fini(&vector);
+    if (space->node->network != NULL) {
+        struct msy_outdated outdated;
+        msy_network_outdated(space->node->network, space->number, &outdated);
+        info->outdated_peers = outdated.count;
+        memcpy(info->outdated_peer, outdated.device, sizeof info->outdated_peer);
+    }
     return status == MESHSYNC_OK ? MESHSYNC_OK
                                  : msy_fail(error, status, "space \"%s\": %s", space->name,
                                             meshsync_strerror(status));

@@ -97,6 +97,7 @@ struct msy_known_space {
 struct msy_known {
     uint8_t device[MSY_DEVICE_BYTES];
     uint64_t seen_ms;
+    uint32_t closings; /* Sessions that were closed because the device needs an update. */
     struct msy_known_space *spaces; /* Owned, in insertion order. */
     uint32_t spaces_count;
     uint32_t spaces_cap;

@@ -410,13 +410,28 @@ meshsync_status msy_acks_lacking(struct msy_mesh *mesh, uint32_t space, const st
 
 /* --- peers that need an update ---------------------------------------------------------------- */
 
-void msy_acks_outdated(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space,
-                       enum msy_channel_dir way, const struct msy_tip *tip)
+void msy_acks_peer_lacks(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space,
+                         const struct msy_tip *tip)
 {
     struct msy_known_space *kept = msy_acks_cached(mesh, link, space, true);
     if (kept != NULL) {
-        *(way == MSY_DIR_OUT ? &kept->lacks : &kept->withholds) = *tip;
+        kept->lacks = *tip;
     }
+}
+
+void msy_acks_peer_withholds(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                             uint32_t space, const struct msy_tip *tip)
+{
+    struct msy_known_space *kept = msy_acks_cached(mesh, link, space, true);
+    if (kept != NULL) {
+        kept->withholds = *tip;
+    }
+}
+
+uint32_t msy_acks_count_closing(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    struct msy_known *known = known_find(mesh, link->device);
+    return known != NULL ? known->closings++ : 0;
 }
 
 void msy_acks_updated(struct msy_mesh *mesh, const struct msy_mesh_link *link)

@@ -54,7 +54,7 @@ void msy_gap_stream_ended(struct msy_mesh *mesh, const struct msy_mesh_link *lin
                           "that it has compacted or erased",
                           link->number, channel->space);
         }
-        msy_acks_outdated(mesh, link, channel->space, MSY_DIR_IN, undelivered);
+        msy_acks_peer_withholds(mesh, link, channel->space, undelivered);
         gap = true;
     }
     /* If we granted access after the request, the peer planned the stream without our vector. */

@@ -32,7 +32,7 @@
 #define MSY_IMAGE_BACKOFF_MS_MIN 1000u
 #define MSY_IMAGE_BACKOFF_MS_MAX 600000u
 /* While an image is being installed, its progress row is checked at this interval. */
-#define MSY_IMAGE_CHECK_MS 5000u
+#define MSY_IMAGE_CHECK_MS 1000u
 
 #define DOWNLOAD(state) MSY_SM_BIT(MSY_DOWNLOAD_##state)
 #define DOWNLOAD_ANY                                                                               \
@@ -202,8 +202,9 @@ static void download_choose(struct msy_mesh *mesh, struct msy_mesh_space *space,
         const struct msy_staging *progress = download_progress(plan, offer->id);
         const uint64_t bytes = progress != NULL ? progress->bytes : 0;
         struct msy_mesh_link *link = NULL;
-        if (plan->channel != NULL &&
-            (bytes < best_bytes || (bytes == best_bytes && offer->hlc <= best_hlc))) {
+        const bool worse = plan->channel != NULL &&
+                           (bytes < best_bytes || (bytes == best_bytes && offer->hlc <= best_hlc));
+        if (worse || (progress != NULL && progress->state == MSY_STAGING_COMPLETE)) {
             continue;
         }
         struct msy_channel *channel = download_is_needed(mesh, space, offer, plan)
@@ -327,7 +328,10 @@ meshsync_status msy_fetch_image_due(struct msy_mesh *mesh, struct msy_store_txn 
     }
     bool installing = number != space->number; /* The SWAPPED event is on its way. */
     for (uint32_t i = 0; i < plan.staged_count; i++) {
-        installing = installing || plan.staged[i].state == MSY_STAGING_COMPLETE;
+        if (plan.staged[i].state == MSY_STAGING_COMPLETE) { /* It may wait for a further image. */
+            installing = installing || !plan.staged[i].waits;
+            msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms + MSY_IMAGE_CHECK_MS);
+        }
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -477,7 +481,7 @@ void msy_fetch_image_failed(struct msy_mesh *mesh, const struct msy_mesh_event *
         return;
     }
     download_failed(mesh, space, event, event->tip.hash, event->device);
-    if (space->fetch->download.state == MSY_DOWNLOAD_INSTALLING) {
+    if (space->fetch->download.state != MSY_DOWNLOAD_RECEIVING) {
         download_stop(mesh, space, MSY_DOWNLOAD_IDLE);
     }
 }

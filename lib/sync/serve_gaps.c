@@ -9,8 +9,9 @@
 #include "sync/serve.h"
 
 /* A session with a peer that cannot be served lasts this much longer, so that we get its
- * changes. */
+ * changes. The time doubles with each session, because the peer redials at once. */
 #define MSY_OUTDATED_LINGER_MS 1000u
+#define MSY_OUTDATED_LINGER_MS_MAX 600000u
 
 static bool gaps_installs(const struct msy_mesh_link *link)
 {
@@ -67,10 +68,12 @@ void msy_serve_gap_ended(struct msy_mesh *mesh, struct msy_mesh_link *link,
     serve->cut = true;
     serve->withheld = false;
     if (outdated) {
-        msy_acks_outdated(mesh, link, channel->space, MSY_DIR_OUT, &serve->stream.gap);
+        msy_acks_peer_lacks(mesh, link, channel->space, &serve->stream.gap);
     }
     if (outdated && link->serve->close_at_ms == 0) {
-        link->serve->close_at_ms = mesh->now_ms + MSY_OUTDATED_LINGER_MS;
+        link->serve->close_at_ms = mesh->now_ms + msy_backoff_ms(MSY_OUTDATED_LINGER_MS,
+                                                                 msy_acks_count_closing(mesh, link),
+                                                                 MSY_OUTDATED_LINGER_MS_MAX);
         msy_mesh_link_wake(mesh, &link->serve_at_ms, link->serve->close_at_ms);
     }
 }

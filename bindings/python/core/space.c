@@ -67,6 +67,28 @@ static void space_dealloc(PyObject *object)
     core_free(object);
 }
 
+static PyObject *space_install(const meshsync_space_info *info)
+{
+    static const char *const states[] = {"", "downloading", "applying", "no-room"};
+    if (info->install_state == MESHSYNC_INSTALL_NONE ||
+        info->install_state > MESHSYNC_INSTALL_NO_ROOM) {
+        Py_RETURN_NONE;
+    }
+    return Py_BuildValue("{s:s,s:K,s:K,s:K}", "state", states[info->install_state], "bytes",
+                         (unsigned long long)info->install_bytes, "total_bytes",
+                         (unsigned long long)info->install_total_bytes, "missing_bytes",
+                         (unsigned long long)info->install_missing_bytes);
+}
+
+static PyObject *space_outdated(const meshsync_space_info *info)
+{
+    if (info->outdated_peers == 0) {
+        Py_RETURN_NONE;
+    }
+    return Py_BuildValue("{s:K,s:N}", "peers", (unsigned long long)info->outdated_peers, "peer",
+                         core_hex(info->outdated_peer, sizeof info->outdated_peer));
+}
+
 static PyObject *space_info(struct core_space *self, PyObject *args)
 {
     meshsync_space_info info = {.size = sizeof info};
@@ -80,12 +102,13 @@ static PyObject *space_info(struct core_space *self, PyObject *args)
         return core_raise(status, &error);
     }
     return Py_BuildValue(
-        "{s:s,s:N,s:N,s:K,s:K,s:K,s:K,s:N,s:N,s:K}", "name", info.name, "id",
+        "{s:s,s:N,s:N,s:K,s:K,s:K,s:K,s:N,s:N,s:K,s:N,s:N}", "name", info.name, "id",
         core_hex(info.id, sizeof info.id), "founder", core_hex(info.founder, sizeof info.founder),
         "changes", (unsigned long long)info.changes, "entries", (unsigned long long)info.entries,
         "members", (unsigned long long)info.members, "clashes", (unsigned long long)info.clashes,
         "joined", PyBool_FromLong(info.joined), "left", PyBool_FromLong(info.left), "space_version",
-        (unsigned long long)info.space_version);
+        (unsigned long long)info.space_version, "install", space_install(&info), "needs_update",
+        space_outdated(&info));
 }
 
 static PyObject *space_refusal(struct core_space *self, PyObject *args)

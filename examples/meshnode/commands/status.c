@@ -219,6 +219,51 @@ static bool status_compaction(struct cli_context *ctx, meshsync_space *space, js
     return json_put(item, "compaction", object) && blocker_put(object, &blocker);
 }
 
+/* Reports the progress of installing a signed snapshot, if one is being installed. */
+static bool status_install(struct cli_context *ctx, const meshsync_space_info *info, json_t *item)
+{
+    static const char *const states[] = {"", "downloading", "applying", "no-room"};
+    if (info->install_state == MESHSYNC_INSTALL_NONE ||
+        info->install_state > MESHSYNC_INSTALL_NO_ROOM) {
+        return true;
+    }
+    if (!ctx->json && info->install_state == MESHSYNC_INSTALL_NO_ROOM) {
+        io_printf(&ctx->io,
+                  "  cannot install a snapshot; free %" PRIu64 " more bytes of disk space\n",
+                  info->install_missing_bytes);
+    } else if (!ctx->json) {
+        io_printf(&ctx->io,
+                  "  %s a snapshot: %" PRIu64 " of about %" PRIu64 " bytes have arrived\n",
+                  states[info->install_state], info->install_bytes, info->install_total_bytes);
+    }
+    json_t *object = json_object();
+    return json_put(item, "install", object) &&
+           json_put(object, "state", json_string(states[info->install_state])) &&
+           json_put(object, "bytes", json_of_u64(info->install_bytes)) &&
+           json_put(object, "total_bytes", json_of_u64(info->install_total_bytes)) &&
+           json_put(object, "missing_bytes", json_of_u64(info->install_missing_bytes));
+}
+
+/* Reports the peers whose release cannot exchange compacted history, if there are any. */
+static bool status_outdated(struct cli_context *ctx, const meshsync_space_info *info, json_t *item)
+{
+    if (info->outdated_peers == 0) {
+        return true;
+    }
+    if (!ctx->json) {
+        io_text(&ctx->io, "  peer needs an update to sync compacted history: ");
+        print_hex(ctx, info->outdated_peer, 8);
+        if (info->outdated_peers > 1) {
+            io_printf(&ctx->io, " and %" PRIu64 " more", info->outdated_peers - 1);
+        }
+        io_text(&ctx->io, "; install meshsync 0.3 or later there\n");
+    }
+    json_t *object = json_object();
+    return json_put(item, "needs_update", object) &&
+           json_put(object, "peers", json_of_u64(info->outdated_peers)) &&
+           json_put(object, "peer", json_of_hex(info->outdated_peer, sizeof info->outdated_peer));
+}
+
 static int status_spaces(struct cli_context *ctx, json_t *array)
 {
     for (uint32_t i = 0;; i++) {
@@ -269,7 +314,8 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
                           info.clashes);
             }
         }
-        const bool good = status_compaction(ctx, space, item);
+        const bool good = status_install(ctx, &info, item) && status_outdated(ctx, &info, item) &&
+                          status_compaction(ctx, space, item);
         json_decref(item);
         if (!good) {
             return no_memory(ctx);

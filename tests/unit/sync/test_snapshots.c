@@ -355,7 +355,7 @@ static void an_old_peer_is_reported_until_it_catches_up_elsewhere(void **state)
     strand_an_old_peer();
     const uint64_t before = bytes_between(0, 2);
     rig_run(&rig, 60000);
-    assert_true(bytes_between(0, 2) - before < 100000);
+    assert_true(bytes_between(0, 2) - before < 20000);
     rig_heal(&rig, 2, 1);
     rig_dial(&rig, 2, 1);
     check_equal(0, 2);
