@@ -217,6 +217,126 @@ static void test_row_values_with_concurrent_fields(void **state)
     ALL_SITES_READ(ROWS, "a{h:1 w:2} b{h:2 w:1}");
 }
 
+/* ---- Random programs of release 0.2 ---- */
+
+/* A schema is a string with one letter per column. Column "a" always holds 0, "b" holds 1, and so
+ * on, which makes a misread row visible. */
+enum { LETTERS = 6, PROGRAMS = 12, PROGRAM_STEPS = 40 };
+
+static uint32_t draw(uint64_t *seed, uint32_t count)
+{
+    *seed = *seed * 6364136223846793005u + 1442695040888963407u;
+    return (uint32_t)(*seed >> 33) % count;
+}
+
+static void read_letters(int site, char letters[LETTERS + 1])
+{
+    enum { FIRST_NAME_AT = 12, COLUMN_BYTES = 6 };
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    meshsync_bytes part;
+    const meshsync_path path = api_path(&part, "t", NULL);
+    memset(letters, 0, LETTERS + 1);
+    API_OK(meshsync_snapshot_open(spaces[site], &snapshot, &error));
+    if (meshsync_get(snapshot, schemas, &path, &entry, &error) == MESHSYNC_OK) {
+        for (size_t i = 0; FIRST_NAME_AT + i * COLUMN_BYTES < entry.value.bytes.len; i++) {
+            letters[i] = (char)entry.value.bytes.data[FIRST_NAME_AT + i * COLUMN_BYTES];
+        }
+    }
+    meshsync_snapshot_close(snapshot);
+}
+
+/* Opens the table as release 0.2 did, and appends a column if asked to or if it has none. */
+static void open_letters(int site, uint64_t *seed, bool appends, char letters[LETTERS + 1])
+{
+    char schema[KIT_TEXT_BYTES] = "";
+    read_letters(site, letters);
+    const size_t count = strlen(letters);
+    if (count == LETTERS || (count > 0 && !appends)) {
+        return;
+    }
+    while (strlen(letters) < 2 || strlen(letters) == count) {
+        const char letter = (char)('a' + draw(seed, LETTERS));
+        letters[strlen(letters)] = strchr(letters, letter) == NULL ? letter : '\0';
+    }
+    for (size_t i = 0; letters[i] != '\0'; i++) {
+        const char column[] = {letters[i], ':', 'i', '8', '\0'};
+        kit_append(schema, i == 0 ? "" : " ", column);
+    }
+    old_schema(site, schema);
+}
+
+/* Fails if a cell is under the wrong name. Returns the number of cells that could be read. */
+static uint32_t check_letters(void)
+{
+    uint32_t cells = 0;
+    for (int site = 0; site < SITES; site++) {
+        const char *rows = ROWS(site);
+        for (const char *at = strchr(rows, ':'); at != NULL; at = strchr(at + 1, ':')) {
+            if (at[-1] - 'a' != at[1] - '0') {
+                fail_msg("site %d misreads a row: %s", site, rows);
+            }
+            cells += 1;
+        }
+    }
+    return cells;
+}
+
+static uint32_t run_program(uint64_t seed)
+{
+    char open[SITES][LETTERS + 1] = {""};
+    uint32_t cells = 0;
+    create(0, MESHSYNC_REGISTER);
+    sites_meet();
+    sites_part();
+    for (uint32_t step = 1; step <= PROGRAM_STEPS; step++) {
+        const int site = (int)draw(&seed, SITES);
+        const uint32_t action = draw(&seed, 12);
+        const char key[] = {(char)('0' + draw(&seed, 8)), '\0'};
+        char digits[LETTERS + 1] = "";
+        if (action == 0) {
+            sites_meet();
+            sites_part();
+        } else if (action <= 3) {
+            restart((uint32_t)site);
+            open[site][0] = '\0';
+        } else if (action == 4 || open[site][0] == '\0') {
+            open_letters(site, &seed, action == 4, open[site]);
+        }
+        for (size_t i = 0; open[site][i] != '\0'; i++) {
+            digits[i] = (char)(open[site][i] - 'a' + '0');
+        }
+        if (action > 3) {
+            old_row(site, key, digits);
+        } else { /* Makes the first change of an epoch obsolete. */
+            put(site, "other", "k", meshsync_value_int(step));
+        }
+        if (step % (PROGRAM_STEPS / 2) == 0) {
+            (void)check_letters();
+            assert_true(sites_compact() > 0);
+            cells += check_letters();
+            sites_part();
+        }
+    }
+    /* A newcomer installs a snapshot, so its log has the changes in another order. */
+    API_OK(meshsync_sim_disk_lose(sim, 2, MESHSYNC_SIM_KEY_KEPT, &error));
+    API_OK(meshsync_sim_space_join(sim, 2, &error));
+    sites_meet();
+    sites_attach(2);
+    return cells + check_letters();
+}
+
+static void test_discarding_never_causes_a_misreading(void **state)
+{
+    uint32_t cells = 0;
+    for (uint64_t seed = 1; seed <= PROGRAMS; seed++) {
+        (void)setup(state);
+        cells += run_program(seed);
+        (void)teardown(state);
+    }
+    assert_true(cells > 20 * PROGRAMS);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -226,6 +346,7 @@ int main(void)
         TEST(test_concurrent_schemas),
         TEST(test_an_undone_schema),
         TEST(test_a_row_older_than_every_schema),
+        cmocka_unit_test(test_discarding_never_causes_a_misreading),
         TEST(test_dropping_an_old_table),
         TEST(test_times_stored_by_column),
         TEST(test_row_values_with_concurrent_fields),
