@@ -43,20 +43,31 @@ static struct msy_leaf_reset *reset_item(struct reset_sums *sums, const struct m
 }
 
 static meshsync_status reset_add(struct reset_sums *sums, const struct msy_actor *actor,
-                                 uint64_t seq, uint64_t bits)
+                                 uint64_t seq, struct msy_totals totals)
 {
-    int64_t delta = 0;
     struct msy_leaf_reset *item = reset_item(sums, actor, seq);
     if (item == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    memcpy(&delta, &bits, sizeof delta);
-    if (delta >= 0) {
-        item->plus += bits;
-    } else {
-        item->minus += UINT64_C(0) - bits;
-    }
+    item->plus += totals.plus;
+    item->minus += totals.minus;
     return MESHSYNC_OK;
+}
+
+/* Adds the amounts that an earlier reset lists. */
+static meshsync_status reset_add_listed(struct reset_sums *sums, meshsync_bytes payload)
+{
+    struct msy_counter_range range;
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    meshsync_status status =
+        msy_ranges_open(&cursor, payload, &count) ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        status = msy_ranges_next(&cursor, &range)
+                     ? reset_add(sums, &range.actor, range.last, range.after)
+                     : MESHSYNC_E_STORE_CORRUPT;
+    }
+    return status;
 }
 
 /* The current position in a backward scan of a path's history. */
@@ -66,36 +77,42 @@ struct reset_place {
     uint64_t lsn;
 };
 
+static bool reset_is_at(const struct msy_change *change, uint32_t index,
+                        const struct reset_place *place)
+{
+    const struct msy_op *op = &change->ops[index];
+    return msy_bytes_equal(op->path, place->path) &&
+           msy_bytes_equal(change->collections[op->collection], place->collection);
+}
+
 /* Adds up the increments that one change made at the path. Sets *before to the LSN of the previous
- * change that wrote the path. */
+ * change that wrote the path. A local reset ends the scan, because it lists all earlier amounts. */
 static meshsync_status reset_visit(struct reset_sums *sums, const struct msy_change *change,
-                                   const struct reset_place *place, meshsync_bytes trailer,
+                                   const struct reset_place *place, const struct msy_record *record,
                                    uint64_t *before)
 {
+    const bool local = (record->flags & (MSY_RECORD_LOCAL | MSY_RECORD_EXACT)) == MSY_RECORD_LOCAL;
     struct msy_cursor cursor;
     meshsync_status status = MESHSYNC_OK;
-    msy_cursor_init(&cursor, trailer);
     *before = 0;
+    for (uint32_t i = change->ops_count; i > 0 && status == MESHSYNC_OK; i--) {
+        const struct msy_op *op = &change->ops[i - 1];
+        if (op->kind == MSY_OP_RESET && local && reset_is_at(change, i - 1, place)) {
+            return reset_add_listed(sums, op->payload);
+        }
+        if (op->kind == MSY_OP_ADD && reset_is_at(change, i - 1, place)) {
+            status = reset_add(sums, &change->header.actor, change->header.seq,
+                               msy_totals_of_op(op->payload));
+        }
+    }
+    msy_cursor_init(&cursor, record->trailer);
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
-        const struct msy_op *op = &change->ops[i];
         uint64_t previous = 0;
         if (!msy_cursor_varint(&cursor, &previous)) {
             return MESHSYNC_E_STORE_CORRUPT;
         }
-        if (!msy_bytes_equal(op->path, place->path) ||
-            !msy_bytes_equal(change->collections[op->collection], place->collection)) {
-            continue;
-        }
-        if (previous < place->lsn && previous > *before) {
+        if (previous < place->lsn && previous > *before && reset_is_at(change, i, place)) {
             *before = previous;
-        }
-        if (op->kind == MSY_OP_ADD) {
-            struct msy_cursor payload;
-            struct msy_msgpack_head head;
-            msy_cursor_init(&payload, op->payload);
-            if (msy_mp_read(&payload, &head)) {
-                status = reset_add(sums, &change->header.actor, change->header.seq, head.number);
-            }
         }
     }
     return status;
@@ -128,7 +145,7 @@ static meshsync_status reset_history(struct msy_commit *at, meshsync_bytes path,
             break;
         }
         const struct reset_place place = {.collection = at->name, .path = path, .lsn = lsn};
-        status = reset_visit(sums, change, &place, record.trailer, &before);
+        status = reset_visit(sums, change, &place, &record, &before);
         lsn = before;
     }
     msy_change_fini(change);
@@ -183,61 +200,19 @@ static bool reset_sums_partial(const struct msy_replica *replica, bool undo_by_r
     return undo_by_ref || msy_store_has_excluded(replica->txn);
 }
 
-/* Computes how much the change being built has added to a counter. Used when the leaf's totals may
- * omit excluded or undone increments. On entry, *plus and *minus hold the leaf's totals. */
-static meshsync_status reset_own(struct msy_commit *at, const struct msy_ws_leaf *leaf,
-                                 uint64_t *plus, uint64_t *minus)
-{
-    const struct msy_replica *replica = at->replica;
-    struct msy_rewind rewind_state;
-    struct msy_leaf before;
-    msy_leaf_init(&before, replica->alloc);
-    before.last_lsn = reset_start(at, leaf);
-    meshsync_status status =
-        msy_rewind_init(&rewind_state, replica->alloc, replica->txn, at->space->number);
-    if (status == MESHSYNC_OK) {
-        status = msy_rewind_counter(&rewind_state, msy_bytes(leaf->key, leaf->key_len), &before);
-    }
-    *plus -= before.plus;
-    *minus -= before.minus;
-    msy_rewind_fini(&rewind_state);
-    msy_leaf_fini(&before);
-    return status;
-}
-
 meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_leaf *leaf,
                                          meshsync_bytes path, struct msy_buf *payload)
 {
     struct reset_sums sums = {.alloc = at->replica->alloc};
     const bool partial = reset_sums_partial(at->replica, at->space->row.version > 1);
-    uint64_t plus = leaf->leaf.plus;
-    uint64_t minus = leaf->leaf.minus;
     meshsync_status status = reset_history(at, path, reset_start(at, leaf), &sums);
-    if (status == MESHSYNC_OK && partial && leaf->reset_lsn != at->lsn) {
-        status = reset_own(at, leaf, &plus, &minus);
-    } else { /* Subtract the increments found in the history, all of which are included in the
-                leaf's totals. */
-        for (uint32_t i = 0; i < sums.count; i++) {
-            plus -= sums.items[i].plus;
-            minus -= sums.items[i].minus;
-        }
-    }
-    if (status == MESHSYNC_OK && (plus != 0 || minus != 0)) {
-        /* Any remaining amount was added by the change being built, so attribute it to that
-         * change's actor. */
+    if (status == MESHSYNC_OK && leaf->own_lsn == at->lsn) {
         const struct msy_dot self = msy_commit_dot(at, 0);
-        struct msy_leaf_reset *own = reset_item(&sums, &self.actor, self.seq);
-        if (own == NULL) {
-            status = MESHSYNC_E_NO_MEMORY;
-        } else {
-            own->plus += plus;
-            own->minus += minus;
-        }
+        status = reset_add(&sums, &self.actor, self.seq, leaf->own);
     }
     if (status == MESHSYNC_OK && partial) {
         /* Make the leaf's totals include every increment ever made to this counter, because the
          * reset subtracts all of those increments. */
-        leaf->reset_lsn = at->lsn;
         leaf->leaf.plus = 0;
         leaf->leaf.minus = 0;
         for (uint32_t i = 0; i < sums.count; i++) {

@@ -159,6 +159,11 @@ meshsync_status msy_commit_op(struct msy_commit *at, struct msy_ws_leaf *leaf, u
         }
         return status == MESHSYNC_OK ? intent_note_added(at, leaf, index, false) : status;
     }
+    if (kind == MSY_OP_ADD) {
+        const struct msy_totals added = msy_totals_of_op(payload);
+        leaf->own = leaf->own_lsn == at->lsn ? msy_totals_add(leaf->own, added) : added;
+        leaf->own_lsn = at->lsn;
+    }
     if (kind == MSY_OP_ADD || kind == MSY_OP_RESET) {
         const struct msy_dot dot = msy_commit_dot(at, index);
         status = msy_apply_counter(at->space, &leaf->leaf, &dot, at->lsn, kind, payload);

@@ -122,6 +122,7 @@ static struct msy_ws_leaf *writeset_new_leaf(struct msy_writeset *set)
     msy_leaf_reset(&leaf->leaf);
     leaf->dirty = false;
     leaf->existed = false;
+    leaf->own_lsn = 0;
     leaf->in_sum = false;
     leaf->below = false;
     return leaf;

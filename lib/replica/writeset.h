@@ -17,12 +17,13 @@ struct msy_ws_leaf {
     uint32_t key_len;
     uint32_t space;
     uint64_t key_hash;
-    uint32_t slot;       /* Index in the set's hash table. */
-    uint32_t position;   /* Index in the pool. */
-    uint64_t lsn_before; /* The previous value of leaf.last_lsn. Valid only if this batch has
+    uint32_t slot;         /* Index in the set's hash table. */
+    uint32_t position;     /* Index in the pool. */
+    uint64_t lsn_before;   /* The previous value of leaf.last_lsn. Valid only if this batch has
                             written the leaf. */
-    uint64_t reset_lsn;  /* LSN of the last local change that reset the counter. */
-    uint8_t total[32];   /* Key of the counter's digest element; valid if in_sum is set. */
+    uint64_t own_lsn;      /* LSN of the last local change that added to the counter. */
+    struct msy_totals own; /* What that change added. */
+    uint8_t total[32];     /* Key of the counter's digest element; valid if in_sum is set. */
     bool in_sum;
     bool dirty;
     bool existed;

@@ -268,7 +268,7 @@ meshsync_status msy_checkpoint_weigh(const struct msy_checkpoints *in, uint64_t 
             return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
         }
         if (record.space == in->space && !msy_record_is_stub(&record) &&
-            msy_change_has_data(record.change)) {
+            msy_change_is_worth_sealing(record.change)) {
             sum += record.change.len;
             if (sum >= bytes) {
                 return MESHSYNC_OK;

@@ -69,3 +69,13 @@ bool msy_change_has_data(meshsync_bytes change)
            msy_change_collections(body, &cursor, &count) && msy_mp_str(&cursor, &bytes) &&
            (count > 1 || bytes.len > 0);
 }
+
+bool msy_change_is_worth_sealing(meshsync_bytes change)
+{
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    uint64_t version = 0;
+    msy_cursor_init(&cursor, change);
+    return (msy_mp_array(&cursor, &count) && msy_mp_uint(&cursor, &version) && version >= 3) ||
+           msy_change_has_data(change);
+}

@@ -86,7 +86,10 @@ bool msy_ranges_valid(meshsync_bytes payload)
     uint32_t count = 0;
     bool good = msy_ranges_open(&cursor, payload, &count);
     for (uint32_t i = 0; i < count && good; i++) {
-        good = msy_ranges_next(&cursor, &range) && ranges_range_valid(&range);
+        struct msy_cursor peek = cursor;
+        uint32_t parts = 0;
+        good = msy_mp_array(&peek, &parts) && parts == 1 + RANGES_NUMBERS &&
+               msy_ranges_next(&cursor, &range) && ranges_range_valid(&range);
     }
     return good && msy_cursor_left(&cursor) == 0;
 }
