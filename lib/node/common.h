@@ -77,12 +77,13 @@ struct meshsync_node {
     pthread_t compactor; /* The background compaction thread. It must be joined if `compacts` is
                             true. */
     _Atomic bool compacts;
-    _Atomic bool may_compact; /* True once the node has been started. The compaction thread may run
+    uint64_t compact_first_ms; /* How long that thread waits before its first round. */
+    _Atomic bool may_compact;  /* True once the node has been started. The compaction thread may run
                                  only then. */
-    bool in_callback;         /* True while the network thread is running an application
+    bool in_callback;          /* True while the network thread is running an application
                                  callback. */
-    _Atomic bool syncing;     /* True while a caller is waiting for a sync round. */
-    _Atomic uint64_t rounds;  /* Number of sync rounds requested so far. */
+    _Atomic bool syncing;      /* True while a caller is waiting for a sync round. */
+    _Atomic uint64_t rounds;   /* Number of sync rounds requested so far. */
     _Atomic uint64_t schema_generation; /* Incremented when schemas or members may have changed. */
     _Atomic uint64_t snapshots_held;
     _Atomic uint32_t warned;                  /* Bit mask of the warnings (enum msy_warning) that

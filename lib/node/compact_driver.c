@@ -586,7 +586,7 @@ static uint64_t compact_all(meshsync_node *node)
 static void *compact_main(void *user)
 {
     meshsync_node *node = (meshsync_node *)user;
-    uint64_t pause_ms = node->options.history_ms / COMPACT_ROUNDS;
+    uint64_t pause_ms = node->compact_first_ms;
     for (;;) {
         pause_ms = pause_ms < COMPACT_ROUND_MS_MAX ? pause_ms : COMPACT_ROUND_MS_MAX;
         pause_ms = pause_ms > COMPACT_ROUND_MS_MIN ? pause_ms : COMPACT_ROUND_MS_MIN;
@@ -597,29 +597,39 @@ static void *compact_main(void *user)
     }
 }
 
-/* Returns true if a policy in the space limits history. A read error counts as false. */
-static bool compact_is_wanted(meshsync_node *node, uint32_t space)
+/* Returns the interval between rounds that the policies of a space ask for, up to
+ * COMPACT_LIVE_ROUND_MS. Returns 0 if no policy limits history. Read errors are ignored. */
+static uint64_t compact_interval_ms(meshsync_node *node, uint32_t space)
 {
     struct msy_store_txn *txn = NULL;
     struct msy_policy policy = {.name = ""};
+    uint64_t interval_ms = 0;
     meshsync_status status = msy_node_begin_read(node, &txn, NULL);
-    while (status == MESHSYNC_OK &&
-           (policy.history_ms == 0 || policy.history_ms == MESHSYNC_HISTORY_ALL)) {
+    while (status == MESHSYNC_OK) {
         char after[sizeof policy.name];
         memcpy(after, policy.name, sizeof after);
         status = msy_policy_next(txn, msy_space_in(txn, space), msy_key_name(after), &policy);
+        if (status == MESHSYNC_OK && policy.history_ms != 0 &&
+            policy.history_ms != MESHSYNC_HISTORY_ALL) {
+            const uint64_t own_ms = policy.history_ms / COMPACT_ROUNDS + 1;
+            interval_ms = interval_ms != 0 ? interval_ms : COMPACT_LIVE_ROUND_MS;
+            interval_ms = policy.history_ms != MESHSYNC_HISTORY_LIVE && own_ms < interval_ms
+                              ? own_ms
+                              : interval_ms;
+        }
     }
     msy_node_end_read(txn);
-    return status == MESHSYNC_OK;
+    return interval_ms;
 }
 
 /* Starts the background compaction thread unless it is already running. May be called concurrently
  * by the writer thread and by msy_node_start(). */
-static meshsync_status compact_begin(meshsync_node *node, meshsync_error *error)
+static meshsync_status compact_begin(meshsync_node *node, uint64_t first_ms, meshsync_error *error)
 {
     if (atomic_exchange(&node->compacts, true)) {
         return MESHSYNC_OK;
     }
+    node->compact_first_ms = first_ms;
     meshsync_status status =
         msy_thread_start(&node->compactor, "meshsync-forget", false, compact_main, node, error);
     atomic_store(&node->compacts, status == MESHSYNC_OK);
@@ -632,16 +642,19 @@ meshsync_status msy_compact_start(meshsync_node *node, meshsync_error *error)
     bool wanted = node->options.history_ms != 0;
     atomic_store(&node->may_compact, true);
     for (uint32_t i = 0; !wanted && msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
-        wanted = compact_is_wanted(node, space->number);
+        wanted = compact_interval_ms(node, space->number) != 0;
     }
-    return wanted ? compact_begin(node, error) : MESHSYNC_OK;
+    return wanted ? compact_begin(node, node->options.history_ms / COMPACT_ROUNDS, error)
+                  : MESHSYNC_OK;
 }
 
 void msy_compact_recheck(meshsync_node *node, uint32_t space)
 {
     meshsync_error error;
-    if (space != 0 && atomic_load(&node->may_compact) && !atomic_load(&node->compacts) &&
-        compact_is_wanted(node, space) && compact_begin(node, &error) != MESHSYNC_OK) {
+    const bool idle =
+        space != 0 && atomic_load(&node->may_compact) && !atomic_load(&node->compacts);
+    const uint64_t interval_ms = idle ? compact_interval_ms(node, space) : 0;
+    if (interval_ms != 0 && compact_begin(node, interval_ms, &error) != MESHSYNC_OK) {
         msy_log_write(&node->log, MSY_LOG_WARN, "forget", "cannot start compaction: %s",
                       error.message);
     }

@@ -78,7 +78,7 @@ static meshsync_status sign_weigh(struct msy_replica *replica, struct msy_space_
             break;
         }
         if (record.space == space->number && !msy_record_is_stub(&record) &&
-            msy_change_has_data(record.change)) {
+            msy_change_is_worth_sealing(record.change)) {
             seal->since.unsealed_lsn =
                 seal->since.unsealed_bytes == 0 ? lsn : seal->since.unsealed_lsn;
             seal->since.unsealed_bytes += record.change.len;

@@ -151,9 +151,10 @@ static void test_questions_without_sense(void **state)
     bad.device = NULL;
     API_FAILS(MESHSYNC_E_INVALID, meshsync_access_explain(world.spaces[0], &bad, &access, &error));
     bad = good;
-    for (uint64_t action = 0; action < 40; action++) {
+    for (uint64_t action = 0; action < 70; action++) {
         bad.action = action;
-        if (action != 1 && action != 2 && action != 4 && action != 8 && action != 16) {
+        if (action != 1 && action != 2 && action != 4 && action != 8 && action != 16 &&
+            action != 32) {
             API_FAILS(MESHSYNC_E_INVALID,
                       meshsync_access_explain(world.spaces[0], &bad, &access, &error));
         }

@@ -324,7 +324,8 @@ static void test_arguments_without_sense(void **state)
               meshsync_space_create_with(world.nodes[0], "x", &plan, NULL, &space, &error));
     assert_null(space);
     API_FAILS(MESHSYNC_E_INVALID, grant(0, 1, MESHSYNC_ACTION_WRITE, 0, &error));
-    API_FAILS(MESHSYNC_E_INVALID, grant(0, 1, 33, 0, &error));
+    API_FAILS(MESHSYNC_E_INVALID, grant(0, 1, 65, 0, &error));
+    API_FAILS(MESHSYNC_E_INVALID, grant(0, 1, MESHSYNC_ACTION_SIGN, 2, &error));
     API_FAILS(MESHSYNC_E_INVALID, grant(0, 1, MESHSYNC_ROLE_MEMBER, 1, &error));
     API_FAILS(MESHSYNC_E_INVALID, grant(0, 1, MESHSYNC_ROLE_MEMBER, 16, &error));
     API_FAILS(MESHSYNC_E_INVALID,
