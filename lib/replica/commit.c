@@ -70,10 +70,13 @@ static meshsync_status commit_check_unchanged(struct msy_commit *at,
     if (status != MESHSYNC_OK || rule == MSY_UNCHANGED_ALWAYS || kept->leaf.last_lsn == read_lsn) {
         return status;
     }
-    bool holds = rule == MSY_UNCHANGED_LAYOUT;
+    struct msy_space_origin origin;
+    status = msy_space_origin(at->replica->txn, at->space->number, &origin);
+    bool holds = status == MESHSYNC_OK && rule == MSY_UNCHANGED_LAYOUT;
     for (uint32_t i = 0; i < kept->leaf.entries_count && holds; i++) {
         meshsync_bytes stored;
-        if (kept->leaf.entries[i].lsn > read_lsn) {
+        /* An LSN from before a swap may be of the old copy, and then says nothing. */
+        if (kept->leaf.entries[i].lsn > read_lsn || read_lsn < origin.swap_lsn) {
             status = msy_control_payload(at->replica->txn, &kept->leaf.entries[i], &stored);
             holds = status == MESHSYNC_OK && commit_row_covers(intent->payload, stored);
         }
@@ -81,6 +84,33 @@ static meshsync_status commit_check_unchanged(struct msy_commit *at,
     return status != MESHSYNC_OK || holds
                ? status
                : msy_fail(error, MESHSYNC_E_CONFLICT, MSY_CHANGED_MESSAGE);
+}
+
+/* Fails if a context was read before a snapshot was installed. Its LSNs then name no values. */
+static meshsync_status commit_check_copy(const struct msy_commit *at, meshsync_bytes context,
+                                         meshsync_error *error)
+{
+    struct msy_space_origin origin;
+    struct msy_cursor cursor;
+    meshsync_bytes head;
+    uint64_t lsn = 0;
+    uint64_t index = 0;
+    meshsync_status status = msy_space_origin(at->replica->txn, at->space->number, &origin);
+    msy_cursor_init(&cursor, context);
+    (void)msy_cursor_bytes(&cursor, MSY_CONTEXT_HEAD_BYTES, &head);
+    while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0 &&
+           msy_cursor_varint(&cursor, &lsn) && msy_cursor_varint(&cursor, &index)) {
+        struct msy_record record = {.space = at->space->number};
+        status = lsn < origin.swap_lsn ? msy_history_record_raw(at->replica->txn, lsn, &record)
+                                       : MESHSYNC_OK;
+        if (status == MESHSYNC_E_NOT_FOUND ||
+            (status == MESHSYNC_OK && record.space != at->space->number)) {
+            return msy_fail(error, MESHSYNC_E_CONFLICT,
+                            "this node has installed a snapshot since the value was read: read it "
+                            "again");
+        }
+    }
+    return status;
 }
 
 static meshsync_status commit_check_condition(struct msy_commit *at,
@@ -105,7 +135,7 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
             "the context is malformed or from another store: read the value again on this node");
     }
     if (intent->condition == MESHSYNC_WITH_CONTEXT) {
-        return MESHSYNC_OK;
+        return commit_check_copy(at, intent->context, error);
     }
     meshsync_status status = msy_commit_leaf(at, intent->path, &kept);
     if (status != MESHSYNC_OK) {

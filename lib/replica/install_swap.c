@@ -306,6 +306,8 @@ static meshsync_status swap_retire(struct msy_install_job *job, struct msy_space
 static meshsync_status swap_publish(struct msy_install_job *job)
 {
     struct msy_replica *replica = job->replica;
+    /* The swap takes an LSN of its own, so that every position tells on which side it lies. */
+    replica->lsn_last += 1;
     const struct msy_space_origin origin = {job->copy.first, replica->lsn_last};
     uint8_t key[5];
     uint32_t at = replica->spaces_count;
@@ -329,6 +331,9 @@ static meshsync_status swap_publish(struct msy_install_job *job)
     }
     if (status == MESHSYNC_OK) {
         status = msy_space_set_origin(replica->txn, space->number, &origin);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_excluded_invalidate(replica->txn, space->number, 1, replica->lsn_last);
     }
     /* The copy's earlier states never existed, so they must not be readable. */
     return status == MESHSYNC_OK ? msy_watermarks_raise(replica->txn, space->number,

@@ -18,8 +18,15 @@ meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *
         return MESHSYNC_E_INTERNAL; /* This cannot happen, because the library built the request. */
     }
     meshsync_status status = msy_watermark_read(at->replica->txn, at->space->number, &watermark);
+    struct msy_space_origin origin = {.swap_lsn = 0};
+    if (status == MESHSYNC_OK) {
+        status = msy_space_origin(at->replica->txn, at->space->number, &origin);
+    }
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (exact.read_lsn < origin.swap_lsn) {
+        return msy_fail(error, MESHSYNC_E_CONFLICT, "a snapshot was installed concurrently");
     }
     for (size_t len = 0; len < path.len;) {
         struct msy_ws_leaf *leaf = NULL;

@@ -57,6 +57,9 @@ static meshsync_status feed_fresh(struct msy_feed_reader *feed, struct msy_store
     meshsync_status status = feed_check_marks(feed, txn);
     feed->outdated = false;
     if (status == MESHSYNC_OK) {
+        struct msy_schema schema;
+        feed->was_empty =
+            msy_schema_next(txn, feed->space, msy_bytes(NULL, 0), &schema) == MESHSYNC_E_END;
         status = msy_watermarks_read(txn, feed->space, MSY_WATERMARKS_LOWEST, &watermark);
         feed->watermark = watermark.lsn;
     }
@@ -85,7 +88,7 @@ static meshsync_status feed_from(struct msy_feed_reader *feed, struct msy_store_
     if (memcmp(from->bytes, feed->store_id, CURSOR_STORE_BYTES) != 0) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the cursor is for another store");
     }
-    if (msy_get_be32(from->bytes + 8) != feed->space) {
+    if (msy_get_be32(from->bytes + 8) != feed->first) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the cursor is for another space");
     }
     feed->next_lsn = msy_get_be64(from->bytes + 12);
@@ -98,6 +101,7 @@ static meshsync_status feed_from(struct msy_feed_reader *feed, struct msy_store_
     if (feed->next_lsn > last + 1) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the cursor is ahead of this store");
     }
+    feed->space = 0; /* The cursor may be from before a swap. */
     return MESHSYNC_OK;
 }
 
@@ -113,9 +117,11 @@ meshsync_status msy_feed_after(struct msy_store_txn *txn, uint32_t space, uint64
                                meshsync_cursor *cursor)
 {
     meshsync_bytes id;
-    meshsync_status status = feed_store_id(txn, &id);
+    uint32_t first = 0;
+    meshsync_status status = msy_space_first(txn, space, &first);
+    status = status == MESHSYNC_OK ? feed_store_id(txn, &id) : status;
     if (status == MESHSYNC_OK) {
-        feed_cursor(id.data, space, lsn + 1, 0, cursor);
+        feed_cursor(id.data, first, lsn + 1, 0, cursor);
     }
     return status;
 }
@@ -170,7 +176,8 @@ meshsync_status msy_feed_init(struct msy_feed_reader *feed, struct msy_alloc *al
                                 options->prefix)) {
         return msy_fail(error, MESHSYNC_E_LIMIT, "the prefix is longer than any key");
     }
-    meshsync_status status = feed_store_id(txn, &id);
+    meshsync_status status = msy_space_first(txn, space, &feed->first);
+    status = status == MESHSYNC_OK ? feed_store_id(txn, &id) : status;
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the store's id cannot be read");
     }
@@ -354,11 +361,53 @@ static meshsync_status feed_fill(struct msy_feed_reader *feed, uint32_t index,
     memcpy(event->device, feed->device, sizeof event->device);
     bool last = index + 1 == change->ops_count;
     const uint64_t next_lsn = last ? feed->parsed_lsn + 1 : feed->parsed_lsn;
-    feed_cursor(feed->store_id, feed->space, next_lsn, last ? 0 : index + 1, &event->cursor);
+    feed->was_empty = false;
+    feed_cursor(feed->store_id, feed->first, next_lsn, last ? 0 : index + 1, &event->cursor);
     if (feed->outdated || feed->marked_at >= next_lsn) {
         feed_cursor_marked(&event->cursor, feed->outdated ? 0 : feed->marked_at);
     }
     return msy_token_make(&tip, 1, &event->version);
+}
+
+static void feed_overflow(struct msy_feed_reader *feed, meshsync_event *event)
+{
+    memset(event, 0, sizeof *event);
+    memset(feed->name, 0, sizeof feed->name);
+    event->size = sizeof *event;
+    event->type = MESHSYNC_EVENT_OVERFLOW;
+    event->collection = feed->name;
+}
+
+/*
+ * Moves the feed to the space's current copy. If a snapshot was installed after the feed's
+ * position, the feed continues after the swap, and *swapped asks for an OVERFLOW event. A feed that
+ * has seen only an empty space first delivers all that was installed.
+ */
+static meshsync_status feed_follow(struct msy_feed_reader *feed, struct msy_store_txn *txn,
+                                   bool *swapped)
+{
+    struct msy_space_origin origin;
+    uint32_t copy = 0;
+    *swapped = false;
+    meshsync_status status = msy_space_copy(txn, feed->first, &copy);
+    if (status != MESHSYNC_OK || copy == feed->space) {
+        return status;
+    }
+    status = msy_space_origin(txn, copy, &origin);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const bool behind = feed->space != 0 || feed->marked_at < origin.swap_lsn;
+    feed->space = copy;
+    if (behind && (feed->next_lsn <= origin.swap_lsn || feed->was_empty)) {
+        *swapped = !feed->was_empty;
+        feed->next_lsn = feed->was_empty ? 1 : origin.swap_lsn + 1;
+        feed->next_op = 0;
+        feed->parsed_lsn = 0;
+        feed->marked_at = origin.swap_lsn;
+        feed->outdated = feed->was_empty;
+    }
+    return MESHSYNC_OK;
 }
 
 /* Handles the end of the log. If feed->outdated is set, delivers an OVERFLOW event, which tells the
@@ -369,11 +418,7 @@ static meshsync_status feed_end(struct msy_feed_reader *feed, struct msy_store_t
     if (!feed->outdated) {
         return MESHSYNC_E_END;
     }
-    memset(event, 0, sizeof *event);
-    memset(feed->name, 0, sizeof feed->name);
-    event->size = sizeof *event;
-    event->type = MESHSYNC_EVENT_OVERFLOW;
-    event->collection = feed->name;
+    feed_overflow(feed, event);
     meshsync_status status = msy_feed_end(txn, feed->space, &event->cursor);
     feed->outdated = status != MESHSYNC_OK;
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
@@ -382,7 +427,14 @@ static meshsync_status feed_end(struct msy_feed_reader *feed, struct msy_store_t
 meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                               meshsync_event *event, meshsync_error *error)
 {
-    meshsync_status looked = feed_check_marks(feed, txn);
+    bool swapped = false;
+    meshsync_status looked = feed_follow(feed, txn, &swapped);
+    if (swapped) {
+        feed_overflow(feed, event);
+        feed_cursor(feed->store_id, feed->first, feed->next_lsn, 0, &event->cursor);
+        return MESHSYNC_OK;
+    }
+    looked = looked == MESHSYNC_OK ? feed_check_marks(feed, txn) : looked;
     if (looked != MESHSYNC_OK) {
         return msy_fail(error, looked, "the log cannot be read");
     }

@@ -179,8 +179,10 @@ enum { MSY_CURSOR_BYTES = 8 + 4 + 8 + 4, MSY_CURSOR_MARKED_BYTES = MSY_CURSOR_BY
 struct msy_feed_reader {
     uint64_t next_lsn; /* LSN of the next record to read. */
     uint32_t next_op;  /* Next op in this record. */
-    uint32_t space;
-    bool control;                                 /* Also deliver control records. */
+    uint32_t first;    /* First number of the space, which cursors carry (log/space_copy.h). */
+    uint32_t space;    /* Number of the copy that the position refers to, or 0 if unknown. */
+    bool was_empty;    /* True if the feed began in an empty space and has delivered nothing. */
+    bool control;      /* Also deliver control records. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1]; /* Filter; "" for all collections. */
     uint8_t prefix[MESHSYNC_PATH_BYTES_MAX];      /* Filter on encoded paths. */
     size_t prefix_len;
