@@ -290,7 +290,8 @@ def compat(script, *arguments):
 def undo_with_releases(context):
     """Uses the binaries that compatibility() has built, so it belongs in a later stage."""
     del context
-    return [compat("undo_with_release", release) for release in RELEASES]
+    return [compat(script, release)
+            for script in ("undo_with_release", "snapshots_with_release") for release in RELEASES]
 
 
 def tables_with_releases(context):

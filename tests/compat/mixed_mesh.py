@@ -66,7 +66,10 @@ def forget(checks, old, new, late):
         writes(checks, new, word, first)
     new.run("wait", "home", "--peers", "1")
     told = new.json("space", "compact", "home").one()
-    checks.that(told.get("changes") and told.get("trimmed"), "the newer forgets and trims", told)
+    if sys.argv[1] == "0.1":
+        checks.that(told.get("changes") and told.get("trimmed"), "the newer compacts", told)
+    else:  # The only administrator of this version 2 space cannot sign a snapshot.
+        checks.equal(told.get("held_by"), "old_release", "the newer waits for an update")
     checks.that(new.json("erase", "home", "notes", "k0").one().get("values"), "and erases")
     together(checks, (old, new), "the older stays equal")
     checks.that("k0" not in content(old), "and deletes what was erased")
