@@ -3,11 +3,10 @@
 """Tests that compacting nodes stay converged and that a new node receives exactly the live values.
 Three nodes overwrite, delete and compact; then a fourth joins, an offline node returns, and writing
 continues. The scenario is repeated in a space with administrators, where a device is then revoked.
-Finally, a node is left unreconciled because a compacted peer was lost; it must report that and join
-again."""
+Finally, a newcomer loses the only peer that holds the snapshot it is downloading, and must converge
+with another member by itself."""
 
 import json
-import time
 
 from support import Place, converged, digests, main, until
 
@@ -56,8 +55,8 @@ def states(node):
     return {peer["state"] for peer in peers if peer["state"] != "idle"}
 
 
-def doubt(checks):
-    with Place("doubt") as place:
+def lost_server(checks):
+    with Place("lost-server") as place:
         lost, whole, node = (place.node(name) for name in ("lost", "whole", "node"))
         lost.run("space", "create", "home")
         lost.run("collection", "home", "notes", "--type", "register")
@@ -85,21 +84,13 @@ def doubt(checks):
         checks.equal(lost.kill(), -9, "who forgot is lost")
         checks.equal(node.stop(), 0, "the newcomer ends in order")
         checks.that(whole.start() and node.start(peers=[whole.address()]), "the others run")
-        node.run("put", "home", "notes", "own", "words")
-        checks.equal(node.run("wait", "home", "--peers", "1").code, 0, "its own words are safe")
-        time.sleep(3)
-        checks.equal(states(node), {"syncing"}, "it does not say that it is in sync")
-        checks.equal(states(whole), {"live"}, "who has all does")
-
-        checks.equal(node.run("space", "leave", "home", "--erase").code, 0, "it erases the space")
-        ticket = whole.json("space", "invite", "home").one().get("ticket", "")
-        answer = node.run("space", "join", "-", "--as", "home", data=ticket + "\n")
-        checks.equal(answer.code, 0, f"it joins again: {answer}")
+        together(checks, [whole, node], "the newcomer gets the whole changes instead")
+        checks.equal(node.run("put", "home", "notes", "own", "words").code, 0, "it writes")
         checks.that(until(lambda: states(node) == {"live"}, 30), "it is in sync",
                     node.json("status"))
         together(checks, [whole, node], "both are equal")
         checks.equal(content(node), content(whole), "and show the same")
-        checks.equal(content(node).get("own"), "words", "with its own words")
+        checks.equal(content(whole).get("own"), "words", "with its own words")
         checks.equal(node.run("verify", "home").code, 0, "and its log says so")
 
 
@@ -204,7 +195,7 @@ def test(checks):
     by_policy(checks)
     mesh(checks, "--version", "1")
     mesh(checks, "--version", "2", "--compactable")
-    doubt(checks)
+    lost_server(checks)
 
 
 if __name__ == "__main__":
