@@ -406,12 +406,13 @@ static meshsync_status replica_batch(struct msy_replica *replica,
     return status;
 }
 
-/* Emits SPACES for each space of the given version whose membership has changed. */
-static meshsync_status replica_emit_members(struct msy_replica *replica, uint32_t version)
+/* Emits SPACES for each space whose membership has changed, among those with or without
+ * administrators. */
+static meshsync_status replica_emit_members(struct msy_replica *replica, bool administered)
 {
     for (uint32_t i = 0; i < replica->spaces_count; i++) {
         struct msy_space_state *space = &replica->spaces[i];
-        if (!space->members_changed || space->row.version != version) {
+        if (!space->members_changed || (space->row.version >= 2) != administered) {
             continue;
         }
         struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_SPACES);
@@ -460,7 +461,7 @@ static meshsync_status replica_emit_committed(struct msy_replica *replica, uint6
      * refused before the upgrade is sent to them. */
     meshsync_status status = replica->upgraded ? replica_emit_spaces(replica) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && replica->upgraded) {
-        status = replica_emit_members(replica, 2);
+        status = replica_emit_members(replica, true);
     }
     /* Report the new changes in two parts, because any control record may revoke a device. The
      * first part ends with the batch's first control record, so a revoked device can still receive
@@ -469,7 +470,7 @@ static meshsync_status replica_emit_committed(struct msy_replica *replica, uint6
         status = replica_emit_new(replica, lsn_before, decided);
     }
     if (status == MESHSYNC_OK) {
-        status = replica_emit_members(replica, 2);
+        status = replica_emit_members(replica, true);
     }
     if (status == MESHSYNC_OK) {
         status = replica_emit_new(replica, decided, replica->lsn_last);
@@ -477,7 +478,7 @@ static meshsync_status replica_emit_committed(struct msy_replica *replica, uint6
     if (status == MESHSYNC_OK && !replica->upgraded) {
         status = replica_emit_spaces(replica);
     }
-    return status == MESHSYNC_OK ? replica_emit_members(replica, 1) : status;
+    return status == MESHSYNC_OK ? replica_emit_members(replica, false) : status;
 }
 
 /* Runs the batch in its transaction and prepares the effects to return after the commit. Sets
