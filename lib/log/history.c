@@ -475,7 +475,7 @@ static meshsync_status history_leads(struct msy_store_txn *txn, uint32_t space, 
         }
     }
     *covers = status == MESHSYNC_OK && tip.seq >= at->seq;
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
 }
 
 meshsync_status msy_history_covers(struct msy_store_txn *txn, uint32_t space,
