@@ -360,7 +360,7 @@ static meshsync_status build_advance(struct msy_image_job *job)
     now->position.len = 0;
     if (now->phase == sizeof build_phases / sizeof *build_phases) {
         now->result.outcome = MSY_IMAGE_DONE;
-        now->result.exact = !now->guessed;
+        now->result.exact = !now->forks && now->marks_end == 0;
     }
     return MESHSYNC_OK;
 }

@@ -30,8 +30,8 @@ struct msy_image_result {
     uint8_t digest[MSY_IMAGE_DIGEST_BYTES];
     uint64_t image_bytes; /* The size of a download from this node, without EXTRA rows. */
     uint64_t hlc;
-    /* False if the job relied on stubs, or on the ancestry of a fork among discarded changes. A
-     * different digest then does not prove that the other node is wrong. */
+    /* False if the job relied on dead marks, or the cut has a fork. A different digest then does
+     * not prove that the other node is wrong. */
     bool exact;
 };
 

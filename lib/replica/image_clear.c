@@ -86,17 +86,12 @@ meshsync_status msy_image_add_clear(struct msy_image_job *job, const struct msy_
 static meshsync_status clear_saw_branch(struct msy_image_job *job, uint64_t lsn, bool *saw)
 {
     struct msy_record record;
-    struct msy_watermark watermark;
     struct msy_clear clear = {.txn = job->pins.txn,
                               .space = job->pins.space,
                               .header = &job->header,
                               .lsn = lsn,
                               .scratch = &job->other_header};
-    meshsync_status status = msy_watermark_read(clear.txn, clear.space, &watermark);
-    job->now.guessed = job->now.guessed || watermark.past > job->now.visit.lsn;
-    if (status == MESHSYNC_OK) {
-        status = msy_history_follow(clear.txn, clear.space, lsn, &record);
-    }
+    meshsync_status status = msy_history_follow(clear.txn, clear.space, lsn, &record);
     status = status == MESHSYNC_OK ? msy_control_header(&record, &job->header) : status;
     *saw = false;
     msy_clear_init(&clear, job->alloc);

@@ -393,6 +393,5 @@ meshsync_status msy_image_use_marks(struct msy_image_job *job)
             watermark.past == 0 ? MESHSYNC_E_FORGOTTEN : cut_explains_marks(job, watermark.past);
     }
     job->now.marks_end = status == MESHSYNC_OK ? watermark.past : 0;
-    job->now.guessed = true;
     return status;
 }

@@ -125,7 +125,6 @@ struct msy_image_job {
         bool folds_base;      /* It had an earlier version at the cut of a base. */
         bool other_sums;      /* A held snapshot that is not a base has SUM rows. */
         uint32_t undone_count;
-        bool guessed;
         uint64_t marks_end;   /* If dead marks are used, the end of their causes in the log. */
         bool erasure_outside; /* An erasure outside the cut may have left dead marks. */
         struct msy_image_visit visit;

@@ -19,7 +19,7 @@ static struct lab *const lab = &image_lab;
 static struct model *const model = &image_lab.model;
 static struct naive_cut all;
 static struct {
-    uint64_t discarded, trimmed, redacted, reinstated, contained, apart, flags[16];
+    uint64_t discarded, trimmed, redacted, reinstated, contained, apart, forked, flags[32];
 } reached;
 
 /* Runs a check on random histories. Every third has forks. */
@@ -275,6 +275,33 @@ static void drop(const struct msy_pins *pins)
     assert_int_equal(msy_pins_get_slot(pins, &slot), MESHSYNC_E_NOT_FOUND);
 }
 
+/* True if a change that may be discarded decides about an op on a branch: a CLEAR op's ancestry
+ * leads through it, or it refers to the op without having seen it. */
+static bool depends_on_discarded(const struct naive_cut *cut)
+{
+    for (uint32_t i = lab->base_count; i < model->count; i++) {
+        const struct msy_change *target = &model->changes[i].parsed;
+        const bool on_branch = model_set_has(&cut->changes, i) && naive_on_branch(cut, i);
+        for (uint32_t by = lab->base_count; by < model->count && on_branch; by++) {
+            const struct msy_change *change = &model->changes[by].parsed;
+            for (uint32_t k = 0; k < target->ops_count && model_set_has(&cut->changes, by); k++) {
+                bool depends = by != i && naive_kills(cut, by, i, k) && !model_sees(model, by, i);
+                for (uint32_t n = 0; n < change->ops_count; n++) {
+                    const meshsync_bytes path = change->ops[n].path;
+                    depends =
+                        depends || (change->ops[n].kind == MSY_OP_CLEAR &&
+                                    path.len <= target->ops[k].path.len &&
+                                    memcmp(path.data, target->ops[k].path.data, path.len) == 0);
+                }
+                if (depends) {
+                    return true;
+                }
+            }
+        }
+    }
+    return false;
+}
+
 static void check_chain(void)
 {
     struct image_store store = image_open(0);
@@ -293,10 +320,12 @@ static void check_chain(void)
         cuts[2] = cut_above(&cuts[0], &cuts[1]);
         slots[2] = image_slot(&store, &cuts[2], 0);
         const struct msy_image_result result = image_build(&slots[2]);
-        if (result.outcome == MSY_IMAGE_DONE && !result.exact) {
-            assert_true(msy_store_forked(store.txn));
-            break; /* The ancestry of a CLEAR op leads through discarded changes. */
+        if (depends_on_discarded(&cuts[2])) {
+            assert_true(result.outcome == MSY_IMAGE_DONE && !result.exact);
+            break;
         }
+        assert_true(result.exact || msy_store_forked(store.txn));
+        reached.forked += result.exact ? 0 : 1;
         image_expect(&slots[2], &result, &cuts[2]);
         image_hold(&slots[2], &result);
         expect_relations(&slots[2], &cuts[2], &slots[0], &cuts[0]);
@@ -314,7 +343,7 @@ static void test_earlier_snapshots_do_not_matter(void **state)
     (void)state;
     for_histories(check_chain, 1);
     assert_true(reached.discarded > 0 && reached.trimmed > 0 && reached.reinstated > 0 &&
-                reached.contained > 0 && reached.apart > 0);
+                reached.forked > 0 && reached.contained > 0 && reached.apart > 0);
 }
 
 /* ---- Dead marks ---- */
@@ -397,7 +426,7 @@ static void check_marks(void)
     const struct msy_pins pins = image_slot(&store, &cut, 0);
     const struct msy_image_result result = image_build(&pins);
     if (complete || result.outcome == MSY_IMAGE_DONE) { /* Else an erasure may be outside. */
-        if (result.exact || !msy_store_forked(store.txn)) {
+        if (!depends_on_discarded(&cut)) {
             image_expect(&pins, &result, &cut);
         }
         assert_true(altered == 0 || !result.exact);
