@@ -293,6 +293,7 @@ bool msy_compact_wait(meshsync_node *node, uint32_t *waited_ms)
 static bool compact_awaits_signer(const struct compact_plan *plan)
 {
     return plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR ||
+           plan->keep.held_by == MESHSYNC_HELD_BY_OLD_RELEASE || /* It may have been updated. */
            plan->keep.held_by == MESHSYNC_HELD_BY_SIGNER;
 }
 
@@ -345,7 +346,7 @@ struct compact_job {
 };
 
 /* Compacts in up to two rounds. The snapshot that the first round signs or requests may let the
- * second go further: it seals more, and may be a smaller download than what an absent peer lacks. */
+ * second go further: it seals more, and may be smaller than what an absent peer lacks. */
 static meshsync_status compact_rounds(struct compact_job *job, struct compact_plan *plan,
                                       meshsync_error *error)
 {
@@ -516,7 +517,8 @@ static meshsync_status compact_inspect(const struct compact_job *job, meshsync_e
     const uint32_t number = msy_space_in(txn, job->space->number);
     status = blocker ? msy_compact_allowed(job->space, txn, &perms, error) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
-        const struct msy_limit_params spec = {.lag = compact_lag, .user = node, .perms = perms};
+        const struct msy_limit_params spec = {
+            .now_ms = msy_node_unix_ms(node), .lag = compact_lag, .user = node, .perms = perms};
         struct msy_blocker_query query = {
             .in = {txn, &node->alloc, number}, .params = &spec, .self = node->id};
         msy_store_allow_interrupt(txn);

@@ -138,8 +138,9 @@ meshsync_status msy_replica_put_row(struct msy_replica *replica,
     uint8_t key[5];
     struct msy_buf row;
     msy_buf_init(&row, replica->alloc, 512);
+    const enum msy_need need = space->row.version > 2 ? MSY_NEED_SNAPSHOTS : MSY_NEED_SPACE;
     meshsync_status status =
-        space->row.version > 1 ? msy_log_need(replica->txn, MSY_NEED_SPACE) : MESHSYNC_OK;
+        space->row.version > 1 ? msy_log_need(replica->txn, need) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
         status = msy_buf_reserve(&row, 256);
     }

@@ -337,8 +337,8 @@ static uint64_t sign_wanted(const struct msy_replica_event *event)
     return event->seal_lsn > event->lsn ? event->seal_lsn : event->lsn;
 }
 
-/* Sets *due if the unsealed changes that the event wants are worth a snapshot. `alone` is true if this
- * node can sign them without asking anybody. */
+/* Sets *due if the unsealed changes that the event wants are worth a snapshot. `alone` is true if
+ * this node can sign them without asking anybody. */
 static meshsync_status sign_is_worthwhile(struct msy_replica *replica,
                                           struct msy_space_state *space,
                                           const struct msy_replica_event *event, bool alone,

@@ -8,6 +8,10 @@
 #include "state/snapshot_limit.h"
 #include "state/snapshot_signer.h"
 
+/* A signer that is at work is not reported as blocking until the changes are this old. Otherwise a
+ * node under constant writes would always seem blocked. */
+enum { BLOCKER_PATIENCE_MS = 30000 };
+
 /* What the other devices that may sign are able to do. Each pointer is a device, or NULL. */
 struct blocker_signers {
     const uint8_t *named;                        /* A connected one, if there is any. */
@@ -203,6 +207,12 @@ meshsync_status msy_blocker_current(struct msy_blocker_query *query, struct msy_
     if (status == MESHSYNC_OK) {
         status = msy_checkpoint_last(&query->in, &checkpoint, NULL);
     }
-    return status == MESHSYNC_OK ? blocker_limit(&at, checkpoint > at.stubs ? checkpoint : at.stubs)
-                                 : status;
+    if (status == MESHSYNC_OK) {
+        status = blocker_limit(&at, checkpoint > at.stubs ? checkpoint : at.stubs);
+    }
+    if (status == MESHSYNC_OK && query->expected &&
+        keep->held_ms + BLOCKER_PATIENCE_MS > query->params->now_ms) {
+        *keep = (struct msy_limit){.lsn = UINT64_MAX};
+    }
+    return status;
 }

@@ -8,7 +8,7 @@
 
 struct msy_blocker_query {
     struct msy_checkpoints in;
-    const struct msy_limit_params *params; /* Only `perms`, `lag` and `user` are read. */
+    const struct msy_limit_params *params; /* `keep_ms`, `collection` and `before` are unused. */
     const uint8_t *self;                   /* This device. */
     bool force;                            /* True if this node signs even if it is unreconciled. */
     /* Set to true if a signer that can be reached is probably computing the snapshot. */

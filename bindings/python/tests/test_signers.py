@@ -2,6 +2,8 @@
 """Tests space version 3, named signers and the report of Space.compact()."""
 
 import pickle
+import time
+from datetime import timedelta
 
 import meshsync as ms
 import pytest
@@ -44,3 +46,19 @@ def test_the_report_names_the_remedy_and_unpacks_as_before(tmp_path):
         report = space.compact()
         assert (report.held_by, report.device) == ("administrator", deputy.id)
         assert '"signer"' in report.remedy
+
+
+def test_a_new_policy_starts_automatic_compaction_on_a_member(tmp_path):
+    with ms.open(tmp_path / "a", listen="127.0.0.1:0") as founder, ms.open(tmp_path / "b") as other:
+        space = founder.space("home")
+        space.table("notes")
+        space.set_policy("notes", history=timedelta(seconds=1))
+        joined = other.join(space.invite())
+        joined.wait(space.version, timeout=60)
+        table = joined.table("notes")
+        for number in range(4):
+            table["key"] = bytes([number]) * 40_000  # Enough to request a checkpoint.
+        deadline = time.monotonic() + 60
+        while len(list(table.history("key"))) > 2:
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
