@@ -105,7 +105,7 @@ int main(int argc, char **argv)
         return 0;
     }
     own_open(&store);
-    kit_ok(meshsync_node_share(store.node, &error), &error, "share");
+    kit_ok(meshsync_node_share(store.node, 0, &error), &error, "share");
     client_transfer(fds[0], true, store.folder, sizeof store.folder);
     for (int kind = 0; kind < CLIENT_KINDS; kind++) {
         client_compare(&store, fds[0], (enum client_kind)kind, &options);

@@ -76,8 +76,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_start(meshsync_nod
  * MESHSYNC_MODE_CLIENT, and must run as the same user or as root. Calling this again does nothing.
  *
  * The node serves a socket, which the file commit.address in its folder names. Clients need write
- * access to that file, and the owner's network namespace. If the disk is too full for the file, the
- * call succeeds and creates it later. Sharing costs nothing while no client is attached.
+ * access to that file. If the disk is too full for the file, the call succeeds and creates it
+ * later. Sharing costs nothing while no client is attached.
  *
  * A client has the owner's identity and reads its own writes. These calls need the owner, and
  * return MESHSYNC_E_READ_ONLY in a client: listening, LAN discovery, port mapping, compaction, and
@@ -85,7 +85,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_start(meshsync_nod
  * MESHSYNC_E_IO, and may or may not have been made. Later calls use the next owner, or return
  * MESHSYNC_E_UNREACHABLE. Reads continue. See docs/guides/processes.md.
  *
+ * @param containers  0 to serve this network namespace only. 1 to serve any container that mounts
+ *     the folder. The folder then holds the socket commit.sock, which some copy tools refuse.
+ *
  * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_STATE      `containers` is 1, but the node already shares without it.
  * @retval MESHSYNC_E_READ_ONLY  The node is read-only or a client.
  * @retval MESHSYNC_E_IO         The socket cannot be created. The node keeps working.
  * @retval MESHSYNC_E_RESOURCE   The system is out of threads or file descriptors.
@@ -94,6 +98,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_start(meshsync_nod
  * @since 0.3
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_share(meshsync_node *node,
+                                                                    int32_t containers,
                                                                     meshsync_error *error);
 
 /** The size of a program's name, including the terminating zero. */

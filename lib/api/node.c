@@ -159,7 +159,7 @@ meshsync_status meshsync_node_id(const meshsync_node *node, uint8_t id[MESHSYNC_
     return status;
 }
 
-meshsync_status meshsync_node_share(meshsync_node *node, meshsync_error *error)
+meshsync_status meshsync_node_share(meshsync_node *node, int32_t containers, meshsync_error *error)
 {
     meshsync_status status = msy_check_node(node, &node, error);
     if (status == MESHSYNC_OK) {
@@ -174,7 +174,7 @@ meshsync_status meshsync_node_share(meshsync_node *node, meshsync_error *error)
     if (status == MESHSYNC_OK && msy_progress_closing(&node->progress)) {
         status = msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
     }
-    return status == MESHSYNC_OK ? msy_share_start(node, error) : status;
+    return status == MESHSYNC_OK ? msy_share_start(node, containers != 0, error) : status;
 }
 
 meshsync_status meshsync_node_owner(meshsync_node *node, meshsync_owner_info *info,

@@ -59,7 +59,7 @@ struct meshsync_node {
     _Atomic bool polls;
     _Atomic(pthread_t) poller_self;    /* The same thread, as recorded by itself, or 0. */
     _Atomic(struct msy_share *) share; /* Owned. NULL unless the node serves clients. */
-    _Atomic bool shares;
+    _Atomic int32_t shares;            /* 1 if the folder is shared, 2 if with containers too. */
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     struct msy_entropy entropy;
     struct msy_identity *identity;

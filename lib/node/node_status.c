@@ -25,7 +25,7 @@ meshsync_status msy_node_owner(meshsync_node *node, meshsync_owner_info *info,
     if (!node->read_only) {
         info->pid = (int32_t)getpid();
         info->up_ms = msy_clock_mono_ms() - node->opened_ms;
-        info->shared = atomic_load(&node->shares) ? 1 : 0;
+        info->shared = atomic_load(&node->shares) != 0 ? 1 : 0;
         info->started = msy_network_started(node->network) ? 1 : 0;
     } else if (!msy_store_find_writer(node->folder_fd, &info->pid)) {
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "no process owns %.160s", node->options.path);

@@ -34,6 +34,7 @@ struct msy_share {
     int listen_fd; /* -1 while the disk is too full for the address file. */
     int wake_fd;   /* An eventfd that wakes the accepting thread. */
     int stop_fd;   /* An eventfd that stays readable once the threads must end. */
+    bool containers;
     atomic_bool stopping;
     uint8_t store[MSY_SHARE_STORE_BYTES];
     pthread_t thread;
@@ -186,12 +187,13 @@ static void *share_main(void *user)
         (void)eventfd_read(share->wake_fd, &count);
         share_reap(share, false);
         if (share->listen_fd < 0) {
-            share->listen_fd = msy_share_listen(share->folder_fd, &share->node->entropy);
+            share->listen_fd =
+                msy_share_listen(share->folder_fd, share->containers, &share->node->entropy);
         }
         accepting = share->listen_fd >= 0 && share_accept(share);
     }
     if (share->listen_fd >= 0) {
-        (void)unlinkat(share->folder_fd, MSY_SHARE_ADDRESS_FILE, 0); /* A stale one is harmless. */
+        (void)msy_share_unlink(share->folder_fd); /* Stale files are harmless. */
         (void)shutdown(share->listen_fd, SHUT_RDWR);
         msy_inherit_close(share->listen_fd);
         share->listen_fd = -1;
@@ -205,7 +207,7 @@ static void *share_main(void *user)
 static void share_free(struct msy_share *share)
 {
     if (share->listen_fd >= 0) {
-        (void)unlinkat(share->folder_fd, MSY_SHARE_ADDRESS_FILE, 0);
+        (void)msy_share_unlink(share->folder_fd);
     }
     msy_inherit_close(share->listen_fd);
     msy_inherit_close(share->stop_fd);
@@ -237,7 +239,7 @@ static meshsync_status share_open(struct msy_share *share, meshsync_error *error
     if (status != MESHSYNC_OK) {
         return status;
     }
-    share->listen_fd = msy_share_listen(share->folder_fd, &share->node->entropy);
+    share->listen_fd = msy_share_listen(share->folder_fd, share->containers, &share->node->entropy);
     if (share->listen_fd < 0 && errno != ENOSPC && errno != EDQUOT) {
         return msy_fail_errno(error, MESHSYNC_E_IO, errno, "cannot create %.160s/%s", folder,
                               MSY_SHARE_ADDRESS_FILE);
@@ -249,10 +251,15 @@ static meshsync_status share_open(struct msy_share *share, meshsync_error *error
     return msy_thread_start(&share->thread, "meshsync-share", false, share_main, share, error);
 }
 
-meshsync_status msy_share_start(meshsync_node *node, meshsync_error *error)
+meshsync_status msy_share_start(meshsync_node *node, bool containers, meshsync_error *error)
 {
-    if (atomic_exchange(&node->shares, true)) {
-        return MESHSYNC_OK;
+    int32_t shares = 0;
+    if (!atomic_compare_exchange_strong(&node->shares, &shares, containers ? 2 : 1)) {
+        return containers && shares == 1
+                   ? msy_fail(error, MESHSYNC_E_STATE,
+                              "the node already shares its folder, but not with containers: close "
+                              "it and open it again")
+                   : MESHSYNC_OK;
     }
     msy_reserve_std_fds();
     struct msy_share *share = (struct msy_share *)msy_new(&node->alloc, sizeof *share);
@@ -261,13 +268,16 @@ meshsync_status msy_share_start(meshsync_node *node, meshsync_error *error)
         (void)msy_fail(error, status, "out of memory");
     } else {
         share->node = node;
+        share->containers = containers;
         status = share_open(share, error);
     }
     if (status != MESHSYNC_OK && share != NULL) {
         share_free(share);
     }
     node->share = status == MESHSYNC_OK ? share : NULL;
-    atomic_store(&node->shares, status == MESHSYNC_OK);
+    if (status != MESHSYNC_OK) {
+        atomic_store(&node->shares, 0);
+    }
     return status;
 }
 

@@ -8,7 +8,7 @@
 #include "node/common.h"
 
 /* Starts serving clients. Does nothing if the node already shares its folder. */
-meshsync_status msy_share_start(meshsync_node *node, meshsync_error *error);
+meshsync_status msy_share_start(meshsync_node *node, bool containers, meshsync_error *error);
 /* Asks the threads to end after their current requests, without blocking. */
 void msy_share_stop(meshsync_node *node);
 /* Stops the threads, waits for them and removes the socket. Does nothing if there are none. */

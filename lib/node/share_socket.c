@@ -45,8 +45,9 @@ static bool socket_is_trusted(int fd, const struct stat *file)
     return peer.uid == file->st_uid || peer.uid == geteuid() || peer.uid == 0;
 }
 
-/* The address includes the file's inode, so that a copy of the folder does not lead here. */
-static int socket_open(int file_fd, bool listening)
+/* An abstract address includes the file's inode, so that a copy of the folder does not lead here.
+ * If `folder_fd` is not -1, the address is the socket file in that folder. */
+static int socket_open(int file_fd, int folder_fd, bool listening)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     char random[2 * SOCKET_RANDOM_BYTES + 1] = "";
@@ -54,9 +55,13 @@ static int socket_open(int file_fd, bool listening)
     if (fstat(file_fd, &file) != 0 || pread(file_fd, random, sizeof random - 1, 0) < 0) {
         return -1;
     }
+    /* The folder's path may exceed the 107 bytes of an address, but its descriptor's does not. */
     const int name_len =
-        snprintf(address.sun_path + 1, sizeof address.sun_path - 1, "meshsync/%llx/%llx/%s",
-                 (unsigned long long)file.st_dev, (unsigned long long)file.st_ino, random);
+        folder_fd >= 0
+            ? snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/%s", folder_fd,
+                       MSY_SHARE_SOCKET_FILE)
+            : snprintf(address.sun_path + 1, sizeof address.sun_path - 1, "meshsync/%llx/%llx/%s",
+                       (unsigned long long)file.st_dev, (unsigned long long)file.st_ino, random);
     const socklen_t len =
         (socklen_t)offsetof(struct sockaddr_un, sun_path) + 1 + (socklen_t)name_len;
     const struct sockaddr *plain = (const struct sockaddr *)&address;
@@ -68,12 +73,18 @@ static int socket_open(int file_fd, bool listening)
     return good ? fd : socket_discard(fd);
 }
 
-int msy_share_listen(int folder_fd, const struct msy_entropy *entropy)
+bool msy_share_unlink(int folder_fd)
+{
+    return (unlinkat(folder_fd, MSY_SHARE_SOCKET_FILE, 0) == 0 || errno == ENOENT) &&
+           (unlinkat(folder_fd, MSY_SHARE_ADDRESS_FILE, 0) == 0 || errno == ENOENT);
+}
+
+int msy_share_listen(int folder_fd, bool as_file, const struct msy_entropy *entropy)
 {
     uint8_t random[SOCKET_RANDOM_BYTES];
     char text[2 * SOCKET_RANDOM_BYTES + 1];
-    /* The caller holds the writer lock, so an existing file is stale. */
-    if (unlinkat(folder_fd, MSY_SHARE_ADDRESS_FILE, 0) != 0 && errno != ENOENT) {
+    /* The caller holds the writer lock, so existing files are stale. */
+    if (!msy_share_unlink(folder_fd)) {
         return -1;
     }
     const int file_fd = socket_registered(
@@ -87,7 +98,10 @@ int msy_share_listen(int folder_fd, const struct msy_entropy *entropy)
     msy_hex_encode(text, random, sizeof random);
     const bool named =
         pwrite(file_fd, text, sizeof text - 1, 0) >= 0 || errno == ENOSPC || errno == EDQUOT;
-    const int fd = named ? socket_open(file_fd, true) : -1;
+    const int fd = named ? socket_open(file_fd, as_file ? folder_fd : -1, true) : -1;
+    if (fd >= 0 && as_file) { /* The owner also checks each client's user and proof. */
+        (void)fchmodat(folder_fd, MSY_SHARE_SOCKET_FILE, 0600, 0);
+    }
     (void)socket_discard(file_fd);
     return fd;
 }
@@ -96,7 +110,10 @@ int msy_share_connect(int folder_fd, int *proof_fd)
 {
     *proof_fd = socket_registered(
         openat(folder_fd, MSY_SHARE_ADDRESS_FILE, O_RDWR | O_NOFOLLOW | O_CLOEXEC));
-    const int fd = *proof_fd >= 0 ? socket_open(*proof_fd, false) : -1;
+    int fd = *proof_fd >= 0 ? socket_open(*proof_fd, folder_fd, false) : -1;
+    if (*proof_fd >= 0 && fd < 0 && (errno == ENOENT || errno == ECONNREFUSED)) {
+        fd = socket_open(*proof_fd, -1, false);
+    }
     *proof_fd = fd >= 0 ? *proof_fd : socket_discard(*proof_fd);
     return fd;
 }

@@ -210,7 +210,7 @@ static meshsync_status case_share(struct api_world *world)
     meshsync_node *node = NULL;
     meshsync_status status = meshsync_node_open(&options, &node, &world->error);
     if (status == MESHSYNC_OK) {
-        status = meshsync_node_share(node, &world->error);
+        status = meshsync_node_share(node, 0, &world->error);
     }
     if (status == MESHSYNC_OK) {
         status = meshsync_node_owner(node, &info, &world->error);

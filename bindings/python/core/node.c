@@ -156,8 +156,9 @@ static PyObject *node_start(struct core_node *self, PyObject *args)
 static PyObject *node_share(struct core_node *self, PyObject *args)
 {
     meshsync_error error = {.status = 0};
-    (void)args;
-    return core_check(self) != 0 ? NULL : done(meshsync_node_share(self->handle, &error), &error);
+    return core_check(self) != 0
+               ? NULL
+               : done(meshsync_node_share(self->handle, args == Py_True, &error), &error);
 }
 
 static PyObject *node_owner(struct core_node *self, PyObject *args)
@@ -379,7 +380,7 @@ static PyObject *node_closed(PyObject *self, void *unused)
 static PyMethodDef node_methods[] = {
     {"start", (PyCFunction)node_start, METH_NOARGS, NULL},
     {"close", (PyCFunction)node_close, METH_NOARGS, NULL},
-    {"_share", (PyCFunction)node_share, METH_NOARGS, NULL},
+    {"_share", (PyCFunction)node_share, METH_O, NULL},
     {"_owner", (PyCFunction)node_owner, METH_NOARGS, NULL},
     {"_listen", (PyCFunction)node_listen, METH_VARARGS, NULL},
     {"_peer", (PyCFunction)node_peer, METH_VARARGS, NULL},

@@ -33,7 +33,7 @@ class _Settings(NamedTuple):
     peers: Sequence[str]
     lan: bool | None
     network: bool | None
-    share: bool | None
+    share: bool | Literal["containers"] | None
 
     @property
     def connects(self) -> bool:
@@ -68,7 +68,8 @@ def _mode(read_only: bool, client: object, texts: dict[str, str]) -> str:
 
 def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
          peers: str | Sequence[str] = (), lan: bool = DEFAULT, read_only: bool = False,
-         network: bool = DEFAULT, client: bool | Literal["auto"] = False, share: bool = DEFAULT,
+         network: bool = DEFAULT, client: bool | Literal["auto"] = False,
+         share: bool | Literal["containers"] = DEFAULT,
          **options: object) -> Node:
     """Open the node in a folder, creating it if necessary.
 
@@ -85,7 +86,8 @@ def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
         client: With True, write through the process that owns the folder. With "auto", own the
             folder if it is free; otherwise be a client, and take over if the owner goes away.
             `listen`, `lan` and the owner's options then apply while this process is the owner.
-        share: Pass False to accept no clients while this process owns the folder.
+        share: Pass False to accept no clients while this process owns the folder, or
+            "containers" to accept them from other network namespaces too.
         **options: Node options by name, such as store_bytes_max="10GiB", exchange="none" or
             history_ms=timedelta(days=30).
 
@@ -102,7 +104,8 @@ def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
                        _arguments.texts("peers", peers),
                        None if lan is DEFAULT else flag("lan", lan),
                        None if network is DEFAULT else flag("network", network),
-                       None if share is DEFAULT else flag("share", share))
+                       None if share is DEFAULT else
+                       share if share == "containers" else flag("share", share))
     mode = _mode(flag("read_only", read_only), client, wanted.options)
     if mode == "reader" or wanted.network is False:
         _options.check_offline(mode == "reader", wanted.listen, wanted.peers, wanted.lan,
@@ -132,7 +135,7 @@ def _reopen(node: Node, wanted: _Settings) -> Node:
     node._check_reopening(wanted.options, wanted.lan, wanted.network, wanted.connects)
     node._connect(wanted.listen, wanted.peers, wanted.lan)
     if wanted.share and not node.read_only and not node.client:
-        owner._share()
+        owner._share(wanted.share == "containers")
         owner._shared = True
     return node
 
@@ -156,7 +159,7 @@ def _open_directly(wanted: _Settings, read_only: bool) -> Node:
             node.start()
         node._connect(wanted.listen, wanted.peers, wanted.lan)
         if wanted.share is not False and not read_only:
-            _share(node, required=bool(wanted.share))
+            _share(node, wanted)
     except BaseException:
         unused = not node.spaces()  # Another process may have created the node meanwhile.
         node.close()
@@ -167,12 +170,12 @@ def _open_directly(wanted: _Settings, read_only: bool) -> Node:
     return node
 
 
-def _share(node: Node, required: bool) -> None:
+def _share(node: Node, wanted: _Settings) -> None:
     try:
-        node._share()
+        node._share(wanted.share == "containers")
         node._shared = True
     except Error as error:
-        if required:
+        if wanted.share:
             raise
         logging.getLogger("meshsync").warning("other processes cannot be clients: %s", error)
 

@@ -62,6 +62,21 @@ def test_a_read_only_mount_allows_no_client(space, tmp_path):
     assert dict(space.table("t")) == {"a": 1, "b": 2}
 
 
+@pytest.mark.parametrize("share, reached", [(True, False), ("containers", True)])
+def test_a_client_in_another_network_namespace(tmp_path, share, reached):
+    run_with_own_mounts(f"""
+        table = ms.open("node", share={share!r}, network=False).space("lab").table("t")
+        client = subprocess.run(
+            ["unshare", "--net", sys.executable, "-c", "import meshsync as ms; ms.open('node', "
+             "client=True, busy_wait_ms=0).space('lab').table('t')['a'] = 1"],
+            capture_output=True, text=True)
+        assert ("a" in table) is {reached}, client.stderr
+        assert ("network namespace" in client.stderr) is not {reached}
+        if not {reached}:
+            with pytest.raises(ms.WrongState, match="not with containers"):
+                ms.open("node", share="containers", network=False)""", tmp_path)
+
+
 def test_sharing_on_a_full_disk(tmp_path):
     run_with_own_mounts("""
         mount("-t", "tmpfs", "-o", "size=32m,nr_inodes=40", "none", "disk")

@@ -536,7 +536,7 @@ static int run_serve(struct cli_context *ctx, struct run_log *log, const sigset_
                                          strerror(errno));
     }
     meshsync_error error = {.status = MESHSYNC_OK};
-    if (meshsync_node_share(ctx->node, &error) != MESHSYNC_OK) {
+    if (meshsync_node_share(ctx->node, 1, &error) != MESHSYNC_OK) {
         cli_warn(ctx, "other programs cannot write to this node: %s", error.message);
     }
     if (ctx->created) {

@@ -34,7 +34,7 @@ static void pair_share(struct pair *pair)
 {
     meshsync_error error = {0};
     pair->owner = api_open(pair->folder);
-    API_OK(meshsync_node_share(pair->owner, &error));
+    API_OK(meshsync_node_share(pair->owner, 0, &error));
 }
 
 static int pair_open(void **state)
@@ -102,7 +102,7 @@ static void test_calls_that_need_the_owner_name_it(void **state)
     assert_int_equal(meshsync_node_listen(pair->client, "127.0.0.1:0", NULL, &error),
                      MESHSYNC_E_READ_ONLY);
     assert_non_null(strstr(error.message, process));
-    API_FAILS(MESHSYNC_E_READ_ONLY, meshsync_node_share(pair->client, &error));
+    API_FAILS(MESHSYNC_E_READ_ONLY, meshsync_node_share(pair->client, 0, &error));
     API_FAILS(MESHSYNC_E_READ_ONLY, meshsync_node_start_external(pair->client, &error));
     API_FAILS(MESHSYNC_E_READ_ONLY, meshsync_space_compact(pair->space, NULL, NULL, &error));
     API_OK(meshsync_node_owner(pair->client, &info, &error));
@@ -241,7 +241,7 @@ static void test_peers_acknowledge_the_commits_of_a_client(void **state)
     meshsync_space *spaces[2], *space = NULL;
     (void)state;
     api_pair(folders, nodes, spaces);
-    API_OK(meshsync_node_share(nodes[0], &error));
+    API_OK(meshsync_node_share(nodes[0], 0, &error));
     API_OK(open_client(folders[0], &client, &error));
     API_OK(meshsync_node_start(client, &error));
     API_OK(meshsync_space_find(client, "s", &space, &error));
@@ -291,8 +291,8 @@ static int folder_socket(const char *folder, bool listening)
     const int folder_fd = open(folder, O_PATH | O_CLOEXEC);
     const struct msy_entropy entropy = {.fill = fill_zeros};
     int proof_fd = -1;
-    const int fd =
-        listening ? msy_share_listen(folder_fd, &entropy) : msy_share_connect(folder_fd, &proof_fd);
+    const int fd = listening ? msy_share_listen(folder_fd, false, &entropy)
+                             : msy_share_connect(folder_fd, &proof_fd);
     msy_inherit_close(proof_fd);
     assert_int_equal(close(folder_fd), 0);
     return fd;
@@ -329,7 +329,7 @@ static void test_an_unanswered_commit_is_not_sent_again(void **state)
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_int_equal(poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 0), 0);
     msy_inherit_close(fd);
-    API_OK(meshsync_node_share(pair->owner, &error));
+    API_OK(meshsync_node_share(pair->owner, 0, &error));
     API_OK(put(pair->space, "b", &error));
     assert_value(pair->space, "a", "");
 }
