@@ -395,12 +395,82 @@ static bool scan_is_flat(const struct msy_scanner *walk)
            schema->type == MESHSYNC_COUNTER;
 }
 
+/* Returns true if the view has the schema of the scan's collection. */
+static bool scan_has_schema(const struct msy_scanner *walk)
+{
+    return walk->view->schema_known && walk->collection != 0 &&
+           walk->view->schema.collection == walk->collection;
+}
+
+bool msy_scanner_enter(struct msy_scanner *walk, meshsync_entry *entry)
+{
+    struct msy_store_row row = walk->unread;
+    walk->unread.key.data = NULL;
+    if (walk->done || walk->left == 0 || walk->deep || walk->descending || walk->conflicts ||
+        walk->over_iter != NULL || !scan_has_schema(walk) ||
+        walk->view->schema.type != MESHSYNC_MAP) {
+        return false;
+    }
+    if ((row.key.data == NULL || scan_less(row.key, msy_bytes(walk->low, walk->low_len))) &&
+        scan_candidate(walk, &row.key, &row.value) != MESHSYNC_OK) {
+        return false;
+    }
+    if (!scan_less(row.key, msy_bytes(walk->high, walk->high_len)) ||
+        row.key.len <= walk->base_len || row.key.len > MSY_KEY_BYTES_MAX) {
+        return false;
+    }
+    /* A path's own leaf sorts before its descendants, so it has none if one of them comes first. */
+    const meshsync_bytes rest = {row.key.data + walk->base_len, row.key.len - walk->base_len};
+    const size_t part = msy_path_first_bytes(rest);
+    if (part == 0 || part == rest.len || scan_load(walk, row.key, row.value, NULL) != MESHSYNC_OK ||
+        !scan_leaf_is_live(&walk->view->leaf)) {
+        return false;
+    }
+    walk->entered = msy_bytes(row.key.data, walk->base_len + part);
+    walk->unread = row;
+    walk->left -= 1;
+    walk->done = scan_skip(walk, walk->entered, false) == MESHSYNC_E_END;
+    *entry = (meshsync_entry){
+        .key = {row.key.data + MSY_STATE_PREFIX_BYTES, walk->entered.len - MSY_STATE_PREFIX_BYTES},
+        .kind = 3};
+    return true;
+}
+
+meshsync_status msy_scanner_next_below(struct msy_scanner *walk, meshsync_entry *entry,
+                                       meshsync_error *error)
+{
+    struct msy_store_row *row = &walk->unread;
+    meshsync_status status =
+        scan_has_schema(walk)
+            ? MESHSYNC_OK
+            : msy_view_schema(walk->view, msy_key_name(walk->collection_name), error);
+    while (status == MESHSYNC_OK) {
+        if (row->key.data == NULL &&
+            (status = msy_store_next(walk->iter, &row->key, &row->value)) != MESHSYNC_OK) {
+            row->key.data = NULL;
+            return status == MESHSYNC_E_END ? status
+                                            : msy_fail(error, status, "the scan cannot continue");
+        }
+        if (row->key.len < walk->entered.len ||
+            !msy_bytes_equal(msy_bytes(row->key.data, walk->entered.len), walk->entered)) {
+            return MESHSYNC_E_END;
+        }
+        status = scan_load(walk, row->key, row->value, error);
+        row->key.data = NULL;
+        status = status == MESHSYNC_OK ? msy_view_show(walk->view, entry, error) : status;
+        if (status != MESHSYNC_E_NOT_FOUND) {
+            break;
+        }
+        status = MESHSYNC_OK;
+    }
+    return status;
+}
+
 meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry,
                                  meshsync_error *error)
 {
-    bool known = walk->view->schema_known && walk->collection != 0 &&
-                 walk->view->schema.collection == walk->collection;
-    if (!walk->conflicts && !walk->done && !known) {
+    walk->unread.key.data = NULL;
+    if (!walk->conflicts && !walk->done && !scan_has_schema(walk)) {
         meshsync_status status =
             msy_view_schema(walk->view, msy_key_name(walk->collection_name), error);
         if (status != MESHSYNC_OK) {

@@ -121,6 +121,9 @@ struct msy_scanner {
     bool stepped; /* True if the iterator is positioned on the last entry returned, so that no seek
                      is needed. */
     struct msy_store_iter *iter, *over_iter;
+    /* For msy_scanner_enter(): the key of the entered map, and the unread row that `iter` is on. */
+    meshsync_bytes entered;
+    struct msy_store_row unread;
     char collection_name[MESHSYNC_NAME_BYTES_MAX + 1];
     struct msy_scanner_chunk *chunks; /* Owned. Copies made for the last batch. */
 };
@@ -132,6 +135,12 @@ meshsync_status msy_scanner_conflicts(struct msy_scanner *walk, struct msy_view 
 /* Gets the next entry. Returns E_END after the last. */
 meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry,
                                  meshsync_error *error);
+/* Like msy_scanner_next() if the next entry is a map whose fields the scan can read without a seek.
+ * Otherwise returns false, and the caller uses msy_scanner_next(). */
+bool msy_scanner_enter(struct msy_scanner *walk, meshsync_entry *entry);
+/* Gets the next entry at any depth below the entered map. Returns E_END after the last. */
+meshsync_status msy_scanner_next_below(struct msy_scanner *walk, meshsync_entry *entry,
+                                       meshsync_error *error);
 /* Gets up to count_max entries, with decoded keys and without causal contexts. The entries stay
  * valid until the next batch. *count must be 0 on entry, and is set even on failure. Returns E_END
  * after the last entry. */

@@ -172,7 +172,10 @@ meshsync_status msy_table_next(meshsync_table *table, meshsync_scan *scan, meshs
     meshsync_entry entry;
     *row = (meshsync_table_row){.size = sizeof *row};
     meshsync_status status = msy_catalog_refresh(&table->catalog, at, error);
-    status = status == MESHSYNC_OK ? msy_scanner_next(&scan->walk, &entry, error) : status;
+    const bool entered = status == MESHSYNC_OK && msy_scanner_enter(&scan->walk, &entry);
+    if (status == MESHSYNC_OK && !entered) {
+        status = msy_scanner_next(&scan->walk, &entry, error);
+    }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_END ? msy_fail(error, status, "there are no more rows")
                                         : status;
@@ -184,7 +187,10 @@ meshsync_status msy_table_next(meshsync_table *table, meshsync_scan *scan, meshs
         return msy_row_fail(&table->reader, NULL, MESHSYNC_E_TYPE,
                             "the key holds the data of another type of collection", error);
     }
-    return get_entry(table, at, &entry, row, error);
+    table->reader.entered = entered ? &scan->walk : NULL;
+    status = get_entry(table, at, &entry, row, error);
+    table->reader.entered = NULL;
+    return status;
 }
 
 /* Copies a row to the application's struct. Some members are set even after a failure. */

@@ -464,18 +464,24 @@ static meshsync_status read_fields(struct msy_row_reader *reader, struct msy_vie
 {
     const meshsync_scan_options options = {
         .size = sizeof options, .below = {&reader->key, 1}, .deep = 1};
+    struct msy_scanner *entered = reader->entered;
     struct msy_scanner walk;
     meshsync_entry entry;
     meshsync_status status =
-        msy_scanner_open(&walk, view, msy_key_name(reader->catalog->name), &options, error);
+        entered != NULL
+            ? MESHSYNC_OK
+            : msy_scanner_open(&walk, view, msy_key_name(reader->catalog->name), &options, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     while (status == MESHSYNC_OK) {
-        status = msy_scanner_next(&walk, &entry, error);
+        status = entered != NULL ? msy_scanner_next_below(entered, &entry, error)
+                                 : msy_scanner_next(&walk, &entry, error);
         status = status == MESHSYNC_OK ? read_field_entry(reader, view, &entry, error) : status;
     }
-    msy_scanner_close(&walk);
+    if (entered == NULL) {
+        msy_scanner_close(&walk);
+    }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 

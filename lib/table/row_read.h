@@ -25,6 +25,8 @@ struct msy_row_reader {
     bool expires; /* True if a field has an expiry time. */
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t path_len; /* The encoded key. */
+    struct msy_scanner
+        *entered; /* A scan that has entered the row and reads its fields, or NULL. */
 };
 
 void msy_row_reader_init(struct msy_row_reader *reader, struct msy_catalog *catalog);

@@ -41,3 +41,22 @@ def test_a_transaction_finds_its_earlier_rows_in_any_order(space):
         table.load({"id": list("abcdefg"), "b": [2] * 7}, key="id", mode="update")
     assert dict(table.items()) == {key: {"a": 1 if key in "bdf" else None, "b": 2}
                                    for key in "abcdefg"}
+
+
+def test_a_scan_by_column_equals_lookups(space):
+    chance = random.Random(2)
+    table = space.table("t", {"a": "i8", "b": "str"}, by_column=True)
+    space.table("later")["k"] = 1
+    keys = [f"k{n}" for n in range(400)]
+    model = {key: {"a": chance.choice([None, 1, 2]), "b": chance.choice([None, "x"])}
+             for key in keys}
+    table.load([{"id": key, **row} for key, row in model.items()], key="id")
+    before, past = space.snapshot(), dict(model)
+    with space.txn():
+        for key in chance.sample(keys, 60):
+            table[key] = model[key] = {"a": None, "b": chance.choice([None, "y"])}
+        for key in chance.sample(keys, 60):
+            del table[key], model[key]
+    assert list(table.items()) == sorted(model.items())
+    assert {key: table[key] for key in model} == model
+    assert dict(before["t"].items()) == past
