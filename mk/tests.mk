@@ -12,6 +12,7 @@ TESTS := \
     tests/conform/test_store_lmdb_readers.c \
     tests/conform/test_store_memory.c \
     tests/conform/test_store_random.c \
+    tests/conform/test_store_sorted_runs.c \
     tests/conform/test_store_threads.c \
     tests/conform/test_store_upgrade.c \
     tests/fault/test_alloc_api.c \
@@ -79,6 +80,7 @@ TESTS := \
     tests/sim/test_revocation.c \
     tests/sim/test_revocation_races.c \
     tests/sim/test_scenarios.c \
+    tests/sim/test_signers.c \
     tests/sim/test_sim.c \
     tests/sim/test_ttl.c \
     tests/sim/test_undo_erased.c \
@@ -107,6 +109,7 @@ TESTS := \
     tests/unit/api/test_folder_check.c \
     tests/unit/api/test_guard.c \
     tests/unit/api/test_history.c \
+    tests/unit/api/test_installed_space.c \
     tests/unit/api/test_interrupt.c \
     tests/unit/api/test_many_spaces.c \
     tests/unit/api/test_merge.c \
@@ -166,7 +169,11 @@ TESTS := \
     tests/unit/replica/test_compact_damage.c \
     tests/unit/replica/test_cost.c \
     tests/unit/replica/test_digest_totals.c \
+    tests/unit/replica/test_discarded_changes.c \
     tests/unit/replica/test_early_push.c \
+    tests/unit/replica/test_install.c \
+    tests/unit/replica/test_install_faults.c \
+    tests/unit/replica/test_install_schedules.c \
     tests/unit/replica/test_pending.c \
     tests/unit/replica/test_scan.c \
     tests/unit/replica/test_space_version_2.c \
