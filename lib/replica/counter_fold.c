@@ -48,7 +48,7 @@ meshsync_status msy_fold_reset(struct msy_commit *at, struct msy_leaf *leaf,
     }
     struct msy_folded *folded = leaf->folded;
     status = msy_ranges_begin(payload, folded->sums_count);
-    /* The op is not in the log yet, so the value that later writes of the change see is set here. */
+    /* The op is not in the log yet, but later writes of the change must see its effect. */
     leaf->resets_count = 0;
     leaf->plus = 0;
     leaf->minus = 0;

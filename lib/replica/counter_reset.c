@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements counter resets before space version 3. A reset lists the amount that each actor has added to the counter. The
- * amounts are read from the history of the counter's path in the log. */
+/* Implements counter resets before space version 3. A reset lists the amount that each actor has
+ * added to the counter. The amounts are read from the history of the counter's path in the log. */
 #include "replica/counter_reset.h"
 
 #include "base/dynamic_array.h"

@@ -88,8 +88,8 @@ static meshsync_status causes_missing_from(struct msy_replica *replica, uint32_t
     return status;
 }
 
-/* Finds a change whose op a RESET op undoes or supersedes, but that is not stored yet. Without this check, an
- * op that arrived later would still take effect. */
+/* Finds a change whose op a RESET op undoes or supersedes, but that is not stored yet. Without this
+ * check, an op that arrived later would still take effect. */
 static meshsync_status causes_missing_undone(struct msy_replica *replica, uint32_t space,
                                              const struct msy_op *op, struct msy_tip *missing)
 {

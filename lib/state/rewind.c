@@ -12,8 +12,8 @@
 #include "leaf/clear.h"
 #include "leaf/control.h"
 #include "log/log.h"
-#include "state/folded_counter.h"
 #include "state/rewind_counter.h"
+#include "wire/counter_ranges.h"
 #include "wire/msgpack_check.h"
 
 meshsync_status msy_rewind_init(struct msy_rewind *rewind, struct msy_alloc *alloc,
@@ -105,8 +105,8 @@ static int rewind_dot_order(const void *a, const void *b)
     return order != 0 ? order : (left->index > right->index) - (left->index < right->index);
 }
 
-static struct msy_rewind_dot *rewind_find(const struct msy_rewind *rewind,
-                                          const struct msy_ref *ref, uint32_t index)
+struct msy_rewind_dot *msy_rewind_find(const struct msy_rewind *rewind, const struct msy_ref *ref,
+                                       uint32_t index)
 {
     const struct msy_rewind_dot sought = {.ref = *ref, .index = index};
     if (rewind->early == MSY_REWIND_SOME) {
@@ -124,12 +124,10 @@ static struct msy_rewind_dot *rewind_find(const struct msy_rewind *rewind,
     return NULL;
 }
 
-/* Removes a dot from the list of superseded dots, and returns true if the dot was on the list.
- * Called on reaching the op that created the dot, because no older op can supersede the dot. */
-static bool rewind_take(struct msy_rewind *rewind, const struct msy_ref *ref, uint32_t index,
-                        bool *dead)
+bool msy_rewind_take(struct msy_rewind *rewind, const struct msy_ref *ref, uint32_t index,
+                     bool *dead)
 {
-    struct msy_rewind_dot *name = rewind_find(rewind, ref, index);
+    struct msy_rewind_dot *name = msy_rewind_find(rewind, ref, index);
     *dead = name != NULL && name->dead;
     if (name == NULL || rewind->early == MSY_REWIND_SOME) {
         return name != NULL;
@@ -156,7 +154,7 @@ static meshsync_status rewind_list(struct msy_rewind *rewind, const struct msy_r
 static meshsync_status rewind_kill(struct msy_rewind *rewind, const struct msy_ref *ref,
                                    uint32_t index, bool counts)
 {
-    struct msy_rewind_dot *name = rewind_find(rewind, ref, index);
+    struct msy_rewind_dot *name = msy_rewind_find(rewind, ref, index);
     if (name != NULL) {
         rewind->names_open -= counts && !name->dead ? 1 : 0;
         name->dead = name->dead || counts;
@@ -191,7 +189,7 @@ static meshsync_status rewind_kills(struct msy_rewind *rewind,
         uint32_t index = 0;
         msy_pathlog_next_kill(found, decoded, &ref, &index);
         index |= rewind_kill_flag(decoded);
-        if (!few || rewind_find(rewind, &ref, index) != NULL) {
+        if (!few || msy_rewind_find(rewind, &ref, index) != NULL) {
             status = rewind_kill(rewind, &ref, index, counts);
         }
     }
@@ -470,7 +468,7 @@ static meshsync_status rewind_dot(struct msy_rewind *rewind, struct msy_leaf *le
 {
     const struct msy_ref ref = msy_pathlog_ref(found);
     bool dead = false;
-    bool named = rewind_take(rewind, &ref, index, &dead);
+    bool named = msy_rewind_take(rewind, &ref, index, &dead);
     int64_t at = msy_leaf_find(leaf, found->lsn, index);
     if (dead || !msy_rewind_in_target(rewind, found)) {
         if (at >= 0) {
@@ -500,52 +498,12 @@ static meshsync_status rewind_kill_rest(struct msy_rewind *rewind, struct msy_le
         if (status == MESHSYNC_OK) {
             const struct msy_ref ref = msy_pathlog_ref(found);
             const struct msy_tip tip = msy_rewind_tip(found);
-            const struct msy_rewind_dot *name = rewind_find(rewind, &ref, entry.index);
+            const struct msy_rewind_dot *name = msy_rewind_find(rewind, &ref, entry.index);
             dead = name != NULL && name->dead;
             status = !dead && cleared ? rewind_removed(rewind, entry.lsn, &tip, &dead) : status;
         }
         if (status == MESHSYNC_OK && dead) {
             msy_leaf_remove(leaf, i - 1);
-        }
-    }
-    return status;
-}
-
-/* Like rewind_dot(), for a RESET op of a folded counter. No CLEAR op supersedes it. */
-static meshsync_status rewind_reset_op(struct msy_rewind *rewind, struct msy_leaf *leaf,
-                                       const struct msy_pathlog_change *found, uint32_t index)
-{
-    const struct msy_ref ref = msy_pathlog_ref(found);
-    bool dead = false;
-    const bool named = rewind_take(rewind, &ref, index | MSY_REWIND_RESET_OP, &dead);
-    meshsync_status status = MESHSYNC_OK;
-    dead = dead || !msy_rewind_in_target(rewind, found);
-    if (!dead && !named && !rewind->all && msy_rewind_in_source(rewind, found)) {
-        return MESHSYNC_OK;
-    }
-    if (!dead) {
-        status =
-            msy_history_dead(rewind->pathlog.txn, rewind->pathlog.space, found->lsn, index, &dead);
-    }
-    rewind->derives = true;
-    return status == MESHSYNC_OK ? msy_folded_set_reset(leaf, found->lsn, index, !dead) : status;
-}
-
-/* Like rewind_kill_rest(), for the RESET ops of a folded counter. */
-static meshsync_status rewind_kill_resets(struct msy_rewind *rewind, struct msy_leaf *leaf)
-{
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = rewind->killed && leaf->folded != NULL ? leaf->folded->resets_count : 0;
-         i > 0 && status == MESHSYNC_OK; i--) {
-        const struct msy_folded_reset reset = leaf->folded->resets[i - 1];
-        struct msy_pathlog_change *found = NULL;
-        status = msy_pathlog_live(&rewind->pathlog, reset.lsn, &found);
-        if (status == MESHSYNC_OK) {
-            const struct msy_ref ref = msy_pathlog_ref(found);
-            const struct msy_rewind_dot *name =
-                rewind_find(rewind, &ref, reset.index | MSY_REWIND_RESET_OP);
-            status =
-                msy_folded_set_reset(leaf, reset.lsn, reset.index, name == NULL || !name->dead);
         }
     }
     return status;
@@ -567,7 +525,7 @@ static meshsync_status rewind_op(struct msy_rewind *rewind, struct msy_leaf *lea
         /* If an undo referenced this counter op, remove the op from the list of superseded dots. */
         const struct msy_ref ref = msy_pathlog_ref(found);
         bool dead = false;
-        (void)rewind_take(rewind, &ref, op->index, &dead);
+        (void)msy_rewind_take(rewind, &ref, op->index, &dead);
     }
     switch (decoded.kind) {
     case MSY_OP_ERASE: return MESHSYNC_OK;
@@ -575,7 +533,7 @@ static meshsync_status rewind_op(struct msy_rewind *rewind, struct msy_leaf *lea
         return rewind->folded ? msy_rewind_folded_add(rewind, leaf, found, decoded.payload)
                               : msy_rewind_sum_op(rewind, found, op->index, &decoded);
     case MSY_OP_RESET:
-        return rewind->folded ? rewind_reset_op(rewind, leaf, found, op->index)
+        return rewind->folded ? msy_rewind_folded_reset(rewind, leaf, found, op->index)
                               : msy_rewind_sum_op(rewind, found, op->index, &decoded);
     case MSY_OP_CLEAR:
         status = rewind_add_clear(rewind, &rewind->own, found, decoded.payload);
@@ -720,7 +678,7 @@ meshsync_status msy_rewind_superseded(struct msy_rewind *rewind, meshsync_bytes 
     if (status == MESHSYNC_OK) {
         status = rewind_list_all(rewind, lsn);
     }
-    *killed = status == MESHSYNC_OK && rewind_find(rewind, ref, index) != NULL;
+    *killed = status == MESHSYNC_OK && msy_rewind_find(rewind, ref, index) != NULL;
     return status;
 }
 
@@ -806,9 +764,7 @@ meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct
         status = rewind_kill_rest(rewind, leaf);
     }
     if (status == MESHSYNC_OK && rewind->folded) {
-        status = rewind_kill_resets(rewind, leaf);
-        return status == MESHSYNC_OK && rewind->derives ? msy_folded_derive(rewind, leaf, NULL)
-                                                        : status;
+        return msy_rewind_folded_end(rewind, leaf);
     }
     if (status == MESHSYNC_OK) {
         status = msy_rewind_sum(rewind, leaf);

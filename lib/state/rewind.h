@@ -173,6 +173,13 @@ bool msy_rewind_in_source(const struct msy_rewind *rewind, const struct msy_path
  * change is omitted. A counter reset can cover an omitted change, but only if that change was
  * received. */
 bool msy_rewind_exists(const struct msy_rewind *rewind, uint64_t lsn);
+/* Returns the entry of a dot in the list of superseded dots, or NULL. */
+struct msy_rewind_dot *msy_rewind_find(const struct msy_rewind *rewind, const struct msy_ref *ref,
+                                       uint32_t index);
+/* Removes a dot from the list of superseded dots, and returns true if the dot was on the list.
+ * Called on reaching the op that created the dot, because no older op can supersede the dot. */
+bool msy_rewind_take(struct msy_rewind *rewind, const struct msy_ref *ref, uint32_t index,
+                     bool *dead);
 struct msy_tip msy_rewind_tip(const struct msy_pathlog_change *found);
 /* Sets *killed to true if a newly arrived dot was already superseded by an op of an included
  * change. lsn identifies the last change that wrote the path before the dot arrived. */

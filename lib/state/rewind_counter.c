@@ -4,8 +4,8 @@
 
 #include "base/dynamic_array.h"
 #include "leaf/control.h"
-#include "leaf/folded.h"
 #include "log/log.h"
+#include "state/folded_counter.h"
 #include "wire/msgpack_check.h"
 
 bool msy_rewind_exists(const struct msy_rewind *rewind, uint64_t lsn)
@@ -394,4 +394,43 @@ meshsync_status msy_rewind_folded_add(struct msy_rewind *rewind, struct msy_leaf
     }
     msy_folded_take(leaf, &add.sum);
     return MESHSYNC_OK;
+}
+
+meshsync_status msy_rewind_folded_reset(struct msy_rewind *rewind, struct msy_leaf *leaf,
+                                        const struct msy_pathlog_change *found, uint32_t index)
+{
+    const struct msy_ref ref = msy_pathlog_ref(found);
+    bool dead = false;
+    const bool named = msy_rewind_take(rewind, &ref, index | MSY_REWIND_RESET_OP, &dead);
+    meshsync_status status = MESHSYNC_OK;
+    dead = dead || !msy_rewind_in_target(rewind, found);
+    if (!dead && !named && !rewind->all && msy_rewind_in_source(rewind, found)) {
+        return MESHSYNC_OK;
+    }
+    if (!dead) {
+        status =
+            msy_history_dead(rewind->pathlog.txn, rewind->pathlog.space, found->lsn, index, &dead);
+    }
+    rewind->derives = true;
+    return status == MESHSYNC_OK ? msy_folded_set_reset(leaf, found->lsn, index, !dead) : status;
+}
+
+meshsync_status msy_rewind_folded_end(struct msy_rewind *rewind, struct msy_leaf *leaf)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = rewind->killed && leaf->folded != NULL ? leaf->folded->resets_count : 0;
+         i > 0 && status == MESHSYNC_OK; i--) {
+        const struct msy_folded_reset reset = leaf->folded->resets[i - 1];
+        struct msy_pathlog_change *found = NULL;
+        status = msy_pathlog_live(&rewind->pathlog, reset.lsn, &found);
+        if (status == MESHSYNC_OK) {
+            const struct msy_ref ref = msy_pathlog_ref(found);
+            const struct msy_rewind_dot *name =
+                msy_rewind_find(rewind, &ref, reset.index | MSY_REWIND_RESET_OP);
+            status =
+                msy_folded_set_reset(leaf, reset.lsn, reset.index, name == NULL || !name->dead);
+        }
+    }
+    return status == MESHSYNC_OK && rewind->derives ? msy_folded_derive(rewind, leaf, NULL)
+                                                    : status;
 }

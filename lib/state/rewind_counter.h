@@ -46,11 +46,14 @@ meshsync_status msy_rewind_add_runs(struct msy_rewind *rewind,
 meshsync_status msy_rewind_reset_saw(struct msy_rewind *rewind, uint64_t lsn,
                                      const struct msy_rewind_add *add, bool *knew);
 
-/* In a version 3 space, call the first function before scanning a path's history, and the second
- * for each ADD op. They update the state of the leaf's folded counter, but not its value. */
+/* In a version 3 space, these functions rewind the leaf's folded counter. Call them before scanning
+ * a path's history, for each ADD op, for each RESET op, and after the scan. */
 void msy_rewind_folded_begin(struct msy_rewind *rewind, struct msy_leaf *leaf);
 meshsync_status msy_rewind_folded_add(struct msy_rewind *rewind, struct msy_leaf *leaf,
                                       const struct msy_pathlog_change *found,
                                       meshsync_bytes payload);
+meshsync_status msy_rewind_folded_reset(struct msy_rewind *rewind, struct msy_leaf *leaf,
+                                        const struct msy_pathlog_change *found, uint32_t index);
+meshsync_status msy_rewind_folded_end(struct msy_rewind *rewind, struct msy_leaf *leaf);
 
 #endif

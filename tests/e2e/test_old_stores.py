@@ -15,7 +15,9 @@ other store must match its JSON description:
 - store-totals.json: digests with counter totals, in a new space and in an upgraded space with an
   older tag.
 - store-undone.json: from 0.3, with undo records, a follow-up erasure and a space to which the node
-  was not admitted."""
+  was not admitted.
+- store-folded.json: from 0.3, with compacted counters in a new version 3 space and in a space that
+  was upgraded after an undo."""
 
 import json
 import os
@@ -32,6 +34,7 @@ FINAL = os.path.join(ROOT, "tests", "vectors", "store-final")
 TRIMMED = os.path.join(ROOT, "tests", "vectors", "store-trimmed")
 TOTALS = os.path.join(ROOT, "tests", "vectors", "store-totals")
 UNDONE = os.path.join(ROOT, "tests", "vectors", "store-undone")
+FOLDED = os.path.join(ROOT, "tests", "vectors", "store-folded")
 CLOCK = "5cf173b15ae71d9edcd9b7cfe5cf4a9b3bb2706ce15f06cb6646d7c925556630"
 DIGEST = "bc82fcc0ba4a76b3f7fb523c17a52a0a711fc4b74ec149278c3778c1be9103a1"
 DEVICE = "b82769ded1a758b2fc4109bd242be1a2d63d84fd3a620764e39b6170faff9143"
@@ -168,7 +171,20 @@ def undone(checks):
         checks.equal(node.run("verify", "lab").code, 0, "verify after it")
 
 
+def folded(checks):
+    """In both spaces, the counter was reset, and then 300 and 4000 were added and 20 was undone."""
+    with Place("kept-folded") as place:
+        node = opened(place, FOLDED + ".tar.gz")
+        answers(checks, node, FOLDED + ".json")
+        for space in ("new", "upgraded"):
+            reset = node.json("del", space, "hits", "page").one()["version"]
+            checks.equal(node.run("undo", space, reset).code, 0, "a reset is undone")
+            checks.equal(node.run("get", space, "hits", "page").out, "4300\n", "the old value")
+            checks.equal(node.run("verify", space).code, 0, "verify after it")
+
+
 def test(checks):
+    folded(checks)
     undone(checks)
     totals(checks)
     trimmed(checks)

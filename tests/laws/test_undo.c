@@ -5,7 +5,7 @@
  * writer knew of the deletion and wrote something else. Repeating the undo must do nothing, undoing
  * it must restore the previous state, and one more run must resolve concurrent undos and writes.
  *
- * From space version 2 on, changes can also be excluded after an undo. All replicas must then agree on
+ * From version 2 on, changes can also be excluded after an undo. All replicas must then agree on
  * each counter: the authorized increments, minus those removed by an authorized reset or undo.
  */
 #include <setjmp.h>

@@ -489,7 +489,7 @@ static void begin(uint64_t seed)
     world.expiring = collections[world.focus].type == MESHSYNC_REGISTER && draw(2) == 0;
 }
 
-/* The space is upgraded to version 2 before `upgrade_step`, and to version 3 before `third_step`. */
+/* The space is upgraded to version 2 before `upgrade_step`, and to 3 before `third_step`. */
 static void play(uint64_t seed, uint32_t upgrade_step, uint32_t third_step)
 {
     begin(seed);
