@@ -185,7 +185,8 @@ static meshsync_status mesh_open_spaces(struct msy_mesh *mesh,
 {
     bool changed = false;
     (void)options;
-    return msy_spaces_load(mesh, 0, &changed);
+    const meshsync_status status = msy_spaces_load(mesh, 0, &changed);
+    return status == MESHSYNC_OK ? mesh->failed : status;
 }
 
 static void mesh_end_links(struct msy_mesh *mesh)

@@ -330,8 +330,11 @@ void msy_offers_committed(struct msy_mesh *mesh, struct msy_store_txn *txn,
     struct msy_fetch_space *fetch = space->fetch;
     const bool was = fetch->unreconciled;
     bool due = false;
-    if (msy_history_unreconciled(txn, space->number, &fetch->unreconciled) != MESHSYNC_OK) {
+    const meshsync_status status =
+        msy_history_unreconciled(txn, space->number, &fetch->unreconciled);
+    if (status != MESHSYNC_OK) {
         fetch->unreconciled = was;
+        msy_mesh_fail(mesh, status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status);
     }
     for (uint32_t i = 0; i < fetch->offers_count; i++) {
         due = due || fetch->offers[i].answer == MSY_ANSWER_NEEDS_CHANGES;

@@ -30,6 +30,8 @@ void msy_sync_snapshots(struct msy_mesh *mesh, const struct msy_mesh_event *even
     const meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK) {
         msy_sync_load_space(mesh, txn, space);
+    } else {
+        msy_serve_snapshots_retry(mesh, space);
     }
     msy_store_abort(txn);
     msy_mesh_fail(mesh, status);

@@ -77,6 +77,7 @@ struct msy_serve_link {
 };
 
 struct msy_serve_space {
+    bool held_stale;        /* True if the held snapshots could not be read. */
     struct msy_ranks ranks; /* Priorities of the space's collections. */
 };
 

@@ -8,6 +8,7 @@
 #include "log/log.h"
 #include "secure/crypto.h"
 #include "sync/compare_content_digest.h"
+#include "sync/serve.h"
 #include "sync/serve_catch_up.h"
 #include "sync/serve_push.h"
 #include "wire/message_snapshot.h"
@@ -61,6 +62,17 @@ static meshsync_status snapshots_put(struct msy_mesh_link *link, const struct ms
     return msy_message_put_snapshot(&link->plain, &message);
 }
 
+void msy_serve_snapshots_retry(struct msy_mesh *mesh, struct msy_mesh_space *space)
+{
+    space->serve->held_stale = true;
+    msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms + mesh->keepalive_ms);
+}
+
+bool msy_serve_snapshots_are_stale(const struct msy_mesh_space *space)
+{
+    return space->serve->held_stale;
+}
+
 bool msy_serve_snapshots_refresh(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  struct msy_mesh_space *space)
 {
@@ -68,6 +80,7 @@ bool msy_serve_snapshots_refresh(struct msy_mesh *mesh, struct msy_store_txn *tx
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
     meshsync_status status = snapshots_read(mesh, txn, space->number);
+    space->serve->held_stale = false;
     if (status == MESHSYNC_OK &&
         msy_bytes_equal(msy_buf_bytes(&mesh->scratch), msy_buf_bytes(&space->held))) {
         return false;
@@ -78,6 +91,7 @@ bool msy_serve_snapshots_refresh(struct msy_mesh *mesh, struct msy_store_txn *tx
     }
     if (status != MESHSYNC_OK) { /* Damage must not keep the space from syncing. */
         msy_mesh_fail(mesh, status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status);
+        msy_serve_snapshots_retry(mesh, space);
         return false;
     }
     while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_OUT, &at, &link)) != NULL) {

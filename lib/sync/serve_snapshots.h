@@ -11,6 +11,9 @@ struct msy_store_txn;
 /* Reads space->held from the store. If it has changed, announces it and returns true. */
 bool msy_serve_snapshots_refresh(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  struct msy_mesh_space *space);
+/* Marks space->held as stale after a failed read, and schedules another attempt. */
+void msy_serve_snapshots_retry(struct msy_mesh *mesh, struct msy_mesh_space *space);
+bool msy_serve_snapshots_are_stale(const struct msy_mesh_space *space);
 /* Call this when we grant the peer access, before advertising our version vector. */
 void msy_serve_snapshots_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
                               const struct msy_channel *channel);

@@ -264,6 +264,9 @@ static void sync_due_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
         msy_advertise_notes(mesh, space);
     }
     if (msy_timer_expired(mesh, &space->offers_at_ms)) {
+        if (msy_serve_snapshots_are_stale(space)) {
+            msy_sync_snapshots(mesh, &(struct msy_mesh_event){.space = space->number});
+        }
         msy_offers_due(mesh, space);
     }
     if (msy_timer_expired(mesh, &space->wants_at_ms)) {

@@ -252,6 +252,12 @@ static void test_opening(void **state)
             msy_mesh_close(mesh);
             break;
         }
+        if (status == MESHSYNC_OK) { /* A damaged snapshot must not keep a node from syncing. */
+            assert_int_equal(plan.status, MESHSYNC_E_STORE_CORRUPT);
+            msy_mesh_close(mesh);
+            operations += 1;
+            continue;
+        }
         assert_int_equal(status, plan.status);
         assert_int_equal(error.status, plan.status);
         assert_true(error.message[0] != '\0');
