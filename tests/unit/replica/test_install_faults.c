@@ -122,15 +122,14 @@ static bool run_fault(struct scene *scene, enum fault fault, uint64_t n)
     return fired;
 }
 
-static void run_faults(enum fault fault, uint64_t stride, uint64_t points_min)
+static void run_faults(enum fault fault, uint64_t points_min)
 {
     struct scene *scene = (struct scene *)calloc(1, sizeof *scene);
     uint64_t n = 1;
     assert_non_null(scene);
     scene_open(scene);
-    stride = getenv("EVERY_FAULT") != NULL ? 1 : stride;
     while (run_fault(scene, fault, n)) {
-        n += stride;
+        n += 1;
     }
     print_message("%llu points of failure\n", (unsigned long long)n);
     assert_true(n > points_min);
@@ -142,20 +141,20 @@ static void run_faults(enum fault fault, uint64_t stride, uint64_t points_min)
 static void test_crash_at_every_write(void **state)
 {
     (void)state;
-    run_faults(FAULT_CRASH, 1, 200);
+    run_faults(FAULT_CRASH, 200);
 }
 
 static void test_failed_allocations(void **state)
 {
     (void)state;
-    run_faults(FAULT_ALLOCATION, 1, 50);
+    run_faults(FAULT_ALLOCATION, 50);
 }
 
 /* Reads and writes fail with each status that they can have, including that of a full disk. */
 static void test_failed_store_operations(void **state)
 {
     (void)state;
-    run_faults(FAULT_OPERATION, 7, 1000);
+    run_faults(FAULT_OPERATION, 1000);
 }
 
 /* ---- A store with a size limit ---- */
