@@ -75,11 +75,32 @@ def old_hub_has_compacted(checks, place, program):
     checks.equal(needs_update(new), None, "and no longer reports the hub")
 
 
+def bundles(checks, place, program):
+    new, old = place.node("new sender"), place.node("old receiver")
+    old.program = program
+    first, reply, full = (place.path(name) for name in ("first", "reply", "full"))
+    new.run("space", "create", "s", "--version", "1")
+    new.run("collection", "s", "c", "--type", "register")
+    old.run("space", "join", "-", data=new.run("space", "invite", "s").out)
+    for value in "abc":
+        new.run("put", "s", "c", "k", value)
+    new.run("bundle", "create", "s", first)
+    checks.equal(old.run("bundle", "apply", first).code, 0, "a bundle of whole changes")
+    checks.that(new.json("space", "compact", "s").one().get("changes"), "they are compacted")
+    new.run("put", "s", "c", "k", "later")
+    new.run("bundle", "create", "s", reply, "--since", first)
+    checks.equal(old.json("bundle", "apply", reply).one().get("accepted"), 1, "certificate skipped")
+    new.run("bundle", "create", "s", full)
+    refused = old.json("bundle", "apply", full).error().get("name")
+    checks.equal(refused, "MESHSYNC_E_STORE_VERSION", "an image needs an update")
+
+
 def test(checks):
     release = sys.argv[1]
     program = releases.meshnode(release)
     with Place("snapshots") as place:
         old_peer_is_behind(checks, place, program)
+        bundles(checks, place, program)
         if release != "0.1":  # Release 0.1 cannot compact.
             old_hub_has_compacted(checks, place, program)
 
