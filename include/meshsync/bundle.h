@@ -4,9 +4,10 @@
  * @brief Replicating through files, for example by memory stick, e-mail or a one-way link.
  *
  * A bundle contains the version vector of the node that created it, and the changes that the
- * recipient lacks. A node verifies each change in a bundle exactly as it verifies a change from the
- * network. Bundles can be applied in any order and any number of times. They are not encrypted, so
- * anyone who has the file can read it.
+ * recipient lacks. If some of these were compacted, it contains a signed snapshot in their place. A
+ * node verifies a bundle exactly as it verifies data from the network. Bundles can be applied in
+ * any order and any number of times. They are not encrypted, so anyone who has the file can read
+ * it.
  *
  * Any path argument may also name a stream: a FIFO, a device, "/dev/stdin", "/dev/stdout" or
  * "/dev/fd/N". A terminal is refused with MESHSYNC_E_INVALID. A directory is refused with
@@ -34,11 +35,15 @@ typedef struct meshsync_bundle_info {
                                                  malformed. */
     uint8_t space[MESHSYNC_SPACE_ID_BYTES]; /**< The space that the changes belong to. */
     uint8_t maker[MESHSYNC_NODE_ID_BYTES];  /**< The node that created the bundle. */
+    uint64_t snapshots;                     /**< Number of signed snapshots whose data is in the
+                                                 file. Since 0.3. */
+    uint64_t installed;                     /**< Number of those that this node needed and
+                                                 installed. Since 0.3. */
 } meshsync_bundle_info;
 
 /**
  * Write a bundle with the changes that another node lacks. The file is created with mode 0600. The
- * node keeps working meanwhile.
+ * node keeps working meanwhile. Releases before 0.3 cannot read a bundle that contains a snapshot.
  *
  * @param[in]  file  The path of the new file.
  * @param[in]  base  The path of an earlier bundle, or NULL to write all changes. The new bundle
@@ -55,8 +60,8 @@ typedef struct meshsync_bundle_info {
  *     be revoked.
  * @retval MESHSYNC_E_STORE_CORRUPT  @p base is damaged or is not a bundle.
  * @retval MESHSYNC_E_STORE_VERSION  @p base has the format of a later release.
- * @retval MESHSYNC_E_FORGOTTEN      The other node lacks changes that this node has compacted. Sync
- *     the two nodes over a network once.
+ * @retval MESHSYNC_E_FORGOTTEN      The other node lacks changes that release 0.2 compacted here,
+ *     and that no signed snapshot covers yet. Call meshsync_space_compact() first.
  * @retval MESHSYNC_E_IO             Reading or writing failed. No file is left behind.
  * @retval MESHSYNC_E_DISK_FULL      The bundle does not fit. No file is left behind.
  *
@@ -87,7 +92,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_request(meshsync
 
 /**
  * Apply the changes in a bundle. The node must have created or joined the space. If the call fails
- * partway, the changes accepted so far are kept.
+ * partway, the changes accepted so far are kept. If the node needs a signed snapshot from the
+ * bundle, the call returns after that is installed.
  *
  * @param[out] info  Receives the counts, even if some changes were rejected. May be NULL.
  *
@@ -97,7 +103,10 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_request(meshsync
  * @retval MESHSYNC_E_STATE          This node has left the space.
  * @retval MESHSYNC_E_REFUSED        The bundle contains redacted changes; see
  *                                   meshsync_bundle_apply_trusted(). No change was accepted.
- * @retval MESHSYNC_E_PROTOCOL       Some changes were rejected. The others were accepted.
+ * @retval MESHSYNC_E_PROTOCOL       Some changes were rejected, and the others were accepted. Or a
+ *                                   snapshot is not valid, and was not installed.
+ * @retval MESHSYNC_E_DISK_FULL      There is no room to install a snapshot.
+ * @retval MESHSYNC_E_BUSY           Other snapshots are being installed. Apply the bundle again.
  * @retval MESHSYNC_E_STORE_CORRUPT  The file is damaged or is not a bundle. No change was accepted.
  * @retval MESHSYNC_E_STORE_VERSION  The bundle has the format of a later release. No change was
  *                                   accepted.

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Bundles: files that carry the messages of a sync session, for offline transfer
  * (docs/internals/bundle-format.md). A bundle consists of a header, the creator's version vector as
- * VECTOR messages, the changes as CHANGES messages, and a chained hash over all of these. */
+ * VECTOR messages, its signed snapshots as SNAPSHOT and IMAGE messages, the changes as CHANGES
+ * messages, and a chained hash over all of these. */
 #ifndef MSY_NODE_BUNDLE_H
 #define MSY_NODE_BUNDLE_H
 

@@ -287,8 +287,8 @@ meshsync_status msy_share_get_event(struct msy_cursor *in, struct msy_work *work
     meshsync_bytes bytes;
     uint8_t type = 0;
     if (!msy_cursor_u8(in, &type) || !msy_cursor_be32(in, &work->event.space) ||
-        (type != MSY_REPLICA_COMMIT && type != MSY_REPLICA_CHANGES &&
-         type != MSY_REPLICA_ERASURE)) {
+        (type != MSY_REPLICA_COMMIT && type != MSY_REPLICA_CHANGES && type != MSY_REPLICA_ERASURE &&
+         type != MSY_REPLICA_OFFER && type != MSY_REPLICA_IMAGE)) {
         return MESHSYNC_E_PROTOCOL;
     }
     work->event.type = (enum msy_replica_event_type)type;
@@ -314,6 +314,7 @@ meshsync_status msy_share_put_answer(struct msy_buf *out, const struct msy_answe
     (void)msy_buf_append_be32(out, answer->received.duplicate);
     (void)msy_buf_append_be32(out, answer->received.pending);
     (void)msy_buf_append_be32(out, answer->received.rejected);
+    (void)msy_buf_append_u8(out, (uint8_t)answer->received.result);
     share_put_bytes(out, msy_key_name(answer->status == MESHSYNC_OK ? "" : answer->error.message));
     return msy_buf_end(out, start);
 }
@@ -323,6 +324,7 @@ bool msy_share_get_answer(struct msy_cursor *in, struct msy_replica_effect *effe
     char text[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
     meshsync_bytes message;
     uint32_t status = 0;
+    uint8_t result = 0;
     if (!msy_cursor_be32(in, &status) || (int32_t)status > 0 ||
         !msy_cursor_be32(in, &effect->space) ||
         !msy_cursor_copy(in, effect->tip.actor.id, sizeof effect->tip.actor.id) ||
@@ -330,10 +332,12 @@ bool msy_share_get_answer(struct msy_cursor *in, struct msy_replica_effect *effe
         !msy_cursor_copy(in, effect->tip.hash, sizeof effect->tip.hash) ||
         !msy_cursor_be32(in, &effect->accepted) || !msy_cursor_be32(in, &effect->duplicate) ||
         !msy_cursor_be32(in, &effect->pending) || !msy_cursor_be32(in, &effect->rejected) ||
+        !msy_cursor_u8(in, &result) || result > MSY_STAGED_LATER ||
         !share_get_bytes(in, &message) || !msy_share_text(message, text, sizeof text)) {
         return false;
     }
     effect->status = (meshsync_status)(int32_t)status;
+    effect->staged = (enum msy_staged_result)result; /* msy_work_done() passes it on unchanged. */
     if (effect->status != MESHSYNC_OK) {
         (void)msy_fail(&effect->error, effect->status, "%s", text);
     }

@@ -92,7 +92,12 @@ meshsync_status msy_share_validate(struct msy_work *work, meshsync_error *error)
     struct msy_request *request = &work->request;
     struct validation check = {.work = work};
     struct msy_intent intent;
+    struct msy_image_batch batch;
     size_t at = 0;
+    if (work->event.type == MSY_REPLICA_IMAGE && !msy_image_batch_read(work->event.bytes, &batch)) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "the owner refused malformed rows of a snapshot");
+    }
     meshsync_status status = validate_meta(request->meta) && validate_removals(request->removals)
                                  ? MESHSYNC_OK
                                  : MESHSYNC_E_INVALID;

@@ -73,6 +73,8 @@ void msy_work_done(struct msy_work *work, const struct msy_replica_effect *effec
         work->answer->received.duplicate = effect->duplicate;
         work->answer->received.pending = effect->pending;
         work->answer->received.rejected = effect->rejected;
+        work->answer->received.result =
+            effect->offer != 0 ? (uint32_t)effect->offer : (uint32_t)effect->staged;
     }
     msy_work_answer(work, effect->status, &effect->tip, effect->space, &effect->error);
 }

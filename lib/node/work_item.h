@@ -20,6 +20,7 @@ struct msy_answer {
         /* The result counts of a CHANGES event. For MSY_REPLICA_COMPACT they have other meanings:
      * `accepted` is the number of discarded changes, `duplicate` the number of trimmed (partly
      * discarded) changes, and `pending` the number of ops processed. */
+        uint32_t result; /* For OFFER, an msy_offer_result. For IMAGE, an msy_staged_result. */
     } received;
     meshsync_error error;
 };

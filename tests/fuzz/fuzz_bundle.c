@@ -2,8 +2,9 @@
 /*
  * Fuzzes applying a bundle and restoring a backup, by editing a valid file as the input directs.
  * The first bit selects the kind of file. If the second bit is set, the length and hash are
- * corrected so that the code behind those checks is reached. Afterwards, a read must return a value
- * that was once written or an error, and the node must keep working.
+ * corrected so that the code behind those checks is reached. The third bit selects a bundle with an
+ * image, which is applied to a fresh node. Afterwards, a read must return a value that was once
+ * written or an error, and the node must keep working.
  */
 #include <fcntl.h>
 #include <stdio.h>
@@ -33,6 +34,7 @@ enum edit { EDIT_XOR, EDIT_WRITE, EDIT_CUT, EDIT_GROW, EDIT_COPY, EDIT_COUNT };
 static struct {
     struct msy_alloc alloc;
     struct msy_buf bundle; /* What was written after the backup. */
+    struct msy_buf image;  /* The same after compaction. */
     struct msy_buf backup;
     struct msy_buf file;
     meshsync_node *node; /* Made from the backup. */
@@ -85,6 +87,13 @@ static void prepare(void)
     place_path("bundle", path);
     kit_must(meshsync_bundle_create(place->space, path, NULL, NULL, NULL) == MESHSYNC_OK);
     read_file(path, &fuzz.bundle);
+    meshsync_bundle_info info = {.size = sizeof info};
+    meshsync_compact_report report = {.size = sizeof report};
+    place_path("image", path);
+    kit_must(meshsync_space_compact(place->space, NULL, &report, NULL) == MESHSYNC_OK);
+    kit_must(meshsync_bundle_create(place->space, path, NULL, &info, NULL) == MESHSYNC_OK);
+    kit_must(info.snapshots == 1);
+    read_file(path, &fuzz.image);
 }
 
 /* ---- The file ---- */
@@ -151,17 +160,18 @@ static void check_value(meshsync_node *node, int64_t least)
     meshsync_snapshot_close(snapshot);
 }
 
-static void apply(const char *path)
+static void apply(meshsync_node *node, const char *path)
 {
     meshsync_bundle_info info = {.size = sizeof info};
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status = meshsync_bundle_apply(fuzz.node, path, &info, &error);
+    meshsync_status status = meshsync_bundle_apply(node, path, &info, &error);
     kit_must(status != MESHSYNC_E_INTERNAL && error.status == status);
     kit_must(status == MESHSYNC_OK || error.message[0] != 0);
-    check_value(fuzz.node, VALUE_BACKED);
+    check_value(node, VALUE_BACKED);
 }
 
-static void restore(const char *path)
+/* Restores a backup, and applies `bundle` to the new node unless that is NULL. */
+static void restore(const char *path, const char *bundle)
 {
     static const char *const names[] = {"data.mdb",     "lock.mdb", "writer.lock",
                                         "identity.key", "clean",    "journal"};
@@ -178,6 +188,9 @@ static void restore(const char *path)
     }
     if (place_open(folder, &node) == MESHSYNC_OK) {
         check_value(node, 0);
+        if (bundle != NULL) {
+            apply(node, bundle);
+        }
         (void)meshsync_node_close(node); /* What it has is thrown away. */
     }
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
@@ -196,7 +209,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     prepare();
     uint8_t flags = kit_u8(&input);
     bool is_backup = (flags & 1u) != 0;
-    const struct msy_buf *whole = is_backup ? &fuzz.backup : &fuzz.bundle;
+    bool has_image = (flags & 4u) != 0;
+    const struct msy_buf *whole = is_backup ? &fuzz.backup : has_image ? &fuzz.image : &fuzz.bundle;
     msy_buf_reset(&fuzz.file);
     kit_must(msy_buf_append(&fuzz.file, whole->data, whole->len) == MESHSYNC_OK);
     for (int i = 0; i < EDITS_MAX && input.at < input.end; i++) {
@@ -205,10 +219,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     place_path("input", path);
     if (is_backup) {
         write_file(path, (flags & 2u) != 0, BACKUP_HEADER_BYTES, BACKUP_LENGTH_AT);
-        restore(path);
+        restore(path, NULL);
     } else {
         write_file(path, (flags & 2u) != 0, BUNDLE_HEADER_BYTES, BUNDLE_LENGTH_AT);
-        apply(path);
+        char backup[2 * PLACE_PATH_BYTES];
+        place_path("backup", backup);
+        if (has_image) {
+            restore(backup, path);
+        } else {
+            apply(fuzz.node, path);
+        }
     }
     return 0;
 }

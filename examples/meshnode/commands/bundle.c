@@ -31,13 +31,19 @@ int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv)
     }
     char bytes[32];
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s: %" PRIu64 " change%s, %s; the bundle is not encrypted\n", name,
-                  info.changes, plural_s(info.changes), show_bytes(info.bytes, bytes));
+        io_printf(&ctx->io, "%s: ", name);
+        if (info.snapshots > 0) {
+            io_printf(&ctx->io, "%" PRIu64 " signed snapshot%s and ", info.snapshots,
+                      plural_s(info.snapshots));
+        }
+        io_printf(&ctx->io, "%" PRIu64 " change%s, %s; the bundle is not encrypted\n", info.changes,
+                  plural_s(info.changes), show_bytes(info.bytes, bytes));
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
     if (!json_put(line, "file", json_of_bytes(meshsync_bytes_of(name))) ||
         !json_put(line, "changes", json_of_u64(info.changes)) ||
+        (info.snapshots > 0 && !json_put(line, "snapshots", json_of_u64(info.snapshots))) ||
         !json_put(line, "bytes", json_of_u64(info.bytes))) {
         json_decref(line);
         return no_memory(ctx);
@@ -82,6 +88,8 @@ static json_t *bundle_counts(const meshsync_bundle_info *info)
     if (!json_put(line, "space", json_of_hex(info->space, sizeof info->space)) ||
         !json_put(line, "maker", json_of_hex(info->maker, sizeof info->maker)) ||
         !json_put(line, "changes", json_of_u64(info->changes)) ||
+        (info->snapshots > 0 && (!json_put(line, "snapshots", json_of_u64(info->snapshots)) ||
+                                 !json_put(line, "installed", json_of_u64(info->installed)))) ||
         !json_put(line, "accepted", json_of_u64(info->accepted)) ||
         !json_put(line, "duplicate", json_of_u64(info->duplicate)) ||
         !json_put(line, "pending", json_of_u64(info->pending)) ||
@@ -115,6 +123,10 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
     }
     if (ctx->json) {
         return json_line(ctx, bundle_counts(&info)) ? CLI_EXIT_DONE : no_memory(ctx);
+    }
+    if (info.snapshots > 0) {
+        io_printf(&ctx->io, "%" PRIu64 " signed snapshot%s: %" PRIu64 " installed; ",
+                  info.snapshots, plural_s(info.snapshots), info.installed);
     }
     io_printf(&ctx->io, "%" PRIu64 " change%s: %" PRIu64 " new, %" PRIu64 " already present",
               info.changes, plural_s(info.changes), info.accepted, info.duplicate);

@@ -159,7 +159,7 @@ static void test_request(void **state)
     pair_close(&pair);
 }
 
-/* A bundle cannot hold what its maker forgot. Who has those changes gets the rest. */
+/* Only a receiver that lacks the discarded changes gets a snapshot in their place. */
 static void test_forgotten(void **state)
 {
     struct pair pair;
@@ -178,12 +178,9 @@ static void test_forgotten(void **state)
     API_OK(meshsync_space_compact(pair.in_a, NULL, &report, &error));
     assert_true(report.changes >= 18);
 
-    assert_int_equal(meshsync_bundle_create(pair.in_a, pair.third, NULL, NULL, &error),
-                     MESHSYNC_E_FORGOTTEN);
-    assert_non_null(strstr(error.message, "connect the two nodes once"));
-    assert_int_equal(access(pair.third, F_OK), -1);
+    assert_int_equal(create(pair.in_a, pair.third, NULL).snapshots, 1);
     api_put(pair.in_a, "k", "after");
-    assert_int_equal(create(pair.in_a, pair.third, pair.back).changes, 1);
+    assert_int_equal(create_anew(pair.in_a, pair.third, pair.back).changes, 1);
     assert_int_equal(apply(pair.b, pair.third).accepted, 1);
     api_get(pair.in_b, "k", text);
     assert_string_equal(text, "after");

@@ -1,0 +1,341 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks a bundle file, and applies its signed snapshots and changes to a space. */
+#include "node/bundle_file.h"
+#include "node/bundle_install.h"
+#include "secure/crypto.h"
+#include "wire/message_snapshot.h"
+
+/* Approximate size in bytes of the batches in which a bundle's changes are submitted to the writer
+ * thread. */
+#define MSY_BUNDLE_BATCH_BYTES_GOOD (4u << 20)
+
+static meshsync_status bundle_space(const struct msy_bundle *bundle, meshsync_node *node,
+                                    meshsync_space **space)
+{
+    struct msy_space_row_descriptor row;
+    struct msy_store_txn *txn = NULL;
+    for (uint32_t i = 0;; i++) {
+        meshsync_status status = msy_spaces_at(node, i, space, bundle->error);
+        if (status == MESHSYNC_E_END) {
+            return msy_fail(bundle->error, MESHSYNC_E_NOT_FOUND,
+                            "this node does not have the bundle's space: join it with a ticket");
+        }
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if (memcmp((*space)->id, bundle->info.space, sizeof bundle->info.space) == 0) {
+            break;
+        }
+    }
+    meshsync_status status = msy_node_begin_read(node, &txn, bundle->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_access_row(txn, msy_space_in(txn, (*space)->number), &row);
+    const bool left = status == MESHSYNC_OK && row.left;
+    msy_wipe(&row, sizeof row);
+    msy_node_end_read(txn);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(bundle->error, status, "space \"%s\": %s", (*space)->name,
+                        meshsync_strerror(status));
+    }
+    return left ? msy_fail(bundle->error, MESHSYNC_E_STATE, "this node has left space \"%s\"",
+                           (*space)->name)
+                : status;
+}
+
+/* Submits the changes collected in *work to the writer thread, and updates the counts in
+ * bundle->info. */
+static meshsync_status bundle_submit(struct msy_bundle *bundle, const meshsync_space *space,
+                                     struct msy_work **work)
+{
+    struct msy_answer answer;
+    if (*work == NULL) {
+        return MESHSYNC_OK;
+    }
+    (*work)->event.type = MSY_REPLICA_CHANGES;
+    (*work)->event.space = space->number;
+    (*work)->event.bytes = msy_buf_bytes(&(*work)->bytes);
+    meshsync_status status = msy_writer_call(&space->node->writer, *work, &answer);
+    *work = NULL;
+    bundle->info.accepted += answer.received.accepted;
+    bundle->info.duplicate += answer.received.duplicate;
+    bundle->info.pending += answer.received.pending;
+    bundle->info.rejected += answer.received.rejected;
+    if (status == MESHSYNC_E_PROTOCOL) {
+        /* Continue with the valid changes. msy_bundle_apply() reports the rejected ones at the
+         * end. */
+        return MESHSYNC_OK;
+    }
+    return status == MESHSYNC_OK ? MESHSYNC_OK
+                                 : msy_fail(bundle->error, status, "%s", answer.error.message);
+}
+
+/*
+ * Checks and counts the changes of one message.
+ *
+ * A redacted change is a change whose values were erased. Anyone with access to the file could have
+ * removed the values, so redacted changes are accepted only if the user trusts the file.
+ *
+ * A partial change is a change from which compaction removed some ops. Partial changes are
+ * accepted only in an image, whose signer vouches that those ops are obsolete.
+ */
+static meshsync_status bundle_precheck(struct msy_bundle *bundle, meshsync_bytes list)
+{
+    struct msy_change_header header;
+    struct msy_cursor cursor;
+    meshsync_bytes change;
+    meshsync_bytes header_bytes;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    msy_cursor_init(&cursor, list);
+    while (msy_changes_next(&cursor, &change)) {
+        const enum msy_change_form form = msy_change_parse_header(change, &header, &header_bytes,
+                                                                  &signature, &body) == MESHSYNC_OK
+                                              ? msy_change_form_of(body)
+                                              : MSY_FORM_FULL; /* If the change is malformed, the
+                                                                  replica rejects it later. */
+        bundle->info.changes += 1;
+        if (form == MSY_FORM_PARTIAL) {
+            return msy_bundle_malformed(bundle);
+        }
+        if (form == MSY_FORM_REDACTED && !bundle->trusted) {
+            return msy_fail(bundle->error, MESHSYNC_E_REFUSED,
+                            "values in the bundle are marked as erased, which cannot be verified: "
+                            "if nobody can have altered the file, apply it as trusted (--trust)");
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status bundle_gather(struct msy_bundle *bundle, const meshsync_space *space,
+                                     struct msy_work **work, meshsync_bytes content)
+{
+    uint32_t channel = 0;
+    uint32_t flags = 0;
+    meshsync_bytes list;
+    if (!msy_message_get_changes(content, &channel, &flags, &list)) {
+        return msy_bundle_malformed(bundle);
+    }
+    if (space == NULL) {
+        return bundle_precheck(bundle, list);
+    }
+    if (*work == NULL) {
+        *work = msy_work_new(space->node);
+    }
+    if (*work == NULL || msy_buf_append(&(*work)->bytes, list.data, list.len) != MESHSYNC_OK) {
+        return msy_fail(bundle->error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    return (*work)->bytes.len < MSY_BUNDLE_BATCH_BYTES_GOOD ? MESHSYNC_OK
+                                                            : bundle_submit(bundle, space, work);
+}
+
+/* Applies all changes to the space. If space is NULL, only checks and counts them. */
+static meshsync_status bundle_read_all(struct msy_bundle *bundle, const meshsync_space *space)
+{
+    struct msy_work *work = NULL;
+    uint8_t type = 0;
+    meshsync_bytes content = {NULL, 0};
+    bundle->at = BUNDLE_HEADER_BYTES;
+    meshsync_status status = msy_bundle_next(bundle, &type, &content);
+    while (status == MESHSYNC_OK) {
+        if (type == MSY_MESSAGE_CHANGES) {
+            status = bundle_gather(bundle, space, &work, content);
+        } else if (type != MSY_MESSAGE_VECTOR && type != MSY_MESSAGE_IMAGE &&
+                   type < MSY_MESSAGE_TYPE_OPTIONAL) {
+            status = msy_bundle_malformed(bundle);
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_bundle_next(bundle, &type, &content);
+        }
+    }
+    if (status == MESHSYNC_E_END) {
+        status = space != NULL ? bundle_submit(bundle, space, &work) : MESHSYNC_OK;
+    }
+    if (work != NULL) {
+        work->release(work);
+    }
+    return status;
+}
+
+/* ---- Signed snapshots ---- */
+
+/* The passes over a bundle's snapshots. INSTALL comes before the changes, which may depend on an
+ * image. ADOPT comes after them, because they may complete the cut of a certificate. */
+enum bundle_pass { BUNDLE_CHECK, BUNDLE_INSTALL, BUNDLE_FINISH, BUNDLE_ADOPT };
+
+struct bundle_snapshot {
+    struct msy_buf certificate;         /* Of the last SNAPSHOT message. */
+    struct msy_image_position position; /* Of the last IMAGE message, if the image has more rows. */
+    bool wanted;                        /* True while the rows of the image are to be staged. */
+    bool waits;                         /* True if any image is waiting for another one. */
+};
+
+/* Returns true if the rows are well-formed and continue the image, and advances the position. */
+static bool bundle_check_rows(struct bundle_snapshot *at, const struct msy_image_message *message)
+{
+    struct msy_image_position *position = &at->position;
+    struct msy_cursor cursor;
+    bool good = at->certificate.len > 0 && message->rows.len > 0 &&
+                msy_bytes_equal(message->after, msy_bytes(position->key, position->len));
+    msy_cursor_init(&cursor, message->rows);
+    while (good && msy_cursor_left(&cursor) > 0) {
+        struct msy_image_row row;
+        good = !msy_image_at_end(position) && msy_image_row_read(&cursor, &row) == MESHSYNC_OK &&
+               msy_bytes_compare(row.key, msy_bytes(position->key, position->len)) > 0;
+        if (good) {
+            position->len = (uint8_t)row.key.len;
+            memcpy(position->key, row.key.data, row.key.len);
+        }
+    }
+    return good && message->status ==
+                       (msy_image_at_end(position) ? MSY_IMAGE_STATUS_LAST : MSY_IMAGE_STATUS_MORE);
+}
+
+/* Offers a snapshot whose image follows, and decides whether to install it. */
+static meshsync_status bundle_want(struct msy_bundle *bundle, const meshsync_space *space,
+                                   struct bundle_snapshot *at)
+{
+    enum msy_offer_result result = MSY_OFFER_HELD;
+    const meshsync_status status =
+        msy_bundle_offer(space, msy_buf_bytes(&at->certificate), &result, bundle->error);
+    at->wanted = result != MSY_OFFER_HELD && result != MSY_OFFER_SKIPPED;
+    return status == MESHSYNC_OK && result == MSY_OFFER_REFUSED
+               ? msy_fail(bundle->error, MESHSYNC_E_PROTOCOL,
+                          "this node refuses a snapshot in the bundle: have a current signer or "
+                          "administrator compact the space, and create the bundle again")
+               : status;
+}
+
+static meshsync_status bundle_on_image(struct msy_bundle *bundle, const meshsync_space *space,
+                                       enum bundle_pass pass, struct bundle_snapshot *at,
+                                       meshsync_bytes content)
+{
+    const meshsync_bytes certificate = msy_buf_bytes(&at->certificate);
+    struct msy_image_message message;
+    bool complete = false;
+    bool waits = false;
+    if (bundle->version < BUNDLE_VERSION_IMAGES || !msy_message_get_image(content, &message) ||
+        (pass == BUNDLE_CHECK && !bundle_check_rows(at, &message))) {
+        return msy_bundle_malformed(bundle);
+    }
+    const bool first = message.after.len == 0;
+    bundle->info.snapshots += pass == BUNDLE_CHECK && first ? 1 : 0;
+    meshsync_status status =
+        pass == BUNDLE_CHECK || !first ? MESHSYNC_OK : bundle_want(bundle, space, at);
+    if (status == MESHSYNC_OK && at->wanted) {
+        status = msy_bundle_stage(space, certificate, message.after, message.rows, &complete,
+                                  bundle->error);
+    }
+    if (status != MESHSYNC_OK || !complete) {
+        return status;
+    }
+    at->wanted = false;
+    status = msy_bundle_await(space, certificate, &waits, bundle->error);
+    bundle->info.installed += status == MESHSYNC_OK && pass == BUNDLE_INSTALL ? 1 : 0;
+    at->waits = at->waits || waits;
+    return waits && pass == BUNDLE_FINISH
+               ? msy_fail(bundle->error, MESHSYNC_E_PROTOCOL,
+                          "a snapshot in the bundle lacks the erasure of one of its values: create "
+                          "the bundle again")
+               : status;
+}
+
+static meshsync_status bundle_on_snapshot(struct msy_bundle *bundle, const meshsync_space *space,
+                                          enum bundle_pass pass, struct bundle_snapshot *at,
+                                          meshsync_bytes content)
+{
+    struct msy_snapshot_message message;
+    enum msy_offer_result result = MSY_OFFER_HELD;
+    if (!msy_message_get_snapshot(content, &message) || message.certificate.len == 0 ||
+        message.certificate.len > MSY_CERT_BYTES_MAX ||
+        (at->position.len > 0 && !msy_image_at_end(&at->position))) {
+        return msy_bundle_malformed(bundle);
+    }
+    at->position.len = 0;
+    msy_buf_reset(&at->certificate);
+    if (msy_buf_append(&at->certificate, message.certificate.data, message.certificate.len) !=
+        MESHSYNC_OK) {
+        return msy_fail(bundle->error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    return pass == BUNDLE_ADOPT
+               ? msy_bundle_offer(space, message.certificate, &result, bundle->error)
+               : MESHSYNC_OK;
+}
+
+/* Runs one pass over the SNAPSHOT and IMAGE messages, which precede the changes. */
+static meshsync_status bundle_read_snapshots(struct msy_bundle *bundle, const meshsync_space *space,
+                                             enum bundle_pass pass, bool *waits)
+{
+    struct bundle_snapshot at = {.wanted = false};
+    meshsync_bytes content = {NULL, 0};
+    uint8_t type = 0;
+    bool changes = false;
+    msy_buf_init(&at.certificate, bundle->alloc, MSY_CERT_BYTES_MAX);
+    bundle->at = BUNDLE_HEADER_BYTES;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_bundle_next(bundle, &type, &content)) == MESHSYNC_OK) {
+        changes = changes || type == MSY_MESSAGE_CHANGES;
+        if (changes && pass != BUNDLE_CHECK) {
+            break;
+        }
+        if (changes && (type == MSY_MESSAGE_SNAPSHOT || type == MSY_MESSAGE_IMAGE)) {
+            status = msy_bundle_malformed(bundle);
+        } else if (type == MSY_MESSAGE_SNAPSHOT) {
+            status = bundle_on_snapshot(bundle, space, pass, &at, content);
+        } else if (type == MSY_MESSAGE_IMAGE && pass != BUNDLE_ADOPT) {
+            status = bundle_on_image(bundle, space, pass, &at, content);
+        }
+    }
+    msy_buf_fini(&at.certificate);
+    *waits = at.waits;
+    if (status == MESHSYNC_E_END && at.position.len > 0 && !msy_image_at_end(&at.position)) {
+        return msy_bundle_malformed(bundle);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status bundle_apply_all(struct msy_bundle *bundle, const meshsync_space *space)
+{
+    bool waits = false;
+    /* Check first, so that a refused bundle has no effect. */
+    meshsync_status status = bundle_read_snapshots(bundle, space, BUNDLE_CHECK, &waits);
+    status = status == MESHSYNC_OK ? bundle_read_all(bundle, NULL) : status;
+    status = status == MESHSYNC_OK ? bundle_read_snapshots(bundle, space, BUNDLE_INSTALL, &waits)
+                                   : status;
+    if (status == MESHSYNC_OK && waits) { /* A later image may have brought the erasure. */
+        status = bundle_read_snapshots(bundle, space, BUNDLE_FINISH, &waits);
+    }
+    status = status == MESHSYNC_OK ? bundle_read_all(bundle, space) : status;
+    return status == MESHSYNC_OK ? bundle_read_snapshots(bundle, space, BUNDLE_ADOPT, &waits)
+                                 : status;
+}
+
+meshsync_status msy_bundle_apply(meshsync_node *node, const char *path, bool trusted,
+                                 meshsync_bundle_info *info, meshsync_error *error)
+{
+    struct msy_bundle bundle;
+    meshsync_space *space = NULL;
+    msy_bundle_init(&bundle, &node->alloc, error);
+    bundle.trusted = trusted;
+    meshsync_status status = msy_bundle_open(&bundle, node, path);
+    if (status == MESHSYNC_OK) {
+        status = bundle_space(&bundle, node, &space);
+    }
+    if (status == MESHSYNC_OK && (status = msy_progress_enter(&node->progress)) != MESHSYNC_OK) {
+        (void)msy_fail(error, status, "the node is closing");
+    } else if (status == MESHSYNC_OK) {
+        status = bundle_apply_all(&bundle, space);
+        msy_progress_leave(&node->progress);
+    }
+    if (status == MESHSYNC_OK && bundle.info.rejected > 0) {
+        status = msy_fail(error, MESHSYNC_E_PROTOCOL,
+                          "the bundle has invalid changes: %llu rejected, %llu applied",
+                          (unsigned long long)bundle.info.rejected,
+                          (unsigned long long)bundle.info.accepted);
+    }
+    *info = bundle.info;
+    msy_bundle_fini(&bundle);
+    return status;
+}

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The header of a bundle file, and the framing of its messages
+ * (docs/internals/bundle-format.md). */
+#ifndef MSY_NODE_BUNDLE_FILE_H
+#define MSY_NODE_BUNDLE_FILE_H
+
+#include "node/bundle.h"
+#include "node/sealed_file.h"
+#include "wire/change.h"
+
+enum {
+    BUNDLE_VERSION = 1,
+    BUNDLE_VERSION_IMAGES = 2, /* Written only if the bundle has an image. */
+    BUNDLE_HEADER_BYTES = 128,
+    BUNDLE_MAGIC_BYTES = 16,
+    /* Offsets of the header's fields. All other bytes are zero. */
+    BUNDLE_AT_VERSION = 16,
+    BUNDLE_AT_SPACE = 24,
+    BUNDLE_AT_MAKER = 40,
+    BUNDLE_AT_LENGTH = 72,
+    BUNDLE_AT_CHANGES = 80,
+    BUNDLE_CHANNEL = 0 /* Messages need a channel number; bundles do not use it. */
+};
+
+#define BUNDLE_MAGIC "meshsync bundle"
+
+/* A bundle being read or written. */
+struct msy_bundle {
+    struct msy_file file;
+    uint8_t header[BUNDLE_HEADER_BYTES];
+    meshsync_bundle_info info;
+    uint32_t version;
+    uint64_t at;               /* Current offset in the file. */
+    uint64_t end;              /* Offset after the last message. */
+    struct msy_buf buf;        /* When writing, the messages not yet written to the file. When
+                                  reading, the last message read. */
+    struct msy_vector vector;  /* The version vector of the bundle's creator, extended by
+                                  bundle_expand(). */
+    struct msy_change *change; /* Scratch space for checking a change before it is written.
+                                  Owned. */
+    struct msy_buf hashes;     /* Scratch space for the op hashes of the change being checked. */
+    struct msy_alloc *alloc;
+    bool trusted; /* True if the user trusts the file. Only then may it contain changes whose values
+                     were removed by an erasure. */
+    meshsync_error *error;
+};
+
+void msy_bundle_init(struct msy_bundle *bundle, struct msy_alloc *alloc, meshsync_error *error);
+void msy_bundle_fini(struct msy_bundle *bundle);
+/* Opens a bundle for reading, and checks its header and checksum. */
+meshsync_status msy_bundle_open(struct msy_bundle *bundle, const meshsync_node *node,
+                                const char *path);
+/* Reads the next message into bundle->buf. Returns E_END after the last message. */
+meshsync_status msy_bundle_next(struct msy_bundle *bundle, uint8_t *type, meshsync_bytes *content);
+/* Reports that the last message read is malformed. Returns E_PROTOCOL. */
+meshsync_status msy_bundle_malformed(const struct msy_bundle *bundle);
+
+#endif

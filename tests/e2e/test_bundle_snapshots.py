@@ -1,0 +1,62 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that `bundle apply` installs a signed snapshot before it returns, with and without a
+running node, and that a kept bundle of layout 2 stays readable."""
+
+import os
+import tarfile
+
+from support import Place, digests, main
+
+KEPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "vectors", "bundle-2.tar.gz")
+
+
+def fresh(checks, place):
+    a = place.node("a")
+    a.run("space", "create", "s")
+    a.run("collection", "s", "r", "--type", "register")
+    a.run("collection", "s", "n", "--type", "counter")
+    ticket = a.run("space", "invite", "s").out
+    for value in "123":
+        a.run("put", "s", "r", "k", "value " + value)
+        a.run("incr", "s", "n", "count", "2")
+    checks.that(a.json("space", "compact", "s").one().get("changes"), "changes are discarded")
+    file = place.path("bundle")
+    checks.that("1 signed snapshot and " in a.run("bundle", "create", "s", file).out, "an image")
+    for name in ("stopped", "running"):
+        node = place.node(name)
+        node.run("space", "join", "-", data=ticket)
+        checks.that(name == "stopped" or node.start(), "the node runs")
+        checks.equal(node.json("bundle", "apply", file).one().get("installed"), 1, name)
+        checks.equal(node.json("get", "s", "r", "k").one().get("value"), "value 3", "the value")
+        checks.equal(node.json("get", "s", "n", "count").one().get("value"), 6, "the counter")
+        checks.that(": 0 installed; " in node.run("bundle", "apply", file).out, "only once")
+        node.run("bundle", "create", "s", place.path(name + ".reply"), "--since", file)
+        checks.equal(a.run("bundle", "apply", place.path(name + ".reply")).code, 0, "the reply")
+        checks.equal(node.run("verify", "s").code, 0, "verify")
+        if name == "stopped":
+            found = digests([a, node], "s")
+            checks.that(found[0] is not None and found[0] == found[1], "both are equal", found)
+
+
+def kept(checks, place):
+    with tarfile.open(KEPT) as archive:
+        ticket, bundle = (archive.extractfile(name).read() for name in ("ticket", "bundle"))
+    node = place.node("kept")
+    node.run("space", "join", "-", data=ticket.decode())
+    applied = node.json("bundle", "apply", place.write("kept.bundle", bundle)).one()
+    checks.equal((applied.get("installed"), applied.get("pending")), (1, 0), "the kept bundle")
+    found = {row["key"]: row["value"] for row in node.json("scan", "s", "r").lines()}
+    checks.equal(found, {"k": "value 3", "later": "unsealed"}, "its values")
+    checks.equal(node.json("get", "s", "n", "count").one().get("value"), 6, "its counter")
+    checks.equal(node.run("verify", "s").code, 0, "verify")
+
+
+def test(checks):
+    with Place("bundle-snapshots") as place:
+        fresh(checks, place)
+        kept(checks, place)
+
+
+if __name__ == "__main__":
+    main(test)
