@@ -64,6 +64,7 @@ TESTS := \
     tests/sim/test_compaction.c \
     tests/sim/test_early_push.c \
     tests/sim/test_excluded.c \
+    tests/sim/test_folded_counters.c \
     tests/sim/test_histories.c \
     tests/sim/test_low_memory.c \
     tests/sim/test_malicious.c \

@@ -102,7 +102,7 @@ static void access_format(struct msy_store_txn *txn, const meshsync_space *space
     if (collection != NULL && action < MESHSYNC_ACTION_TAG) {
         (void)snprintf(where, sizeof where, "in \"%s\" of", collection);
     }
-    char text[sizeof access->words + 8];
+    char text[sizeof access->words + 32];
     (void)snprintf(text, sizeof text, "%s %s %s %s \"%s\": %s%s", device, may, verb, where,
                    space->name, why,
                    access->withdrawn != 0 ? "; it depends on a withdrawn ticket" : "");
