@@ -364,7 +364,7 @@ static void test_a_client_process_installs(void **state)
     (void)state;
     overwrite_and_compact(spaces[0], "k", "v");
     (void)create(0, 1);
-    API_OK(meshsync_node_share(nodes[1], &error));
+    API_OK(meshsync_node_share(nodes[1], 0, &error));
     api_join(path, folder, "1");
     meshsync_options options = api_options(path);
     options.mode = MESHSYNC_MODE_CLIENT;
