@@ -115,13 +115,14 @@ struct msy_sim_node {
     uint64_t id_next;
     struct msy_sim_background background;
     bool writer_due;
-    uint64_t writer_token;                           /* Identifies the writer's latest scheduled
+    uint64_t writer_token;                              /* Identifies the writer's latest scheduled
                                                         event. Older events are ignored. */
-    struct msy_sim_work *syncing[MSY_SIM_BATCH_MAX]; /* Owned. The batch that is waiting for the
+    struct msy_replica_event events[MSY_SIM_BATCH_MAX]; /* Scratch; too large for a stack frame. */
+    struct msy_sim_work *syncing[MSY_SIM_BATCH_MAX];    /* Owned. The batch that is waiting for the
                                                         disk sync. */
-    uint32_t syncing_count;                          /* 0 if no disk sync is in progress. */
-    meshsync_status syncing_status;                  /* The result that the disk sync will have. */
-    uint64_t timer_at_ms; /* Time of the queued timer event, or UINT64_MAX for none. */
+    uint32_t syncing_count;                             /* 0 if no disk sync is in progress. */
+    meshsync_status syncing_status; /* The result that the disk sync will have. */
+    uint64_t timer_at_ms;           /* Time of the queued timer event, or UINT64_MAX for none. */
     uint64_t timer_token;
     bool crash_armed;
     meshsync_sim_crash_kind crash_kind;
