@@ -236,9 +236,10 @@ static void writer_forward_early(struct msy_sim_node *node, struct msy_sim_work 
 /* Runs one step of the replica state machine. First gives the replica the current estimate of the
  * peers' clocks, as a real writer thread does. If `early` is not NULL, it receives the work items
  * whose changes may be forwarded before the commit is durable. */
-static meshsync_status writer_step(struct msy_sim_node *node,
-                                   const struct msy_replica_event *events, uint32_t count,
-                                   struct writer_early *early)
+__attribute__((noinline)) static meshsync_status writer_step(struct msy_sim_node *node,
+                                                             const struct msy_replica_event *events,
+                                                             uint32_t count,
+                                                             struct writer_early *early)
 {
     uint64_t unix_ms = msy_sim_node_unix_ms(node);
     struct msy_peer_time at_peers;
@@ -316,7 +317,7 @@ static void writer_end(struct msy_sim_node *node, struct msy_sim_work **batch, u
 }
 
 /* Finishes a batch after its disk sync has succeeded or failed. */
-static void writer_synced(struct msy_sim_node *node)
+__attribute__((noinline)) static void writer_synced(struct msy_sim_node *node)
 {
     struct msy_sim_work *batch[MSY_SIM_BATCH_MAX] = {NULL};
     uint32_t count = node->syncing_count;

@@ -573,6 +573,10 @@ static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *t
          * counts that change. */
         status = at->report->damaged_changes > 0 ? verify_finding(status) : status;
     }
+    /* Reads and writes need no pins, so their damage must not keep a store from opening. */
+    if (status == MESHSYNC_OK && at->mode != MSY_VERIFY_REPAIR) {
+        status = msy_holes_check_pins(&at->holes, at->report);
+    }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "verification did not finish");
     }

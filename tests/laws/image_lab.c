@@ -138,17 +138,6 @@ struct msy_tip image_tip(uint32_t index)
 
 /* ---- Random histories ---- */
 
-void image_close_over(struct model_set *set, uint32_t index)
-{
-    const struct model_change *change = &model->changes[index];
-    if (!model_set_has(set, index)) {
-        model_set_put(set, index);
-        for (uint32_t i = 0; i < change->causes_count; i++) {
-            image_close_over(set, (uint32_t)change->causes[i]);
-        }
-    }
-}
-
 /* Adds kill references: mostly to what the author has seen at the path, rarely to anything. */
 static void random_kills(const struct model_set *seen, const char *collection, meshsync_bytes path)
 {
@@ -233,12 +222,12 @@ static uint32_t random_change(uint32_t device, int32_t before, bool new_epoch, b
     const uint32_t head = model->count - 1 - image_draw(4);
     image_begin(device, before < 0 ? NULL : &tip, new_epoch);
     if (before >= 0) {
-        image_close_over(&seen, (uint32_t)before);
+        model_close_over(model, &seen, (uint32_t)before);
     }
     if (!model_set_has(&seen, head) && image_draw(4) > 0 && naive_is_signed(model, head)) {
         header->heads[header->heads_count++] = image_tip(head);
         memset(header->heads[0].hash + MSY_HEAD_HASH_BYTES, 0, 32 - MSY_HEAD_HASH_BYTES);
-        image_close_over(&seen, head);
+        model_close_over(model, &seen, head);
     }
     const uint32_t ops = image_draw(150) == 0 ? MANY_OPS
                          : image_draw(2) == 0 ? 1
@@ -320,7 +309,7 @@ struct naive_cut image_random_cut(uint32_t tips)
         model_set_put(&cut.changes, i);
     }
     for (uint32_t i = 0; i < tips; i++) {
-        image_close_over(&cut.changes,
+        model_close_over(model, &cut.changes,
                          lab->base_count + image_draw(model->count - lab->base_count));
     }
     return cut;

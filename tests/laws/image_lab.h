@@ -46,8 +46,6 @@ struct msy_tip image_tip(uint32_t index);
 void image_random_history(uint32_t count, bool forks);
 /* Gives a replica all changes that it lacks, in a random causal order. */
 void image_deliver(uint32_t replica);
-/* Adds a change and its ancestors to a set. */
-void image_close_over(struct model_set *set, uint32_t index);
 /* The changes that every replica starts with, and the ancestors of `tips` random changes. */
 struct naive_cut image_random_cut(uint32_t tips);
 

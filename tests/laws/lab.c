@@ -233,7 +233,12 @@ static void lab_absorb(struct lab *lab, struct lab_replica *replica, uint64_t fi
     lab_must(lab, msy_store_begin(replica->store, MSY_TXN_READ, &txn), "begin");
     for (uint64_t lsn = first; lsn <= last; lsn++) {
         struct msy_record record;
-        lab_must(lab, msy_history_record(txn, lsn, &record), "a committed record");
+        const meshsync_status status = msy_history_record(txn, lsn, &record);
+        if (lab->installs && (status == MESHSYNC_E_NOT_FOUND ||
+                              (status == MESHSYNC_OK && record.space != replica->space))) {
+            continue; /* It belongs to a copy that is being installed. */
+        }
+        lab_must(lab, status, "a committed record");
         const bool named = msy_record_is_stub(&record);
         int32_t index = named ? model_find_hash(&lab->model, record.hash)
                               : model_add(&lab->model, record.change);
@@ -269,6 +274,40 @@ static void lab_absorb(struct lab *lab, struct lab_replica *replica, uint64_t fi
         model_set_put(&replica->given, (uint32_t)index);
     }
     msy_store_abort(txn);
+}
+
+/* Follows a replica to its installed copy. Its changes are now those of its version vector. */
+static void lab_follow_swap(struct lab *lab, struct lab_replica *replica, uint32_t copy)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_vector vector;
+    struct model_set covered = {{0}};
+    replica->space = copy;
+    msy_vector_init(&vector, &lab->alloc);
+    lab_must(lab, msy_store_begin(replica->store, MSY_TXN_READ, &txn), "begin");
+    lab_must(lab, msy_history_tips(txn, MSY_TABLE_CLOCK, copy, &vector), "the version vector");
+    for (uint32_t i = 0; i < vector.count; i++) {
+        const struct msy_tip *tip = &vector.tips[i];
+        struct msy_record record;
+        uint64_t lsn = 0;
+        lab_must(lab, msy_history_find(txn, copy, &tip->actor, tip->seq, tip->hash, &lsn), "a tip");
+        lab_must(lab, msy_history_record(txn, lsn, &record), "a tip");
+        const uint32_t known = lab->model.count; /* It may have been written in this step. */
+        model_close_over(&lab->model, &covered, (uint32_t)model_add(&lab->model, record.change));
+        replica->fresh = replica->fresh && lab->model.count == known;
+    }
+    msy_store_abort(txn);
+    msy_vector_fini(&vector);
+    for (uint32_t i = 0; i < lab->model.count; i++) {
+        if (model_set_has(&covered, i)) {
+            model_set_put(&replica->given, i);
+        } else if (model_set_has(&replica->accepted, i)) {
+            lab_fail(lab, "the installed copy lacks change %u", i);
+        }
+    }
+    replica->accepted = covered;
+    lab->reached.swaps += 1;
+    lab_note(lab, "replica %ld swapped", (long)(replica - lab->replicas));
 }
 
 /* What a machine was given is forgotten with it, but for what is in events. */
@@ -341,10 +380,21 @@ void lab_step(struct lab *lab, struct lab_replica *replica, const struct msy_rep
 {
     struct model_set expected;
     lab_must(lab, lab_try(lab, replica, events, count, early, user), "step");
+    bool swapped = false;
+    for (uint32_t i = 0; i < lab->effects.count; i++) {
+        if (lab->effects.items[i].type == MSY_REPLICA_SWAPPED) {
+            lab_follow_swap(lab, replica, (uint32_t)lab->effects.items[i].lsn_first);
+            swapped = true;
+        }
+    }
     for (uint32_t i = 0; i < lab->effects.count; i++) {
         const struct msy_replica_effect *effect = &lab->effects.items[i];
-        if (effect->type == MSY_REPLICA_COMMITTED) {
+        if (effect->type == MSY_REPLICA_COMMITTED && !swapped) {
             lab_absorb(lab, replica, effect->lsn_first, effect->lsn_last);
+        }
+        if (effect->type == MSY_REPLICA_ALARM && lab->on_alarm != NULL) {
+            lab->on_alarm(lab, &effect->error);
+            continue;
         }
         if (effect->type == MSY_REPLICA_ALARM && !lab->forks && lab->version == 0) {
             lab_fail(lab, "alarm: %s", effect->error.message);

@@ -86,7 +86,7 @@ struct lab_request {
 struct lab_reached {
     uint64_t schedules, ops, changes, merged_changes, explicit_changes, conflicts_refused;
     uint64_t siblings, pending, duplicates, reopened, out_of_order, resets, clears, missing;
-    uint64_t contexts, queued, verified, feeds, own_writes, outdated;
+    uint64_t contexts, queued, verified, feeds, own_writes, outdated, swaps;
     uint64_t failed_steps, failed_openings; /* By the plan. */
     uint64_t lost;                          /* Alarms that a decision met compacted history. */
     uint64_t gaps; /* Tags that lacked something that had come before them. */
@@ -124,8 +124,10 @@ struct lab {
     struct msy_prng fail_prng;
     struct msy_sig_cache *verified; /* NULL, or signatures that need no second look. */
     bool loud;
-    int32_t version;     /* Of the space; 0: 1, which stays so. Set before lab_open. */
-    bool forks;          /* Some devices fork, which replicas tell. */
+    int32_t version; /* Of the space; 0: 1, which stays so. Set before lab_open. */
+    bool forks;      /* Some devices fork, which replicas tell. */
+    bool installs;   /* Replicas install snapshots, so new log records may be gone at once. */
+    void (*on_alarm)(struct lab *lab, const meshsync_error *alarm); /* May be NULL. */
     const char *program; /* How a failing seed is repeated. */
 };
 

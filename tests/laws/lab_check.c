@@ -367,13 +367,14 @@ static void lab_accepted_at(const struct lab *lab, uint32_t at, uint64_t last,
 {
     struct msy_store_txn *txn = NULL;
     struct msy_record record;
-    model_set_clear(set);
+    *set = lab->replicas[at].accepted; /* A discarded change came before any readable LSN. */
     assert_int_equal(msy_store_begin(lab->replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
     for (uint64_t lsn = 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn++) {
         int32_t index = model_find_hash(&lab->model, record.hash);
         assert_true(index >= 0);
-        if (lsn <= last || lab_counts_some(some, lsn, true)) {
-            model_set_put(set, (uint32_t)index);
+        if (record.space == lab->replicas[at].space && lsn > last &&
+            !lab_counts_some(some, lsn, true)) {
+            set->words[index / 64] &= ~(UINT64_C(1) << index % 64);
         }
     }
     msy_store_abort(txn);
@@ -585,8 +586,14 @@ bool lab_check_tag(struct lab *lab, uint32_t maker, uint64_t last, uint32_t at)
     msy_buf_init(&tips, &lab->alloc, 1 << 20);
     lab_tag(lab, maker, last, &tips, expected);
     const meshsync_status found = lab_find_tag(lab, at, &tips, &cut, digest);
+    bool passed = false; /* The watermark has passed a change that the tag lacks. */
+    const uint64_t watermark = lab_forgotten(lab, at);
+    lab_accepted_at(lab, at, watermark > 0 ? watermark - 1 : 0, &none, &here);
+    for (uint32_t i = 0; i < MODEL_SET_WORDS; i++) {
+        passed = passed || (here.words[i] & ~set.words[i]) != 0;
+    }
     if (found != (has ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND) &&
-        (!has || found != MESHSYNC_E_FORGOTTEN || lab_forgotten(lab, at) <= cut.from)) {
+        (!has || found != MESHSYNC_E_FORGOTTEN || !passed)) {
         lab_fail(lab, "replica %u answers %d where a part of a tag may be missing", at, found);
     }
     has = found == MESHSYNC_OK;

@@ -100,7 +100,8 @@ static void lab_base_found(struct lab *lab)
     struct lab_replica *founder = &lab->replicas[0];
     struct msy_replica_event create = {
         .type = MSY_REPLICA_CREATE, .id = 1, .version = lab->version, .bytes = msy_key_name("lab")};
-    create.terms = &(const struct msy_terms){.compactable = true, .totals = true};
+    create.terms = &(const struct msy_terms){
+        .compactable = true, .totals = true, .version3 = lab->version == 3};
     struct msy_ticket ticket;
     lab_step(lab, founder, &create, 1, NULL, NULL);
     lab_must(lab, lab_answer(lab, 1, MSY_REPLICA_DONE)->status, "create");

@@ -315,6 +315,17 @@ bool model_stamp_follows(const struct model *model, uint32_t index)
     return true;
 }
 
+void model_close_over(const struct model *model, struct model_set *set, uint32_t index)
+{
+    const struct model_change *change = &model->changes[index];
+    if (!model_set_has(set, index)) {
+        model_set_put(set, index);
+        for (uint32_t i = 0; i < change->causes_count; i++) {
+            model_close_over(model, set, (uint32_t)change->causes[i]);
+        }
+    }
+}
+
 bool model_sees(const struct model *model, uint32_t a, uint32_t b)
 {
     struct model_set past;

@@ -104,6 +104,8 @@ uint32_t model_set_count(const struct model_set *set);
 void model_accept(struct model *model, const struct model_set *given, struct model_set *accepted);
 /* Is a change stamped after each of its causes? */
 bool model_stamp_follows(const struct model *model, uint32_t index);
+/* Adds a change and its causal past to a set that has the past of each of its changes. */
+void model_close_over(const struct model *model, struct model_set *set, uint32_t index);
 /* Does a's causal past contain b? */
 bool model_sees(const struct model *model, uint32_t a, uint32_t b);
 /* Marks the ops on counters that undos among these changes took back (spaces of version 2). One

@@ -146,6 +146,7 @@ static void note_op(uint32_t at, uint32_t index)
         record->level = decision.level;
         record->revokes = decision.revokes;
         record->own = decision.own;
+        record->signer = decision.signer;
         note_decision(record, &decision, &change->parsed, op);
     } else if (strcmp(word, "invite") == 0) {
         record->type = MSY_RULES_INVITATION;
@@ -253,7 +254,7 @@ bool rules_count(uint32_t at)
         return true;
     }
     const bool erases =
-        answer.level < MSY_RULES_LEVELS || (of->version != 2 && answer.actions == MSY_ACTIONS_ALL);
+        answer.level < MSY_RULES_LEVELS || (of->version < 2 && answer.actions == MSY_ACTIONS_ALL);
     const uint32_t may = answer.actions | (erases ? RULES_ERASES : 0U);
     return answer.member && (without == NO_RIGHTS || (may & needs) == needs);
 }

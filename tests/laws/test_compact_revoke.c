@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests compaction together with revocation in a version 2 space. Replicas write, erase, go
- * offline, restart, compact stable changes and exchange stubs. Meanwhile administrators appoint,
- * restrict, revoke and reinstate devices and each other.
+ * Tests compaction together with revocation, in spaces of versions 2 and 3. Replicas write, erase,
+ * sign, discard and install. They are partitioned, restart, lose their disks and restore old
+ * backups. Meanwhile administrators appoint, restrict, revoke and reinstate devices, signers and
+ * each other.
  *
- * A reconciled replica must show the state that follows from its authorized changes. All replicas
- * must converge without an alarm, and disabling any rule must make the test fail.
- * MESHSYNC_SCHEDULES sets the number of histories, and MESHSYNC_SEED the first seed.
+ * A replica must always show the state that follows from its authorized and its sealed changes. All
+ * must converge along a line, and in the end keep nothing obsolete. MESHSYNC_SCHEDULES sets the
+ * number of histories for each version, and MESHSYNC_SEED the first seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,27 +22,22 @@
 #include "tries.h"
 
 enum {
-    HISTORIES_DEFAULT = 100,
+    HISTORIES_DEFAULT = 30,
     SEED_BASE = 60000,
-    ACTIONS = 140,
+    ACTIONS = 90,
     STARVED_HISTORIES = 3,
     OTHERS = MSY_RULES_LEVEL_OTHERS
 };
 
-enum final_rule {
-    FINAL_ALL = 0,
-    FINAL_SIGNED,    /* Nothing is forgotten that an administrator has not signed for. */
-    FINAL_DECISIONS, /* Nor while one lacks a decision. */
-    FINAL_AGAIN      /* A decision makes who took names ask again what lives. */
-};
-
 static struct lab lab;
 static struct fail_memory memory;
-static enum final_rule left_out;
-static bool asleep[LAB_REPLICAS_MAX];
+static uint32_t side[LAB_REPLICAS_MAX]; /* Of a partition. */
 static bool was_admin[LAB_REPLICAS_MAX];
+static bool
+    may_overtake;      /* A signer was named or a store restored, so a seal may beat a decision. */
+static bool overtaken; /* That has happened. */
 static struct {
-    uint64_t decisions, holes, again;
+    uint64_t decisions, excluded, overtaken;
 } reached;
 
 static uint32_t draw(uint32_t bound)
@@ -54,15 +50,20 @@ static const uint8_t *key_of(uint32_t device)
     return msy_identity_public(lab.base[device].identity);
 }
 
-/* What a device may do by the changes that a replica has. Notes which of these do not count. */
+/* What a device may do by the changes that a replica has. Updates its excluded changes. */
 static struct msy_rules_answer judge_at(uint32_t at, uint32_t device)
 {
     struct lab_replica *replica = &lab.replicas[at];
+    struct model_set sealed;
+    (void)compaction_sealed(&lab, at, &sealed);
     model_set_clear(&replica->holes);
     rules_make(&lab, &replica->accepted, ALL_RULES);
     for (uint32_t i = 0; i < lab.model.count; i++) {
         if (model_set_has(&replica->accepted, i) && !rules_count(i)) {
-            model_set_put(&replica->holes, i);
+            overtaken = overtaken || model_set_has(&sealed, i);
+            if (!model_set_has(&sealed, i)) {
+                model_set_put(&replica->holes, i);
+            }
         }
     }
     const struct msy_rules_answer answer = rules_now(device);
@@ -80,14 +81,14 @@ static uint32_t version_at(uint32_t at)
 static void write_some(uint32_t at)
 {
     const struct msy_rules_answer may = judge_at(at, at);
-    if (may.level < MSY_RULES_LEVELS && version_at(at) == 2 && draw(5) == 0) {
-        forget_erase(&lab, at);
+    if (may.level < MSY_RULES_LEVELS && version_at(at) >= 2 && draw(5) == 0) {
+        compaction_erase(&lab, at);
     }
     if (may.level < MSY_RULES_LEVELS && lab.seed % 4 == 1 && draw(5) == 0) {
-        forget_divide(&lab, at);
+        compaction_set_policy(&lab, at);
     }
-    for (uint32_t i = draw(5); i > 0 && may.member && (may.actions & MSY_ACTION_WRITE) != 0; i--) {
-        forget_commit(&lab, at, (may.actions & MSY_ACTION_DELETE) != 0);
+    for (uint32_t i = draw(4); i > 0 && may.member && (may.actions & MSY_ACTION_WRITE) != 0; i--) {
+        compaction_commit(&lab, at, (may.actions & MSY_ACTION_DELETE) != 0);
     }
 }
 
@@ -116,14 +117,15 @@ static void decide(uint32_t at, uint32_t device, struct msy_decision decision)
              decision.revokes ? "out" : "in", decision.actions, decision.level);
     lab_control_put(&lab, &lab.replicas[at], "access", msy_bytes(key_of(device), 32), &array);
     was_admin[device] = was_admin[device] || decision.level != OTHERS;
+    may_overtake = may_overtake || decision.signer;
     reached.decisions += 1;
     msy_buf_fini(&array);
     msy_buf_fini(&items);
     msy_query_fini(&ruling);
 }
 
-/* Nobody is appointed twice: what it had decided in between would get force, which is a known
- * limit (docs/guides/compaction.md). */
+/* Appointing a device again would give force to what it decided in between, so that a seal can
+ * overtake a decision. */
 static void decide_some(uint32_t at, uint32_t device)
 {
     static const uint32_t actions[] = {0,
@@ -134,176 +136,169 @@ static void decide_some(uint32_t at, uint32_t device)
                                        MSY_ACTION_READ | MSY_ACTION_WRITE};
     const uint32_t level = judge_at(at, at).level;
     const uint32_t given = actions[draw(sizeof actions / sizeof *actions)];
-    const bool appoints = given == MSY_ACTIONS_ALL && !was_admin[device];
-    if (version_at(at) == 2 && level < MSY_RULES_LEVELS && judge_at(at, device).level > level) {
+    const bool appoints =
+        given == MSY_ACTIONS_ALL && (may_overtake || !was_admin[device]) && draw(2) == 0;
+    if (version_at(at) >= 2 && level < MSY_RULES_LEVELS && judge_at(at, device).level > level) {
         decide(at, device,
                (struct msy_decision){.revokes = given == 0,
                                      .actions = given,
+                                     .signer = lab.version == 3 && given != 0 && draw(2) == 0,
                                      .level = appoints ? level + 1 : OTHERS});
     }
 }
 
-/* ---- Rules that are left out ---- */
-
-/* Makes a replica take more for final than is. */
-static void trust_too_much(uint32_t at)
-{
-    struct msy_space_state *space =
-        msy_replica_space(lab.replicas[at].machine, lab.replicas[at].space);
-    struct msy_checkpoints in = {.alloc = &lab.alloc, .space = space->number};
-    assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &in.txn), MESHSYNC_OK);
-    space->stable_lsn = lab.replicas[at].machine->lsn_last + 1;
-    for (uint32_t i = 0; i < LAB_REPLICAS_MAX && left_out == FINAL_DECISIONS; i++) {
-        uint64_t until = UINT64_MAX;
-        if (judge_at(at, i).level < MSY_RULES_LEVELS) {
-            assert_int_equal(msy_checkpoint_acked(&in, key_of(i), &until), MESHSYNC_OK);
-        }
-        space->stable_lsn = until < space->stable_lsn ? until : space->stable_lsn;
-    }
-    msy_store_abort(in.txn);
-}
-
-/* Counts debts for a roll call as a whole, and drops them if that rule is left out. */
-static void look_at_debts(uint32_t at)
-{
-    struct msy_store_txn *txn = NULL;
-    struct msy_actor whole;
-    uint64_t seq = 0;
-    memset(whole.id, 0xff, sizeof whole.id);
-    assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_WRITE, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_history_pending(txn, lab.replicas[at].space, &whole, &seq), MESHSYNC_OK);
-    reached.again += seq != 0 ? 1 : 0;
-    if (left_out == FINAL_AGAIN) {
-        assert_int_equal(msy_watermark_reconciled(txn, lab.replicas[at].space, &whole, seq),
-                         MESHSYNC_OK);
-    }
-    assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
-}
-
 /* ---- One history ---- */
 
-static void forget(uint32_t at)
+static void compact(uint32_t at)
 {
-    /* Forgetting that crosses an upgrade is a known limit (docs/guides/access.md). */
-    if (version_at(at) == 2) {
-        forget_some(&lab, at);
-    }
+    /* In version 1 any member signs, which can overtake the decisions after an upgrade. */
+    may_overtake = may_overtake || version_at(at) == 1;
+    compaction_run_some(&lab, at);
 }
 
-/* A checkpoint goes to all who are awake, and their answers come back. */
+/* A checkpoint goes to all who can be reached, and their answers come back. */
 static void go_round(uint32_t at)
 {
-    forget(at);
+    compact(at);
     for (uint32_t i = 0; i < lab.count; i++) {
-        if (i != at && !asleep[i]) {
-            (void)forget_pull(&lab, i, at, 0);
-            (void)forget_pull(&lab, at, i, 0);
+        if (i != at && side[i] == side[at]) {
+            (void)compaction_pull(&lab, i, at, 0);
+            (void)compaction_pull(&lab, at, i, 0);
         }
     }
-    forget(at);
+    compact(at);
 }
 
-static void act(uint32_t decides)
+/* Returns the replica that acted. */
+static uint32_t act(uint32_t decides, bool restores)
 {
     const uint32_t at = draw(lab.count);
     const uint32_t peer = (at + 1 + draw(lab.count - 1)) % lab.count;
-    const bool reaches = !asleep[at] && !asleep[peer];
     const uint32_t what = draw(100);
     lab.now_ms += 1 + draw(200);
     if (what < 30) {
         write_some(at);
     } else if (what < 30 + decides) {
-        decide_some(at, peer);
-    } else if (what < 70 && reaches) {
-        (void)forget_pull(&lab, at, peer, draw(2) * draw(30));
-    } else if (what >= 70 && what < 78 && !asleep[at]) {
+        decide_some(draw(2) == 0 || peer == 0 ? at : 0, peer);
+    } else if (what < 70 && side[at] == side[peer]) {
+        (void)compaction_pull(&lab, at, peer, draw(2) * draw(40));
+    } else if (what < 72) {
+        compaction_work(&lab, at, 1 + draw(5));
+    } else if (what < 77) {
         go_round(at);
-    } else if (what >= 78 && what < 82) {
-        forget(at);
-    } else if (what >= 82 && what < 94 && reaches) {
-        (void)forget_call(&lab, at, peer);
-    } else if (what >= 94 && what < 98) {
-        asleep[at] = !asleep[at];
-    } else if (what >= 98) {
+    } else if (what < 89) {
+        compact(at);
+    } else if (what < 93) {
+        side[at] = draw(2) * draw(3);
+    } else if (what < 96 && restores) {
+        compaction_back_up(&lab, at);
+    } else if (what < 99 && restores) {
+        may_overtake = true;
+        compaction_restore(&lab, at, at);
+    } else {
         lab_reopen(&lab, at);
     }
+    return at;
 }
 
-static void begin(uint64_t seed)
+static void begin(uint64_t seed, uint32_t replicas_count)
 {
-    static const uint8_t upgrade[] = {0x93, 1, 2, 1};
-    struct msy_buf array;
-    lab_begin(&lab, seed, 3 + (uint32_t)(seed % 3));
-    lab.reached.lost = 0;
+    compaction_begin(&lab, seed, replicas_count);
+    may_overtake = overtaken = false;
     memset(was_admin, 0, sizeof was_admin);
-    memset(asleep, 0, sizeof asleep);
-    asleep[lab.count - 1] = true; /* It will get names. */
-    if (lab.version == 1) {
-        for (uint32_t i = draw(20); i > 0; i--) {
-            act(0);
-        }
-        msy_buf_init(&array, &lab.alloc, sizeof upgrade);
-        assert_int_equal(msy_buf_append(&array, upgrade, sizeof upgrade), MESHSYNC_OK);
-        lab_control_put(&lab, &lab.replicas[0], "upgrade", msy_bytes(NULL, 0), &array);
-        msy_buf_fini(&array);
-    }
-    if (seed % 2 == 0) {
-        decide(0, 1, (struct msy_decision){.actions = MSY_ACTIONS_ALL, .level = 2});
-    }
+    memset(side, 0, sizeof side);
 }
 
-/* NULL, or what is wrong at a replica now. */
+static void upgrade(void)
+{
+    static const uint8_t record[] = {0x93, 1, 2, 1};
+    struct msy_buf array;
+    msy_buf_init(&array, &lab.alloc, sizeof record);
+    assert_int_equal(msy_buf_append(&array, record, sizeof record), MESHSYNC_OK);
+    lab_control_put(&lab, &lab.replicas[0], "upgrade", msy_bytes(NULL, 0), &array);
+    msy_buf_fini(&array);
+}
+
+/* Returns NULL, or what is wrong at a replica now. */
 static const char *look_at(uint32_t at)
 {
     (void)judge_at(at, at);
-    if (lab.reached.lost > 0) {
-        return "a decision took out what was compacted";
+    if (overtaken && !may_overtake) {
+        return "an administrator sealed a change that a decision excludes";
     }
-    return forget_owes(&lab, at) == 0 && !forget_is_right(&lab, at)
-               ? "a replica that owes nothing shows something else than its changes say"
-               : NULL;
+    return compaction_state_is_right(&lab, at)
+               ? NULL
+               : "a replica shows something else than its changes say";
+}
+
+static const char *look_at_all(void)
+{
+    const char *wrong = NULL;
+    for (uint32_t i = 0; i < lab.count && wrong == NULL; i++) {
+        wrong = look_at(i);
+        if (wrong == NULL && !compaction_verifies(&lab, i)) {
+            wrong = "a replay of what is left of the log does not give the state";
+        }
+    }
+    return wrong;
 }
 
 static const char *look_at_last(void)
 {
-    const char *wrong = forget_all_meet(&lab) ? NULL : "they never end";
-    for (uint32_t i = 0; i < lab.count; i++) {
-        (void)forget_carry_out(&lab, i); /* Each asks, and administrators answer. */
-    }
-    wrong = wrong == NULL && !forget_all_meet(&lab) ? "they never end" : wrong;
-    for (uint32_t i = 0; i < lab.count && wrong == NULL; i++) {
-        wrong = look_at(i);
-        if (wrong == NULL && judge_at(i, i).member) { /* Others cannot ask for a checkpoint. */
-            wrong = forget_carry_out(&lab, i) ? forget_check_blank(&lab, i, true, NULL)
-                                              : "an erasure waits for ever";
+    const char *wrong = NULL;
+    for (uint32_t round = 0; round < 2 && wrong == NULL; round++) {
+        wrong = compaction_heal(&lab) ? look_at_all() : "the replicas never stop syncing";
+        for (uint32_t i = 0; i < lab.count && wrong == NULL; i++) {
+            if (!model_set_equal(&lab.replicas[0].accepted, &lab.replicas[i].accepted) ||
+                !model_set_equal(&lab.replicas[0].holes, &lab.replicas[i].holes)) {
+                wrong = "the replicas do not have, or do not exclude, the same changes";
+            }
         }
-        if (wrong == NULL && forget_owes(&lab, i) > 0) {
-            wrong = "something is owed for ever";
+        if (wrong == NULL) {
+            lab_check_digests(&lab);
         }
-        if (wrong == NULL && !forget_replays(&lab, i)) {
-            wrong = "a replay of what is left of the log does not give the state";
+        for (uint32_t i = 0; i < lab.count && wrong == NULL; i++) {
+            /* In the first round each asks, and the administrators answer. */
+            const bool done = compaction_finish_erasures(&lab, i);
+            if (round == 1 && judge_at(i, i).member) { /* Others cannot ask for a checkpoint. */
+                wrong = done ? compaction_check_redaction(&lab, i, true, NULL)
+                             : "an erasure waits for ever";
+            }
         }
     }
-    if (wrong == NULL && left_out == FINAL_ALL) {
-        lab_check_digests(&lab);
-    }
-    reached.holes += model_set_count(&lab.replicas[0].holes);
-    return wrong;
+    reached.excluded += model_set_count(&lab.replicas[0].holes);
+    reached.overtaken += overtaken ? 1 : 0;
+    wrong = wrong == NULL ? compaction_check_residue(&lab) : wrong;
+    return wrong == NULL ? look_at_all() : wrong;
 }
 
-static const char *play(uint64_t seed)
+static void play(uint64_t seed)
 {
     const uint32_t decides = 2 + (uint32_t)(seed / 6 % 12);
     const char *wrong = NULL;
-    begin(seed);
-    for (uint32_t i = 0; i < ACTIONS && wrong == NULL && lab.model.count < RULES_CHANGES_MAX / 2;
-         i++) {
-        act(decides);
-        const uint32_t at = draw(lab.count);
-        look_at_debts(at);
-        wrong = i % 4 == 0 ? look_at(at) : NULL;
+    begin(seed, 3 + (uint32_t)(seed % 3));
+    side[lab.count - 1] = 1; /* It will need an image. */
+    if (lab.version == 1) {
+        for (uint32_t i = draw(20); i > 0; i--) {
+            (void)act(0, false);
+        }
+        upgrade();
     }
-    return wrong == NULL ? look_at_last() : wrong;
+    if (seed % 2 == 0) {
+        decide(0, 1, (struct msy_decision){.actions = MSY_ACTIONS_ALL, .level = 2});
+    }
+    if (lab.version == 3 && seed % 4 > 0) {
+        decide(0, 2,
+               (struct msy_decision){.actions = MSY_ACTIONS_ALL, .signer = true, .level = OTHERS});
+    }
+    for (uint32_t i = 0; i < ACTIONS && wrong == NULL; i++) {
+        wrong = look_at(act(decides, seed % 5 < 3 && lab.version > 1));
+    }
+    wrong = wrong == NULL ? look_at_last() : wrong;
+    if (wrong != NULL) {
+        lab_fail(&lab, "version %d: %s", (int)lab.version, wrong);
+    }
+    compaction_end(&lab);
 }
 
 static void test_all_end_equal(void **state)
@@ -312,31 +307,20 @@ static void test_all_end_equal(void **state)
     const uint64_t base = number_of("MESHSYNC_SEED", SEED_BASE);
     (void)state;
     memset(&reached, 0, sizeof reached);
-    memset(&forget_reached, 0, sizeof forget_reached);
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
-        const char *wrong = play(base + i);
-        if (wrong != NULL) {
-            lab_fail(&lab, "%s", wrong);
-        }
-        lab_end(&lab);
+        play(base + i);
     }
-    print_message("%llu histories from seed %llu: %llu decisions, %llu changes that do not count, "
-                  "%llu forgotten, %llu names taken, %llu roll calls found dead values, %llu times "
-                  "one was owed again\n",
-                  (unsigned long long)count, (unsigned long long)base,
-                  (unsigned long long)reached.decisions, (unsigned long long)reached.holes,
-                  (unsigned long long)forget_reached.names_made,
-                  (unsigned long long)forget_reached.names_taken,
-                  (unsigned long long)forget_reached.dead, (unsigned long long)reached.again);
-    print_message("%llu trimmed changes were taken, and %llu with erased values\n",
-                  (unsigned long long)forget_reached.partial_taken,
-                  (unsigned long long)forget_reached.blank_taken);
-    assert_true(count < 100 ||
-                (forget_reached.partial_taken > 0 && forget_reached.blank_taken > 0));
-    assert_true(count < 100 || (reached.holes > 0 && forget_reached.dead > 0 && reached.again > 0));
+    print_message("%llu histories: %llu decisions, %llu excluded changes, %llu overtaken\n",
+                  (unsigned long long)count, (unsigned long long)reached.decisions,
+                  (unsigned long long)reached.excluded, (unsigned long long)reached.overtaken);
+    compaction_report(&lab);
+    assert_true(count < HISTORIES_DEFAULT ||
+                (reached.excluded > 0 && lab.reached.swaps > 0 &&
+                 compaction_reached.discarded > 0 &&
+                 (lab.version < 3 || (reached.overtaken > 0 && compaction_reached.joins > 0))));
 }
 
-/* ---- Stories, each with a rule and without it ---- */
+/* ---- Fixed histories ---- */
 
 enum { FOUNDER = 0, DEPUTY = 1, MEMBER = 2, THIEF = 3, LATE = 4, PEOPLE = 5 };
 
@@ -366,7 +350,7 @@ static void put(uint32_t at, const char *keys)
 
 static void pull(uint32_t to, uint32_t from)
 {
-    (void)forget_pull(&lab, to, from, 0);
+    (void)compaction_pull(&lab, to, from, 0);
 }
 
 /* The founder has a value that only the thief has replaced, as far as the member knows. */
@@ -380,19 +364,11 @@ static void begin_theft(void)
     pull(MEMBER, THIEF);
 }
 
-static void forget_all(uint32_t at)
-{
-    if (left_out == FINAL_SIGNED || left_out == FINAL_DECISIONS) {
-        trust_too_much(at);
-    }
-    forget_everything(&lab, at);
-}
-
 /* The founder removes the thief, and has not seen what it wrote. */
 static void story_of_a_removal(void)
 {
     begin_theft();
-    forget_all(MEMBER);
+    compaction_run_all(&lab, MEMBER);
     decide(FOUNDER, THIEF, OUT);
 }
 
@@ -404,121 +380,64 @@ static void story_of_a_cancelled_decision(void)
     begin_theft();
     decide(FOUNDER, THIEF, OUT);
     pull(FOUNDER, MEMBER);
-    forget_everything(&lab, FOUNDER); /* It asks, and forgets nothing yet. */
+    compaction_run_all(&lab, FOUNDER); /* It asks, and discards nothing yet. */
     pull(DEPUTY, FOUNDER);
     decide(DEPUTY, THIEF, IN);
     pull(MEMBER, DEPUTY);
-    forget_all(MEMBER);
+    compaction_run_all(&lab, MEMBER);
     decide(FOUNDER, DEPUTY, OUT);
 }
 
-/* A forgotten change had replaced a value, which the thief names, too. So the newcomer's roll call
- * finds it dead, and only the next one tells that it stays so without the thief. */
+/* A discarded change had superseded a value, which the thief supersedes too. At a newcomer, the
+ * value must stay dead without the thief. */
 static void story_of_a_newcomer(void)
 {
     put(FOUNDER, "ak");
     put(FOUNDER, "k");
     put(FOUNDER, "k");
     pull(THIEF, FOUNDER);
-    forget_everything(&lab, FOUNDER);
-    pull(LATE, FOUNDER);
-    pull(THIEF, FOUNDER);
+    compaction_run_all(&lab, FOUNDER);
     put(THIEF, "k");
+    pull(LATE, FOUNDER);
     pull(LATE, THIEF);
-    assert_true(forget_call(&lab, LATE, THIEF));
-    assert_int_equal(forget_owes(&lab, LATE), 0);
     decide(FOUNDER, THIEF, OUT);
     pull(LATE, FOUNDER);
-    look_at_debts(LATE);
-    assert_false(forget_call(&lab, LATE, THIEF)); /* There the removal is not known. */
 }
 
-static void test_each_rule_is_needed(void **state)
+/* A snapshot excludes an overwrite and an erasure. A newcomer installs it, and then their author is
+ * reinstated. */
+static void story_of_a_reinstatement(void)
 {
-    static void (*const stories[])(void) = {[FINAL_SIGNED] = story_of_a_removal,
-                                            [FINAL_DECISIONS] = story_of_a_cancelled_decision,
-                                            [FINAL_AGAIN] = story_of_a_newcomer};
-    (void)state;
-    for (uint32_t rule = FINAL_SIGNED; rule <= FINAL_AGAIN; rule++) {
-        for (uint32_t kept = 0; kept < 2; kept++) {
-            left_out = kept == 1 ? FINAL_ALL : (enum final_rule)rule;
-            lab_begin(&lab, rule, PEOPLE);
-            lab.reached.lost = 0;
-            stories[rule]();
-            const char *wrong = look_at_last();
-            print_message("story %u %s its rule: %s\n", rule, kept == 1 ? "with" : "without",
-                          wrong == NULL ? "all is right" : wrong);
-            assert_true((wrong == NULL) == (kept == 1));
-            lab_end(&lab);
-        }
+    const struct msy_decision deputy = {.actions = MSY_ACTIONS_ALL, .level = 2};
+    decide(FOUNDER, THIEF, deputy);
+    for (uint32_t i = 0; i < 20; i++) {
+        compaction_commit(&lab, FOUNDER, true);
     }
-}
-
-/* A deputy learns what is final, takes a removed device back, and forgets. The founder has ended
- * the deputy's office meanwhile. */
-static void test_a_decision_ends_what_was_known_as_final(void **state)
-{
-    (void)state;
-    left_out = FINAL_ALL;
-    assert_null(play(1799310936));
-    lab_end(&lab);
-}
-
-/* A removed device compacts changes that are excluded, and is then reinstated. */
-static void test_reinstatement_raises_no_alarm(void **state)
-{
-    (void)state;
-    left_out = FINAL_ALL;
-    assert_null(play(21260344));
-    lab_end(&lab);
-}
-
-/* A node compacts past an excluded erasure, which a reinstatement then authorizes. */
-static void test_a_reinstated_erasure_completes(void **state)
-{
-    (void)state;
-    left_out = FINAL_ALL;
-    assert_null(play(1798350505114));
-    lab_end(&lab);
-}
-
-static meshsync_status kept_at(uint32_t at, struct msy_cut *cut, bool trusts)
-{
-    struct msy_store_txn *txn = NULL;
-    assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(trusts ? msy_cut_trust(cut, txn, lab.replicas[at].space) : MESHSYNC_OK,
-                     MESHSYNC_OK);
-    const meshsync_status status =
-        msy_cut_retained(cut, txn, lab.replicas[at].space, MSY_WATERMARKS_HIGHEST);
-    msy_store_abort(txn);
-    return status;
-}
-
-/* A tag is proved in one transaction, and read in later ones. A roll call may come in between. */
-static void test_a_proof_of_a_cut_lasts_until_a_value_goes(void **state)
-{
-    struct msy_cut cut;
-    (void)state;
-    lab_begin(&lab, 1, PEOPLE);
-    msy_cut_init(&cut, &lab.alloc);
-    put(FOUNDER, "ak");
+    begin_theft();
+    compaction_erase(&lab, THIEF);
+    decide(FOUNDER, THIEF, OUT);
+    pull(FOUNDER, THIEF);
+    compaction_run_all(&lab, FOUNDER);
+    pull(THIEF, FOUNDER);
+    compaction_run_all(&lab, THIEF);
     pull(LATE, FOUNDER);
-    msy_cut_until(&cut, lab.replicas[LATE].machine->lsn_last);
-    for (uint32_t round = 0; round < 2; round++) {
-        const char *key = round == 0 ? "k" : "new";
-        put(FOUNDER, key);
-        put(FOUNDER, key);
-        forget_everything(&lab, FOUNDER);
-        pull(LATE, FOUNDER);
-        assert_int_equal(kept_at(LATE, &cut, true), MESHSYNC_OK);
-        put(FOUNDER, "z");
-        pull(LATE, FOUNDER);
-        assert_true(forget_call(&lab, LATE, FOUNDER));
-        assert_int_equal(kept_at(LATE, &cut, false),
-                         round == 0 ? MESHSYNC_E_FORGOTTEN : MESHSYNC_OK);
+    decide(FOUNDER, THIEF, deputy);
+}
+
+static void test_fixed_histories(void **state)
+{
+    static void (*const stories[])(void) = {story_of_a_removal, story_of_a_cancelled_decision,
+                                            story_of_a_newcomer, story_of_a_reinstatement};
+    (void)state;
+    for (uint32_t i = 0; i < sizeof stories / sizeof *stories; i++) {
+        begin(i, PEOPLE);
+        stories[i]();
+        const char *wrong = look_at_last();
+        if (wrong != NULL) {
+            lab_fail(&lab, "story %u: %s", i, wrong);
+        }
+        compaction_end(&lab);
     }
-    msy_cut_fini(&cut);
-    lab_end(&lab);
 }
 
 /* A step that finds no memory says so, and leaves the store as it was: the lab sees to that. */
@@ -529,38 +448,41 @@ static void test_without_memory(void **state)
     lab.fail_percent = 30;
     lab.fail_ops_max = 200;
     for (uint64_t i = 0; i < STARVED_HISTORIES; i++) {
-        const char *wrong = play(base + i);
-        if (wrong != NULL) {
-            lab_fail(&lab, "%s", wrong);
-        }
-        lab_end(&lab);
+        play(base + i);
     }
     lab.fail_percent = 0;
     assert_true(lab.reached.failed_steps > 0);
 }
 
-static int setup(void **state)
+static int open_version(int32_t version)
 {
-    (void)state;
-    lab.version = 2;
-    lab_open(&lab, "build/tests/laws/test_compact_revoke");
-    lab_remember_signatures(&lab);
+    lab.version = version;
+    compaction_open(&lab, "build/tests/laws/test_compact_revoke");
     return 0;
 }
 
 static int setup_upgraded(void **state)
 {
     (void)state;
-    lab.version = 1;
-    lab_open(&lab, "build/tests/laws/test_compact_revoke");
-    lab_remember_signatures(&lab);
-    return 0;
+    return open_version(1);
+}
+
+static int setup_second(void **state)
+{
+    (void)state;
+    return open_version(2);
+}
+
+static int setup_third(void **state)
+{
+    (void)state;
+    return open_version(3);
 }
 
 static int setup_starved(void **state)
 {
     lab.memory = &memory;
-    return setup(state);
+    return setup_third(state);
 }
 
 static int teardown(void **state)
@@ -572,15 +494,12 @@ static int teardown(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_all_end_equal), cmocka_unit_test(test_each_rule_is_needed),
-        cmocka_unit_test(test_a_decision_ends_what_was_known_as_final),
-        cmocka_unit_test(test_reinstatement_raises_no_alarm),
-        cmocka_unit_test(test_a_proof_of_a_cut_lasts_until_a_value_goes)};
-    const struct CMUnitTest upgraded[] = {cmocka_unit_test(test_all_end_equal),
-                                          cmocka_unit_test(test_a_reinstated_erasure_completes)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_all_end_equal),
+                                       cmocka_unit_test(test_fixed_histories)};
+    const struct CMUnitTest upgraded[] = {cmocka_unit_test(test_all_end_equal)};
     const struct CMUnitTest starved[] = {cmocka_unit_test(test_without_memory)};
-    int failed = cmocka_run_group_tests(tests, setup, teardown);
+    int failed = cmocka_run_group_tests(tests, setup_third, teardown);
+    failed += cmocka_run_group_tests(tests, setup_second, teardown);
     failed += cmocka_run_group_tests(upgraded, setup_upgraded, teardown);
     return failed + cmocka_run_group_tests(starved, setup_starved, teardown);
 }

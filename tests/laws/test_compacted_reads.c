@@ -28,8 +28,11 @@ static uint64_t forget_until(struct lab *lab, uint32_t replica, uint64_t until)
 {
     struct lab_replica *at = &lab->replicas[replica];
     struct msy_replica_limiter brake = {forget_enough};
-    const struct msy_replica_event event = {
-        .type = MSY_REPLICA_COMPACT, .space = at->space, .lsn = until, .limiter = &brake};
+    const struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
+                                            .space = at->space,
+                                            .lsn = until,
+                                            .ask_bytes = 1,
+                                            .limiter = &brake};
     uint64_t count = 0;
     for (bool done = false; !done;) {
         assert_int_equal(

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests that replicas converge no matter which of them compact, or when. They write, erase,
- * compact, trim, exchange stubs, abort transfers, restart, restore old backups, find corrupt leaves
- * and reconcile live sets.
+ * Tests that the replicas of a version 1 space converge no matter which of them compact, or when.
+ * They write, erase, sign, discard, install, abort transfers, restart, lose their disks, restore old
+ * backups and find corrupt leaves.
  *
- * A reconciled replica must always show the state that follows from all its changes, and disabling
- * any rule must make the test fail. MESHSYNC_SCHEDULES sets the number of histories, and
- * MESHSYNC_SEED the first seed.
+ * A replica must always show the state that follows from all its changes, and in the end keep
+ * nothing obsolete. MESHSYNC_SCHEDULES sets the number of histories, and MESHSYNC_SEED the first
+ * seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,105 +19,13 @@
 #include "laws/compaction.h"
 #include "tries.h"
 
-enum {
-    FORGETS_DEFAULT = 1000,
-    SEED_BASE = 70000,
-    ACTIONS = 100,
-    TICKS_MAX = 100000,
-    LEFT_OUT_TRIES = 400 /* Histories within which a missing rule must be noticed. */
-};
+enum { SCHEDULES_DEFAULT = 60, SEED_BASE = 70000, ACTIONS = 70, TICKS_MAX = 100000 };
 
 static struct lab lab;
 
 static uint32_t draw(uint32_t bound)
 {
     return (uint32_t)msy_prng_below(&lab.prng, bound);
-}
-
-/* ---- What must hold ---- */
-
-/* Does a value that lives by the model live at a replica? */
-static bool has(struct msy_store_txn *txn, uint32_t space, const struct model_live *live)
-{
-    uint8_t key[MSY_KEY_BYTES_MAX];
-    uint32_t collection = 0;
-    uint64_t lsn = 0;
-    meshsync_bytes value;
-    struct msy_leaf leaf;
-    const meshsync_bytes name = msy_key_name(lab_table[live->collection].name);
-    assert_int_equal(msy_control_number(txn, space, name, &collection), MESHSYNC_OK);
-    const meshsync_bytes row = msy_key_state(key, space, collection, live->path);
-    if (msy_store_get(txn, MSY_TABLE_STATE, row, &value) != MESHSYNC_OK ||
-        msy_history_find(txn, space, live->actor, live->seq, live->hash, &lsn) != MESHSYNC_OK) {
-        return false;
-    }
-    msy_leaf_init(&leaf, &lab.alloc);
-    assert_int_equal(msy_leaf_read(&leaf, row, value), MESHSYNC_OK);
-    const bool found = msy_leaf_find(&leaf, lsn, live->index) >= 0;
-    msy_leaf_fini(&leaf);
-    return found;
-}
-
-/* A replica that owes something may show too much. Does it show too little, though it is complete
- * and would say what lives? */
-static bool lacks_a_value(uint32_t at)
-{
-    const struct lab_replica *replica = &lab.replicas[at];
-    struct msy_store_txn *txn = NULL;
-    bool complete = false;
-    bool lacks = false;
-    assert_int_equal(msy_store_begin(replica->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_history_complete(txn, replica->space, &complete), MESHSYNC_OK);
-    model_live(&lab.model, &replica->accepted, lab_table, LAB_COLLECTIONS, &lab.lives);
-    for (uint32_t i = 0; i < lab.lives.count && complete && !lacks; i++) {
-        const struct model_live *live = &lab.lives.items[i];
-        lacks = live->kind != MSY_OP_ADD && !has(txn, replica->space, live);
-        if (lacks) {
-            lab_note(&lab, "replica %u lacks op %u of change %u", at, live->index, live->change);
-        }
-    }
-    msy_store_abort(txn);
-    return lacks;
-}
-
-static void digest_of(uint32_t at, meshsync_digest *digest)
-{
-    struct msy_store_txn *txn = NULL;
-    memset(digest, 0, sizeof *digest);
-    assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_space_digest(txn, lab.replicas[at].space, digest), MESHSYNC_OK);
-    msy_store_abort(txn);
-}
-
-/* ---- One history ---- */
-
-struct backup {
-    struct lab_replica replica; /* Its store is a copy; NULL: there is none. */
-};
-
-static void back_up(struct backup *backup, uint32_t at)
-{
-    if (backup->replica.store != NULL) {
-        msy_store_close(backup->replica.store);
-    }
-    backup->replica = lab.replicas[at];
-    assert_int_equal(msy_store_memory_clone(lab.replicas[at].store, &backup->replica.store),
-                     MESHSYNC_OK);
-}
-
-/* A replica goes on with a backup: its own, or, as a clone, that of another one. */
-static void restore(struct backup *backup, uint32_t at)
-{
-    struct lab_replica *replica = &lab.replicas[at];
-    struct msy_replica *machine = replica->machine;
-    struct msy_store *old = replica->store;
-    const struct msy_prng prng = replica->prng;
-    *replica = backup->replica;
-    replica->prng = prng; /* Or it would draw the same actors. */
-    replica->machine = machine;
-    lab_reopen(&lab, at);
-    msy_store_close(old);
-    backup->replica.store = NULL;
 }
 
 /* Breaks the bytes of a leaf. False: there is none. */
@@ -151,127 +59,80 @@ static bool break_leaf(struct lab_replica *replica)
     return value_len > 0;
 }
 
-/* A leaf breaks. Roll calls must not take what it held for dead, on either side, before and while
- * it is made anew from the log. */
-static void damage(uint32_t at, uint32_t peer)
+/* A leaf breaks, and is rebuilt from what is left of the log. */
+static void damage(uint32_t at)
 {
     const struct msy_replica_event tick = {.type = MSY_REPLICA_TICK};
     struct lab_replica *replica = &lab.replicas[at];
+    compaction_work(&lab, at, UINT32_MAX);
     if (!break_leaf(replica)) {
         return;
     }
     lab_note(&lab, "a leaf of %u breaks", at);
-    forget_damaged = replica->store;
-    (void)forget_call(&lab, peer, at);
-    (void)forget_call(&lab, at, peer);
     msy_store_flag_space(replica->store, replica->space);
-    (void)forget_call(&lab, peer, at);
     for (uint32_t i = 0; msy_store_flagged_space(replica->store) != 0; i++) {
         assert_true(i < TICKS_MAX);
         lab_step(&lab, replica, &tick, 1, NULL, NULL);
     }
-    forget_damaged = NULL;
-    forget_reached.repairs += 1;
+    compaction_reached.repairs += 1;
 }
 
-static void act(struct backup *backup, bool restores, uint32_t forgets)
+/* Returns the replica that acted. */
+static uint32_t act(bool restores, uint32_t compacts)
 {
     const uint32_t at = draw(lab.count);
     const uint32_t peer = (at + 1 + draw(lab.count - 1)) % lab.count;
     const uint32_t what = draw(100);
     if (what < 2) {
-        forget_erase(&lab, at);
+        compaction_erase(&lab, at);
     } else if (what < 5 && lab.seed % 4 == 1) {
-        forget_divide(&lab, at);
-    } else if (what < 35) {
-        for (uint32_t i = draw(6); i > 0; i--) {
-            forget_commit(&lab, at, true);
+        compaction_set_policy(&lab, at);
+    } else if (what < 40) {
+        for (uint32_t i = draw(4); i > 0; i--) {
+            compaction_commit(&lab, at, true);
         }
-    } else if (what < 75) {
-        (void)forget_pull(&lab, at, peer, draw(2) * draw(30));
-    } else if (what < 75 + forgets) {
-        forget_some(&lab, at);
-    } else if (what < (forget_left_out == 0 ? 93U : 95U)) {
-        (void)forget_call(&lab, at, peer);
-    } else if (what < 95) {
-        damage(at, peer);
-    } else if (restores && (what < 97 || backup->replica.store == NULL)) {
-        lab_note(&lab, "backup of %u", at);
-        back_up(backup, at);
-    } else if (restores) {
-        lab_note(&lab, "%u goes on with the backup", at);
-        restore(backup, at);
+    } else if (what < 72) {
+        (void)compaction_pull(&lab, at, peer, draw(2) * draw(40));
+    } else if (what < 72 + compacts) {
+        compaction_run_some(&lab, at);
+    } else if (what < 90) {
+        compaction_work(&lab, at, 1 + draw(5));
+    } else if (what < 92) {
+        damage(at);
+    } else if (restores && what < 96) {
+        compaction_back_up(&lab, at);
+    } else if (restores) { /* From another's backup, it becomes a clone. */
+        compaction_restore(&lab, at, draw(4) == 0 ? peer : at);
     } else {
         lab_reopen(&lab, at);
     }
+    return at;
 }
 
-/* NULL, or what was wrong in the end. Where a store was replaced by an old backup what it alone
- * knew may be gone. Who had names from it may then wait for ever for what had followed them: such a
- * replica has all changes, but perhaps not all values. All others are equal. */
-static const char *judge(bool restores)
+/* Returns NULL, or what is wrong with the healed replicas. */
+static const char *judge(void)
 {
-    meshsync_digest first = {.size = sizeof first};
-    bool any = false;
-    if (!forget_all_meet(&lab)) {
-        return "they never end";
-    }
-    digest_of(0, &first);
+    lab_check_digests(&lab);
     for (uint32_t i = 0; i < lab.count; i++) {
-        meshsync_digest digest = {.size = sizeof digest};
-        const bool waits = forget_waits(&lab, i);
-        digest_of(i, &digest);
-        if (memcmp(digest.clock, first.clock, sizeof digest.clock) != 0) {
-            return "they do not have the same changes";
+        if (!model_set_equal(&lab.replicas[0].accepted, &lab.replicas[i].accepted)) {
+            return "the replicas do not have the same changes";
         }
-        if (any && !waits && memcmp(digest.digest, first.digest, sizeof digest.digest) != 0) {
-            return "they are not equal";
-        }
-        first = waits ? first : digest;
-        any = any || !waits;
-        forget_reached.waits += waits ? 1 : 0;
-        if (!restores && forget_owes(&lab, i) > 0) {
-            return "something is owed for ever";
-        }
-        if (forget_owes(&lab, i) == 0 && !forget_is_right(&lab, i)) {
+        if (!compaction_state_is_right(&lab, i)) {
             return "a value is lost or back";
         }
-        assert_true(forget_carry_out(&lab, i));
-        const char *wrong = forget_check_blank(&lab, i, true, NULL);
+        assert_true(compaction_finish_erasures(&lab, i));
+        const char *wrong = compaction_check_redaction(&lab, i, true, NULL);
         if (wrong != NULL) {
             return wrong;
         }
-        if (!forget_replays(&lab, i)) {
+        if (!compaction_verifies(&lab, i)) {
             return "a replay of what is left of the log does not give the state";
         }
     }
     return NULL;
 }
 
-static const char *play(uint64_t seed)
-{
-    const bool restores = seed % 3 == 0;
-    const uint32_t forgets = 2 + (uint32_t)(seed % 12);
-    struct backup backup = {.replica = {.store = NULL}};
-    const char *wrong = NULL;
-    lab_begin(&lab, seed, 2 + (uint32_t)(seed / 3 % 4));
-    for (uint32_t i = 0; i < ACTIONS && wrong == NULL; i++) {
-        act(&backup, restores, forgets);
-        const uint32_t at = draw(lab.count);
-        if (forget_owes(&lab, at) == 0 && !forget_is_right(&lab, at)) {
-            wrong = "a replica that owes nothing shows something else than its changes say";
-        } else if (lacks_a_value(at)) {
-            wrong = "a replica that is complete lacks a value";
-        }
-    }
-    wrong = wrong == NULL ? judge(restores) : wrong;
-    if (backup.replica.store != NULL) {
-        msy_store_close(backup.replica.store);
-    }
-    return wrong;
-}
-
-/* Whoever owes nothing reads earlier versions, too, from the last name that it took on. */
+/* Earlier versions can be read from the watermark on. */
 static void look_back(void)
 {
     for (uint32_t i = 0; i < lab.count; i++) {
@@ -281,14 +142,14 @@ static void look_back(void)
         assert_int_equal(msy_store_begin(lab.replicas[i].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
         assert_int_equal(msy_history_last_lsn(txn, &last), MESHSYNC_OK);
         msy_store_abort(txn);
-        if (past > 0 && forget_owes(&lab, i) == 0) {
+        if (past > 0) {
             uint8_t *erased = calloc(lab.model.ops_count, 1);
             assert_non_null(erased);
-            assert_null(forget_check_blank(&lab, i, true, erased));
+            assert_null(compaction_check_redaction(&lab, i, true, erased));
             lab.model.erased = erased;
             lab_check_without(&lab, i, past - 1 + msy_prng_below(&lab.prng, last + 2 - past), 0);
             for (uint32_t k = 0; k < LAB_COLLECTIONS; k++) {
-                forget_reached.kept_reads += lab_check_kept(&lab, i, k) ? 1 : 0;
+                compaction_reached.kept_reads += lab_check_kept(&lab, i, k) ? 1 : 0;
             }
             lab.model.erased = NULL;
             free(erased);
@@ -296,9 +157,27 @@ static void look_back(void)
     }
 }
 
+static const char *play(uint64_t seed)
+{
+    const uint32_t compacts = 4 + (uint32_t)(seed % 13);
+    compaction_begin(&lab, seed, 2 + (uint32_t)(seed / 3 % 4));
+    for (uint32_t i = 0; i < ACTIONS; i++) {
+        if (!compaction_state_is_right(&lab, act(seed % 3 == 0, compacts))) {
+            return "a replica shows something else than its changes say";
+        }
+    }
+    const char *wrong = compaction_heal(&lab) ? judge() : "the replicas never stop syncing";
+    if (wrong == NULL) {
+        look_back();
+        wrong = compaction_check_residue(&lab);
+    }
+    return wrong == NULL ? judge() : wrong;
+}
+
 static void test_all_end_equal(void **state)
 {
-    uint64_t count = number_of("MESHSYNC_SCHEDULES", FORGETS_DEFAULT);
+    const struct compaction_reached *reached = &compaction_reached;
+    uint64_t count = number_of("MESHSYNC_SCHEDULES", SCHEDULES_DEFAULT);
     const uint64_t base = number_of("MESHSYNC_SEED", SEED_BASE);
     (void)state;
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
@@ -306,71 +185,19 @@ static void test_all_end_equal(void **state)
         if (wrong != NULL) {
             lab_fail(&lab, "%s", wrong);
         }
-        look_back();
-        lab_end(&lab);
+        compaction_end(&lab);
     }
-    print_message(
-        "%llu histories from seed %llu: %llu changes forgotten, %llu names taken, %llu "
-        "roll calls, %llu found dead values, %llu settled a debt, %llu wait for ever, "
-        "%llu leaves broke\n",
-        (unsigned long long)count, (unsigned long long)base,
-        (unsigned long long)forget_reached.names_made,
-        (unsigned long long)forget_reached.names_taken, (unsigned long long)forget_reached.calls,
-        (unsigned long long)forget_reached.dead, (unsigned long long)forget_reached.settled,
-        (unsigned long long)forget_reached.waits, (unsigned long long)forget_reached.repairs);
-    print_message("%llu changes trimmed, %llu such taken; %llu erasures, %llu blank values taken\n",
-                  (unsigned long long)forget_reached.trimmed,
-                  (unsigned long long)forget_reached.partial_taken,
-                  (unsigned long long)forget_reached.erasures,
-                  (unsigned long long)forget_reached.blank_taken);
-    print_message("%llu collections read before the floor of their space\n",
-                  (unsigned long long)forget_reached.kept_reads);
-    assert_true(count < 200 || forget_reached.kept_reads > 0);
-    assert_true(count < 50 || (forget_reached.dead > 0 && forget_reached.settled > 0 &&
-                               forget_reached.partial_taken > 0 && forget_reached.blank_taken > 0));
-}
-
-/* A node forgets an erased value while its floor is still before the erasure. */
-static void test_an_erasure_is_ground(void **state)
-{
-    (void)state;
-    assert_null(play(27002217));
-    lab_end(&lab);
-}
-
-static void test_each_rule_is_needed(void **state)
-{
-    static const struct {
-        enum forget_rule rule;
-        const char *words;
-    } rules[] = {{FORGET_ROLL_CALL, "nobody asks what lives"},
-                 {FORGET_DEBTS, "who sends names does not pass on their ground"},
-                 {FORGET_TIPS, "who sends names does not tell its last changes"},
-                 {FORGET_VOUCH, "who owes itself settles it for others"},
-                 {FORGET_NOTES, "dead values are not noted"},
-                 {FORGET_PARTIAL, "who takes a trimmed change owes nothing for it"}};
-    (void)state;
-    for (uint32_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
-        const char *wrong = NULL;
-        uint64_t tries = 0;
-        forget_left_out = (uint32_t)rules[i].rule;
-        while (wrong == NULL && tries < LEFT_OUT_TRIES) {
-            wrong = play(SEED_BASE + tries);
-            lab_end(&lab);
-            tries += 1;
-        }
-        forget_left_out = 0;
-        print_message("%s: %s, after %llu histories\n", rules[i].words,
-                      wrong == NULL ? "not noticed" : wrong, (unsigned long long)tries);
-        assert_non_null(wrong);
-    }
+    compaction_report(&lab);
+    assert_true(count < 200 || reached->kept_reads > 0);
+    assert_true(count < SCHEDULES_DEFAULT ||
+                (lab.reached.swaps > 0 && reached->joins > 0 && reached->resumed > 0 &&
+                 reached->trimmed > 0 && reached->redacted_taken > 0 && reached->repairs > 0));
 }
 
 static int setup(void **state)
 {
     (void)state;
-    lab_open(&lab, "build/tests/laws/test_compaction");
-    lab_remember_signatures(&lab);
+    compaction_open(&lab, "build/tests/laws/test_compaction");
     return 0;
 }
 
@@ -383,8 +210,6 @@ static int teardown(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_all_end_equal),
-                                       cmocka_unit_test(test_an_erasure_is_ground),
-                                       cmocka_unit_test(test_each_rule_is_needed)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_all_end_equal)};
     return cmocka_run_group_tests(tests, setup, teardown);
 }

@@ -229,7 +229,7 @@ static struct msy_pins open_history(void)
     store = image_open(0);
     whole_cut = image_random_cut(0);
     struct naive_cut part = whole_cut;
-    image_close_over(&part.changes, lab->base_count + 12);
+    model_close_over(&lab->model, &part.changes, lab->base_count + 12);
     for (uint32_t i = 0; i < lab->model.count; i++) {
         model_set_put(&whole_cut.changes, i);
     }

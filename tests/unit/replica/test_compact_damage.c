@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Corrupts compaction metadata: stubs, dead marks and the watermark. The corruption must be
- * detected and reported, and live values must stay unchanged.
+ * Corrupts compaction metadata: slots, pins, floors, dead marks, the watermark and the stubs of
+ * release 0.2. The corruption must be detected and reported, and live values must stay unchanged.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -36,9 +36,29 @@ static meshsync_status step(struct kit *kit, struct msy_replica_event *event)
 static struct msy_replica_effect forget(struct kit *kit)
 {
     struct msy_replica_limiter brake = {never_enough};
-    struct msy_replica_event event = {
-        .type = MSY_REPLICA_COMPACT, .space = kit->space, .lsn = UINT64_MAX, .limiter = &brake};
-    return kit_step(kit, &event);
+    struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
+                                      .space = kit->space,
+                                      .lsn = UINT64_MAX,
+                                      .ask_bytes = 1,
+                                      .limiter = &brake};
+    struct msy_replica_effect done = {.space = kit->space};
+    uint32_t discarded = 0;
+    for (int i = 0; done.status == MESHSYNC_OK && done.space != 0; i++) {
+        assert_true(i < TICKS);
+        const meshsync_status status = step(kit, &event);
+        if (status != MESHSYNC_OK) { /* Damage in the middle of a discard fails the whole batch. */
+            assert_true(status == MESHSYNC_E_IO || status == MESHSYNC_E_STORE_CORRUPT);
+            kit_reopen(kit);
+            return (struct msy_replica_effect){.status = MESHSYNC_E_STORE_CORRUPT,
+                                               .error.message = "the batch failed"};
+        }
+        for (uint32_t k = 0; k < kit->effects.count; k++) {
+            done = kit->effects.items[k].id == event.id ? kit->effects.items[k] : done;
+        }
+        discarded += done.accepted;
+    }
+    done.accepted = discarded;
+    return done;
 }
 
 static void put(struct kit *kit, const char *key, uint8_t payload)
@@ -77,6 +97,27 @@ static void begin(struct kit *kit)
         put(kit, "b", i);
     }
     assert_true(forget(kit).accepted >= 9);
+}
+
+/* Writes a stub, as release 0.2 did, in the place of a discarded change. */
+static void add_stub(struct kit *kit)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    const struct msy_tip tip = {.seq = 2};
+    uint8_t key[MSY_BY_ACTOR_KEY_BYTES];
+    uint8_t value[8];
+    uint64_t lsn = 1;
+    assert_int_equal(msy_store_begin(kit->store, MSY_TXN_WRITE, &txn), MESHSYNC_OK);
+    while (msy_history_record(txn, lsn, &record) == MESHSYNC_OK) {
+        lsn += 1;
+    }
+    assert_int_equal(msy_stubs_put(txn, kit->space, lsn, &tip, 0), MESHSYNC_OK);
+    assert_int_equal(msy_store_put(txn, MSY_TABLE_BY_ACTOR,
+                                   msy_key_by_actor(key, kit->space, &tip.actor, tip.seq, tip.hash),
+                                   msy_key_log(value, lsn), MSY_PUT_ANY),
+                     MESHSYNC_OK);
+    assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
 }
 
 /* ---- Rows of the store ---- */
@@ -197,29 +238,35 @@ static void test_damaged_rows(void **state)
     meshsync_error error = {0};
     (void)state;
     begin(&kit);
-    uint32_t count = add_rows(&kit, MSY_TABLE_NAMES, 0, MSY_NAME_ROW_STUBS, 0);
-    assert_true(count > 0);
+    uint32_t count = add_rows(&kit, MSY_TABLE_NAMES, kit.space, MSY_NAME_ROW_SLOT, 0);
+    count = add_rows(&kit, MSY_TABLE_NAMES, kit.space, MSY_NAME_ROW_FLOOR, count);
+    assert_int_equal(count, 2);
+    count = add_rows(&kit, MSY_TABLE_NAMES, kit.space, MSY_NAME_ROW_PIN, count);
     count = add_rows(&kit, MSY_TABLE_NAMES, kit.space, MSY_NAME_ROW_DEAD, count);
     count = add_rows(&kit, MSY_TABLE_SPACES, kit.space, MSY_SPACE_ROW_WATERMARK, count);
     count = add_rows(&kit, MSY_TABLE_SPACES, kit.space, MSY_SPACE_ROW_DEAD, count);
-    assert_true(count >= 5);
+    assert_true(count >= 12);
     assert_int_equal(verify(&kit, &error), MESHSYNC_OK);
+    add_stub(&kit);
+    count = add_rows(&kit, MSY_TABLE_NAMES, 0, MSY_NAME_ROW_STUBS, count);
     kit_close(&kit);
     for (uint32_t i = 0; i < count; i++) {
         begin(&kit); /* The same store again, to the last byte. */
-        write_row(&kit, &rows[i], rows[i].len - 1);
+        const bool pin = rows[i].table == MSY_TABLE_NAMES && rows[i].key[4] == MSY_NAME_ROW_PIN;
+        write_row(&kit, &rows[i], pin ? 2 : rows[i].len - 1); /* A shorter bitmap is well formed. */
         goes_on(&kit);
         kit_close(&kit);
     }
 }
 
-/* Nothing is left of an erased space but names that cannot be read, and those of other spaces. */
+/* Nothing is left of an erased space but stubs that cannot be read, and those of other spaces. */
 static void test_erased(void **state)
 {
     struct kit kit;
     (void)state;
     for (int damaged = 0; damaged < 2; damaged++) {
         begin(&kit);
+        add_stub(&kit);
         const uint32_t count = add_rows(&kit, MSY_TABLE_NAMES, 0, MSY_NAME_ROW_STUBS, 0);
         if (damaged != 0) {
             write_row(&kit, &rows[0], rows[0].len - 1);
