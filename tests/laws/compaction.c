@@ -701,8 +701,9 @@ bool compaction_verifies(struct lab *lab, uint32_t at)
     return status == MESHSYNC_OK;
 }
 
-/* True if an unsealed change keeps the watermark from a sealed one. That happens if an administrator
- * answers a checkpoint before it receives the last sealed change, and ends with the next snapshot. */
+/* True if an unsealed change keeps the watermark from a sealed one. That happens if an
+ * administrator answers a checkpoint before it receives the last sealed change, and ends with
+ * the next snapshot. */
 static bool watermark_waits(struct lab *lab, uint32_t at, const struct model_set *sealed)
 {
     const uint64_t watermark = lab_forgotten(lab, at);

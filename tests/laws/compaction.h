@@ -47,7 +47,7 @@ void compaction_erase(struct lab *lab, uint32_t at);
 /* Lets a replica do all that it can for its erasures. Returns true if none waits. */
 bool compaction_finish_erasures(struct lab *lab, uint32_t at);
 
-/* Gets the changes that a replica's snapshots seal, from their certificates. Returns their number. */
+/* Gets the changes that a replica's certificates seal. Returns the number of certificates. */
 uint32_t compaction_sealed(struct lab *lab, uint32_t at, struct model_set *sealed);
 /* Returns NULL, or what is wrong with the redacted values of a replica. If `done`, every erased
  * value must be redacted. `erased`, if given, gets a flag for each op of the model. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests that the replicas of a version 1 space converge no matter which of them compact, or when.
- * They write, erase, sign, discard, install, abort transfers, restart, lose their disks, restore old
- * backups and find corrupt leaves.
+ * They write, erase, sign, discard, install, abort transfers, restart, lose their disks, restore
+ * old backups and find corrupt leaves.
  *
  * A replica must always show the state that follows from all its changes, and in the end keep
  * nothing obsolete. MESHSYNC_SCHEDULES sets the number of histories, and MESHSYNC_SEED the first
