@@ -9,7 +9,7 @@
 enum { TAG_TRIES_MAX = 8, TAG_CONTEXT_BYTES_MAX = 1 << 20 };
 /* Maximum size of a tag record: the list of changes that identifies the tagged version, plus the
  * other elements. */
-enum { TAG_RECORD_BYTES_MAX = MSY_CUT_TIPS_MAX * 40 + 4096 };
+enum { TAG_RECORD_BYTES_MAX = MSY_CUT_TIPS_MAX * 40 + MSY_TAG_EXCLUDED_BYTES_MAX + 4096 };
 
 _Static_assert(sizeof(meshsync_tag) == offsetof(meshsync_tag, clash) + sizeof(int32_t),
                "no padding at the end");
@@ -20,6 +20,8 @@ struct tag_draft {
     const char *name;
     struct msy_buf array; /* The encoded record, or empty to delete the tag. */
     struct msy_buf context;
+    bool lists_excluded;
+    struct msy_buf excluded;
     bool exists;
     struct msy_tag old; /* The existing record. Its pointers are valid only during the read
                            transaction. */
@@ -32,12 +34,14 @@ static void draft_init(struct tag_draft *draft, meshsync_space *space, const cha
     draft->name = name;
     msy_buf_init(&draft->array, &space->node->alloc, TAG_RECORD_BYTES_MAX);
     msy_buf_init(&draft->context, &space->node->alloc, TAG_CONTEXT_BYTES_MAX);
+    msy_buf_init(&draft->excluded, &space->node->alloc, MSY_TAG_EXCLUDED_BYTES_MAX);
 }
 
 static void draft_fini(struct tag_draft *draft)
 {
     msy_buf_fini(&draft->array);
     msy_buf_fini(&draft->context);
+    msy_buf_fini(&draft->excluded);
 }
 
 /* Reads the existing record and its causal context. */
@@ -125,6 +129,18 @@ struct tag_spec {
     const char *note;
 };
 
+/* In a version 3 space, lists the excluded changes up to LSN `last`. */
+static meshsync_status tag_list_excluded(struct tag_draft *draft, struct msy_store_txn *txn,
+                                         uint32_t space, uint64_t last)
+{
+    struct msy_space_row_descriptor row;
+    const meshsync_status status = msy_access_row(txn, space, &row);
+    draft->lists_excluded = status == MESHSYNC_OK && row.version >= 3;
+    msy_wipe(&row, sizeof row); /* The row may contain a ticket's secret. */
+    return draft->lists_excluded ? msy_tag_excluded_list(txn, space, last, &draft->excluded)
+                                 : status;
+}
+
 /* Appends a version to `out`, encoded as in a tag record. Also stores the space's digest at that
  * version in `digest`. */
 static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store_txn *txn,
@@ -137,15 +153,21 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
     memset(digest, 0, MESHSYNC_DIGEST_BYTES);
     if (version == NULL) {
         meshsync_status status = msy_cut_write(txn, space, UINT64_MAX, out);
+        status = status == MESHSYNC_OK ? tag_list_excluded(draft, txn, space, UINT64_MAX) : status;
         return status == MESHSYNC_OK ? msy_collections_digest(txn, space, digest, &entries)
                                      : status;
     }
     if (msy_resolve_is_tag(txn, space, version)) {
         struct msy_tag other;
         meshsync_status status = msy_tag_resolve(txn, space, version, &other, error);
+        msy_buf_reset(&draft->excluded);
+        if (status == MESHSYNC_OK) {
+            status = msy_buf_append(&draft->excluded, other.excluded.data, other.excluded.len);
+        }
         if (status != MESHSYNC_OK) {
             return status;
         }
+        draft->lists_excluded = other.lists_excluded;
         memcpy(digest, other.digest, MESHSYNC_DIGEST_BYTES);
         const size_t start = msy_buf_begin(out);
         (void)msy_mp_put_array(out, other.tips.count);
@@ -160,6 +182,7 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
     if (status == MESHSYNC_OK) {
         status = msy_cut_write(txn, space, cut.last, out);
     }
+    status = status == MESHSYNC_OK ? tag_list_excluded(draft, txn, space, cut.last) : status;
     if (status == MESHSYNC_OK) {
         status = msy_cut_digest(&cut, txn, space, digest, &entries);
     }
@@ -195,6 +218,10 @@ static meshsync_status tag_fill(struct tag_draft *draft, struct msy_store_txn *t
     start = msy_buf_begin(out);
     (void)msy_mp_put_bin(out, msy_bytes(digest, sizeof digest));
     (void)msy_mp_put_str(out, msy_key_name(spec->note));
+    if (draft->lists_excluded) {
+        out->data[0] += 1; /* The array has a fifth element. */
+        (void)msy_mp_put_bin(out, msy_buf_bytes(&draft->excluded));
+    }
     return msy_buf_end(out, start);
 }
 
@@ -413,7 +440,7 @@ static meshsync_status check_read(const meshsync_space *space, struct msy_store_
     msy_cut_init(&cut, &space->node->alloc);
     status = msy_tag_cut(txn, msy_space_in(txn, space->number), &tag, &cut, error);
     if (status == MESHSYNC_OK) {
-        status = msy_cut_digest(&cut, txn, msy_space_in(txn, space->number), full->digest,
+        status = msy_tag_digest(txn, msy_space_in(txn, space->number), &tag, &cut, full->digest,
                                 &full->entries);
         if (status != MESHSYNC_OK) {
             (void)msy_fail(error, status, "the data at the tag \"%s\" cannot be read", name);

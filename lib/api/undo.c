@@ -340,7 +340,9 @@ static meshsync_status undo_passes(struct undo_run *run, meshsync_error *error)
 
 static bool undo_includes(const void *user, uint64_t lsn)
 {
-    return (msy_undo_flags((const struct msy_undo *)user, lsn) & MSY_UNDO_SELECTED) != 0;
+    const struct msy_undo *undo = (const struct msy_undo *)user;
+    return undo->pinned != NULL ? lsn > undo->last
+                                : (msy_undo_flags(undo, lsn) & MSY_UNDO_SELECTED) != 0;
 }
 
 static meshsync_status undo_all(struct undo_run *run, meshsync_error *error)

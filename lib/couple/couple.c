@@ -100,6 +100,7 @@ struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *perms_cache)
                                    .digest = port_digest,
                                    .collection = port_collection,
                                    .image_read = msy_image_read,
+                                   .tag_serve = msy_tag_serve,
                                    .user = perms_cache};
 }
 
@@ -158,6 +159,7 @@ bool msy_couple_to_replica(const struct msy_mesh_effect *effect, struct msy_repl
         [MSY_MESH_LOAD_IMAGE] = MSY_REPLICA_IMAGE,
         [MSY_MESH_LOAD_REFUSAL] = MSY_REPLICA_REFUSAL,
         [MSY_MESH_LOAD_LEASE] = MSY_REPLICA_LEASE,
+        [MSY_MESH_LOAD_TAG] = MSY_REPLICA_TAG,
     };
     bool submit = effect->type == MSY_MESH_SUBMIT;
     bool loaded = submit || effect->load != MSY_MESH_LOAD_CHANGES;

@@ -257,6 +257,16 @@ meshsync_status msy_control_order(struct msy_store_txn *txn, const struct msy_le
 {
     struct msy_record record;
     struct msy_change_header header;
+    if (entry->lsn == 0 && entry->payload.data != NULL) { /* See state/tag_read.h. */
+        const uint8_t *origin = entry->payload.data - MSY_ITEM_ORIGIN_BYTES;
+        const struct msy_tip tip = msy_tip_unpack(origin);
+        order->hlc = msy_get_be64(origin + MSY_CERT_TIP_BYTES);
+        order->actor = tip.actor;
+        order->seq = tip.seq;
+        order->index = entry->index;
+        order->hash_prefix = msy_get_be64(tip.hash);
+        return MESHSYNC_OK;
+    }
     meshsync_status status = msy_history_record(txn, entry->lsn, &record);
     if (status == MESHSYNC_OK) {
         status = msy_control_header(&record, &header);

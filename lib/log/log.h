@@ -14,6 +14,7 @@
 #include "log/space_copy.h"
 #include "log/staging.h"
 #include "log/store_version.h"
+#include "log/tag_archive.h"
 #include "log/ttl_queue.h"
 #include "log/unreconciled.h"
 

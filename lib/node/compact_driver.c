@@ -12,6 +12,7 @@
 #include "base/interrupt.h"
 #include "node/maintenance_throttle.h"
 #include "node/node_status.h"
+#include "node/tag_pin_driver.h"
 #include "system/clock.h"
 
 /* Between rounds, the background thread sleeps for a tenth of the shortest retention period. The
@@ -39,7 +40,7 @@ struct compact_plan {
                             (log/compact_collections.h). */
     uint64_t keep_ms;
     bool force;
-    struct msy_limit retained; /* The limit that tags and the retention period set. Its `lsn` is 0
+    struct msy_limit retained; /* The limit that the retention period sets. Its `lsn` is 0
                                   before the first plan. Later plans ignore later changes. */
     uint64_t wanted;           /* That limit, lowered to what the peers need. */
     struct msy_limit keep;     /* That limit, lowered to what this node can get sealed now. */
@@ -237,6 +238,9 @@ static meshsync_status compact_run(meshsync_space *space, const struct compact_p
         report->changes += status == MESHSYNC_OK ? answer.received.accepted : 0;
         report->trimmed += status == MESHSYNC_OK ? answer.received.duplicate : 0;
         msy_throttle_end(&steps, status == MESHSYNC_OK ? answer.received.pending : 0);
+        if (status == MESHSYNC_OK && answer.space != 0 && answer.received.pending == 0) {
+            status = msy_node_pin_tags(space, error);
+        }
     }
     return status;
 }

@@ -194,9 +194,12 @@ static meshsync_status snapshot_apply_cut(meshsync_snapshot *snapshot, meshsync_
         msy_rewind_init(snapshot->rewind, alloc, snapshot->txn, space) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    msy_cut_apply(&snapshot->cut, snapshot->rewind);
-    if (msy_cut_retained(&snapshot->cut, snapshot->txn, space, MSY_WATERMARKS_LOWEST) !=
-        MESHSYNC_OK) {
+    const meshsync_status status = msy_cut_open(&snapshot->cut, snapshot->rewind);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_FORGOTTEN) {
+        return msy_fail(error, status, "the version cannot be read");
+    }
+    if (status != MESHSYNC_OK || msy_cut_retained(&snapshot->cut, snapshot->txn, space,
+                                                  MSY_WATERMARKS_LOWEST) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_FORGOTTEN,
                         "the version was compacted while it was being opened");
     }

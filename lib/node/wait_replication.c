@@ -32,6 +32,9 @@ static meshsync_status wait_here(meshsync_node *node, uint32_t space, const stru
     for (uint32_t i = 0; i < wait->count && status == MESHSYNC_OK && *here; i++) {
         const struct msy_tip *tip = &wait->tips[i];
         status = msy_history_covers(txn, space, &own, &tip->actor, tip->seq, here);
+        if (status == MESHSYNC_OK && *here && wait->k == 0) {
+            status = msy_tag_arrived(txn, space, tip, here);
+        }
     }
     msy_vector_fini(&own);
     msy_node_end_read(txn);

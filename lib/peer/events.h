@@ -32,6 +32,8 @@ struct msy_mesh_verdict {
     uint64_t expires_ms; /* Expiry time of the ticket, or 0 if it has none or is unknown. */
 };
 
+struct msy_tag_page;
+
 /* Callbacks through which the mesh state machine reads permissions and content from the store.
  * couple/couple.c implements them. */
 struct msy_mesh_ports {
@@ -64,6 +66,9 @@ struct msy_mesh_ports {
     meshsync_status (*image_read)(struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t digest[32], struct msy_image_position *position,
                                   size_t budget_bytes, struct msy_buf *out);
+    /* Answers a request for a page of a tag, as msy_tag_serve() does. May be NULL. */
+    meshsync_status (*tag_serve)(struct msy_store_txn *txn, uint32_t space,
+                                 struct msy_tag_page *page, size_t bytes, struct msy_buf *out);
     void *user;
 };
 
@@ -209,7 +214,8 @@ enum msy_mesh_load {
     MSY_MESH_LOAD_OFFER = 1,   /* A certificate that a peer holds. */
     MSY_MESH_LOAD_IMAGE = 2,   /* Rows of an image (struct msy_image_batch). */
     MSY_MESH_LOAD_REFUSAL = 3, /* For REMEMBER: the reason why peers refuse this device. */
-    MSY_MESH_LOAD_LEASE = 4    /* For REMEMBER: which image a peer is downloading. */
+    MSY_MESH_LOAD_LEASE = 4,   /* For REMEMBER: which image a peer is downloading. */
+    MSY_MESH_LOAD_TAG = 5      /* For REMEMBER: a page of a tag (wire/tag_item.h). */
 };
 
 /* One effect. `bytes` and `text` belong to the effect list and are valid until it is reset. */

@@ -4,10 +4,12 @@
 
 #include "replica/install.h"
 #include "replica/snapshot_seal.h"
+#include "replica/tag_pin.h"
 
 static const msy_job_fn background_jobs[MSY_JOB_COUNT] = {
     [MSY_JOB_SNAPSHOT] = msy_seal_work,
     [MSY_JOB_INSTALL] = msy_install_work,
+    [MSY_JOB_TAGS] = msy_tags_work,
 };
 
 bool msy_replica_has_work(const struct msy_replica *replica)

@@ -21,6 +21,7 @@
 #include "replica/compact_mark.h"
 #include "replica/compact_sweep.h"
 #include "replica/snapshot_seal.h"
+#include "replica/tag_pin.h"
 
 /* Upper limit on the work of one compaction step, even if the event's limiter allows more. */
 enum { COMPACT_OPS_MAX = 65536 };
@@ -323,6 +324,9 @@ static meshsync_status compact_plan(struct msy_compact_step *at,
         (void)msy_fail(error, MESHSYNC_E_BUSY, "the space is being repaired: try again later");
     } else if (status == MESHSYNC_OK) {
         status = msy_seal_for_compaction(replica, at->space, event, &at->end, later);
+        if (status == MESHSYNC_OK && !*later) {
+            status = msy_tags_before_compaction(replica, at->space, event, &at->end, later);
+        }
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         (void)msy_fail(

@@ -21,6 +21,7 @@
 #include "replica/compact_trim.h"
 #include "replica/erasure_copies.h"
 #include "replica/snapshot_seal.h"
+#include "replica/tag_pin.h"
 
 enum {
     ERASURE_SLICE_WORK = 8192, /* Work per slice, in the units of struct msy_trim; about 10 ms. */
@@ -434,7 +435,11 @@ static meshsync_status erasure_slice(struct msy_replica *replica, struct msy_spa
     job->space = space;
     job->work = 0;
     job->read = NULL;
-    status = erasure_advance(job);
+    status = msy_tags_before_erasure(replica, space, job->lsns[job->first]);
+    status = status == MESHSYNC_E_END ? erasure_advance(job) : status;
+    if (status == MESHSYNC_E_END) {
+        status = msy_tags_after_erasure(replica, space, job->lsns[job->first]);
+    }
     const bool done = status == MESHSYNC_E_END;
     status = done ? erasure_finish(job) : status;
     if (done || status == MESHSYNC_E_STORE_CORRUPT) {

@@ -8,6 +8,7 @@
 #include "replica/common.h"
 #include "replica/drop_space.h"
 #include "replica/install_job.h"
+#include "replica/tag_pin.h"
 
 enum {
     INSTALL_STALLS_MAX = 16,
@@ -230,7 +231,8 @@ static meshsync_status install_unit(struct msy_install_job *job)
     }
     const meshsync_status status = phases[job->phase](job);
     if (status != MESHSYNC_E_END || job->phase == MSY_INSTALL_SWAP) {
-        return status;
+        return status == MESHSYNC_E_END ? msy_tags_carry_over(job->replica, job->old, &job->copy)
+                                        : status;
     }
     job->phase += 1;
     job->item = 0;

@@ -112,6 +112,16 @@ struct msy_seal_state {
     } since;
 };
 
+/* The state of pinning tags in one space (replica/tag_pin.h). Not persistent. */
+struct msy_tags_state {
+    uint64_t controls;    /* Value of space->controls at the last review. */
+    uint64_t fingerprint; /* Of the tags at that review, or 0 if they must be reviewed again. */
+    uint64_t needed_lsn;  /* The tags that are not pinned need the history from this LSN on. */
+    bool has_work;
+    bool erasure_waits; /* True if background work must finish the tags that are COMPUTING. */
+    bool announce;      /* True if a SNAPSHOTS effect is due. */
+};
+
 struct msy_space_state {
     uint32_t number; /* Number of the copy. */
     uint32_t first;  /* First number of the space (log/space_copy.h). */
@@ -152,6 +162,7 @@ struct msy_space_state {
     uint64_t stable_lsn;          /* All administrators have acknowledged the changes before this
                                      LSN. */
     struct msy_seal_state seal;
+    struct msy_tags_state tags;
     /* Permission state of a version 2 space (replica/access_update.h): */
     struct msy_perms *perms;      /* The permission snapshot that has been applied to the log, or
                                      NULL. Owned. */
@@ -346,6 +357,7 @@ struct msy_replica {
     uint32_t job_last;              /* The job that ran last. */
     struct msy_sealing *sealing;    /* State of signing and adopting, or NULL. Owned. */
     struct msy_install *install;    /* State of installing signed snapshots, or NULL. Owned. */
+    struct msy_tag_job *tagging;    /* State of pinning tags, or NULL. Owned. */
     struct msy_space_state *hidden; /* The copy that `install` is building, or NULL. */
     struct msy_compaction *compaction; /* State of the running compaction, or NULL. Owned. */
     struct msy_erasure *erasure;       /* State of the erasures in progress, or NULL. Owned. */

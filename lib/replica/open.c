@@ -15,6 +15,7 @@
 #include "replica/repair_state.h"
 #include "replica/snapshot_build.h"
 #include "replica/supersede.h"
+#include "replica/tag_pin.h"
 #include "state/state.h"
 #include "verify/verify.h"
 
@@ -365,6 +366,7 @@ void msy_replica_close(struct msy_replica *replica)
     struct msy_alloc *alloc = replica->alloc;
     msy_repair_drop(replica);
     msy_install_close(replica);
+    msy_tags_close(replica);
     msy_build_close(replica);
     for (uint32_t i = 0; i < replica->spaces_count; i++) {
         struct msy_space_state *space = &replica->spaces[i];

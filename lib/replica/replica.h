@@ -82,7 +82,10 @@ enum msy_replica_event_type {
     MSY_REPLICA_IMAGE = 17,
     /* A peer is downloading an image of `space`. `bytes` is the peer's key and the image's digest,
      * or only the key once the peer has caught up. Not answered. */
-    MSY_REPLICA_LEASE = 18
+    MSY_REPLICA_LEASE = 18,
+    /* `bytes` is a page of a tag of `space` (wire/tag_item.h). Answered by DONE if this node has
+     * computed it. For a peer's page, a SNAPSHOTS effect reports the progress. */
+    MSY_REPLICA_TAG = 19
 };
 
 /* The result of an OFFER event. */
@@ -161,7 +164,7 @@ enum msy_replica_effect_type {
     MSY_REPLICA_GUARD = 11, /* The peer `device` exceeded a delete guard. `lsn_first` holds the
                                number of deleted entries. `tip` is the last change before the
                                deletions, and `error` has a message. */
-    /* The set of signed snapshots that `space` holds has changed, or an attempt to adopt one has
+    /* The signed snapshots or pinned tags of `space` have changed, or an attempt to adopt one has
      * ended. */
     MSY_REPLICA_SNAPSHOTS = 12,
     /* An installed copy of `space` has replaced the old one (log/space_copy.h). `lsn_first` holds

@@ -28,6 +28,7 @@
 #include "replica/save_peer_state.h"
 #include "replica/snapshot_seal.h"
 #include "replica/space_create_join_leave.h"
+#include "replica/tag_pin.h"
 #include "replica/ttl_delete_expired.h"
 #include "wire/message.h"
 
@@ -313,6 +314,7 @@ static meshsync_status replica_event(struct msy_replica *replica,
     case MSY_REPLICA_IMAGE:
         return open && !space->row.left ? msy_install_stage(replica, space, &events[0])
                                         : replica_no_space(replica, events, 1);
+    case MSY_REPLICA_TAG: return msy_tags_event(replica, space, &events[0]);
     case MSY_REPLICA_ERASURE:
         return open ? msy_erasure_event(replica, space, &events[0])
                     : replica_no_space(replica, events, 1);
@@ -512,6 +514,7 @@ static meshsync_status replica_run(struct msy_replica *replica,
     if (status == MESHSYNC_OK) {
         status = msy_seal_pass(replica, ticks);
     }
+    status = status == MESHSYNC_OK ? msy_tags_pass(replica, ticks) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -20,6 +20,7 @@ void msy_writeset_init(struct msy_writeset *set, struct msy_alloc *alloc,
     set->alloc = alloc;
     memcpy(set->hash_key, hash_key, sizeof set->hash_key);
     msy_arena_init(&set->arena, alloc);
+    msy_preserver_init(&set->preserver, alloc);
     msy_buf_init(&set->scratch, alloc, (size_t)MESHSYNC_VALUE_BYTES_MAX * 4);
 }
 
@@ -39,6 +40,7 @@ void msy_writeset_fini(struct msy_writeset *set)
     msy_free(set->alloc, set->dots, set->dots_cap * sizeof *set->dots);
     msy_free(set->alloc, set->parts, set->parts_cap * sizeof *set->parts);
     msy_arena_fini(&set->arena);
+    msy_preserver_fini(&set->preserver);
     msy_buf_fini(&set->scratch);
 }
 
@@ -404,6 +406,7 @@ meshsync_status msy_writeset_put(struct msy_writeset *set, meshsync_bytes key,
 {
     msy_buf_reset(&set->scratch);
     meshsync_status status = msy_leaf_write(leaf, key, &set->scratch);
+    status = status == MESHSYNC_OK ? msy_preserve(&set->preserver, set->txn, key, leaf) : status;
     if (status == MESHSYNC_OK) {
         status = msy_store_put(set->txn, MSY_TABLE_STATE, key, msy_buf_bytes(&set->scratch),
                                MSY_PUT_ANY);

@@ -8,6 +8,7 @@
 #include "base/arena.h"
 #include "base/parallel_job.h"
 #include "log/log.h"
+#include "replica/tag_preserve.h"
 #include "secure/crypto.h"
 #include "state/state.h"
 
@@ -88,6 +89,7 @@ struct msy_writeset {
                                       its partial digest is unused. */
     uint8_t hash_key[16];
     struct msy_buf scratch;
+    struct msy_preserver preserver;
 };
 
 void msy_writeset_init(struct msy_writeset *set, struct msy_alloc *alloc,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides how much history compaction may discard. A change is kept if a tag or a lagging peer
+/* Decides how much history compaction may discard. A change is kept if a lagging peer
  * needs it, or if it is within the retention period. state/compact_blocker.h adds the need for a
  * snapshot. */
 #include "state/compact_safe_limit.h"
@@ -12,7 +12,6 @@
 #include "leaf/control.h"
 #include "log/log.h"
 #include "state/snapshot_limit.h"
-#include "state/tag_lookup.h"
 
 enum { LIMIT_HLC_COUNTER_BITS = 16 };
 
@@ -136,50 +135,6 @@ static void limit_block(struct msy_limit *keep, int32_t held_by, uint64_t lsn, u
     keep->held_ms = ms;
 }
 
-/* Lowers the compaction limit to the oldest change that a tag needs. Ignores aliases and tags whose
- * version is already compacted. Also ignores a tag that is unreadable because its name was defined
- * twice concurrently. */
-static meshsync_status limit_tag(struct limit_scan *scan, const struct msy_tag *tag)
-{
-    struct msy_cut cut;
-    uint64_t hlc = 0;
-    uint64_t missing = 0;
-    if (tag->clash || tag->of[0] != '\0') {
-        return MESHSYNC_OK;
-    }
-    msy_cut_init(&cut, scan->alloc);
-    meshsync_status status = msy_cut_find(&cut, scan->txn, scan->space, &tag->tips, &missing);
-    /* If some of the tag's changes have not arrived, keep all history, because the tag might need
-     * any of it. */
-    uint64_t from = missing > 0 ? scan->watermark.lsn : cut.from;
-    msy_cut_fini(&cut);
-    if (status == MESHSYNC_E_FORGOTTEN) {
-        return MESHSYNC_OK;
-    }
-    if (status != MESHSYNC_OK || from < scan->watermark.lsn || from >= scan->keep->lsn) {
-        return status;
-    }
-    status = msy_control_timestamp(scan->txn, tag->lsn, &hlc);
-    limit_block(scan->keep, MESHSYNC_HELD_BY_TAG, from, hlc >> LIMIT_HLC_COUNTER_BITS);
-    memcpy(scan->keep->name, tag->name, sizeof scan->keep->name);
-    return status;
-}
-
-static meshsync_status limit_tags(struct limit_scan *scan)
-{
-    struct msy_tag tag = {.name = ""};
-    meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK) {
-        char after[sizeof tag.name];
-        memcpy(after, tag.name, sizeof after);
-        status = msy_tag_next(scan->txn, scan->space, msy_key_name(after), &tag);
-        if (status == MESHSYNC_OK) {
-            status = limit_tag(scan, &tag);
-        }
-    }
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
-}
-
 /*
  * Lowers the compaction limit to the first change that a peer lacks, unless the image would be the
  * smaller download for that peer. The PEERS table stores the LSN
@@ -280,18 +235,12 @@ meshsync_status msy_limit_retained(struct msy_store_txn *txn, struct msy_alloc *
 {
     struct limit_scan scan = {
         .txn = txn, .alloc = alloc, .space = space, .params = params, .keep = keep};
-    const char *what = "the log";
     meshsync_status status = limit_begin(&scan);
     *keep = params->before != NULL ? *params->before : (struct msy_limit){.lsn = scan.last + 1};
-    if (status == MESHSYNC_OK) {
-        what = "a tag";
-        status = limit_tags(&scan);
-    }
     if (status == MESHSYNC_OK && params->before == NULL) {
-        what = "the log";
         status = limit_retention(&scan);
     }
-    return limit_result(status, what, error);
+    return limit_result(status, "the log", error);
 }
 
 meshsync_status msy_limit_to_peers(struct msy_store_txn *txn, uint32_t space,

@@ -39,7 +39,7 @@ struct msy_limit {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
 
-/* Computes the compaction limit from tags and the retention period. This function and the next set
+/* Computes the compaction limit from the retention period. This function and the next set
  * an error message on every failure. */
 meshsync_status msy_limit_retained(struct msy_store_txn *txn, struct msy_alloc *alloc,
                                    uint32_t space, const struct msy_limit_params *params,

@@ -22,6 +22,7 @@ void msy_cut_init(struct msy_cut *cut, struct msy_alloc *alloc)
 {
     msy_buf_init(&cut->gaps, alloc, CUT_GAPS_BYTES_MAX);
     msy_buf_init(&cut->touched, alloc, CUT_TOUCHED_BYTES);
+    msy_buf_init(&cut->excluded, alloc, CUT_GAPS_BYTES_MAX);
     msy_cut_until(cut, 0);
 }
 
@@ -29,6 +30,7 @@ void msy_cut_fini(struct msy_cut *cut)
 {
     msy_buf_fini(&cut->gaps);
     msy_buf_fini(&cut->touched);
+    msy_buf_fini(&cut->excluded);
 }
 
 void msy_cut_until(struct msy_cut *cut, uint64_t last)
@@ -38,6 +40,9 @@ void msy_cut_until(struct msy_cut *cut, uint64_t last)
     cut->from = last + 1;
     cut->last = last;
     cut->proven = 0;
+    cut->tagged = false;
+    cut->lists_excluded = false;
+    msy_buf_reset(&cut->excluded);
 }
 
 meshsync_status msy_cut_copy(struct msy_cut *to, const struct msy_cut *from)
@@ -45,7 +50,15 @@ meshsync_status msy_cut_copy(struct msy_cut *to, const struct msy_cut *from)
     msy_cut_until(to, from->last);
     to->from = from->from;
     to->proven = from->proven;
+    to->tagged = from->tagged;
+    to->lists_excluded = from->lists_excluded;
+    if (from->tagged) {
+        memcpy(to->tag, from->tag, sizeof to->tag);
+    }
     meshsync_status status = msy_buf_append(&to->gaps, from->gaps.data, from->gaps.len);
+    if (status == MESHSYNC_OK) {
+        status = msy_buf_append(&to->excluded, from->excluded.data, from->excluded.len);
+    }
     return status == MESHSYNC_OK
                ? msy_buf_append(&to->touched, from->touched.data, from->touched.len)
                : status;
@@ -67,6 +80,18 @@ static bool cut_includes(const void *user, uint64_t lsn, bool holds)
 
 meshsync_status msy_cut_retained(const struct msy_cut *cut, struct msy_store_txn *txn,
                                  uint32_t space, uint32_t collection)
+{
+    struct msy_pinned_tag entry;
+    meshsync_status status = msy_cut_in_log(cut, txn, space, collection);
+    if (status == MESHSYNC_E_FORGOTTEN && cut->tagged) {
+        status = msy_tag_table_lookup(txn, space, cut->tag, &entry);
+        return status == MESHSYNC_OK && entry.state != MSY_PIN_HELD ? MESHSYNC_E_FORGOTTEN : status;
+    }
+    return status;
+}
+
+meshsync_status msy_cut_in_log(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
+                               uint32_t collection)
 {
     struct msy_watermark watermark;
     struct msy_invalidation marked = {.at = 0};

@@ -23,6 +23,12 @@ struct msy_cut {
     /* Owned. Hash filter of the paths written by the changes in `gaps`. Empty if there are too many
      * paths. */
     struct msy_buf touched;
+    /* The remaining members are set for the cut of a tag. If the tag is pinned, the members above
+     * may describe the empty cut, and only msy_cut_open() can read it. */
+    bool tagged;
+    bool lists_excluded;
+    uint8_t tag[MSY_TAG_ID_BYTES];
+    struct msy_buf excluded; /* Owned. As in struct msy_tag. */
 };
 
 /* Initializes an empty cut. */
@@ -38,6 +44,9 @@ bool msy_cut_has(const struct msy_cut *cut, uint64_t lsn);
  * removed the necessary history. Repeat the check in every transaction. */
 meshsync_status msy_cut_retained(const struct msy_cut *cut, struct msy_store_txn *txn,
                                  uint32_t space, uint32_t collection);
+/* Like msy_cut_retained(), but does not count a pinned tag as readable. */
+meshsync_status msy_cut_in_log(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
+                               uint32_t collection);
 /*
  * Makes msy_cut_retained() accept the cut even though this node later received stubs (compacted
  * changes) from a peer. The caller must confirm with the tag's digest that the node still has all

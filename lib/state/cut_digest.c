@@ -235,7 +235,7 @@ meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *
     *entries = 0;
     meshsync_status status = sum_open(cut->gaps.alloc, txn, space, &sum);
     if (status == MESHSYNC_OK) {
-        status = msy_cut_retained(cut, txn, space, MSY_WATERMARKS_HIGHEST);
+        status = msy_cut_in_log(cut, txn, space, MSY_WATERMARKS_HIGHEST);
     }
     if (status == MESHSYNC_OK) { /* Hash counters as the space did at the cut, so that upgrading the
                                     space does not change an old cut's digest. */
@@ -243,9 +243,9 @@ meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *
     }
     if (status == MESHSYNC_OK) {
         sum->cut = cut;
-        msy_cut_apply(cut, &sum->rewind);
-        status = sum_all(sum, digest, entries);
+        status = msy_cut_open_history(cut, &sum->rewind);
     }
+    status = status == MESHSYNC_OK ? sum_all(sum, digest, entries) : status;
     sum_close(cut->gaps.alloc, sum);
     return status;
 }

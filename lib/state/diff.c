@@ -46,9 +46,11 @@ static meshsync_status diff_init_rewind(struct msy_diff *diff, size_t place, uin
     if (status == MESHSYNC_OK) {
         status = msy_cut_retained(diff->cuts[place], diff->txn, diff->space, collection);
     }
-    msy_cut_apply(diff->cuts[place], rewind);
+    status = status == MESHSYNC_OK ? msy_cut_open(diff->cuts[place], rewind) : status;
+    const bool altered = rewind->pinned != NULL || rewind->flipped_count > 0;
+    diff->whole = diff->whole || altered;
     /* A cut that contains the whole log needs no rewind. */
-    diff->views[place].rewind = rewind->from > last_lsn ? NULL : rewind;
+    diff->views[place].rewind = rewind->from > last_lsn && !altered ? NULL : rewind;
     return status;
 }
 
@@ -347,6 +349,59 @@ static void diff_enter(struct msy_diff *diff, const struct msy_diff_path *path)
     diff->walking = path->below;
 }
 
+/* Finds the first path of a collection after the current one that matches the prefix. */
+static meshsync_status diff_seek(struct msy_diff *diff, uint32_t collection, meshsync_bytes *key)
+{
+    uint8_t low[MSY_KEY_BYTES_MAX + 1] = {0};
+    uint8_t high[MSY_KEY_BYTES_MAX];
+    const meshsync_bytes path = msy_bytes(diff->path, diff->path_len);
+    const bool begun = path.len > 0 && msy_bytes_compare(path, diff->prefix) >= 0;
+    meshsync_bytes value;
+    struct msy_view_range range = {
+        .iter = diff->iter,
+        .low = msy_key_state(low, diff->space, collection, begun ? path : diff->prefix),
+        .high = msy_key_state(high, diff->space, collection, diff->prefix),
+        .rewind = &diff->rewinds[diff->rewinds[0].pinned != NULL ? 0 : 1]};
+    range.low.len += begun ? 1 : 0;
+    (void)msy_key_after(high, &range.high.len);
+    return msy_view_seek(&range, key, &value);
+}
+
+/* Advances to the next path that has a leaf or archived items. Returns E_END after the last. */
+static meshsync_status diff_step_whole(struct msy_diff *diff)
+{
+    struct msy_tag_position position = {.begun = true};
+    uint32_t number = 0;
+    meshsync_bytes key = {NULL, 0};
+    meshsync_status status =
+        diff->path_len > 0
+            ? msy_control_number(diff->txn, diff->space, msy_key_name(diff->name), &number)
+            : MESHSYNC_OK;
+    while (status == MESHSYNC_OK) {
+        const bool wanted =
+            number != 0 && (diff->collection.len == 0 ||
+                            msy_bytes_equal(msy_key_name(diff->name), diff->collection));
+        status = wanted ? diff_seek(diff, number, &key) : MESHSYNC_E_END;
+        if (status != MESHSYNC_E_END) {
+            break;
+        }
+        memcpy(position.collection, diff->name, sizeof position.collection);
+        status = msy_position_next_collection(diff->txn, diff->space, &position, &number);
+        if (status == MESHSYNC_OK) {
+            memcpy(diff->name, position.collection, sizeof diff->name);
+            diff->path_len = 0;
+        }
+    }
+    if (status == MESHSYNC_OK && key.len > MSY_STATE_PREFIX_BYTES + sizeof diff->path) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    if (status == MESHSYNC_OK) {
+        diff->path_len = key.len - MSY_STATE_PREFIX_BYTES;
+        memcpy(diff->path, key.data + MSY_STATE_PREFIX_BYTES, diff->path_len);
+    }
+    return status;
+}
+
 /* Advances to the next candidate path. Returns E_END after the last. */
 static meshsync_status diff_step(struct msy_diff *diff, meshsync_error *error)
 {
@@ -434,7 +489,7 @@ meshsync_status msy_diff_next(struct msy_diff *diff, meshsync_difference *differ
     meshsync_status status = MESHSYNC_E_NOT_FOUND;
     while (status == MESHSYNC_E_NOT_FOUND) {
         if (!diff->pending) {
-            status = diff_step(diff, error);
+            status = diff->whole ? diff_step_whole(diff) : diff_step(diff, error);
             if (status != MESHSYNC_OK) {
                 return status;
             }

@@ -42,11 +42,17 @@ void msy_erased_fini(struct msy_erased *erased)
     msy_pathlog_fini(&erased->pathlog);
 }
 
-meshsync_status msy_erased_next(struct msy_erased *erased)
+uint64_t msy_erased_before(const struct msy_pathlog_change *change)
 {
     const struct msy_pathlog_op *ops = NULL;
-    struct msy_record record;
     uint32_t count = 0;
+    msy_pathlog_ops(change, msy_key_name(""), erased_path(), &ops, &count);
+    return count > 0 ? ops[0].before : 0;
+}
+
+meshsync_status msy_erased_next(struct msy_erased *erased)
+{
+    struct msy_record record;
     meshsync_status status =
         erased->next == 0 ? MESHSYNC_E_END
                           : msy_pathlog_change(&erased->pathlog, erased->next, &erased->change);
@@ -54,9 +60,8 @@ meshsync_status msy_erased_next(struct msy_erased *erased)
         status = msy_history_record_raw(erased->pathlog.txn, erased->next, &record);
     }
     if (status == MESHSYNC_OK) {
-        msy_pathlog_ops(erased->change, msy_key_name(""), erased_path(), &ops, &count);
         erased->done = (record.flags & MSY_RECORD_ERASED) != 0;
-        erased->next = count > 0 ? ops[0].before : 0;
+        erased->next = msy_erased_before(erased->change);
     }
     return status;
 }

@@ -17,6 +17,9 @@ meshsync_status msy_erased_add(struct msy_request *request);
 meshsync_status msy_erased_newest(struct msy_store_txn *txn, struct msy_alloc *alloc,
                                   uint32_t space, uint64_t *lsn);
 
+/* Gets the LSN of the erasure before the one in `change`, or 0 if there is none. */
+uint64_t msy_erased_before(const struct msy_pathlog_change *change);
+
 /* Iterator over the erasures, newest first. */
 struct msy_erased {
     struct msy_pathlog pathlog;

@@ -91,7 +91,9 @@ meshsync_status msy_merge_sort(struct msy_view *view, uint32_t kind)
         order->index = entry->index;
         order->entry = i;
         order->hlc = UINT64_MAX;
-        if (entry->lsn != UINT64_MAX) {
+        if (entry->lsn == 0) { /* Only a pinned tag has it. */
+            status = msy_control_order(view->txn, entry, order);
+        } else if (entry->lsn != UINT64_MAX) {
             status = merge_header(view, entry->lsn, &order->hash_prefix);
             order->hlc = view->header.hlc;
             order->actor = view->header.actor;

@@ -74,7 +74,7 @@ static meshsync_status view_absent(struct msy_view *view, meshsync_bytes key,
     return MESHSYNC_E_NOT_FOUND;
 }
 
-meshsync_status msy_view_value(struct msy_view *view, meshsync_bytes key, meshsync_bytes *value)
+static meshsync_status view_stored(struct msy_view *view, meshsync_bytes key, meshsync_bytes *value)
 {
     struct msy_store_neighbours beside = {.before = {{NULL, 0}, {NULL, 0}}};
     view->absent = false;
@@ -97,11 +97,24 @@ meshsync_status msy_view_value(struct msy_view *view, meshsync_bytes key, meshsy
     return status == MESHSYNC_E_NOT_FOUND ? view_absent(view, key, &beside, false) : status;
 }
 
+meshsync_status msy_view_value(struct msy_view *view, meshsync_bytes key, meshsync_bytes *value)
+{
+    const meshsync_status status = view_stored(view, key, value);
+    if (status != MESHSYNC_E_NOT_FOUND || !msy_view_is_pinned(view)) {
+        return status;
+    }
+    view->absent = false;
+    *value = msy_bytes(NULL, 0);
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_view_leaf(const struct msy_view *view, meshsync_bytes key, meshsync_bytes value,
                               struct msy_leaf *leaf)
 {
-    meshsync_status status = msy_leaf_read(leaf, key, value);
-    if (status != MESHSYNC_OK) {
+    meshsync_status status = MESHSYNC_OK;
+    if (value.data == NULL && msy_view_is_pinned(view)) {
+        msy_leaf_reset(leaf);
+    } else if ((status = msy_leaf_read(leaf, key, value)) != MESHSYNC_OK) {
         return msy_store_flag_leaf(view->txn, key, status);
     }
     if (view->rewind != NULL) {

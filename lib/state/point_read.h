@@ -6,8 +6,12 @@
 
 #include "state/state.h"
 
+static inline bool msy_view_is_pinned(const struct msy_view *view)
+{
+    return view->rewind != NULL && view->rewind->pinned != NULL;
+}
 /* Gets the encoded leaf at a state key, preferring the overlay of uncommitted writes. Returns
- * E_NOT_FOUND if there is none. */
+ * E_NOT_FOUND if there is none, or an empty value if the view reads a pinned tag. */
 meshsync_status msy_view_value(struct msy_view *view, meshsync_bytes key, meshsync_bytes *value);
 /* Decodes a stored leaf, and then rewinds it or removes its expired values, as `view` specifies.
  * Returns E_STORE_CORRUPT if the leaf is damaged. */
@@ -35,6 +39,8 @@ struct msy_view_range {
     meshsync_bytes low;
     meshsync_bytes high;
     bool descending;
+    struct msy_rewind *
+        rewind; /* May be NULL. If it reads a pinned tag, the archive's paths count too, and may have an empty value. */
 };
 meshsync_status msy_view_seek(const struct msy_view_range *range, meshsync_bytes *key,
                               meshsync_bytes *value);

@@ -48,6 +48,8 @@ meshsync_status msy_rewind_init(struct msy_rewind *rewind, struct msy_alloc *all
 void msy_rewind_fini(struct msy_rewind *rewind)
 {
     struct msy_alloc *alloc = rewind->pathlog.alloc;
+    msy_free(alloc, rewind->pinned, sizeof *rewind->pinned);
+    msy_free(alloc, rewind->flipped, rewind->flipped_cap * sizeof *rewind->flipped);
     msy_free(alloc, rewind->header, sizeof *rewind->header);
     msy_free(alloc, rewind->scratch, sizeof *rewind->scratch);
     msy_free(alloc, rewind->names, rewind->names_cap * sizeof *rewind->names);
@@ -62,10 +64,17 @@ void msy_rewind_fini(struct msy_rewind *rewind)
     msy_pathlog_fini(&rewind->pathlog);
 }
 
-static bool rewind_selects(const struct msy_rewind *rewind, msy_includes_fn counts,
-                           const struct msy_pathlog_change *found)
+int msy_rewind_lsn_order(const void *a, const void *b)
 {
-    const bool holds = found->authorized || rewind->always;
+    const uint64_t left = *(const uint64_t *)a;
+    const uint64_t right = *(const uint64_t *)b;
+    return (left > right) - (left < right);
+}
+
+static bool rewind_selects(const struct msy_rewind *rewind, msy_includes_fn counts,
+                           const struct msy_pathlog_change *found, bool flipped)
+{
+    const bool holds = found->authorized != flipped || rewind->always;
     return counts == NULL || found->lsn < rewind->from ? holds
                                                        : counts(rewind->user, found->lsn, holds);
 }
@@ -81,12 +90,17 @@ void msy_rewind_invalidate(struct msy_rewind *rewind)
 
 bool msy_rewind_in_target(const struct msy_rewind *rewind, const struct msy_pathlog_change *found)
 {
-    return found->lsn < rewind->until && rewind_selects(rewind, rewind->counts, found);
+    uint32_t at = 0;
+    const bool flipped =
+        rewind->flipped_count > 0 &&
+        msy_array_find(rewind->flipped, rewind->flipped_count, sizeof *rewind->flipped, &found->lsn,
+                       msy_rewind_lsn_order, &at);
+    return found->lsn < rewind->until && rewind_selects(rewind, rewind->counts, found, flipped);
 }
 
 bool msy_rewind_in_source(const struct msy_rewind *rewind, const struct msy_pathlog_change *found)
 {
-    return rewind_selects(rewind, rewind->counted, found);
+    return rewind_selects(rewind, rewind->counted, found, false);
 }
 
 /* ---- Superseded dots ---- */
@@ -454,8 +468,10 @@ static meshsync_status rewind_restore(struct msy_rewind *rewind, struct msy_leaf
     const struct msy_tip tip = msy_rewind_tip(found); /* Copy the tip now, because later reads may
                                                          evict `found` from the cache. */
     bool removed = false;
-    meshsync_status status =
-        msy_history_dead(rewind->pathlog.txn, rewind->pathlog.space, entry.lsn, index, &removed);
+    meshsync_status status = /* Redacting an op marks it. */
+        entry.kind == MSY_OP_ERASE ? MESHSYNC_OK
+                                   : msy_history_dead(rewind->pathlog.txn, rewind->pathlog.space,
+                                                      entry.lsn, index, &removed);
     if (status == MESHSYNC_OK && !removed) {
         status = rewind_removed(rewind, entry.lsn, &tip, &removed);
     }
@@ -528,7 +544,10 @@ static meshsync_status rewind_op(struct msy_rewind *rewind, struct msy_leaf *lea
         (void)msy_rewind_take(rewind, &ref, op->index, &dead);
     }
     switch (decoded.kind) {
-    case MSY_OP_ERASE: return MESHSYNC_OK;
+    case MSY_OP_ERASE:
+        return op->redacted && rewind->redacted_too
+                   ? rewind_dot(rewind, leaf, found, op->index, &decoded)
+                   : MESHSYNC_OK;
     case MSY_OP_ADD:
         return rewind->folded ? msy_rewind_folded_add(rewind, leaf, found, decoded.payload)
                               : msy_rewind_sum_op(rewind, found, op->index, &decoded);
@@ -732,6 +751,12 @@ meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct
 {
     uint64_t lsn = leaf->last_lsn;
     uint64_t last = 0;
+    if (rewind->pinned != NULL) {
+        return rewind->read_pinned(rewind, key, leaf);
+    }
+    if (rewind->flipped_count > 0 && rewind->flipped[0] < rewind->from) {
+        rewind->from = rewind->flipped[0];
+    }
     meshsync_status status = msy_rewind_enter(rewind, key);
     rewind->newest = 0;
     if (status == MESHSYNC_OK && lsn == 0 && rewind->from < rewind->watermark) {

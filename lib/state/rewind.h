@@ -87,6 +87,15 @@ struct msy_rewind_run {
     bool counts, counted;
 };
 
+/* The state of reading a pinned tag. */
+struct msy_tag_reader {
+    uint32_t number;
+    uint64_t bound;
+    bool erased; /* True if a value of the last leaf that was read has been erased. */
+    /* No path in [from, to) has rows. An empty `to` is the end, and an empty `from` unknown. */
+    struct msy_archive_key from, to;
+};
+
 struct msy_rewind {
     struct msy_pathlog pathlog;
     msy_includes_fn counts;  /* Selects the changes to include in the output leaf. NULL selects all
@@ -94,11 +103,19 @@ struct msy_rewind {
     msy_includes_fn counted; /* Selects the changes that the input leaf includes. NULL selects all
                                 authorized changes. */
     const void *user;
-    uint64_t from;    /* The input and output leaves include the same changes before this LSN. */
-    uint64_t until;   /* The output leaf includes only changes before this LSN. */
-    bool absent;      /* True to treat omitted changes as never received. Counter resets then do not
+    uint64_t from;  /* The input and output leaves include the same changes before this LSN. */
+    uint64_t until; /* The output leaf includes only changes before this LSN. */
+    bool absent;    /* True to treat omitted changes as never received. Counter resets then do not
                          cover their increments. */
-    uint64_t horizon; /* Changes before this LSN may be discarded; 0 if none are. */
+    bool redacted_too; /* True to restore erased values too, as entries of kind MSY_OP_ERASE. */
+    /* Owned and ascending. The output leaf reverses the authorization of these changes. */
+    uint64_t *flipped;
+    uint32_t flipped_count, flipped_cap;
+    /* Owned. If not NULL, `read_pinned` replaces the rewind (state/tag_read.h). */
+    struct msy_tag_reader *pinned;
+    meshsync_status (*read_pinned)(struct msy_rewind *rewind, meshsync_bytes key,
+                                   struct msy_leaf *leaf);
+    uint64_t horizon;   /* Changes before this LSN may be discarded; 0 if none are. */
     uint64_t watermark; /* Compaction may have removed changes before this LSN and deleted empty
                            leaves. */
     struct msy_writers writers; /* Index of the writes that precede the LSN in the `horizon`
@@ -180,6 +197,8 @@ struct msy_rewind_dot *msy_rewind_find(const struct msy_rewind *rewind, const st
  * Called on reaching the op that created the dot, because no older op can supersede the dot. */
 bool msy_rewind_take(struct msy_rewind *rewind, const struct msy_ref *ref, uint32_t index,
                      bool *dead);
+/* Compares two LSNs, for sorting and searching. */
+int msy_rewind_lsn_order(const void *a, const void *b);
 struct msy_tip msy_rewind_tip(const struct msy_pathlog_change *found);
 /* Sets *killed to true if a newly arrived dot was already superseded by an op of an included
  * change. lsn identifies the last change that wrote the path before the dot arrived. */

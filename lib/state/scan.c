@@ -37,17 +37,21 @@ meshsync_status msy_view_seek(const struct msy_view_range *range, meshsync_bytes
                               meshsync_bytes *value)
 {
     meshsync_bytes over_key;
-    meshsync_bytes over_value;
+    meshsync_bytes over_value = {NULL, 0};
     meshsync_status status = view_seek_one(range, range->iter, key, value);
-    if (range->over == NULL || (status != MESHSYNC_OK && status != MESHSYNC_E_END)) {
+    const bool pinned = range->rewind != NULL && range->rewind->pinned != NULL;
+    if ((range->over == NULL && !pinned) || (status != MESHSYNC_OK && status != MESHSYNC_E_END)) {
         return status;
     }
-    meshsync_status own = view_seek_one(range, range->over, &over_key, &over_value);
+    const meshsync_status own = pinned ? msy_tag_read_seek(range->rewind, range->low, range->high,
+                                                           range->descending, &over_key)
+                                       : view_seek_one(range, range->over, &over_key, &over_value);
     if (own != MESHSYNC_OK) {
         return own == MESHSYNC_E_END ? status : own;
     }
     int order = status == MESHSYNC_OK ? msy_bytes_compare(over_key, *key) : 0;
-    if (status == MESHSYNC_E_END || order == 0 || (range->descending ? order > 0 : order < 0)) {
+    if (status == MESHSYNC_E_END || (order == 0 && !pinned) ||
+        (range->descending ? order > 0 : order < 0)) {
         *key = over_key;
         *value = over_value;
     }
@@ -87,16 +91,15 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
         const struct msy_view_range range = {.iter = iter,
                                              .over = over,
                                              .low = msy_bytes(low, low_len),
-                                             .high = msy_bytes(high, high_len)};
+                                             .high = msy_bytes(high, high_len),
+                                             .rewind = view->rewind};
         status = msy_view_seek(&range, &found, &value);
         if (status == MESHSYNC_OK) {
-            status = msy_view_leaf(view, found, value, &leaf);
-        }
-        if (status == MESHSYNC_OK) {
-            *lives = scan_leaf_is_live(&leaf);
             memcpy(low, found.data, found.len);
             low_len = found.len;
             low[low_len++] = 0;
+            status = msy_view_leaf(view, found, value, &leaf);
+            *lives = status == MESHSYNC_OK && scan_leaf_is_live(&leaf);
         }
     }
     msy_store_iter_close(iter);
@@ -269,7 +272,8 @@ static meshsync_status scan_candidate(struct msy_scanner *walk, meshsync_bytes *
                                          .over = walk->over_iter,
                                          .low = msy_bytes(walk->low, walk->low_len),
                                          .high = high,
-                                         .descending = walk->descending};
+                                         .descending = walk->descending,
+                                         .rewind = walk->view->rewind};
     return msy_view_seek(&range, key, value);
 }
 
@@ -499,7 +503,7 @@ meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry
                 status = walk->conflicts ? scan_conflict(walk, kept, entry, error)
                                          : msy_view_show(walk->view, entry, error);
             }
-            walk->stepped = walk->over_iter == NULL;
+            walk->stepped = walk->over_iter == NULL && !msy_view_is_pinned(walk->view);
             if (!walk->stepped) {
                 walk->done = scan_skip(walk, kept, true) == MESHSYNC_E_END;
             }

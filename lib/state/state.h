@@ -45,7 +45,9 @@
 #include "state/rewind_counter.h"
 #include "state/snapshot_limit.h"
 #include "state/snapshot_signer.h"
+#include "state/tag_excluded.h"
 #include "state/tag_lookup.h"
+#include "state/tag_source.h"
 #include "state/ttl_read_filter.h"
 #include "state/undo_note.h"
 #include "wire/change.h"
@@ -288,6 +290,7 @@ struct msy_diff {
     size_t path_len; /* 0 before the first path. */
     size_t root_len; /* Length of the cleared path whose descendants are being scanned, or 0. */
     bool walking;    /* True while the descendants of a cleared path are being scanned. */
+    bool whole;      /* True if the log cannot name the candidates, so that every path is one. */
     bool pending;    /* True if the current path has not been compared yet. */
 };
 

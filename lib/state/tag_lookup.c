@@ -33,7 +33,8 @@ static bool tag_take_name(meshsync_bytes text, char name[MESHSYNC_NAME_BYTES_MAX
     return true;
 }
 
-/* The record is [1, target name] for an alias, or [1, tips, digest, note] for a tag. */
+/* The record is [1, target name] for an alias, or [1, tips, digest, note] for a tag. In a
+ * version 3 space, the excluded changes follow. */
 static bool tag_parse(meshsync_bytes payload, struct msy_tag *tag)
 {
     struct msy_cursor cursor;
@@ -59,6 +60,10 @@ static bool tag_parse(meshsync_bytes payload, struct msy_tag *tag)
         !msy_mp_str(&cursor, &tag->note)) {
         return false;
     }
+    tag->lists_excluded = count > 4 && msy_mp_bin(&cursor, &other) &&
+                          other.len % MSY_CERT_RANGE_BYTES == 0 &&
+                          other.len / MSY_CERT_RANGE_BYTES <= MSY_CERT_RANGES_MAX;
+    tag->excluded = tag->lists_excluded ? other : msy_bytes(NULL, 0);
     if (tag->note.len > MESHSYNC_TAG_NOTE_BYTES_MAX ||
         (tag->note.len > 0 && memchr(tag->note.data, 0, tag->note.len) != NULL)) {
         tag->note = msy_bytes(NULL, 0); /* Ignore the note. This release never writes one in this
@@ -202,6 +207,38 @@ meshsync_status msy_tag_next(struct msy_store_txn *txn, uint32_t space, meshsync
     return msy_control_next(txn, space, "tag", after, tag_read_row, tag);
 }
 
+void msy_tag_id(const struct msy_tag *tag, uint8_t id[MSY_TAG_ID_BYTES])
+{
+    uint8_t head[5] = {tag->lists_excluded ? 1 : 0};
+    msy_put_be32(head + 1, tag->tips.count);
+    const meshsync_bytes parts[] = {msy_key_name("meshsync tag 1"),
+                                    {head, sizeof head},
+                                    {tag->digest, sizeof tag->digest},
+                                    tag->tips.items,
+                                    tag->excluded};
+    msy_hash(id, MSY_TAG_ID_BYTES, parts, sizeof parts / sizeof *parts);
+}
+
+meshsync_status msy_tag_by_id(struct msy_store_txn *txn, uint32_t space,
+                              const uint8_t id[MSY_TAG_ID_BYTES], struct msy_tag *tag)
+{
+    char name[sizeof tag->name];
+    uint8_t found[MSY_TAG_ID_BYTES];
+    memcpy(name, tag->name, sizeof name);
+    meshsync_status status = msy_tag_find(txn, space, msy_key_name(name), tag);
+    for (name[0] = '\0'; status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND;) {
+        if (status == MESHSYNC_OK && tag->of[0] == '\0') {
+            msy_tag_id(tag, found);
+            if (memcmp(found, id, sizeof found) == 0) {
+                return MESHSYNC_OK;
+            }
+        }
+        status = msy_tag_next(txn, space, msy_key_name(name), tag);
+        memcpy(name, tag->name, sizeof name);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_E_NOT_FOUND : status;
+}
+
 /* ---- Resolving to a cut ---- */
 
 meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const char *name,
@@ -251,7 +288,7 @@ static meshsync_status tag_prove(struct msy_store_txn *txn, uint32_t space,
 {
     uint8_t digest[MESHSYNC_DIGEST_BYTES];
     uint64_t entries = 0;
-    meshsync_status status = msy_cut_retained(cut, txn, space, MSY_WATERMARKS_HIGHEST);
+    meshsync_status status = msy_cut_in_log(cut, txn, space, MSY_WATERMARKS_HIGHEST);
     if (status != MESHSYNC_E_FORGOTTEN) {
         return status;
     }
@@ -264,28 +301,80 @@ static meshsync_status tag_prove(struct msy_store_txn *txn, uint32_t space,
                : status;
 }
 
-meshsync_status msy_tag_cut(struct msy_store_txn *txn, uint32_t space, const struct msy_tag *tag,
-                            struct msy_cut *cut, meshsync_error *error)
+meshsync_status msy_tag_log_cut(struct msy_store_txn *txn, uint32_t space,
+                                const struct msy_tag *tag, struct msy_cut *cut)
 {
     uint64_t missing = 0;
     meshsync_status status = msy_cut_find(cut, txn, space, &tag->tips, &missing);
-    if (status == MESHSYNC_OK && missing == 0) {
-        status = tag_prove(txn, space, tag, cut);
+    if (status != MESHSYNC_OK || missing > 0) {
+        msy_cut_until(cut, 0);
+        return status == MESHSYNC_OK ? MESHSYNC_E_NOT_FOUND : status;
+    }
+    cut->tagged = true;
+    cut->lists_excluded = tag->lists_excluded;
+    msy_tag_id(tag, cut->tag);
+    return msy_buf_append(&cut->excluded, tag->excluded.data, tag->excluded.len);
+}
+
+meshsync_status msy_tag_cut(struct msy_store_txn *txn, uint32_t space, const struct msy_tag *tag,
+                            struct msy_cut *cut, meshsync_error *error)
+{
+    struct msy_pinned_tag entry;
+    msy_tag_id(tag, cut->tag);
+    meshsync_status status = msy_tag_table_lookup(txn, space, cut->tag, &entry);
+    status = status == MESHSYNC_OK ? msy_tag_log_cut(txn, space, tag, cut) : status;
+    if (entry.state == MSY_PIN_HELD && (status == MESHSYNC_OK || status == MESHSYNC_E_FORGOTTEN ||
+                                        status == MESHSYNC_E_NOT_FOUND)) {
+        cut->tagged = true;
+        return MESHSYNC_OK;
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_pin_is_fetched(entry.state) ? MESHSYNC_E_FORGOTTEN
+                                                 : tag_prove(txn, space, tag, cut);
+    }
+    if (status == MESHSYNC_E_FORGOTTEN && entry.state != MSY_PIN_MISSING) {
+        return msy_fail(error, MESHSYNC_E_BUSY,
+                        "the data of the tag \"%s\" is not here yet, and must be fetched from a "
+                        "peer; wait until this node has synced",
+                        tag->name);
     }
     if (status == MESHSYNC_E_FORGOTTEN) {
         return msy_fail(error, status,
                         "the tag \"%s\" needs changes that were compacted before it reached this "
-                        "node; read it on a node with longer retention",
+                        "node, and no peer had its data; connect to the node that created it",
                         tag->name);
     }
-    if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "the changes of the tag \"%s\" cannot be read", tag->name);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        return msy_fail(error, status,
+                        "the tag \"%s\" needs changes that have not arrived yet; wait for them, or "
+                        "read it on another node",
+                        tag->name);
     }
-    return missing == 0 ? MESHSYNC_OK
-                        : msy_fail(error, MESHSYNC_E_NOT_FOUND,
-                                   "the tag \"%s\" needs changes that have not arrived yet; wait "
-                                   "for them, or read it on another node",
-                                   tag->name);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status, "the changes of the tag \"%s\" cannot be read", tag->name);
+}
+
+meshsync_status msy_tag_arrived(struct msy_store_txn *txn, uint32_t space,
+                                const struct msy_tip *tip, bool *arrived)
+{
+    struct msy_record record = {.flags = 0};
+    meshsync_bytes table;
+    uint64_t lsn = 0;
+    meshsync_status status = msy_tag_table_get(txn, space, &table);
+    if (status != MESHSYNC_OK || table.len == 0) {
+        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Reads report it. */
+    }
+    status = msy_history_find(txn, space, &tip->actor, tip->seq, NULL, &lsn);
+    status = status == MESHSYNC_OK ? msy_history_record_raw(txn, lsn, &record) : status;
+    lsn = status == MESHSYNC_OK ? lsn : UINT64_MAX;
+    for (uint32_t i = 0; i < msy_tag_table_count(table) && (record.flags & MSY_RECORD_LOCAL) == 0;
+         i++) {
+        const struct msy_pinned_tag entry = msy_tag_table_at(table, i);
+        *arrived = *arrived && (entry.bound > lsn ||
+                                (entry.state != MSY_PIN_WANTED && entry.state != MSY_PIN_PROVING));
+    }
+    return status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 meshsync_status msy_tag_find_cut(struct msy_store_txn *txn, uint32_t space, const char *name,

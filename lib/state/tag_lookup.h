@@ -13,6 +13,8 @@ struct msy_tag {
     struct msy_decision_list tips;        /* Tips of the cut. tips and note are borrowed from the
                                              transaction. */
     meshsync_bytes note;
+    bool lists_excluded;     /* True for a tag of a version 3 space (state/tag_excluded.h). */
+    meshsync_bytes excluded; /* Borrowed from the transaction. */
     uint8_t digest[MESHSYNC_DIGEST_BYTES]; /* Digest of the cut, as stated by the tag's creator. */
     uint64_t lsn;                          /* LSN of the record. */
     bool clash; /* True if a concurrent record defines the same name differently. */
@@ -30,10 +32,25 @@ meshsync_status msy_tag_next(struct msy_store_txn *txn, uint32_t space, meshsync
  * a cycle or too long a chain. Every failure sets an error message. */
 meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const char *name,
                                 struct msy_tag *tag, meshsync_error *error);
+/* Computes the id that all tags of one data version share. */
+void msy_tag_id(const struct msy_tag *tag, uint8_t id[MSY_TAG_ID_BYTES]);
+/* Finds a tag by its id, or returns E_NOT_FOUND. It is fast if tag->name is already its name, which
+ * must otherwise be empty or another name. */
+meshsync_status msy_tag_by_id(struct msy_store_txn *txn, uint32_t space,
+                              const uint8_t id[MSY_TAG_ID_BYTES], struct msy_tag *tag);
 /* Finds a tag's cut in this node's log. Returns E_NOT_FOUND if some of its changes have not
- * arrived, or E_FORGOTTEN if they were compacted. Every failure sets an error message. */
+ * arrived, or E_FORGOTTEN if they were compacted. The cut is then empty and not `tagged`. */
+meshsync_status msy_tag_log_cut(struct msy_store_txn *txn, uint32_t space,
+                                const struct msy_tag *tag, struct msy_cut *cut);
+/* Gets a readable cut for a tag, which may be pinned. Returns E_NOT_FOUND if some of its changes
+ * have not arrived, E_BUSY while it is being fetched, or E_FORGOTTEN if no peer has it. Every
+ * failure sets an error message. */
 meshsync_status msy_tag_cut(struct msy_store_txn *txn, uint32_t space, const struct msy_tag *tag,
                             struct msy_cut *cut, meshsync_error *error);
+/* Clears *arrived if a peer's change `tip`, which this node has, follows a tag whose data is still
+ * being fetched. */
+meshsync_status msy_tag_arrived(struct msy_store_txn *txn, uint32_t space,
+                                const struct msy_tip *tip, bool *arrived);
 /* Combines msy_tag_resolve() and msy_tag_cut(). */
 meshsync_status msy_tag_find_cut(struct msy_store_txn *txn, uint32_t space, const char *name,
                                  struct msy_cut *cut, meshsync_error *error);

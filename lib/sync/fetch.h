@@ -6,6 +6,7 @@
 
 #include "log/log.h"
 #include "peer/peer.h"
+#include "sync/fetch_tags.h"
 
 struct msy_fetch_parallel; /* A parallel fetch; defined in fetch_parallel.c. */
 
@@ -40,6 +41,7 @@ struct msy_fetch_channel {
     struct msy_pull pull;
     struct msy_pruned_set pruned; /* Devices whose changes we asked the peer not to push. */
     struct msy_gap gap;
+    struct msy_tags_channel tags;
     uint32_t fruitless; /* Number of consecutive streams that brought nothing new. */
     bool asked_hidden;  /* True if the peer could not see our vector at our last WANT. */
     bool dropped;       /* True if we dropped redacted changes of the running stream. */
@@ -112,6 +114,7 @@ struct msy_fetch_space {
     uint32_t offers_count;
     uint32_t offers_cap;
     struct msy_download download;
+    struct msy_tags_space tags;
     bool unreconciled;           /* See log/unreconciled.h. */
     struct msy_vector in_flight; /* Tips of the changes that the replica is still processing. */
     uint32_t in_flight_count;

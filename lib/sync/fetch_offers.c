@@ -258,6 +258,7 @@ void msy_offers_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
     if (status == MESHSYNC_OK) {
         status = msy_fetch_image_due(mesh, txn, space);
     }
+    status = status == MESHSYNC_OK ? msy_fetch_tags_due(mesh, txn, space) : status;
     msy_store_abort(txn);
     if (status != MESHSYNC_OK) {
         msy_mesh_fail(mesh, status);
@@ -387,5 +388,6 @@ bool msy_offers_are_busy(const struct msy_mesh_space *space, const struct msy_me
         const struct msy_offer *offer = &space->fetch->offers[i];
         busy = offer->link == link->number || offer->submit != 0;
     }
-    return busy || download->in_flight > 0;
+    return busy || download->in_flight > 0 || space->fetch->tags.asked ||
+           space->fetch->tags.submitted;
 }

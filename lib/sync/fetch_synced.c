@@ -42,7 +42,8 @@ void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space)
             channel->fetch->exhausted = true;
             msy_gap_clear(channel);
         }
-        synced = synced && !want_awaits_snapshot(mesh, space, link, channel);
+        synced = !msy_fetch_tags_awaited(mesh, space, link, channel) && synced &&
+                 !want_awaits_snapshot(mesh, space, link, channel);
         if (synced && !channel->fetch->synced) {
             struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_SYNCED);
             if (effect != NULL) {

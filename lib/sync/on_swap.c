@@ -10,6 +10,7 @@
 #include "sync/fetch_image.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_offers.h"
+#include "sync/fetch_tags.h"
 #include "sync/serve_catch_up.h"
 #include "sync/serve_snapshots.h"
 
@@ -18,6 +19,7 @@ void msy_sync_load_space(struct msy_mesh *mesh, struct msy_store_txn *txn,
 {
     (void)msy_serve_snapshots_refresh(mesh, txn, space);
     msy_offers_committed(mesh, txn, space);
+    msy_fetch_tags_load(mesh, txn, space);
 }
 
 void msy_sync_snapshots(struct msy_mesh *mesh, const struct msy_mesh_event *event)

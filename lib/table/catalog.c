@@ -114,16 +114,11 @@ static meshsync_status read_has_rows(struct catalog_read *read)
     if (view->rewind == NULL || read->schema.collection == 0) {
         return msy_schema_has_data(view->txn, view->space, &read->schema, &read->has_rows);
     }
-    struct msy_store_each row = {
-        .txn = view->txn,
-        .table = MSY_TABLE_STATE,
-        .prefix = msy_key_state(prefix, view->space, read->schema.collection, msy_bytes(NULL, 0))};
-    while (msy_store_each(&row)) {
-        row.status = msy_view_leaf(view, row.key, row.value, &read->leaf);
-        read->has_rows = row.status == MESHSYNC_OK && !msy_leaf_empty(&read->leaf);
-        row.status = read->has_rows ? MESHSYNC_E_END : row.status;
-    }
-    return row.status;
+    read->at.view->absent = false;
+    return msy_view_below(
+        read->at.view,
+        msy_key_state(prefix, view->space, read->schema.collection, msy_bytes(NULL, 0)),
+        &read->has_rows);
 }
 
 /* Receives each leaf at or below ("layout", table) in read->leaf, with the rest of its path. */

@@ -115,6 +115,8 @@ meshsync_status msy_undo_ops_above(struct msy_undo_path *at, msy_undo_visit visi
 /* Writes the ops that undo values, set elements and markers at the current path
  * (restore_values.c). */
 meshsync_status msy_undo_values(struct msy_undo_path *at);
+/* Writes the ops that turn at->now into at->then, the leaf of a pinned tag (restore_tag.c). */
+meshsync_status msy_undo_restore_tag(struct msy_undo_path *at);
 /* Returns true if the leaf has a counter that is visible to reads. */
 bool msy_undo_has_counter(const struct msy_leaf *leaf);
 /* Writes the ops that undo the counter at the current path (counter_v1.c). */

@@ -490,6 +490,27 @@ static meshsync_status select_sort(struct msy_undo *undo)
     return MESHSYNC_OK;
 }
 
+/* Plans to restore a pinned tag, if the undo reverts to one and filters only by path. Returns
+ * E_FORGOTTEN otherwise. */
+static meshsync_status select_pinned(struct selector *at)
+{
+    const struct msy_undo_filter *choice = at->choice;
+    struct msy_pinned_tag entry = {.state = MSY_PIN_FREE};
+    const bool plain = choice->cut != NULL && choice->cut->tagged && choice->device == NULL &&
+                       choice->load.len == 0 && choice->since_ms == 0 &&
+                       choice->until_ms == UINT64_MAX;
+    const meshsync_status status =
+        plain ? msy_tag_table_lookup(at->txn, at->undo->space, choice->cut->tag, &entry)
+              : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || entry.state != MSY_PIN_HELD) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_FORGOTTEN : status;
+    }
+    at->undo->pinned = choice->cut;
+    at->undo->last = entry.bound;
+    at->undo->from = UINT64_MAX;
+    return select_whole_collections(at);
+}
+
 static meshsync_status select_run(struct selector *at, meshsync_error *error)
 {
     const struct msy_undo_filter *choice = at->choice;
@@ -511,6 +532,13 @@ static meshsync_status select_run(struct selector *at, meshsync_error *error)
         return msy_fail(error, MESHSYNC_E_LIMIT, "the prefix is longer than any key");
     }
     meshsync_status status = msy_watermark_read(at->txn, at->undo->space, &at->watermark);
+    if (status == MESHSYNC_OK && choice->cut != NULL && choice->cut->tagged) {
+        status = msy_cut_in_log(choice->cut, at->txn, at->undo->space, MSY_WATERMARKS_HIGHEST);
+        if (status == MESHSYNC_E_FORGOTTEN && (status = select_pinned(at)) == MESHSYNC_OK) {
+            return status;
+        }
+        status = status == MESHSYNC_E_FORGOTTEN && choice->cut->last > 0 ? MESHSYNC_OK : status;
+    }
     if (status == MESHSYNC_OK) {
         status = select_changes(at, error);
     }

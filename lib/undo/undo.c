@@ -5,6 +5,7 @@
 
 #include "base/path_encoding.h"
 #include "leaf/control.h"
+#include "state/point_read.h"
 #include "undo/helpers.h"
 
 static bool undo_includes(const void *user, uint64_t lsn, bool holds)
@@ -208,18 +209,54 @@ static bool undo_removed_above(const struct msy_undo_path *at)
     return removed;
 }
 
+/* Restores the current path from a pinned tag. `value` is empty if the path has no leaf. */
+static meshsync_status undo_path_pinned(struct msy_undo_path *at, meshsync_bytes value,
+                                        struct msy_undo_report *report)
+{
+    const struct msy_undo_effect *effect = &at->effect;
+    meshsync_status status = MESHSYNC_OK;
+    msy_leaf_reset(&at->now);
+    msy_leaf_reset(&at->then);
+    if (value.data != NULL) {
+        status = msy_store_flag_leaf(at->txn, at->key, msy_leaf_read(&at->now, at->key, value));
+        status = status == MESHSYNC_OK ? msy_leaf_read(&at->then, at->key, value) : status;
+    }
+    status = status == MESHSYNC_OK ? msy_rewind(&at->rewind, at->key, &at->then) : status;
+    status = status == MESHSYNC_OK ? msy_undo_restore_tag(at) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    report->lost += effect->lost ? 1 : 0;
+    report->changed += effect->changed ? 1 : 0;
+    report->restored += effect->restored ? 1 : 0;
+    return effect->changed && effect->existed && !effect->exists ? undo_count_removal(at) : status;
+}
+
+/* Handles E_LIMIT: if the request is full, the whole path is deferred to the next step. */
+static meshsync_status undo_defer(struct msy_undo_path *at, meshsync_status status, size_t bytes)
+{
+    if (status != MESHSYNC_E_LIMIT || at->request_begun == 0) {
+        return status;
+    }
+    at->request->bytes.len = bytes;
+    at->request->intents_count = at->request_begun;
+    return MESHSYNC_E_END;
+}
+
 static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, meshsync_bytes value,
                                  struct msy_undo_report *report)
 {
     const size_t bytes = at->request->bytes.len;
-    const uint32_t intents = at->request->intents_count;
-    at->request_begun = intents;
+    at->request_begun = at->request->intents_count;
     at->undo->visited += 1;
     meshsync_status status = msy_undo_poll(at->undo, 1);
     status = status == MESHSYNC_OK ? undo_enter(at, key) : status;
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* The collection has no
                                                                          schema. */
+    }
+    if (at->undo->pinned != NULL) {
+        return undo_defer(at, undo_path_pinned(at, value, report), bytes);
     }
     status = msy_store_flag_leaf(at->txn, key, msy_leaf_read(&at->now, key, value));
     if (status == MESHSYNC_OK && at->now.last_lsn < at->undo->from &&
@@ -239,13 +276,7 @@ static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, m
     if (status == MESHSYNC_OK && (at->now.has_counter || at->then.has_counter)) {
         status = undo_counter(at, value);
     }
-    if (status == MESHSYNC_E_LIMIT && intents > 0) { /* If the request is full, defer the whole path
-                                                        to the next step. */
-        at->request->bytes.len = bytes;
-        at->request->intents_count = intents;
-        return MESHSYNC_E_END;
-    }
-    return status == MESHSYNC_OK ? undo_report(at, report) : status;
+    return status == MESHSYNC_OK ? undo_report(at, report) : undo_defer(at, status, bytes);
 }
 
 /* ---- Steps ---- */
@@ -273,7 +304,12 @@ static meshsync_status undo_path_init(struct msy_undo_path *at, struct msy_undo 
     if (undo->from < at->rewind.horizon) {
         return MESHSYNC_E_FORGOTTEN; /* Compaction has advanced since the changes were selected. */
     }
-    return msy_history_last_lsn(txn, &at->read_lsn);
+    if (undo->pinned != NULL) {
+        status = msy_cut_open(undo->pinned, &at->rewind);
+        /* The tag may have been deleted since. */
+        status = status == MESHSYNC_OK && at->rewind.pinned == NULL ? MESHSYNC_E_FORGOTTEN : status;
+    }
+    return status == MESHSYNC_OK ? msy_history_last_lsn(txn, &at->read_lsn) : status;
 }
 
 static void undo_path_free(struct msy_undo_path *at)
@@ -314,6 +350,35 @@ static meshsync_status undo_below(struct msy_undo *undo, struct msy_undo_path *a
     return row.status == MESHSYNC_OK && full ? MESHSYNC_E_END : row.status;
 }
 
+/* Like undo_below(), but includes the paths that only a pinned tag has. */
+static meshsync_status undo_below_pinned(struct msy_undo *undo, struct msy_undo_path *at,
+                                         meshsync_bytes prefix)
+{
+    uint8_t high[MSY_KEY_BYTES_MAX];
+    struct msy_view_range range = {.low = undo->next_len > 0 ? msy_bytes(undo->next, undo->next_len)
+                                                             : prefix,
+                                   .high = {high, prefix.len},
+                                   .rewind = &at->rewind};
+    meshsync_bytes key;
+    meshsync_bytes value;
+    memcpy(high, prefix.data, prefix.len);
+    (void)msy_key_after(high, &range.high.len);
+    meshsync_status status = msy_store_iter_open(at->txn, MSY_TABLE_STATE, &range.iter);
+    while (status == MESHSYNC_OK && (status = msy_view_seek(&range, &key, &value)) == MESHSYNC_OK) {
+        if (key.len >= sizeof at->full_key) {
+            status = MESHSYNC_E_STORE_CORRUPT;
+            break;
+        }
+        memcpy(at->full_key, key.data, key.len);
+        at->full_key[key.len] = 0;
+        range.low = msy_bytes(at->full_key, key.len + 1);
+        status = undo_path(at, msy_bytes(at->full_key, key.len), value, &undo->step);
+        at->full_len = status == MESHSYNC_E_END ? key.len : 0;
+    }
+    msy_store_iter_close(range.iter);
+    return status == MESHSYNC_E_END && at->full_len == 0 ? MESHSYNC_OK : status;
+}
+
 static meshsync_status undo_range(struct msy_undo *undo, struct msy_undo_path *at)
 {
     const struct msy_undo_place *place = &undo->places[undo->place];
@@ -321,7 +386,7 @@ static meshsync_status undo_range(struct msy_undo *undo, struct msy_undo_path *a
     meshsync_bytes value;
     at->full_len = 0;
     if (place->below) {
-        return undo_below(undo, at, key);
+        return undo->pinned != NULL ? undo_below_pinned(undo, at, key) : undo_below(undo, at, key);
     }
     meshsync_status status = msy_store_get(at->txn, MSY_TABLE_STATE, key, &value);
     if (status != MESHSYNC_OK) {

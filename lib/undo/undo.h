@@ -95,11 +95,14 @@ struct msy_undo_page {
 struct msy_undo {
     struct msy_alloc *alloc;
     uint32_t space;
-    uint64_t now_ms;      /* Current time, set by the caller. Values that have expired by this time
+    uint64_t now_ms; /* Current time, set by the caller. Values that have expired by this time
                              are not restored. */
+    /* Borrowed. If not NULL, the cut of a pinned tag whose values are restored directly. No change
+     * is then selected, and `last` is the end of the tag. */
+    const struct msy_cut *pinned;
     struct msy_buf flags; /* One byte of msy_undo_flag per LSN, in pages. */
-    struct msy_undo_page *
-        pages; /* Owned; descending. Only ranges with a marked change have a page, so holes in the
+    struct msy_undo_page
+        *pages; /* Owned; descending. Only ranges with a marked change have a page, so holes in the
                   log cost nothing. */
     uint32_t pages_count, pages_cap;
     uint64_t from, last; /* `from` is the first LSN to replay. `last` was the end of the log when

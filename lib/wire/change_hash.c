@@ -5,8 +5,9 @@
 
 #include "wire/change.h"
 #include "wire/change_merkle.h"
+#include "wire/op_hash.h"
 
-enum { SALT_BYTES = MSY_SALT_BYTES, SKELETON_FIXED = 13, KILL_BYTES = 36 };
+enum { SALT_BYTES = MSY_SALT_BYTES, SKELETON_FIXED = 13, KILL_BYTES = MSY_OP_KILL_BYTES };
 /* Ops are hashed in chunks, so that a helper thread can take some of the work. The chunk size is a
  * power of two, which makes each full chunk a Merkle subtree. An op that supersedes more than
  * CHUNK_KILLS_MAX ops needs a larger buffer, and is hashed after the chunks. */
@@ -470,4 +471,62 @@ meshsync_status msy_change_check(const struct msy_hasher *hasher, const struct m
     }
     return memcmp(found, change->header.root, sizeof found) == 0 ? MESHSYNC_OK
                                                                  : MESHSYNC_E_STORE_CORRUPT;
+}
+
+/* ---- One op apart from its change ---- */
+
+void msy_op_put_salts(const struct msy_hasher *hasher, const struct msy_change *change,
+                      uint32_t index, struct msy_buf *out)
+{
+    const struct msy_op *op = &change->ops[0];
+    const struct msy_op_place place = {.index = index, .at = op->at};
+    const struct hash_job job = {.hasher = hasher, .change = change, .places = &place};
+    uint8_t salts[MSY_OP_SALTS_BYTES] = {0};
+    if (op->salts_at == 0 && change->secret != NULL) {
+        hash_some_salts(&job, salts);
+    }
+    (void)msy_buf_append(out, op->salts_at != 0 ? change->bytes.data + op->salts_at : salts,
+                         op->form == MSY_OP_REDACTED ? MSY_OP_REDACTED_SALTS_BYTES : sizeof salts);
+}
+
+void msy_op_put_kills(const struct msy_change *change, struct msy_buf *out)
+{
+    for (uint32_t k = 0; k < change->ops[0].kills_count; k++) {
+        uint8_t kill[KILL_BYTES];
+        hash_put_kill(kill, change, &change->kills[change->ops[0].kills_first + k]);
+        (void)msy_buf_append(out, kill, sizeof kill);
+    }
+}
+
+void msy_op_redact(const struct msy_hasher *hasher, const struct msy_op_inputs *op,
+                   uint8_t salts[MSY_OP_REDACTED_SALTS_BYTES])
+{
+    const meshsync_bytes payload[] = {{op->salts.data + SALT_BYTES, SALT_BYTES}, op->payload};
+    memcpy(salts, op->salts.data, op->salts.len);
+    if (op->salts.len == MSY_OP_SALTS_BYTES) {
+        hasher->hash(salts + SALT_BYTES, MSY_CHANGE_HASH_BYTES, payload, 2);
+    }
+}
+
+void msy_op_hash(const struct msy_hasher *hasher, const struct msy_op_inputs *op,
+                 uint8_t hash[MSY_CHANGE_HASH_BYTES])
+{
+    uint8_t fixed[SKELETON_FIXED];
+    uint8_t salts[MSY_OP_REDACTED_SALTS_BYTES];
+    uint8_t path[MSY_CHANGE_HASH_BYTES];
+    const meshsync_bytes salted[] = {{op->salts.data, SALT_BYTES}, op->path};
+    msy_put_be32(fixed, op->index);
+    msy_put_be32(fixed + 4, op->kind);
+    fixed[8] = (uint8_t)op->collection.len;
+    msy_put_be32(fixed + 9, (uint32_t)(op->kills.len / KILL_BYTES));
+    hasher->hash(path, sizeof path, salted, 2);
+    msy_op_redact(hasher, op, salts);
+    const meshsync_bytes whole[] = {hash_text("op"),
+                                    {fixed, 9},
+                                    op->collection,
+                                    {fixed + 9, 4},
+                                    op->kills,
+                                    {path, sizeof path},
+                                    {salts + SALT_BYTES, MSY_CHANGE_HASH_BYTES}};
+    hasher->hash(hash, MSY_CHANGE_HASH_BYTES, whole, sizeof whole / sizeof *whole);
 }

@@ -48,7 +48,8 @@ enum msy_message_type {
     /* Release 0.2 used 43 to 45, with feature bit 17. */
     MSY_MESSAGE_GET_IMAGE = 46,
     MSY_MESSAGE_IMAGE = 47,
-    MSY_MESSAGE_SNAPSHOT = 128
+    MSY_MESSAGE_SNAPSHOT = 128,
+    MSY_MESSAGE_TAG = 129
 };
 
 /* Feature bits that a node announces in the handshake. A session may use the features that both
@@ -73,7 +74,7 @@ enum msy_feature {
     MSY_FEATURE_SPACE_V2 = 16384, /* Spaces of version 2. */
     MSY_FEATURE_TOTALS = 65536,   /* Spaces whose state digest hashes the total of each counter. */
     MSY_FEATURE_TRIMMED = 262144, /* Redacted changes, and trimmed ones in MENDED. */
-    MSY_FEATURE_SNAPSHOTS = 524288, /* SNAPSHOT, GET_IMAGE and IMAGE. */
+    MSY_FEATURE_SNAPSHOTS = 524288, /* SNAPSHOT, GET_IMAGE, IMAGE and TAG. */
     MSY_FEATURE_REASONS = 4194304   /* An OPEN message that refuses a space carries the current
                                      reason. */
 };

@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads tags from the history, and hands their rows to the writer thread in small pages. */
+#include "node/tag_pin_driver.h"
+
+#include "node/compact_driver.h"
+
+/* A page takes the writer about a millisecond. A read transaction lasts for several pages, because
+ * it keeps the large changes that it has indexed. */
+enum { PIN_PAGE_BYTES = 16 << 10, PIN_PAGE_PATHS = 16384, PIN_PAGES_PER_READ = 128 };
+
+struct pin_run {
+    meshsync_node *node;
+    uint32_t first; /* First number of the space. */
+    struct msy_pinned_tag entry;
+    struct msy_tag tag;
+    struct msy_cut cut;
+    struct msy_tag_position position;
+    struct msy_buf rows, event;
+};
+
+static meshsync_status pin_send(struct pin_run *run, bool last, meshsync_error *error)
+{
+    uint8_t next[MSY_TAG_POSITION_BYTES_MAX];
+    struct msy_answer answer;
+    struct msy_tag_page page = {.type = last ? MSY_PAGE_LAST : MSY_PAGE_MORE,
+                                .base = MSY_BASE_OWN,
+                                .serial = run->entry.serial,
+                                .next = msy_tag_position_pack(&run->position, next),
+                                .rows = msy_buf_bytes(&run->rows)};
+    memcpy(page.tag, run->entry.id, sizeof page.tag);
+    msy_buf_reset(&run->event);
+    if (msy_tag_page_write(&page, &run->event) != MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    const struct msy_replica_event event = {
+        .type = MSY_REPLICA_TAG, .space = run->first, .bytes = msy_buf_bytes(&run->event)};
+    return msy_compact_step(run->node, &event, &answer, error);
+}
+
+/* Opens the tag's history and what has been pinned of it. */
+static meshsync_status pin_open(struct pin_run *run, struct msy_store_txn *txn, uint32_t space,
+                                struct msy_tag_export *of)
+{
+    meshsync_status status = msy_tag_by_id(txn, space, run->entry.id, &run->tag);
+    status = status == MESHSYNC_OK ? msy_tag_log_cut(txn, space, &run->tag, &run->cut) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_source_open(&run->node->alloc, txn, space, &of->tag);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_source_open(&run->node->alloc, txn, space, &of->base);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_source_use_pin(of->base, &run->entry);
+    return msy_source_use_history(of->tag, &run->cut);
+}
+
+/* Sends some pages of the current tag. Returns E_END once the replica must see to the rest. */
+static meshsync_status pin_pages(struct pin_run *run, struct msy_store_txn *txn, uint32_t space,
+                                 meshsync_error *error)
+{
+    struct msy_tag_export of = {.paths_max = PIN_PAGE_PATHS, .bytes = PIN_PAGE_BYTES};
+    meshsync_status read = pin_open(run, txn, space, &of);
+    meshsync_status sent = MESHSYNC_OK;
+    for (uint32_t i = 0; i < PIN_PAGES_PER_READ && read == MESHSYNC_OK && sent == MESHSYNC_OK;
+         i++) {
+        msy_buf_reset(&run->rows);
+        read = msy_tag_export(&of, &run->position, &run->rows);
+        if (read == MESHSYNC_OK || read == MESHSYNC_E_END) {
+            sent = pin_send(run, read == MESHSYNC_E_END, error);
+        }
+    }
+    msy_source_close(of.tag);
+    msy_source_close(of.base);
+    return sent != MESHSYNC_OK || read == MESHSYNC_OK ? sent : MESHSYNC_E_END;
+}
+
+/* Continues with the first COMPUTING entry from run->entry on. Returns E_END if there is none. */
+static meshsync_status pin_step(struct pin_run *run, struct msy_store_txn *txn,
+                                meshsync_error *error)
+{
+    const uint32_t space = msy_space_in(txn, run->first);
+    meshsync_bytes table;
+    (void)msy_tag_table_get(txn, space, &table); /* The replica reports a damaged table. */
+    for (uint32_t i = run->entry.number; i < msy_tag_table_count(table); i++) {
+        const struct msy_pinned_tag entry = msy_tag_table_at(table, i);
+        if (entry.state != MSY_PIN_COMPUTING) {
+            continue;
+        }
+        if (entry.number != run->entry.number || entry.serial != run->entry.serial) {
+            memset(&run->position, 0, sizeof run->position);
+        }
+        run->entry = entry;
+        const meshsync_status status = pin_pages(run, txn, space, error);
+        if (status == MESHSYNC_E_END) {
+            run->entry = (struct msy_pinned_tag){.number = i + 1};
+        }
+        return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
+    return MESHSYNC_E_END;
+}
+
+meshsync_status msy_node_pin_tags(meshsync_space *space, meshsync_error *error)
+{
+    struct pin_run run = {.node = space->node, .first = space->number};
+    meshsync_status status = MESHSYNC_OK;
+    msy_cut_init(&run.cut, &run.node->alloc);
+    msy_buf_init(&run.rows, &run.node->alloc, SIZE_MAX / 2);
+    msy_buf_init(&run.event, &run.node->alloc, SIZE_MAX / 2);
+    while (status == MESHSYNC_OK) {
+        struct msy_store_txn *txn = NULL;
+        status = msy_node_begin_read(run.node, &txn, error);
+        if (status == MESHSYNC_OK) {
+            status = pin_step(&run, txn, error);
+            msy_node_end_read(txn);
+        }
+    }
+    msy_cut_fini(&run.cut);
+    msy_buf_fini(&run.rows);
+    msy_buf_fini(&run.event);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}

@@ -1,0 +1,315 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Writes the archive of pinned tags: copies a tag into it, completes its items, and removes the
+ * items of released tags. */
+#include "replica/common.h"
+#include "replica/tag_job.h"
+
+/* ---- The job ---- */
+
+meshsync_status msy_tag_job(struct msy_replica *replica, struct msy_tag_job **out)
+{
+    struct msy_alloc *alloc = replica->alloc;
+    struct msy_tag_job *job = replica->tagging;
+    if (job == NULL && (job = (struct msy_tag_job *)msy_new(alloc, sizeof *job)) != NULL) {
+        struct msy_buf *bufs[] = {&job->table, &job->rows, &job->item, &job->scratch, &job->change};
+        for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
+            msy_buf_init(bufs[i], alloc, SIZE_MAX / 2); /* A path has any number of siblings. */
+        }
+        job->replica = replica;
+        msy_cut_init(&job->own.cut, alloc);
+        msy_cut_init(&job->carried.cut, alloc);
+        msy_cut_init(&job->fetched.cut, alloc);
+        msy_pathlog_init(&job->pathlog, alloc, NULL, 0);
+        job->pathlog.copy = &job->change;
+        msy_change_init(&job->parsed, alloc);
+        msy_vector_init(&job->vector, alloc);
+        replica->tagging = job;
+    }
+    *out = job;
+    return job != NULL ? msy_writeset_flush_leaves(&replica->set) : MESHSYNC_E_NO_MEMORY;
+}
+
+void msy_tags_close(struct msy_replica *replica)
+{
+    struct msy_tag_job *job = replica->tagging;
+    if (job == NULL) {
+        return;
+    }
+    struct msy_buf *bufs[] = {&job->table, &job->rows, &job->item, &job->scratch, &job->change};
+    for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
+        msy_buf_fini(bufs[i]);
+    }
+    msy_cut_fini(&job->own.cut);
+    msy_cut_fini(&job->carried.cut);
+    msy_cut_fini(&job->fetched.cut);
+    msy_pathlog_fini(&job->pathlog);
+    msy_change_fini(&job->parsed);
+    msy_vector_fini(&job->vector);
+    msy_free(replica->alloc, job, sizeof *job);
+    replica->tagging = NULL;
+}
+
+meshsync_status msy_tag_job_change(struct msy_tag_job *job, uint32_t space, uint64_t lsn,
+                                   struct msy_pathlog_change **change)
+{
+    job->pathlog.txn = job->replica->txn;
+    job->pathlog.space = space; /* No two spaces share an LSN, so the cache stays valid. */
+    return msy_pathlog_live(&job->pathlog, lsn, change);
+}
+
+meshsync_status msy_tag_job_put_table(struct msy_tag_job *job, struct msy_space_state *space)
+{
+    job->replica->worked = true;
+    job->replica->set.preserver.space = 0;
+    space->tags.announce = true;
+    return msy_tag_table_put(job->replica->txn, space->number, &job->table);
+}
+
+meshsync_status msy_tag_job_put_entry(struct msy_tag_job *job, struct msy_space_state *space,
+                                      const struct msy_pinned_tag *entry)
+{
+    meshsync_status status = msy_tag_table_copy(job->replica->txn, space->number, &job->table);
+    status = status == MESHSYNC_OK ? msy_tag_table_set(&job->table, entry) : status;
+    return status == MESHSYNC_OK ? msy_tag_job_put_table(job, space) : status;
+}
+
+/* ---- Importing rows ---- */
+
+/* Removes the tags in job->set from all rows at a path. */
+static meshsync_status copy_clear_path(struct msy_tag_job *job, meshsync_bytes state)
+{
+    struct msy_archive_edit edit = {.remove = &job->set};
+    struct msy_archive_key key;
+    meshsync_bytes value;
+    msy_archive_at(&key, MSY_NAME_ROW_TAG_ITEM, state, NULL);
+    const size_t shared = key.len;
+    meshsync_status status;
+    while ((status = msy_archive_next(job->replica->txn, &key, shared, &value)) == MESHSYNC_OK &&
+           (status = msy_archive_edit(job->replica->txn, &key, &edit, &job->scratch)) ==
+               MESHSYNC_OK) {
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status copy_import_row(struct msy_tag_job *job, struct msy_space_state *space,
+                                       enum msy_archive_area area, struct msy_tag_row *row,
+                                       bool first)
+{
+    struct msy_collection_state *collection = NULL;
+    struct msy_archive_edit edit = {.add = &job->set, .item = row->item.bytes};
+    struct msy_archive_key key;
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    meshsync_status status =
+        msy_replica_collection(job->replica, space, row->collection, true, &collection);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const meshsync_bytes state = msy_key_state(bytes, space->number, collection->number, row->path);
+    msy_item_identify(&msy_hasher_default, row->collection, row->path, &row->item);
+    if (area == MSY_NAME_ROW_TAG_ITEM && first) {
+        status = copy_clear_path(job, state);
+    } else if (area == MSY_NAME_ROW_TAG_STAGED && row->item.type == MSY_ITEM_ERASED) {
+        msy_buf_reset(&job->item);
+        status = msy_item_put_erased(&msy_hasher_default, &row->item, &job->item);
+        if (status == MESHSYNC_OK) {
+            job->item.data[0] = MSY_ITEM_CLAIMED;
+        }
+        edit.item = msy_buf_bytes(&job->item);
+    }
+    msy_archive_at(&key, area, state, row->item.id);
+    return status == MESHSYNC_OK ? msy_archive_edit(job->replica->txn, &key, &edit, &job->scratch)
+                                 : status;
+}
+
+meshsync_status msy_tag_import(struct msy_tag_job *job, struct msy_space_state *space,
+                               enum msy_archive_area area, uint32_t number, meshsync_bytes rows)
+{
+    struct msy_tag_row row = {.path = {NULL, 0}};
+    struct msy_cursor cursor;
+    meshsync_status status = MESHSYNC_OK;
+    job->set.len = 0;
+    msy_tag_set_add(&job->set, number);
+    msy_cursor_init(&cursor, rows);
+    while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0) {
+        const meshsync_bytes collection = row.collection;
+        const meshsync_bytes path = row.path;
+        if (!msy_tag_row_read(&cursor, &row)) {
+            return MESHSYNC_E_STORE_CORRUPT;
+        }
+        job->replica->worked = true;
+        status = copy_import_row(job, space, area, &row,
+                                 !msy_bytes_equal(path, row.path) ||
+                                     !msy_bytes_equal(collection, row.collection));
+    }
+    return status;
+}
+
+/* ---- Tasks ---- */
+
+meshsync_status msy_tag_task_enter(struct msy_tag_job *job, struct msy_tag_task *task,
+                                   uint32_t from, const struct msy_space_state *space,
+                                   const struct msy_pinned_tag *entry)
+{
+    if (task->space != space->number || task->entry.number != entry->number ||
+        task->entry.serial != entry->serial) {
+        task->checked = entry->state == MSY_PIN_COMPUTING;
+        memset(&task->position, 0, sizeof task->position);
+        memset(&task->sum, 0, sizeof task->sum);
+        msy_cut_until(&task->cut, 0);
+    }
+    task->space = space->number;
+    task->entry = *entry;
+    return msy_tag_by_id(job->replica->txn, from, entry->id, &task->tag);
+}
+
+static meshsync_status copy_check(struct msy_tag_task *task, struct msy_tag_source *source)
+{
+    const struct msy_tag_sum *sum = &task->sum;
+    const uint8_t *expected = task->tag.digest;
+    const meshsync_status status =
+        msy_tag_sum_some(source, &task->position, MSY_TAG_UNIT_PATHS, &task->sum);
+    if (status != MESHSYNC_E_END) {
+        return status;
+    }
+    memset(&task->position, 0, sizeof task->position);
+    /* The author had the erased values, unless it tagged an old version after the erasure. */
+    task->checked =
+        !sum->unproven && (memcmp(sum->digests[1], expected, sizeof *sum->digests) == 0 ||
+                           memcmp(sum->digests[0], expected, sizeof *sum->digests) == 0);
+    return task->checked ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
+}
+
+meshsync_status msy_tag_task_unit(struct msy_tag_job *job, struct msy_tag_task *task,
+                                  struct msy_space_state *space, struct msy_tag_source *source)
+{
+    struct msy_replica *replica = job->replica;
+    struct msy_tag_export of = {source, NULL, false, MSY_TAG_UNIT_PATHS, MSY_TAG_UNIT_BYTES};
+    msy_buf_reset(&job->rows);
+    meshsync_status status = msy_source_use_tag(source, &task->tag);
+    if (status == MESHSYNC_OK && !task->checked) {
+        status = copy_check(task, source);
+    } else if (status == MESHSYNC_OK &&
+               (status = msy_source_open(replica->alloc, replica->txn, space->number, &of.base)) ==
+                   MESHSYNC_OK) {
+        msy_source_use_pin(of.base, &task->entry);
+        status = msy_tag_export(&of, &task->position, &job->rows);
+    }
+    msy_source_close(of.base);
+    msy_source_close(source);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
+        const meshsync_status written = msy_tag_import(
+            job, space, MSY_NAME_ROW_TAG_ITEM, task->entry.number, msy_buf_bytes(&job->rows));
+        status = written == MESHSYNC_OK ? status : written;
+    }
+    task->space = status == MESHSYNC_OK ? task->space : 0;
+    return status;
+}
+
+/* ---- Completing items ---- */
+
+static meshsync_status copy_complete(struct msy_tag_job *job, uint32_t space,
+                                     const struct msy_archive_key *key)
+{
+    struct msy_store_txn *txn = job->replica->txn;
+    struct msy_pathlog_change *change = NULL;
+    struct msy_archive_row stored;
+    struct msy_tag_row row;
+    const meshsync_bytes name = msy_bytes(key->bytes, key->len);
+    meshsync_bytes value;
+    meshsync_status status = msy_store_get(txn, MSY_TABLE_NAMES, name, &value);
+    status = status == MESHSYNC_OK ? msy_archive_row_read(name, value, &stored) : status;
+    status = status == MESHSYNC_OK ? msy_archive_row_item(&stored, &row.item) : status;
+    if (status != MESHSYNC_OK || row.item.type != MSY_ITEM_STORED) {
+        /* The row was released, or is beyond saving. */
+        return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
+                                                                                    : status;
+    }
+    row.path = stored.path;
+    status = msy_control_name(txn, space, stored.collection, &row.collection);
+    status = status == MESHSYNC_OK ? msy_tag_job_change(job, space, row.item.lsn, &change) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_item_complete(&job->pathlog, &job->parsed, &row, &job->item);
+    }
+    struct msy_archive_edit edit = {.item = row.item.bytes, .replace = true};
+    return status == MESHSYNC_OK            ? msy_archive_edit(txn, key, &edit, &job->scratch)
+           : status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT
+                                            : status;
+}
+
+meshsync_status msy_tag_complete_some(struct msy_tag_job *job, uint32_t space)
+{
+    struct msy_store_txn *txn = job->replica->txn;
+    uint8_t queued[MSY_TAG_QUEUE_KEY_BYTES];
+    uint8_t prefix[5];
+    struct msy_archive_key key = {.len = 0};
+    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_NAMES, .prefix = {prefix, 5}};
+    msy_put_be32(prefix, space);
+    prefix[4] = MSY_NAME_ROW_TAG_QUEUE;
+    if (job->queued_space == space) { /* Do not step over the rows that were just deleted. */
+        row.from = msy_bytes(job->queued, sizeof job->queued);
+    }
+    while (msy_store_each(&row)) {
+        row.status = MESHSYNC_E_STORE_CORRUPT;
+        if (row.key.len == sizeof queued && row.value.len < sizeof key.bytes) {
+            key.len = row.value.len;
+            memcpy(key.bytes, row.value.data, key.len);
+            memcpy(queued, row.key.data, sizeof queued);
+            row.status = MESHSYNC_E_END;
+        }
+    }
+    job->queued_space = key.len > 0 ? space : 0;
+    if (row.status != MESHSYNC_OK || key.len == 0) {
+        msy_pathlog_reset(&job->pathlog);
+        return row.status == MESHSYNC_OK && row.from.len == 0 ? MESHSYNC_E_END : row.status;
+    }
+    memcpy(job->queued, queued, sizeof queued);
+    job->replica->worked = true;
+    const meshsync_status status = copy_complete(job, space, &key);
+    return status == MESHSYNC_OK
+               ? msy_store_del(txn, MSY_TABLE_NAMES, msy_bytes(queued, sizeof queued))
+               : status;
+}
+
+/* ---- Releasing ---- */
+
+meshsync_status msy_tag_release_some(struct msy_tag_job *job, struct msy_space_state *space)
+{
+    struct msy_store_txn *txn = job->replica->txn;
+    struct msy_archive_edit edit = {.remove = &job->released};
+    meshsync_bytes value;
+    meshsync_status status = msy_tag_table_copy(txn, space->number, &job->table);
+    const meshsync_bytes table = msy_buf_bytes(&job->table);
+    if (job->release_space != space->number) {
+        uint8_t number[4];
+        msy_put_be32(number, space->number);
+        msy_archive_below(&job->release_row, MSY_NAME_ROW_TAG_ITEM, msy_bytes(number, 4));
+        job->released.len = 0;
+        for (uint32_t i = 0; i < msy_tag_table_count(table); i++) {
+            if (msy_tag_table_at(table, i).state == MSY_PIN_RELEASING) {
+                msy_tag_set_add(&job->released, i);
+            }
+        }
+    }
+    job->release_space = job->released.len > 0 ? space->number : 0;
+    if (status != MESHSYNC_OK || job->released.len == 0) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
+    }
+    job->replica->worked = true;
+    for (uint32_t i = 0; i < MSY_TAG_UNIT_ROWS && status == MESHSYNC_OK; i++) {
+        status = msy_archive_next(txn, &job->release_row, 5, &value);
+        if (status == MESHSYNC_OK) {
+            status = msy_archive_edit(txn, &job->release_row, &edit, &job->scratch);
+            status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+        }
+    }
+    if (status != MESHSYNC_E_END) {
+        return status;
+    }
+    job->release_space = 0;
+    for (uint32_t i = 0; i < msy_tag_table_count(table); i++) {
+        if (msy_tag_set_has(&job->released, i)) { /* Replacing an entry cannot fail. */
+            (void)msy_tag_table_set(&job->table, &(struct msy_pinned_tag){.number = i});
+        }
+    }
+    return msy_tag_job_put_table(job, space);
+}

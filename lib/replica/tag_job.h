@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The state that the files replica/tag_*.c share. None of it is stored: a task that loses its
+ * progress starts again, which is harmless. Each function that returns E_END when it has nothing
+ * left to do does one short unit of work.
+ */
+#ifndef MSY_REPLICA_TAG_JOB_H
+#define MSY_REPLICA_TAG_JOB_H
+
+#include "replica/tag_pin.h"
+
+/* The size of a unit of work. */
+enum { MSY_TAG_UNIT_PATHS = 256, MSY_TAG_UNIT_ROWS = 32, MSY_TAG_UNIT_BYTES = 16 << 10 };
+
+/* The copying of one tag into the archive. */
+struct msy_tag_task {
+    uint32_t space; /* The copy that pins the tag, or 0 if there is no task. */
+    struct msy_pinned_tag entry;
+    struct msy_tag tag; /* Read again in each unit. */
+    struct msy_cut cut;
+    bool checked; /* True once the digest has been checked, or if it need not be. */
+    struct msy_tag_position position;
+    struct msy_tag_sum sum;
+};
+
+/* A pass that applies erasures to the rows of one area. */
+struct msy_tag_scrub {
+    uint32_t space; /* 0 if there is no pass. */
+    enum msy_archive_area area;
+    uint64_t until; /* Values are destroyed for the erasures up to this LSN, and finished ones. */
+    uint64_t lsn;   /* The current erasure, or 0 after the oldest. */
+    uint32_t op;    /* Its current op. */
+    struct msy_archive_key row; /* The last row of that op; empty at first. */
+};
+
+struct msy_tag_job {
+    struct msy_replica *replica;
+    struct msy_buf table; /* A copy of the table that is being edited. */
+    struct msy_buf rows, item, scratch;
+    struct msy_tag_set set;
+    struct msy_tag_task own, fetched, carried;
+    uint64_t carried_fingerprint; /* Of the tags that have been offered to carried_space. */
+    uint32_t carried_space;
+    struct msy_tag_scrub erasing, claims;
+    uint32_t release_space; /* The copy whose RELEASING tags, `released`, are being removed. */
+    struct msy_tag_set released;
+    struct msy_archive_key release_row;
+    uint32_t queued_space; /* The copy whose queue has been read up to `queued`, or 0. */
+    uint8_t queued[MSY_TAG_QUEUE_KEY_BYTES];
+    struct msy_pathlog pathlog; /* Keeps one change, in `change`, between units. */
+    struct msy_buf change;
+    struct msy_change parsed;
+    struct msy_vector vector;
+};
+
+/* ---- tag_copy.c ---- */
+
+/* Gets replica->tagging, after writing the batch's leaves. */
+meshsync_status msy_tag_job(struct msy_replica *replica, struct msy_tag_job **job);
+/* Loads the change at an LSN through job->pathlog. */
+meshsync_status msy_tag_job_change(struct msy_tag_job *job, uint32_t space, uint64_t lsn,
+                                   struct msy_pathlog_change **change);
+/* Stores job->table, and has it announced. */
+meshsync_status msy_tag_job_put_table(struct msy_tag_job *job, struct msy_space_state *space);
+/* Stores one entry of the table. */
+meshsync_status msy_tag_job_put_entry(struct msy_tag_job *job, struct msy_space_state *space,
+                                      const struct msy_pinned_tag *entry);
+/* Makes checked rows all that tag `number` has at their paths, or stages them. */
+meshsync_status msy_tag_import(struct msy_tag_job *job, struct msy_space_state *space,
+                               enum msy_archive_area area, uint32_t number, meshsync_bytes rows);
+/* Reads the task's tag in the copy `from`. Starts the task again unless it is for `entry`. */
+meshsync_status msy_tag_task_enter(struct msy_tag_job *job, struct msy_tag_task *task,
+                                   uint32_t from, const struct msy_space_state *space,
+                                   const struct msy_pinned_tag *entry);
+/* Checks or copies the next paths of `source`, and closes it. Returns E_END once the tag is
+ * complete, and E_PROTOCOL if the source does not match its digest. */
+meshsync_status msy_tag_task_unit(struct msy_tag_job *job, struct msy_tag_task *task,
+                                  struct msy_space_state *space, struct msy_tag_source *source);
+/* Copies the ops of STORED items into the archive. */
+meshsync_status msy_tag_complete_some(struct msy_tag_job *job, uint32_t space);
+/* Removes RELEASING tags from the archive and the table. */
+meshsync_status msy_tag_release_some(struct msy_tag_job *job, struct msy_space_state *space);
+
+/* ---- tag_fetch.c ---- */
+
+/* Handles a peer's page. */
+meshsync_status msy_tag_fetch_page(struct msy_tag_job *job, struct msy_space_state *space,
+                                   const struct msy_tag_page *page);
+/* Checks, pins or deletes the staged rows. With `abandon`, deletes them in any case. */
+meshsync_status msy_tag_fetch_some(struct msy_tag_job *job, struct msy_space_state *space,
+                                   bool abandon);
+
+/* ---- tag_erase.c ---- */
+
+meshsync_status msy_tag_scrub_begin(struct msy_tag_job *job, struct msy_tag_scrub *scrub,
+                                    uint32_t space, enum msy_archive_area area, uint64_t until);
+meshsync_status msy_tag_scrub_some(struct msy_tag_job *job, struct msy_tag_scrub *scrub);
+
+#endif

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sends a page of a tag, within the limits for bulk traffic. No state outlives the request. */
+#include "sync/serve_tags.h"
+
+#include "sync/pace_metered.h"
+#include "sync/serve_catch_up.h"
+#include "sync/serve_push.h"
+
+/* The receiver stores a page of this size in a few milliseconds. */
+#define MSY_TAG_PAGE_BYTES 32768u
+
+meshsync_status msy_serve_tag(struct msy_mesh *mesh, struct msy_mesh_link *link, uint32_t number,
+                              struct msy_tag_page *page)
+{
+    struct msy_channel *channel = NULL;
+    struct msy_store_txn *txn = NULL;
+    struct msy_buf rows;
+    meshsync_status status = msy_channel_slot(link, number, MSY_DIR_OUT, &channel);
+    if (status != MESHSYNC_OK || channel == NULL ||
+        msy_session_backlog(link) > MSY_PUSH_OUT_BYTES_MAX) {
+        return status; /* The peer asks again. */
+    }
+    msy_buf_init(&rows, mesh->alloc, MSY_ITEM_BYTES_MAX + 2 * MSY_TAG_PAGE_BYTES);
+    page->type = mesh->ports.tag_serve != NULL ? MSY_PAGE_LIMITED : MSY_PAGE_UNAVAILABLE;
+    if (mesh->ports.tag_serve != NULL && msy_pace_metered_may(mesh, link, MSY_RANK_BULK) &&
+        msy_serve_may(mesh, link, MSY_RATE_BULK) &&
+        (status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn)) == MESHSYNC_OK) {
+        status = mesh->ports.tag_serve(txn, channel->space, page, MSY_TAG_PAGE_BYTES, &rows);
+    }
+    msy_store_abort(txn);
+    if (status == MESHSYNC_OK) {
+        msy_serve_spend(mesh, link, page->rows.len);
+        status = msy_message_put_tag(&link->plain, channel->ours, page);
+    }
+    msy_buf_fini(&rows);
+    return status;
+}
