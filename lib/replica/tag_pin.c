@@ -89,8 +89,8 @@ static meshsync_status pin_classify(struct pin_review *at, struct msy_pinned_tag
         return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK
                                                                                 : status;
     }
-    entry->bound = at->cut.last;
     status = msy_cut_in_log(&at->cut, txn, space, MSY_WATERMARKS_HIGHEST);
+    entry->bound = status == MESHSYNC_OK ? at->cut.last : at->tag.lsn;
     if (status == MESHSYNC_E_FORGOTTEN) {
         entry->state = fits ? MSY_PIN_PROVING : MSY_PIN_FREE;
         return MESHSYNC_OK;

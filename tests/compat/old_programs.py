@@ -25,6 +25,8 @@ PYTHON_TESTS = ("access", "by_column", "decide", "docs", "history", "mesh", "pol
 PYTHON_CORRECTED = (
     # It reads at a time before the space existed, which 0.3 refuses.
     "test_an_earlier_version_reads_as_it_was",
+    # It expects a tag to hold compaction back. The current test of that name checks the rest.
+    "test_old_changes_are_forgotten",
     # It checks the bytes that 0.2 stored for a row. test_rows_of_release_0_2 reads those bytes.
     "(test_vectors and test_rows)")
 # Messages that a release's tests match and that have since been reworded, as (released fragment,
@@ -34,6 +36,11 @@ REWORDED = {
     ("0.2", "tests/e2e/versions.py"): [("as its maker had it", "matches its creator's data")],
     ("0.2", "tests/e2e/test_files.py"): [("no number", "not a number"),
                                          ("no whole number", "not a whole number")],
+    # A tag no longer holds compaction back.
+    ("0.2", "tests/e2e/test_cli.py"): [
+        ('("tag", "v1"), "a tag holds")', '(None, None), "no tag holds")'),
+        ('"tag v1" in said and ', ""),
+        ('*compact)["held_by"], "tag",', '*compact, "--dry-run")["held_by"], None,')],
     # New default spaces report version 3.
     ("0.2", "tests/e2e/test_access.py"): [('(2, 2), "version 2', '(3, 2), "version 3')],
     ("0.2", "tests/e2e/test_mistake.py"): [("is no version", "is not a version")],

@@ -637,15 +637,13 @@ def compacting(case):
     case.one("write", "tag", space, "v1")
     case.one("write", "put", space, "registers", "k", "d")
     told = case.one("space-compact", *compact, "--dry-run")
-    case.checks.equal((told["held_by"], told.get("name")), ("tag", "v1"), "a tag holds")
+    case.checks.equal(told["held_by"], None, "a tag holds nothing")
     said = case.node.run(*compact, "--dry-run").out
-    case.checks.that("tag v1" in said and "all can be read" in said, "in words", said)
+    case.checks.that("all can be read" in said, "in words", said)
     for value in ("old", "new"):
         rows = "".join(json.dumps({"key": f"k{i}", "value": value}) + "\n" for i in range(3000))
         case.one("import", "import", space, "registers",
                  case.place.write(f"{value}-{case.running}.jsonl", rows.encode()))
-    case.checks.equal(case.one("space-compact", *compact)["held_by"], "tag", "a tag holds them")
-    case.one("write", "tag", space, "v1", "--delete")
     digest = case.one("digest", "digest", space)
     told = case.one("space-compact", *compact)
     case.checks.that(0 < told["changes"] < told["looked_at"] and told["bytes"] > 0 and

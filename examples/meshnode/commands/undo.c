@@ -34,7 +34,7 @@ static json_t *undo_json(const meshsync_undo_report *report)
 static void undo_print(struct cli_context *ctx, const meshsync_undo_report *report, bool dry)
 {
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
-    if (report->changes == 0) {
+    if (report->changes == 0 && report->changed == 0 && report->lost == 0) {
         io_text(&ctx->io, "no commits match the selection\n");
         return;
     }
