@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that a released node that cannot exchange compacted history with the current one is
 reported as needing an update, that its own changes still arrive, and that updating it is enough.
+The stubs that release 0.2 wrote or received must go with the first snapshot.
 usage: snapshots_with_release.py RELEASE"""
 
 import os
@@ -37,6 +38,11 @@ def reported(checks, new, old):
     checks.that("peer needs an update" in new.run("status").out, "also as text")
 
 
+def refuses_store(checks, node, what):
+    answer = node.json("scan", "s", "c")
+    checks.that(answer.error().get("name") == "MESHSYNC_E_STORE_VERSION", what, answer)
+
+
 def old_peer_is_behind(checks, place, program):
     new, old = place.node("new hub"), place.node("old edge")
     old.program = program
@@ -55,8 +61,7 @@ def old_peer_is_behind(checks, place, program):
     checks.equal(needs_update(new), None, "it is no longer reported")
     new.stop()
     new.program = program
-    answer = new.run("scan", "s", "c")
-    checks.that(answer.code != 0 and "format" in answer.err, "no store with a snapshot", answer)
+    refuses_store(checks, new, "no store with a snapshot")
 
 
 def old_hub_has_compacted(checks, place, program):
@@ -73,6 +78,49 @@ def old_hub_has_compacted(checks, place, program):
     checks.equal(old.run("space", "compact", "s").code, 0, "and signs a snapshot")
     checks.that(converged((new, old), "s", 60), "the newcomer catches up")
     checks.equal(needs_update(new), None, "and no longer reports the hub")
+
+
+def default_space(checks, place, program):
+    new, old = place.node("new founder"), place.node("old joiner")
+    old.program = program
+    new.run("space", "create", "s")
+    ticket = new.run("space", "invite", "s").out
+    checks.that(old.run("space", "join", "-", data=ticket).code > 0, "no ticket of version 3")
+    new.program = program
+    refuses_store(checks, new, "no store with a space of version 3")
+
+
+def stubs(node):
+    report = node.json("verify", "s").one()
+    return report["changes"] - report["signatures"]
+
+
+def updated_stores_lose_their_stubs(checks, place, program):
+    """The founder wrote the stubs, and the member received them."""
+    nodes = founder, member = place.node("stub writer"), place.node("stub receiver")
+    founder.program = member.program = program
+    create(checks, founder, member)
+    compact(checks, founder)
+    checks.that(member.start(peers=[founder.address()]) and converged(nodes, "s", 60), "both sync")
+    for node in nodes:
+        node.stop()
+        node.program = MESHNODE
+        checks.that(stubs(node) > 0, "the updated store has stubs")
+    member.run("put", "s", "c", "after", "the update")
+    checks.that(founder.start() and member.start(peers=[founder.address()]), "both run again")
+    checks.that(converged(nodes, "s", 60), "stores with stubs sync")
+    for node in nodes:
+        checks.that(until(lambda node=node: node.run("space", "compact", "s").code == 0
+                          and stubs(node) == 0, 60), "the stubs are deleted")
+    late = place.node("newcomer")
+    late.run("space", "join", "-", data=founder.run("space", "invite", "s").out)
+    founder.stop()
+    checks.that(late.start(peers=[member.address()]) and converged((member, late), "s", 60),
+                "the member serves a newcomer")
+    for node in (founder, member, late):
+        values = {row["key"]: row["value"] for row in node.json("scan", "s", "c").lines()}
+        checks.that(values == {"after": "the update", "k": "5" * 4000}, "the values are intact")
+        checks.equal(node.run("verify", "s").code, 0, "the store is sound")
 
 
 def bundles(checks, place, program):
@@ -101,8 +149,10 @@ def test(checks):
     with Place("snapshots") as place:
         old_peer_is_behind(checks, place, program)
         bundles(checks, place, program)
+        default_space(checks, place, program)
         if release != "0.1":  # Release 0.1 cannot compact.
             old_hub_has_compacted(checks, place, program)
+            updated_stores_lose_their_stubs(checks, place, program)
 
 
 if __name__ == "__main__":

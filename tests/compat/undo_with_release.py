@@ -56,7 +56,8 @@ def test(checks):
         nodes = old, new, other = [place.node(name) for name in ("old", "new", "other")]
         old.program = program
         founder = old if release == "0.1" else new  # 0.1 cannot join a space of version 2.
-        founder.run("space", "create", "s", *(() if founder is old else ("--version", "2")))
+        options = () if founder is old else ("--version", "2", "--compactable")
+        founder.run("space", "create", "s", *options)
         founder.run("collection", "s", "c", "--type", "register")
         checks.that(founder.start(), "the founder runs")
         for node in nodes:
