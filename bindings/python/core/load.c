@@ -344,7 +344,34 @@ static PyObject *load_run(PyObject *module, PyObject *args)
     return PyErr_Occurred() ? NULL : Py_BuildValue("");
 }
 
+/* Returns the 64-bit Arrow offsets of a list of strings, bytes objects or sequences. */
+static PyObject *load_offsets(PyObject *module, PyObject *values)
+{
+    const Py_ssize_t count = PyList_Size(values);
+    int64_t end = 0;
+    (void)module;
+    PyObject *offsets =
+        count < 0 ? NULL : PyBytes_FromStringAndSize(NULL, (count + 1) * (Py_ssize_t)sizeof end);
+    if (offsets == NULL) {
+        return NULL;
+    }
+    char *out = PyBytes_AsString(offsets);
+    memcpy(out, &end, sizeof end);
+    for (Py_ssize_t i = 0; i < count; i++) {
+        PyObject *value = Py_XNewRef(PyList_GetItem(values, i));
+        const Py_ssize_t len = value != NULL ? PyObject_Size(value) : -1;
+        Py_XDECREF(value);
+        if (len < 0 || __builtin_add_overflow(end, len, &end)) {
+            Py_DECREF(offsets);
+            return len < 0 ? NULL : PyErr_NoMemory();
+        }
+        memcpy(out += sizeof end, &end, sizeof end);
+    }
+    return offsets;
+}
+
 static PyMethodDef load_methods[] = {
+    {"offsets", load_offsets, METH_O, NULL},
     {"load", load_run, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -15,7 +15,7 @@ from itertools import chain, islice
 from typing import Any, NamedTuple
 
 from ._errors import Invalid, WrongType
-from ._load_column import Array, Column, is_array, python_values
+from ._load_column import Array, Column, Strings, is_array, python_values
 
 KeyFunction = Callable[[dict[str, Any]], Any]
 # The number of rows, and the values of each column that these rows have.
@@ -129,11 +129,15 @@ def _column(name: Any, target: Target) -> Column:
     return Column(name, declared, key=key, text_key=key and not declared)
 
 
+def _holds_strings(series: Any) -> bool:
+    return bool(series.dtype == object and
+                sys.modules["pandas"].api.types.infer_dtype(series, skipna=False) == "string")
+
+
 def _pandas_values(series: Any) -> Any:
     """Return a part of a pandas column as a masked array or a list."""
     numpy = sys.modules["numpy"]
-    if series.dtype == object and sys.modules["pandas"].api.types.infer_dtype(
-            series, skipna=False) == "string":
+    if _holds_strings(series):
         return series.tolist()  # This is several times faster than looking for missing values.
     dtype, absent = series.dtype, numpy.asarray(series.isna())
     if str(dtype).startswith("datetime64") and getattr(dtype, "tz", None) is not None:
@@ -152,6 +156,18 @@ def _pandas_values(series: Any) -> Any:
     return values
 
 
+def _pandas_reader(series: Any) -> Callable[[slice], Any]:
+    """Return a function that reads parts of a column, if possible without slicing the Series."""
+    numpy = sys.modules["numpy"]
+    if _holds_strings(series):
+        strings = series.to_numpy()
+        return lambda rows: Strings(strings[rows].tolist())
+    if isinstance(series.dtype, numpy.dtype) and series.dtype.kind in "biuf":
+        numbers = series.to_numpy()
+        return lambda rows: numpy.ma.array(numbers[rows], mask=numpy.isnan(numbers[rows]))
+    return lambda rows: _pandas_values(series.iloc[rows])
+
+
 def from_pandas(frame: Any, target: Target) -> Source:
     """Read a DataFrame. Its index counts as columns if it has names."""
     frame = frame.to_frame() if frame.ndim == 1 else frame
@@ -162,12 +178,16 @@ def from_pandas(frame: Any, target: Target) -> Source:
         raise Invalid(f"the input has several columns named "
                       f"{frame.columns[frame.columns.duplicated()][0]!r}: rename or drop them")
     step = slice_rows(_cells(frame.iloc[0]) if len(frame) else 1)
+    readers = {name: _pandas_reader(series) for name, series in frame.items()}
 
     def slices() -> Iterator[Slice]:
         for start in range(0, len(frame), step):
-            part = frame.iloc[start:start + step]
-            part = part.reset_index() if any(frame.index.names) else part
-            yield len(part), {name: _pandas_values(series) for name, series in part.items()}
+            rows = slice(start, min(start + step, len(frame)))
+            if any(frame.index.names):
+                part = frame.iloc[rows].reset_index()
+                yield len(part), {name: _pandas_values(series) for name, series in part.items()}
+            else:
+                yield rows.stop - start, {name: read(rows) for name, read in readers.items()}
     return _from_slices(slices, target)
 
 

@@ -14,10 +14,11 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
-from itertools import accumulate, chain
+from itertools import chain
 from typing import Any
 from uuid import UUID
 
+from . import _core
 from ._errors import Invalid, WrongType
 
 Field = tuple[bytes, bytes, bytes | None, tuple[Any, ...]]
@@ -43,6 +44,10 @@ _PLAIN_FORMATS = {"missing": "n", "bool": "b", "str": "U", "uuid": "U", "json": 
 
 class Overflow(WrongType, Invalid, OverflowError):
     """A number is outside the range of its column."""
+
+
+class Strings(list[str]):
+    """A slice whose values are known to be strings."""
 
 
 def is_number(kind: str) -> bool:
@@ -84,7 +89,7 @@ def _bitmap(flags: Any) -> bytes:
 
 
 def _offsets(values: Sequence[Any]) -> bytes:
-    return struct.pack(f"{len(values) + 1}q", 0, *accumulate(map(len, values)))
+    return _core.offsets(values if isinstance(values, list) else list(values))
 
 
 def _metadata(name: str, text: str) -> bytes:
@@ -198,6 +203,9 @@ class Column:
             return
         if self._is_native(values):
             self._observe_array(values, rows)
+            return
+        if isinstance(values, Strings):
+            self._observe_kind("str", values, rows)
             return
         values = self._objects(values)
         classes = set(map(type, values))
@@ -443,7 +451,8 @@ class Column:
     def _encode_array(self, values: Any) -> Array:
         numpy = sys.modules["numpy"]
         count, data = len(values), numpy.ma.getdata(values)
-        absent = numpy.ma.getmaskarray(values).reshape(count, -1).all(axis=1)
+        absent = numpy.ma.getmaskarray(values)
+        absent = absent if values.ndim == 1 else absent.reshape(count, -1).all(axis=1)
         if self.shape:
             children, buffers = self._encode_vectors(data), ()
             return (count, int(absent.sum()), (_bitmap(~absent), *buffers), children)
@@ -453,7 +462,7 @@ class Column:
         elif self.format != "b":
             absent = absent | numpy.isnan(data) if self._nan_is_missing() else absent
             data = data.astype(_CODES.get(self.format, "q"), copy=False)
-        return (count, int(absent.sum()),
+        return (count, int(numpy.count_nonzero(absent)),
                 (_bitmap(~absent), _bitmap(data) if self.format == "b" else data.tobytes()), ())
 
     def _encode_vectors(self, data: Any) -> tuple[Array]:
