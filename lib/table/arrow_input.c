@@ -531,8 +531,10 @@ void msy_arrow_reader_reset(struct msy_arrow_reader *reader)
     reader->items = 0;
 }
 
-meshsync_status msy_arrow_read(struct msy_arrow_reader *reader, const struct msy_arrow_field *field,
-                               const struct ArrowArray *array, int64_t index, meshsync_cell *cell)
+__attribute__((noinline)) static meshsync_status input_read(struct msy_arrow_reader *reader,
+                                                            const struct msy_arrow_field *field,
+                                                            const struct ArrowArray *array,
+                                                            int64_t index, meshsync_cell *cell)
 {
     struct input_place at = {field, array, index};
     *cell = (meshsync_cell){.name = NULL};
@@ -571,4 +573,22 @@ meshsync_status msy_arrow_read(struct msy_arrow_reader *reader, const struct msy
         return MESHSYNC_OK;
     default: return input_binary(reader, at.field, at.array, at.index, cell);
     }
+}
+
+/* Reads the most common values directly, and leaves the others to input_read(). */
+meshsync_status msy_arrow_read(struct msy_arrow_reader *reader, const struct msy_arrow_field *field,
+                               const struct ArrowArray *array, int64_t index, meshsync_cell *cell)
+{
+    const bool wide = field->form == MSY_ARROW_NUMBER &&
+                      (field->kind == MESHSYNC_KIND_I8 || field->kind == MESHSYNC_KIND_F8);
+    if ((!wide && field->form != MSY_ARROW_BINARY) || msy_arrow_is_null(array, index)) {
+        return input_read(reader, field, array, index, cell);
+    }
+    *cell = (meshsync_cell){.type.kind = field->kind};
+    if (!wide) {
+        return input_binary(reader, field, array, index, cell);
+    }
+    memcpy(field->kind == MESHSYNC_KIND_I8 ? (void *)&cell->integer : (void *)&cell->real,
+           input_value(field, array, index), sizeof(int64_t));
+    return MESHSYNC_OK;
 }
