@@ -17,13 +17,15 @@ other store must match its JSON description:
 - store-undone.json: from 0.3, with undo records, a follow-up erasure and a space to which the node
   was not admitted.
 - store-folded.json: from 0.3, with compacted counters in a new version 3 space and in a space that
-  was upgraded after an undo."""
+  was upgraded after an undo.
+- store-sealed.json: from 0.3, a named signer that holds its signed snapshot and an older tag.
+- store-installed.json: from 0.3, a newcomer that installed that snapshot and fetched the tag."""
 
 import json
 import os
 import tarfile
 
-from support import ROOT, Place, main
+from support import ROOT, Place, converged, main, until
 
 KEPT = os.path.join(ROOT, "tests", "vectors", "store-0.1.tar.gz")
 SECOND = os.path.join(ROOT, "tests", "vectors", "store-5")
@@ -35,6 +37,8 @@ TRIMMED = os.path.join(ROOT, "tests", "vectors", "store-trimmed")
 TOTALS = os.path.join(ROOT, "tests", "vectors", "store-totals")
 UNDONE = os.path.join(ROOT, "tests", "vectors", "store-undone")
 FOLDED = os.path.join(ROOT, "tests", "vectors", "store-folded")
+SEALED = os.path.join(ROOT, "tests", "vectors", "store-sealed")
+INSTALLED = os.path.join(ROOT, "tests", "vectors", "store-installed")
 CLOCK = "5cf173b15ae71d9edcd9b7cfe5cf4a9b3bb2706ce15f06cb6646d7c925556630"
 DIGEST = "bc82fcc0ba4a76b3f7fb523c17a52a0a711fc4b74ec149278c3778c1be9103a1"
 DEVICE = "b82769ded1a758b2fc4109bd242be1a2d63d84fd3a620764e39b6170faff9143"
@@ -94,6 +98,8 @@ def forgot(checks):
         checks.equal(node.run("get", "notes", "r", "often").out, "two\n", "what was written")
         checks.equal(node.run("get", "notes", "hits", "page").out, "10\n", "what lived before")
         checks.equal(node.run("verify", "notes").code, 0, "verify after forgetting more")
+        report = node.json("verify", "notes").one()
+        checks.equal(report["changes"], report["signatures"], "the snapshot deleted the stubs")
 
 
 def second(checks):
@@ -183,7 +189,32 @@ def folded(checks):
             checks.equal(node.run("verify", space).code, 0, "verify after it")
 
 
+def snapshots(checks):
+    """Both stores read as they did, sync with each other, and serve a newcomer."""
+    with Place("kept-sealed") as here, Place("kept-installed") as there:
+        signer = opened(here, SEALED + ".tar.gz")
+        member = opened(there, INSTALLED + ".tar.gz")
+        answers(checks, signer, SEALED + ".json")
+        answers(checks, member, INSTALLED + ".json")
+        late = there.node("late")
+        checks.that(member.start(), "the installed copy runs")
+        late.run("space", "join", "-", data=member.run("space", "invite", "lab").out)
+        checks.that(late.start(peers=[member.address()]) and converged((member, late), "lab", 60),
+                    "it serves the snapshot")
+        checks.that(until(lambda: late.run("get", "lab", "r", "often", "--at", "v1").out
+                          == "tagged\n", 60), "and the tag")
+        nodes = signer, member, late
+        for node in nodes:
+            checks.equal(node.run("incr", "lab", "hits", "page").code, 0, "a new write")
+        checks.that(signer.start(peers=[member.address()]) and converged(nodes, "lab", 60), "sync")
+        checks.equal(signer.run("space", "compact", "lab").code, 0, "the signer compacts again")
+        for node in nodes:
+            checks.equal(node.run("get", "lab", "hits", "page").out, "8\n", "the counter")
+            checks.equal(node.run("verify", "lab").code, 0, "verify after it")
+
+
 def test(checks):
+    snapshots(checks)
     folded(checks)
     undone(checks)
     totals(checks)
