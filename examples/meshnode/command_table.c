@@ -183,7 +183,8 @@ static const struct cli_command commands[] = {
     {"space leave", "NAME", "Stop syncing a space, but keep its local data", NULL,
      CLI_BIT(CLI_OPT_ERASE), CLI_WRITES, 1, 1, cmd_space_leave},
     {"space compact", "NAME", "Discard obsolete history to free disk space", compact_details,
-     CLI_BIT(CLI_OPT_KEEP_SPAN) | CLI_BIT(CLI_OPT_FORCE_SIGN) | CLI_BIT(CLI_OPT_DRY_RUN),
+     CLI_BIT(CLI_OPT_KEEP_SPAN) | CLI_BIT(CLI_OPT_FORCE_SIGN) | CLI_BIT(CLI_OPT_DROP_PREVIOUS) |
+         CLI_BIT(CLI_OPT_DRY_RUN),
      CLI_WRITES | CLI_LONG_RUNNING, 1, 1, cmd_space_compact},
     {"space upgrade", "NAME", "Upgrade a space to version 2 (revocation) or 3 (signers)",
      upgrade_details,

@@ -201,6 +201,8 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_FORCE_SIGN] =
         {"force", NULL, "sign although this node is unreconciled; values may vanish or reappear",
          0},
+    [CLI_OPT_DROP_PREVIOUS] = {"drop-previous", NULL,
+                               "only delete the copy that --at previous-copy reads", 0},
     [CLI_OPT_KEEP_SPAN] = {"keep", "SPAN",
                            "keep all versions from this period, e.g. 30d, 12h or 90min", 0},
     [CLI_OPT_HISTORY] = {"history", "SPAN",

@@ -59,7 +59,10 @@ enum meshsync_compact_flag {
     MESHSYNC_COMPACT_FORCE = 1,
     /** Only report what keeps a requested snapshot from being signed, or needs an operator. This is
      * quick, and sets only `held_by`, `held_ms`, `device` and `name`. Requires `dry_run`. */
-    MESHSYNC_COMPACT_STATUS = 2
+    MESHSYNC_COMPACT_STATUS = 2,
+    /** Only delete the version MESHSYNC_PREVIOUS_COPY (version.h), if this node has one. Takes no
+     * other option. */
+    MESHSYNC_COMPACT_DROP_PREVIOUS = 4
 };
 
 /** Options for meshsync_space_compact(). Set unused members to zero. */

@@ -14,6 +14,10 @@
 
 MESHSYNC_BEGIN_DECLS
 
+/** The version that shows this node's data from just before it installed a forced snapshot, or one
+ * that contradicted its own writes. MESHSYNC_COMPACT_DROP_PREVIOUS deletes it. Since 0.3. */
+#define MESHSYNC_PREVIOUS_COPY "previous-copy"
+
 /**
  * Open a snapshot of a space as it was at an earlier version. Collections have the type and view
  * that they had at that version.
@@ -28,6 +32,7 @@ MESHSYNC_BEGIN_DECLS
  * - A time, in any format that meshsync_time_parse() accepts.
  * - The name of a tag. An existing tag takes precedence over a time with the same spelling, such as
  *   "20260701".
+ * - MESHSYNC_PREVIOUS_COPY, unless a tag has that name. Only this function accepts it.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID    @p version has none of these forms, or is a time before the space

@@ -19,7 +19,14 @@ static meshsync_status compact_check(const meshsync_compact_options *given,
                       : msy_check_read_sized(given, options, sizeof *options, "options", error);
     const uint64_t known =
         MESHSYNC_COMPACT_FORCE | (options->dry_run != 0 ? MESHSYNC_COMPACT_STATUS : 0U);
-    if (status == MESHSYNC_OK && (options->flags & ~known) != 0) {
+    const bool drops = (options->flags & MESHSYNC_COMPACT_DROP_PREVIOUS) != 0;
+    if (status == MESHSYNC_OK && drops &&
+        (options->flags != MESHSYNC_COMPACT_DROP_PREVIOUS || options->dry_run != 0 ||
+         options->keep_ms != 0)) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "dropping the previous copy takes no other option");
+    }
+    if (status == MESHSYNC_OK && !drops && (options->flags & ~known) != 0) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "options: flags %llu is unknown, or has STATUS without dry_run",
                         (unsigned long long)options->flags);

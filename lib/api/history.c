@@ -23,6 +23,16 @@ static meshsync_status version_find(meshsync_space *space, const char *version, 
     return status;
 }
 
+static meshsync_status version_open_previous(meshsync_space *space, meshsync_snapshot **made,
+                                             meshsync_error *error)
+{
+    meshsync_status status = msy_snapshot_new(space, NULL, made, error);
+    if (status == MESHSYNC_OK && (status = msy_snapshot_show_kept(*made, error)) != MESHSYNC_OK) {
+        msy_snapshot_free(*made);
+    }
+    return status;
+}
+
 static meshsync_status version_open(meshsync_space *space, const char *version, struct msy_cut *cut,
                                     meshsync_snapshot **made, meshsync_error *error)
 {
@@ -70,7 +80,12 @@ meshsync_status meshsync_snapshot_open_at(meshsync_space *space, const char *ver
         return status;
     }
     msy_cut_init(&cut, &space->node->alloc);
-    status = version_open(space, version, &cut, &made, error);
+    const meshsync_status tag = strcmp(version, MESHSYNC_PREVIOUS_COPY) == 0
+                                    ? version_find(space, version, &cut, NULL)
+                                    : MESHSYNC_OK;
+    status = tag == MESHSYNC_E_NOT_FOUND || tag == MESHSYNC_E_INVALID
+                 ? version_open_previous(space, &made, error)
+                 : version_open(space, version, &cut, &made, error);
     msy_cut_fini(&cut);
     if (status == MESHSYNC_OK) {
         *snapshot = (meshsync_snapshot *)made->handle;

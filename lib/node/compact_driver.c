@@ -539,11 +539,30 @@ static meshsync_status compact_inspect(const struct compact_job *job, meshsync_e
     return status;
 }
 
+static meshsync_status compact_drop_previous(meshsync_space *space, meshsync_error *error)
+{
+    struct msy_throttle steps;
+    struct msy_answer answer = {.space = space->number};
+    msy_throttle_init(&steps, space->node);
+    const struct msy_replica_event event = {
+        .type = MSY_REPLICA_COMPACT, .space = space->number, .erase = 1, .limiter = &steps.brake};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && answer.space != 0) {
+        msy_throttle_begin(&steps);
+        status = msy_compact_step(space->node, &event, &answer, error);
+        msy_throttle_end(&steps, 0);
+    }
+    return status;
+}
+
 meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_options *options,
                                   meshsync_compact_report *report, meshsync_error *error)
 {
     struct compact_job job = {
         .space = space, .options = *options, .requested = true, .others = true, .report = report};
+    if ((options->flags & MESHSYNC_COMPACT_DROP_PREVIOUS) != 0) {
+        return compact_drop_previous(space, error);
+    }
     meshsync_status status =
         (options->flags & MESHSYNC_COMPACT_STATUS) == 0 ? compact_space(&job, error) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && report->changes + report->trimmed > 0) {

@@ -20,9 +20,16 @@ static meshsync_status snapshot_init_view(meshsync_snapshot *snapshot, struct ms
 {
     meshsync_node *node = snapshot->space->node;
     struct msy_merge_port merges = msy_node_merges(node);
+    const uint32_t copy = msy_space_in(snapshot->txn, snapshot->space->number);
+    struct msy_install_note note = {0};
     meshsync_status status =
-        msy_view_init(&snapshot->view, &node->alloc, snapshot->txn, over,
-                      msy_space_in(snapshot->txn, snapshot->space->number), &merges);
+        snapshot->kept != 0 ? msy_install_note_get(snapshot->txn, copy, &note) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = note.kept != snapshot->kept
+                     ? MESHSYNC_E_FORGOTTEN
+                     : msy_view_init(&snapshot->view, &node->alloc, snapshot->txn, over,
+                                     note.kept != 0 ? note.kept : copy, &merges);
+    }
     if (status != MESHSYNC_OK) {
         msy_node_end_read(snapshot->txn);
         snapshot->txn = NULL;
@@ -47,6 +54,7 @@ static meshsync_status snapshot_share(meshsync_snapshot *snapshot, const meshsyn
                                       meshsync_error *error)
 {
     snapshot->opened_ms = other->opened_ms;
+    snapshot->kept = other->kept;
     meshsync_status status = msy_store_share(other->txn, &snapshot->txn);
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "snapshot: %s", meshsync_strerror(status));
@@ -189,6 +197,9 @@ static meshsync_status snapshot_apply_cut(meshsync_snapshot *snapshot, meshsync_
 {
     struct msy_alloc *alloc = &snapshot->space->node->alloc;
     const uint32_t space = snapshot->view.space;
+    if (snapshot->kept != 0) {
+        return MESHSYNC_OK; /* That copy never changes, so there is nothing to rewind. */
+    }
     snapshot->rewind = (struct msy_rewind *)msy_new(alloc, sizeof *snapshot->rewind);
     if (snapshot->rewind == NULL ||
         msy_rewind_init(snapshot->rewind, alloc, snapshot->txn, space) != MESHSYNC_OK) {
@@ -218,6 +229,25 @@ meshsync_status msy_snapshot_rewind(meshsync_snapshot *snapshot, const struct ms
     return msy_cut_copy(&snapshot->cut, cut) == MESHSYNC_OK
                ? snapshot_apply_cut(snapshot, error)
                : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+}
+
+meshsync_status msy_snapshot_show_kept(meshsync_snapshot *snapshot, meshsync_error *error)
+{
+    struct msy_install_note note;
+    const meshsync_status status = msy_install_note_get(snapshot->txn, snapshot->view.space, &note);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "snapshot: %s", meshsync_strerror(status));
+    }
+    if (note.kept == 0) {
+        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "this node has no previous copy of \"%s\"",
+                        snapshot->space->name);
+    }
+    msy_snapshot_unpin(snapshot);
+    snapshot->kept = note.kept;
+    snapshot->past = true;
+    msy_cut_init(&snapshot->cut, &snapshot->space->node->alloc);
+    msy_cut_until(&snapshot->cut, 1); /* A feed from its cursor starts before the swap. */
+    return msy_snapshot_resume(snapshot, error);
 }
 
 /* Makes a reopened snapshot show the state that it showed when it expired. */

@@ -36,17 +36,21 @@ struct meshsync_snapshot {
                                0, the snapshot does not expire. */
     struct msy_store_txn *txn;
     struct msy_view view;
-    bool past;                   /* True if the snapshot shows an earlier version. */
-    struct msy_cut cut;          /* Owned. If `past` is true, the set of changes that make up the
+    bool past;                 /* True if the snapshot shows an earlier version. */
+    struct msy_cut cut;        /* Owned. If `past` is true, the set of changes that make up the
                                     earlier version. */
-    struct msy_rewind *rewind;   /* Owned. If `past` is true, the object that reconstructs the
+    struct msy_rewind *rewind; /* Owned. If `past` is true, the object that reconstructs the
                                     earlier state. NULL after the snapshot has expired. */
+    uint32_t kept; /* The number of the replaced copy that it shows, or 0. Implies `past`. */
     struct meshsync_scan *scans; /* Owned. */
     /* Recorded when a snapshot of the current state expires, so that it can be resumed: the last
      * LSN that it showed (0 if unknown), and the time against which it checked TTLs. */
     uint64_t shown_lsn, shown_ms;
 };
 
+/* Makes a new snapshot show the copy that an installed snapshot has replaced. Returns E_NOT_FOUND
+ * if none was kept. */
+meshsync_status msy_snapshot_show_kept(meshsync_snapshot *snapshot, meshsync_error *error);
 /* Begins the snapshot's read transaction and creates its handle. If `over` is not NULL, it holds a
  * transaction's uncommitted writes, and the snapshot shows these as well. */
 meshsync_status msy_snapshot_pin(meshsync_snapshot *snapshot, meshsync_space *space,

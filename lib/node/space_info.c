@@ -83,6 +83,7 @@ static meshsync_status admin_install(meshsync_node *node, struct msy_store_txn *
     if (status == MESHSYNC_OK) {
         status = msy_install_note_get(txn, space, &note);
     }
+    info->previous_copy = note.kept != 0 ? 1 : 0;
     if (count == 0 && note.missing_bytes > 0) {
         info->install_state = MESHSYNC_INSTALL_NO_ROOM;
         info->install_missing_bytes = note.missing_bytes;

@@ -20,6 +20,7 @@
 #include "replica/compact_checkpoint.h"
 #include "replica/compact_trim.h"
 #include "replica/erasure_copies.h"
+#include "replica/install.h"
 #include "replica/snapshot_seal.h"
 #include "replica/tag_pin.h"
 
@@ -58,6 +59,8 @@ struct msy_erasure {
     uint32_t work;                  /* Valid for the current slice of work. */
     const struct erasure_key *read; /* The key whose erasing op is loaded in `change` and `vector`,
                                        or NULL. */
+    bool scrubs;                    /* True once the current copy is done. */
+    struct msy_scrub scrub;
     struct msy_change change;
     struct msy_vector vector;
 };
@@ -312,6 +315,7 @@ static meshsync_status erasure_visit(struct msy_erasure *job, uint64_t lsn)
     }
     job->work += 1 + trim.work;
     job->replica->erased += trim.ops;
+    job->scrub.redacted = job->scrub.redacted || trim.ops > 0;
     /* Compaction may have discarded the change since it was found. */
     return status == MESHSYNC_E_NOT_FOUND && !stored ? MESHSYNC_OK : status;
 }
@@ -387,8 +391,16 @@ static meshsync_status erasure_advance(struct msy_erasure *job)
             job->found = status == MESHSYNC_OK ? 0 : job->found;
         } else if (job->traced < job->keys_count) {
             status = erasure_trace(job, watermark.past);
-        } else {
+        } else if (!job->scrubs) {
             status = erasure_scan(job, watermark.past);
+            job->scrubs = status == MESHSYNC_E_END;
+            status = job->scrubs ? MESHSYNC_OK : status;
+        } else {
+            job->scrub.choose = erasure_choose;
+            job->scrub.user = job;
+            job->read = NULL;
+            status = msy_install_scrub(job->replica, job->space, &job->scrub);
+            job->work += job->scrub.work;
         }
     }
     return status;

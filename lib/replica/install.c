@@ -99,8 +99,7 @@ static void install_free(struct msy_replica *replica)
     replica->hidden = NULL;
 }
 
-/* Deletes the hidden copy of a space, if it has one. */
-static meshsync_status install_abandon(struct msy_replica *replica, uint32_t space)
+meshsync_status msy_install_abandon(struct msy_replica *replica, uint32_t space)
 {
     struct msy_install_note note;
     meshsync_status status = MESHSYNC_OK;
@@ -173,7 +172,7 @@ static meshsync_status install_postpone(struct msy_replica *replica, struct msy_
     uint32_t count = 0;
     uint64_t delay_ms = 0;
     msy_store_use_reserve(replica->txn);
-    meshsync_status status = install_abandon(replica, space->number);
+    meshsync_status status = msy_install_abandon(replica, space->number);
     if (status == MESHSYNC_OK) {
         status = install_complete(replica, space->number, list, &count);
     }
@@ -204,7 +203,7 @@ static meshsync_status install_fail(struct msy_install_job *job, struct msy_spac
     }
     replica->install->lean = problem == MSY_INSTALL_LEAN ? old->number : replica->install->lean;
     replica->install->review_ms = replica->now_ms;
-    status = status == MESHSYNC_OK ? install_abandon(replica, old->number) : status;
+    status = status == MESHSYNC_OK ? msy_install_abandon(replica, old->number) : status;
     if (status != MESHSYNC_OK || problem != MSY_INSTALL_INVALID) {
         return status;
     }
@@ -384,7 +383,7 @@ meshsync_status msy_install_work(struct msy_replica *replica, const struct msy_r
         return install_postpone(replica, space, install_lacking(replica, space->number));
     }
     if (space != NULL && leftover) {
-        return install_abandon(replica, space->number);
+        return msy_install_abandon(replica, space->number);
     }
     if (replica->sweep.space != 0) { /* First free the space that the next copy needs. */
         msy_store_use_reserve(replica->txn);
@@ -415,7 +414,7 @@ meshsync_status msy_install_leave(struct msy_replica *replica, struct msy_space_
 {
     struct msy_staging list[MSY_STAGING_IMAGES_MAX];
     uint32_t count = 0;
-    meshsync_status status = install_abandon(replica, space->number);
+    meshsync_status status = msy_install_abandon(replica, space->number);
     if (status == MESHSYNC_OK) {
         status = msy_staging_list(replica->txn, space->number, list, &count);
     }

@@ -8,7 +8,7 @@
 #ifndef MSY_REPLICA_INSTALL_H
 #define MSY_REPLICA_INSTALL_H
 
-#include "replica/machine.h"
+#include "replica/compact_trim.h"
 
 /* Handles an IMAGE event. */
 meshsync_status msy_install_stage(struct msy_replica *replica, struct msy_space_state *space,
@@ -24,6 +24,21 @@ meshsync_status msy_install_leave(struct msy_replica *replica, struct msy_space_
                                   bool erase);
 /* Deletes the copy of a space that was kept for export, if there is one. */
 meshsync_status msy_install_drop_kept(struct msy_replica *replica, struct msy_space_state *space);
+/* The progress of an erasure outside the current copy. Set the first three members, and zero the
+ * others. */
+struct msy_scrub {
+    meshsync_status (*choose)(const struct msy_trim_op *op, enum msy_op_form *form);
+    void *user;
+    bool redacted; /* True if the erasure has redacted a value in the current copy. */
+    uint32_t work; /* Of the last call, in the units of struct msy_trim. */
+    uint32_t number;
+    uint8_t from[48];
+    size_t from_len;
+};
+/* Does one unit of the work that removes erased values from staged images and from hidden, kept and
+ * replaced copies. Returns E_END once none is left. */
+meshsync_status msy_install_scrub(struct msy_replica *replica, struct msy_space_state *space,
+                                  struct msy_scrub *scrub);
 /* Requests the job if the store shows unfinished work. Writes nothing. */
 meshsync_status msy_install_open(struct msy_replica *replica);
 void msy_install_close(struct msy_replica *replica);

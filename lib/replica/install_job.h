@@ -135,6 +135,8 @@ meshsync_status msy_install_state(struct msy_replica *replica);
 uint32_t msy_install_number(struct msy_replica *replica);
 /* Queues all rows under a number for deletion. */
 meshsync_status msy_install_sweep(struct msy_replica *replica, uint32_t number);
+/* Deletes the hidden copy of a space, if it has one. */
+meshsync_status msy_install_abandon(struct msy_replica *replica, uint32_t space);
 /* Raises an alarm and returns its error, which the caller fills in. NULL if out of memory. */
 meshsync_error *msy_install_alarm(struct msy_replica *replica, uint32_t space);
 

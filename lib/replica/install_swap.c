@@ -368,7 +368,7 @@ static meshsync_status swap_report(struct msy_install_job *job, bool cloned, boo
                    job->copy.row.name,
                    cloned ? "contradicts changes stored here, so writes may be lost"
                           : "was signed by force, so values may vanish or reappear",
-                   kept ? ": the previous copy is kept for export" : "");
+                   kept ? ": export what you need from the version \"previous-copy\"" : "");
     return MESHSYNC_OK;
 }
 

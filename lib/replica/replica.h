@@ -114,7 +114,9 @@ struct msy_replica_event {
     /* If 1, emit an effect before the store transaction commits. A COMMIT event emits QUEUED. A
      * CHANGES event emits VERIFIED if all of its changes pass their checks. */
     int32_t early;
-    int32_t erase;                       /* LEAVE: nonzero to erase the space's data. */
+    /* LEAVE: nonzero to erase the space's data. COMPACT: nonzero to delete only the copy that was
+     * kept for export. */
+    int32_t erase;
     struct msy_replica_limiter *limiter; /* SWEEP, COMPACT, WORK: consulted after each row or
                                             change. Borrowed; may be NULL. */
     /* WORK: the status with which the previous WORK step failed, such as E_DISK_FULL, or OK. */

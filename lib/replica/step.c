@@ -153,7 +153,9 @@ static meshsync_status replica_flush(struct msy_replica *replica)
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         status = replica_flush_space(replica, &replica->spaces[i]);
     }
-    if (status == MESHSYNC_OK && replica->hidden != NULL) {
+    /* A hidden copy may be in the middle of a change. Control records that lack their log record
+     * cannot be read, so the copy is settled in a later batch. */
+    if (status == MESHSYNC_OK && replica->hidden != NULL && !replica->hidden->control_dirty) {
         status = replica_flush_space(replica, replica->hidden);
     }
     if (status != MESHSYNC_OK) {
@@ -271,6 +273,13 @@ static meshsync_status replica_leave(struct msy_replica *replica, struct msy_spa
 static meshsync_status replica_compact(struct msy_replica *replica, struct msy_space_state *space,
                                        const struct msy_replica_event *event)
 {
+    if (event->erase != 0) {
+        meshsync_status status = msy_install_drop_kept(replica, space);
+        status = status == MESHSYNC_OK ? msy_sweep_step(replica, event->limiter) : status;
+        return status == MESHSYNC_OK ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id,
+                                                          replica->sweep.space, NULL, NULL)
+                                     : status;
+    }
     return replica->hidden != NULL && replica->hidden->first == space->first
                ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, 0, NULL, NULL)
                : msy_compaction(replica, space, event);

@@ -8,18 +8,19 @@ static PyObject *compact_run(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     unsigned long long keep_ms = 0;
-    int dry_run = 0, force = 0;
+    int dry_run = 0, force = 0, drops = 0;
     meshsync_compact_options options = {.size = sizeof options};
     meshsync_compact_report report = {.size = sizeof report};
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!Kpp", core.space, &space, &keep_ms, &dry_run, &force) ||
+    if (!PyArg_ParseTuple(args, "O!Kppp", core.space, &space, &keep_ms, &dry_run, &force, &drops) ||
         core_check(space->node) != 0) {
         return NULL;
     }
     options.keep_ms = keep_ms;
     options.dry_run = dry_run;
-    options.flags = force ? MESHSYNC_COMPACT_FORCE : 0;
+    options.flags =
+        (force ? MESHSYNC_COMPACT_FORCE : 0U) | (drops ? MESHSYNC_COMPACT_DROP_PREVIOUS : 0U);
     PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_space_compact(space->handle, &options, &report, &error);
     core_acquire_gil(space->node, state);

@@ -75,7 +75,8 @@ class CompactionMixin(_core.Space):
     """Adds compact() to Space."""
 
     def compact(self, *, keep: timedelta | float | str | None = None,
-                dry_run: bool = False, force: bool = False) -> Compacted:
+                dry_run: bool = False, force: bool = False,
+                drop_previous: bool = False) -> Compacted:
         """Discard obsolete history on this node, so that new data can reuse its disk space.
 
         Tags stay readable.
@@ -85,13 +86,16 @@ class CompactionMixin(_core.Space):
             dry_run: Discard nothing, and only report what blocks compaction.
             force: Sign a snapshot although this node is unreconciled. All other nodes then replace
                 their data with this node's, so values may vanish or reappear.
+            drop_previous: Only delete the version "previous-copy", which this node keeps after a
+                snapshot has replaced data here.
         """
         span, dry_run = _times.duration("keep", keep), flag("dry_run", dry_run)
         keep_ms = 0 if span is None else _arguments.span("keep", span) // timedelta(milliseconds=1)
         if keep_ms < 0:
             raise Invalid(f"keep={span} is negative: pass the length of history to retain")
         changes, free, looked_at, readable_ms, held_by, held_ms, device, name, permanent = (
-            _core.compact(self, keep_ms, dry_run, flag("force", force)))
+            _core.compact(self, keep_ms, dry_run, flag("force", force),
+                          flag("drop_previous", drop_previous)))
         holder = _HOLDERS.get(held_by, "other")
         result = Compacted(changes, free, looked_at, _time_of(readable_ms), holder,
                            _time_of(held_ms), device if device.strip("0") else "", name)

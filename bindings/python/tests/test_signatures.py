@@ -149,7 +149,7 @@ CALLS = {
     "Space.undo": lambda w: dict(commit=w.version, to=None, device=None, since=None, until=None,
                                  table="t", prefix="k", why="w", dry_run=False, mass=False,
                                  load=None),
-    "Space.compact": lambda w: dict(keep=HOUR, dry_run=False, force=False),
+    "Space.compact": lambda w: dict(keep=HOUR, dry_run=False, force=False, drop_previous=False),
     "Space.erase": lambda w: dict(table="t", keys=["k"], why="w"),
     "Space.wait": lambda w: dict(version=w.version, timeout=5, peers=0, agreed=False),
     "Space.catch_up": lambda w: dict(timeout=0),

@@ -119,9 +119,15 @@ int cmd_space_compact(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    const bool drops = cli_given(&ctx->args, CLI_OPT_DROP_PREVIOUS);
+    options.flags |= drops ? MESHSYNC_COMPACT_DROP_PREVIOUS : 0;
     meshsync_status status = blocker_compact(ctx, space, &options, &blocker, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
+    }
+    if (!ctx->json && drops) {
+        io_text(&ctx->io, "no previous copy remains\n");
+        return CLI_EXIT_DONE;
     }
     if (!ctx->json) {
         compact_print(ctx, &blocker, options.dry_run != 0);

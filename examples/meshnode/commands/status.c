@@ -244,6 +244,18 @@ static bool status_install(struct cli_context *ctx, const meshsync_space_info *i
            json_put(object, "missing_bytes", json_of_u64(info->install_missing_bytes));
 }
 
+/* Reports the copy that an installed snapshot has replaced, if it was kept. */
+static bool status_previous(struct cli_context *ctx, const meshsync_space_info *info, json_t *item)
+{
+    if (info->previous_copy != 0 && !ctx->json) {
+        io_text(&ctx->io,
+                "  a snapshot replaced data here: save what you need with 'meshnode export "
+                "SPACE COLLECTION --at " MESHSYNC_PREVIOUS_COPY
+                "', then run 'meshnode space compact SPACE --drop-previous'\n");
+    }
+    return info->previous_copy == 0 || json_put(item, "previous_copy", json_true());
+}
+
 /* Reports the peers whose release cannot exchange compacted history, if there are any. */
 static bool status_outdated(struct cli_context *ctx, const meshsync_space_info *info, json_t *item)
 {
@@ -314,8 +326,8 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
                           info.clashes);
             }
         }
-        const bool good = status_install(ctx, &info, item) && status_outdated(ctx, &info, item) &&
-                          status_compaction(ctx, space, item);
+        const bool good = status_install(ctx, &info, item) && status_previous(ctx, &info, item) &&
+                          status_outdated(ctx, &info, item) && status_compaction(ctx, space, item);
         json_decref(item);
         if (!good) {
             return no_memory(ctx);

@@ -631,6 +631,68 @@ static void test_erased_value_comes_with_its_erasure_and_stays_erased(void **sta
     }
 }
 
+/* The value is in a pinned change, and in a staged image, a hidden copy or a replaced copy. */
+static void test_erasure_reaches_every_copy(void **state)
+{
+    const meshsync_bytes secret = msy_key_name("\251my secret");
+    struct pair pair;
+    (void)state;
+    pair_open(&pair, 1);
+    OK(kit_put(&pair.hub, "values", msy_key_name("k77"), msy_bytes(NULL, 0), secret).status);
+    compact(&pair.hub);
+    install(&pair.node, &pair.hub, &pair.reports);
+    assert_converges(&pair.node, &pair.hub);
+    write_history(&pair.hub);
+    compact(&pair.hub);
+    for (uint32_t steps = 0, idle = 0; idle == 0; steps++) {
+        struct reports reports = {0};
+        struct download load;
+        struct kit node;
+        kit_clone(&node, &pair.node);
+        assert_true(download_open(&load, &pair.hub, 0));
+        load.cert.flags = steps % 2 == 0 ? MSY_CERT_FORCED : 0; /* The old copy is kept. */
+        sign_again(&load, &pair.hub);
+        download_all(&load, &node, 4096, &reports);
+        for (uint32_t i = 0; i < steps; i++) {
+            OK(try_work(&node, 12, &reports));
+        }
+        idle = steps % 2 == 0 && !msy_replica_has_work(node.machine);
+        erase_key(&node, 88); /* It has no value anywhere, so nothing is deleted. */
+        assert_true(reports.swaps > 0 ? (note_of(&node).kept != 0) == (steps % 2 == 0)
+                                      : staging_of(&node, &load).state == MSY_STAGING_COMPLETE);
+        erase_key(&node, 77);
+        assert_false(store_has(&node, secret));
+        download_all(&load, &node, 4096, &reports);
+        finish_work(&node, &reports);
+        assert_int_equal(reports.swaps, 1);
+        assert_false(store_has(&node, secret));
+        assert_verifies(&node);
+        download_close(&load);
+        assert_true(download_open(&load, &node, 0)); /* Nor is it served. */
+        download_read(&load, &pair.hub, INSTALL_BYTES_MAX);
+        assert_null(memmem(load.rows.data, load.rows.len, secret.data, secret.len));
+        download_close(&load);
+        kit_close(&node);
+    }
+    pair_close(&pair);
+}
+
+/* The end of a step reads the control records of the hidden copy. */
+static void test_step_may_end_at_every_unit(void **state)
+{
+    (void)state;
+    for (int32_t version = 1; version <= 3; version++) {
+        struct pair pair;
+        pair_open(&pair, version);
+        stage_images(&pair.node, &pair.hub, &pair.reports);
+        while (msy_replica_has_work(pair.node.machine)) {
+            OK(try_work(&pair.node, 1, &pair.reports));
+        }
+        assert_converges(&pair.node, &pair.hub);
+        pair_close(&pair);
+    }
+}
+
 static void test_leaving_at_any_step_deletes_everything(void **state)
 {
     struct pair pair;
@@ -915,6 +977,8 @@ int main(void)
         cmocka_unit_test(test_oversized_changes_are_trimmed),
         cmocka_unit_test(test_trimmed_forms_merge),
         cmocka_unit_test(test_erased_value_comes_with_its_erasure_and_stays_erased),
+        cmocka_unit_test(test_erasure_reaches_every_copy),
+        cmocka_unit_test(test_step_may_end_at_every_unit),
         cmocka_unit_test(test_leaving_at_any_step_deletes_everything),
         cmocka_unit_test(test_forced_snapshot_keeps_the_old_copy),
         cmocka_unit_test(test_contradicted_epoch_keeps_the_old_copy),
