@@ -61,6 +61,7 @@ def load(table: Table, source: object, key: tuple[str, ...],
          progress: Callable[[int], object], reports: list[tuple[int, int, str, str]],
          warnings: list[str],
          /) -> None: ...
+def offsets(values: list[Any], /) -> bytes: ...
 def undo(space: Space, selection: tuple[str | None, str | None, str | None, str | None, str | None,
                                         str | None, str, str | None, bool],
          mass: bool = ..., load: str | None = ..., /) -> tuple[
