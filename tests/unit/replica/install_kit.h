@@ -357,6 +357,37 @@ static inline void stage_images(struct kit *to, struct kit *from, struct reports
     }
 }
 
+static inline void sign_with(void *identity, meshsync_bytes message, uint8_t signature[64])
+{
+    msy_identity_sign((const struct msy_identity *)identity, message, signature);
+}
+
+/* Replaces the certificate with load->cert, signed by `signer`. */
+static inline void sign_again(struct download *load, const struct kit *signer)
+{
+    struct msy_buf bytes;
+    msy_buf_init(&bytes, &load->from->alloc, INSTALL_BYTES_MAX);
+    memcpy(load->cert.signer, msy_identity_public(signer->identity), sizeof load->cert.signer);
+    OK(msy_cert_write(&load->cert, sign_with, signer->identity, &bytes));
+    msy_buf_fini(&load->bytes);
+    load->bytes = bytes;
+    OK(msy_cert_parse(msy_buf_bytes(&bytes), &load->cert));
+}
+
+static inline void open_limited(struct kit *kit, const char *path, uint64_t bytes_max)
+{
+    const struct msy_store_options options = {.alloc = &kit->alloc,
+                                              .path = path,
+                                              .map_bytes = 256 << 20,
+                                              .bytes_max = bytes_max,
+                                              .readers_max = 8};
+    msy_replica_close(kit->machine);
+    kit->machine = NULL;
+    msy_store_close(kit->store);
+    OK(msy_store_open_lmdb(&options, &kit->store, NULL));
+    kit_reopen(kit);
+}
+
 /* ---- Spaces ---- */
 
 static inline void found_space(struct kit *founder, int32_t version, struct msy_ticket *ticket)

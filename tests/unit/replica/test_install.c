@@ -47,23 +47,6 @@ static void install(struct kit *node, struct kit *hub, struct reports *reports)
     assert_int_equal(reports->swaps, swaps + 1);
 }
 
-static void sign_with(void *identity, meshsync_bytes message, uint8_t signature[64])
-{
-    msy_identity_sign((const struct msy_identity *)identity, message, signature);
-}
-
-/* Replaces the certificate with load->cert, signed by `signer`. */
-static void sign_again(struct download *load, const struct kit *signer)
-{
-    struct msy_buf bytes;
-    msy_buf_init(&bytes, &load->from->alloc, INSTALL_BYTES_MAX);
-    memcpy(load->cert.signer, msy_identity_public(signer->identity), sizeof load->cert.signer);
-    OK(msy_cert_write(&load->cert, sign_with, signer->identity, &bytes));
-    msy_buf_fini(&load->bytes);
-    load->bytes = bytes;
-    OK(msy_cert_parse(msy_buf_bytes(&bytes), &load->cert));
-}
-
 static void test_newcomer_installs_serves_and_adopts(void **state)
 {
     (void)state;

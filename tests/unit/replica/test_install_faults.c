@@ -159,20 +159,6 @@ static void test_failed_store_operations(void **state)
 
 /* ---- A store with a size limit ---- */
 
-static void open_limited(struct kit *kit, const char *path, uint64_t bytes_max)
-{
-    const struct msy_store_options options = {.alloc = &kit->alloc,
-                                              .path = path,
-                                              .map_bytes = 256 << 20,
-                                              .bytes_max = bytes_max,
-                                              .readers_max = 8};
-    msy_replica_close(kit->machine);
-    kit->machine = NULL;
-    msy_store_close(kit->store);
-    OK(msy_store_open_lmdb(&options, &kit->store, NULL));
-    kit_reopen(kit);
-}
-
 static void remove_store(const char *path)
 {
     static const char *const names[] = {"data.mdb", "lock.mdb", "writer.lock", "journal"};
