@@ -20,7 +20,7 @@
 #include "replica/compact_checkpoint.h"
 #include "replica/compact_trim.h"
 #include "replica/erasure_copies.h"
-#include "replica/install.h"
+#include "replica/install_erase.h"
 #include "replica/snapshot_seal.h"
 #include "replica/tag_pin.h"
 

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Finds erased values outside the current copy of a space. A staged image or a kept copy that has
  * one is deleted: the image can be downloaded again, and the copy must not outlive the erasure. */
+#include "replica/install_erase.h"
+
 #include "base/error.h"
 #include "replica/drop_space.h"
-#include "replica/install.h"
 #include "replica/install_job.h"
+#include "replica/install_stage.h"
 
 enum { SCRUB_SWEEP_ROWS = 64, SCRUB_ROW_WORK = 4, SCRUB_OPS_PER_WORK = 4 };
 

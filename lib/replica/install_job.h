@@ -127,7 +127,7 @@ static inline struct msy_pins msy_install_pins(const struct msy_install_job *job
 meshsync_status msy_install_problem(struct msy_install_job *job, enum msy_install_problem problem,
                                     uint32_t culprit, const char *reason);
 
-/* ---- install.c ---- */
+/* ---- install_job.c ---- */
 
 /* Creates replica->install if necessary. */
 meshsync_status msy_install_state(struct msy_replica *replica);
@@ -137,36 +137,12 @@ uint32_t msy_install_number(struct msy_replica *replica);
 meshsync_status msy_install_sweep(struct msy_replica *replica, uint32_t number);
 /* Deletes the hidden copy of a space, if it has one. */
 meshsync_status msy_install_abandon(struct msy_replica *replica, uint32_t space);
+/* Frees the job, if there is one. Its rows stay. */
+void msy_install_free(struct msy_replica *replica);
+/* Deletes the copy of a space that was kept for export, if there is one. */
+meshsync_status msy_install_drop_kept(struct msy_replica *replica, struct msy_space_state *space);
 /* Raises an alarm and returns its error, which the caller fills in. NULL if out of memory. */
 meshsync_error *msy_install_alarm(struct msy_replica *replica, uint32_t space);
-
-/* ---- install_stage.c ---- */
-
-enum { MSY_STAGED_KEY_BYTES = 5 + MSY_CERT_TIP_BYTES };
-meshsync_bytes msy_staged_key(uint8_t key[MSY_STAGED_KEY_BYTES], uint32_t area,
-                              const struct msy_tip *tip);
-/* Lets the images that wait for an erasure be tried again. */
-meshsync_status msy_staged_wake(struct msy_replica *replica, uint32_t space);
-/* Deletes a staged image, and sets its state to NONE. */
-meshsync_status msy_staged_drop(struct msy_replica *replica, uint32_t space,
-                                struct msy_staging *staging);
-/* Deletes an image that is not valid, and raises an alarm. Sets *result to REFUSED, or to RESUME if
- * several peers sent it. */
-meshsync_status msy_staged_refuse(struct msy_replica *replica, const struct msy_space_state *space,
-                                  struct msy_staging *staging, const char *reason,
-                                  enum msy_staged_result *result);
-/* Deletes an image that cannot be installed now, and raises an alarm. The cause is a lack of
- * `missing_bytes`, or damage if that is 0. Sets *delay_ms to the time until the next attempt. */
-meshsync_status msy_staged_postpone(struct msy_replica *replica,
-                                    const struct msy_space_state *space,
-                                    struct msy_staging *staging, uint64_t missing_bytes,
-                                    uint64_t *delay_ms);
-/* Emits a STAGED effect. */
-meshsync_status msy_staged_report(struct msy_replica *replica, uint32_t space,
-                                  const struct msy_staging *staging, enum msy_staged_result result,
-                                  uint64_t delay_ms);
-/* Returns how many bytes are missing for writing `bytes` without the reserve, or 0. */
-uint64_t msy_staged_missing(struct msy_replica *replica, uint64_t bytes);
 
 /* ---- install_plan.c ---- */
 

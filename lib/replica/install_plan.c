@@ -4,6 +4,7 @@
 #include "replica/apply.h"
 #include "replica/common.h"
 #include "replica/install_job.h"
+#include "replica/install_stage.h"
 
 enum { TASK_KEY_BYTES = 6 + 8 + MSY_CERT_TIP_BYTES, PLAN_WHOLE_TABLE = -1 };
 

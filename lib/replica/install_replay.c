@@ -4,6 +4,7 @@
 #include "base/dynamic_array.h"
 #include "replica/apply.h"
 #include "replica/install_job.h"
+#include "replica/install_stage.h"
 #include "replica/receive_authenticate.h"
 #include "wire/change_merge.h"
 

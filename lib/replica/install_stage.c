@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks the rows of an image as they arrive, and stores them in a staging area. Each batch is
  * stored together with its position, so a download resumes after a crash and from any peer. */
+#include "replica/install_stage.h"
+
 #include "base/error.h"
 #include "replica/background.h"
 #include "replica/common.h"
-#include "replica/install.h"
 #include "replica/install_job.h"
 #include "wire/change_trim.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Joins the counter sums of the images into the hidden copy. For each actor, the image with the most
- * increments counts. Before space version 3, an image has the increments themselves. */
+/* Joins the counter sums of the images into the hidden copy. For each actor, the image with the
+ * most increments counts. Before space version 3, an image has the increments themselves. */
 #include "replica/common.h"
 #include "replica/counter_fold.h"
 #include "replica/install_job.h"

@@ -6,8 +6,8 @@
 #include "replica/apply.h"
 #include "replica/clock_held.h"
 #include "replica/common.h"
-#include "replica/install.h"
 #include "replica/install_job.h"
+#include "replica/install_stage.h"
 #include "replica/receive_authenticate.h"
 #include "replica/snapshot_seal.h"
 

@@ -22,6 +22,7 @@
 #include "replica/forks_rebuild.h"
 #include "replica/image_lease.h"
 #include "replica/install.h"
+#include "replica/install_stage.h"
 #include "replica/receive_authenticate.h"
 #include "replica/refusal_note.h"
 #include "replica/repair_state.h"
@@ -274,11 +275,7 @@ static meshsync_status replica_compact(struct msy_replica *replica, struct msy_s
                                        const struct msy_replica_event *event)
 {
     if (event->erase != 0) {
-        meshsync_status status = msy_install_drop_kept(replica, space);
-        status = status == MESHSYNC_OK ? msy_sweep_step(replica, event->limiter) : status;
-        return status == MESHSYNC_OK ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id,
-                                                          replica->sweep.space, NULL, NULL)
-                                     : status;
+        return msy_install_drop_previous(replica, space, event);
     }
     return replica->hidden != NULL && replica->hidden->first == space->first
                ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, 0, NULL, NULL)
