@@ -60,9 +60,8 @@ enum meshsync_compact_flag {
     /** Only report what keeps a requested snapshot from being signed, or needs an operator. This is
      * quick, and sets only `held_by`, `held_ms`, `device` and `name`. Requires `dry_run`. */
     MESHSYNC_COMPACT_STATUS = 2,
-    /** Only delete the version MESHSYNC_PREVIOUS_COPY (version.h), if this node has one. Takes no
-     * other option. */
-    MESHSYNC_COMPACT_DROP_PREVIOUS = 4
+    MESHSYNC_COMPACT_DROP_PREVIOUS = 4 /**< Only delete the version MESHSYNC_PREVIOUS_COPY
+                                            (version.h), if there is one. Takes no other option. */
 };
 
 /** Options for meshsync_space_compact(). Set unused members to zero. */

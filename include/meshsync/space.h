@@ -65,8 +65,8 @@ typedef struct meshsync_space_info {
                                                   this node. Only the process that runs the node
                                                   knows them. Since 0.3. */
     uint8_t outdated_peer[MESHSYNC_NODE_ID_BYTES]; /**< One of those peers. Since 0.3. */
-    /** 1 if this node has the version MESHSYNC_PREVIOUS_COPY (version.h), otherwise 0. Since 0.3. */
-    uint64_t previous_copy;
+    uint64_t previous_copy; /**< 1 if this node has the version MESHSYNC_PREVIOUS_COPY (version.h),
+                                 otherwise 0. Since 0.3. */
 } meshsync_space_info;
 
 /**
