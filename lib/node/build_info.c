@@ -9,8 +9,8 @@
 
 #include <uv.h>
 
-#include "access/terms.h"
 #include "secure/crypto.h"
+#include "state/state.h"
 #include "store/store.h"
 #include "wire/change.h"
 #include "wire/msgpack_check.h"

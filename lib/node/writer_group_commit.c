@@ -33,33 +33,6 @@ static void writer_wake_callers(struct msy_writer *writer)
     writer->wakeups_due = 0;
 }
 
-/* ---- State for other threads ---- */
-
-bool msy_writer_ended(struct msy_writer *writer)
-{
-    if (!atomic_load(&writer->ended)) {
-        return false;
-    }
-    msy_writer_join(writer); /* The thread is about to exit, so the join is quick. */
-    return true;
-}
-
-bool msy_writer_is_current(const struct msy_writer *writer)
-{
-    return pthread_equal(pthread_self(), atomic_load(&writer->self));
-}
-
-void msy_writer_get_stats(struct msy_writer *writer, struct msy_replica_stats *stats)
-{
-    if (writer->simulation != NULL) {
-        writer->simulation->get_stats(writer->simulation->user, stats);
-        return;
-    }
-    (void)pthread_mutex_lock(&writer->lock);
-    *stats = writer->stats;
-    (void)pthread_mutex_unlock(&writer->lock);
-}
-
 /* ---- The batch ---- */
 
 /* Moves work items from the inbox into the batch, up to the limits of one transaction. The caller
@@ -779,14 +752,6 @@ void msy_writer_stop(struct msy_writer *writer)
     (void)pthread_cond_broadcast(&writer->filled);
     (void)pthread_cond_broadcast(&writer->not_full);
     (void)pthread_mutex_unlock(&writer->lock);
-}
-
-void msy_writer_join(struct msy_writer *writer)
-{
-    if (writer->running) {
-        (void)pthread_join(writer->thread, NULL);
-        writer->running = false;
-    }
 }
 
 void msy_writer_fini(struct msy_writer *writer)

@@ -125,16 +125,6 @@ static meshsync_status intent_supersede(struct msy_commit *at, struct msy_ws_lea
     return status;
 }
 
-struct msy_dot msy_commit_dot(const struct msy_commit *at, uint32_t index)
-{
-    const struct msy_change_header *header = &at->replica->header;
-    struct msy_dot dot = {.actor = header->actor, .seq = header->seq, .index = index};
-    if (header->seq == 1) {
-        msy_change_actor_id(&at->replica->hasher, header, &dot.actor);
-    }
-    return dot;
-}
-
 meshsync_status msy_commit_op(struct msy_commit *at, struct msy_ws_leaf *leaf, uint32_t kind,
                               meshsync_bytes path, meshsync_bytes payload)
 {

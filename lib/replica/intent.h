@@ -21,6 +21,14 @@ meshsync_status msy_commit_kill(struct msy_commit *at, struct msy_ws_leaf *leaf,
 meshsync_status msy_commit_leaf(struct msy_commit *at, meshsync_bytes path,
                                 struct msy_ws_leaf **leaf);
 /* Returns the dot of an op of the change being built. */
-struct msy_dot msy_commit_dot(const struct msy_commit *at, uint32_t index);
+static inline struct msy_dot msy_commit_dot(const struct msy_commit *at, uint32_t index)
+{
+    const struct msy_change_header *header = &at->replica->header;
+    struct msy_dot dot = {.actor = header->actor, .seq = header->seq, .index = index};
+    if (header->seq == 1) {
+        msy_change_actor_id(&at->replica->hasher, header, &dot.actor);
+    }
+    return dot;
+}
 
 #endif

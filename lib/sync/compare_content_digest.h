@@ -16,11 +16,6 @@ meshsync_status msy_digest_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
 /* Implements msy_mesh_agreement(). */
 void msy_digest_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
                           struct msy_agreement *agreement);
-/* Call this when either side holds other snapshots, because seals can change the content. Both
- * sides then send their digests again. Until the peer answers the PING `fence`, its digests are
- * out of date. */
-void msy_digest_restart(struct msy_mesh *mesh, struct msy_mesh_space *space,
-                        struct msy_channel *channel, uint64_t fence);
 /* Call this when changes of the space have become durable here. */
 void msy_digest_changed(struct msy_mesh *mesh, struct msy_mesh_space *space);
 

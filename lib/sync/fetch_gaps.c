@@ -8,6 +8,7 @@
 #include "sync/fetch.h"
 #include "sync/fetch_image.h"
 #include "sync/fetch_missing.h"
+#include "sync/fetch_state.h"
 
 /* First delay before a peer with a gap is asked again. It doubles up to MSY_WANT_BACKOFF_MS_MAX. */
 #define MSY_GAP_BACKOFF_MS_MIN 500u
@@ -70,11 +71,6 @@ void msy_gap_stream_ended(struct msy_mesh *mesh, const struct msy_mesh_link *lin
         gap_ask_others(mesh, space);
     }
     msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);
-}
-
-void msy_gap_clear(struct msy_channel *channel)
-{
-    channel->fetch->gap = (struct msy_gap){.count = 0};
 }
 
 uint64_t msy_gap_ask_ms(const struct msy_mesh *mesh, const struct msy_mesh_space *space,

@@ -10,8 +10,6 @@
  * advertised tip that was requested and is not durable here, or NULL. */
 void msy_gap_stream_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           struct msy_channel *channel, bool gap, const struct msy_tip *undelivered);
-/* Forgets the channel's gap, so that the peer is asked for changes again. */
-void msy_gap_clear(struct msy_channel *channel);
 /* Returns the time before which the peer must not be asked for changes, or 0. */
 uint64_t msy_gap_ask_ms(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
                         const struct msy_channel *channel);

@@ -20,6 +20,7 @@
 #include "sync/fetch_gaps.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_offers.h"
+#include "sync/fetch_state.h"
 #include "sync/fetch_submit.h"
 #include "sync/pace_announcements.h"
 #include "sync/pace_metered.h"
@@ -54,11 +55,6 @@ static void download_move(const struct msy_mesh *mesh, struct msy_download *down
         download->link = 0;
         msy_buf_fini(&download->certificate);
     }
-}
-
-bool msy_fetch_image_is_pending(const struct msy_mesh_space *space)
-{
-    return space->fetch->download.state >= MSY_DOWNLOAD_RECEIVING;
 }
 
 /* Returns the channel of the running download, or NULL if it has closed. */

@@ -5,6 +5,7 @@
 #define MSY_SYNC_FETCH_IMAGE_H
 
 #include "peer/peer.h"
+#include "sync/fetch_state.h"
 
 struct msy_store_txn;
 struct msy_submit;
@@ -24,7 +25,5 @@ void msy_fetch_image_installed(struct msy_mesh *mesh, struct msy_mesh_space *spa
 /* Stops the download of the image whose certificate has this id, if it is running. */
 void msy_fetch_image_cancel(struct msy_mesh *mesh, struct msy_mesh_space *space,
                             const uint8_t id[32]);
-/* Returns true while an image is being downloaded or installed. */
-bool msy_fetch_image_is_pending(const struct msy_mesh_space *space);
 
 #endif

@@ -18,6 +18,7 @@
 #include "sync/fetch_offers.h"
 #include "sync/fetch_parallel.h"
 #include "sync/fetch_prune.h"
+#include "sync/fetch_state.h"
 #include "sync/pace_announcements.h"
 #include "sync/pace_metered.h"
 
@@ -612,9 +613,6 @@ void msy_want_again(struct msy_mesh *mesh, struct msy_mesh_link *link)
         bool any = false;
         if (space == NULL || !msy_channel_is(channel, MSY_DIR_IN)) {
             continue;
-        }
-        if (space->fetch->offers_count > 0) {
-            msy_offers_due(mesh, space);
         }
         for (uint32_t k = 0; k < space->fetch->wants_count; k++) {
             struct msy_want *want = &space->fetch->wants[k];

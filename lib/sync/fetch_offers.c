@@ -15,11 +15,12 @@
 #include "base/dynamic_array.h"
 #include "log/log.h"
 #include "secure/crypto.h"
-#include "sync/compare_content_digest.h"
+#include "sync/compare_restart.h"
 #include "sync/fetch.h"
 #include "sync/fetch_gaps.h"
 #include "sync/fetch_image.h"
 #include "sync/fetch_missing.h"
+#include "sync/fetch_state.h"
 #include "sync/fetch_submit.h"
 #include "sync/pace_metered.h"
 #include "wire/message_snapshot.h"
@@ -29,23 +30,6 @@
 /* Delay before a certificate is offered again. It doubles each time, up to the maximum. */
 #define MSY_OFFER_AGAIN_MS_MIN 10u
 #define MSY_OFFER_AGAIN_MS_MAX 1000u
-
-static int offer_order(const void *item, const void *key)
-{
-    return memcmp(((const struct msy_offer *)item)->id, key, MSY_CERT_ID_BYTES);
-}
-
-static bool offer_at(const struct msy_fetch_space *fetch, const uint8_t *id, uint32_t *at)
-{
-    return msy_array_find(fetch->offers, fetch->offers_count, sizeof *fetch->offers, id,
-                          offer_order, at);
-}
-
-struct msy_offer *msy_offers_find(const struct msy_mesh_space *space, const uint8_t id[32])
-{
-    uint32_t at = 0;
-    return offer_at(space->fetch, id, &at) ? &space->fetch->offers[at] : NULL;
-}
 
 void msy_offers_free(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
@@ -66,7 +50,7 @@ static meshsync_status offers_list(struct msy_mesh *mesh, struct msy_mesh_space 
     if (!fetch->unreconciled && msy_snapshot_ids_have(msy_buf_bytes(&space->held), id)) {
         return MESHSYNC_OK; /* An unreconciled store may need even an image that it holds. */
     }
-    if (!offer_at(fetch, id, &at)) {
+    if (!msy_offers_position(fetch, id, &at)) {
         if (!msy_array_grow(mesh->alloc, &fetch->offers, &fetch->offers_cap,
                             fetch->offers_count + 1, sizeof *fetch->offers)) {
             return MESHSYNC_E_NO_MEMORY;
@@ -283,6 +267,18 @@ static void offers_reopen(struct msy_mesh *mesh, struct msy_mesh_space *space, c
     }
 }
 
+void msy_offers_again(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    for (uint32_t i = 0; i < link->channels_count && link->state == MSY_LINK_LIVE; i++) {
+        const struct msy_channel *channel = link->channels[i];
+        struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+        if (space != NULL && msy_channel_is(channel, MSY_DIR_IN) &&
+            space->fetch->offers_count > 0) {
+            msy_offers_due(mesh, space);
+        }
+    }
+}
+
 void msy_offers_answered(struct msy_mesh *mesh, struct msy_mesh_space *space,
                          const struct msy_submit *submit, enum msy_mesh_answer answer)
 {
@@ -360,17 +356,6 @@ void msy_offers_repaired(struct msy_mesh *mesh, struct msy_mesh_space *space)
     }
     msy_store_abort(txn);
     msy_mesh_fail(mesh, status);
-}
-
-uint32_t msy_offers_answers(const struct msy_mesh_space *space, const struct msy_channel *channel)
-{
-    const struct msy_buf *ids = &channel->fetch->held;
-    uint32_t answers = 0;
-    for (size_t i = 0; i < ids->len && space->fetch->offers_count > 0; i += MSY_CERT_ID_BYTES) {
-        const struct msy_offer *offer = msy_offers_find(space, ids->data + i);
-        answers |= offer != NULL ? 1u << offer->answer : 0;
-    }
-    return answers;
 }
 
 bool msy_offers_are_open(const struct msy_mesh_space *space, const struct msy_channel *channel)

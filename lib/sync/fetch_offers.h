@@ -19,6 +19,8 @@ meshsync_status msy_offers_on_snapshot(struct msy_mesh *mesh, struct msy_mesh_li
                                        meshsync_bytes content);
 /* Requests and offers the certificates that are due, and then starts or checks the download. */
 void msy_offers_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
+/* Runs msy_offers_due() for the spaces of a link that can serve requests again. */
+void msy_offers_again(struct msy_mesh *mesh, struct msy_mesh_link *link);
 /* Handles the replica's answer to an offer. */
 void msy_offers_answered(struct msy_mesh *mesh, struct msy_mesh_space *space,
                          const struct msy_submit *submit, enum msy_mesh_answer answer);
@@ -29,10 +31,6 @@ void msy_offers_committed(struct msy_mesh *mesh, struct msy_store_txn *txn,
                           struct msy_mesh_space *space);
 /* Call this after a repair with a trimmed change, which may set the mark without a commit. */
 void msy_offers_repaired(struct msy_mesh *mesh, struct msy_mesh_space *space);
-/* Returns the set of the replica's answers for the snapshots that the peer holds. */
-uint32_t msy_offers_answers(const struct msy_mesh_space *space, const struct msy_channel *channel);
-/* Returns the entry for a certificate id, or NULL. */
-struct msy_offer *msy_offers_find(const struct msy_mesh_space *space, const uint8_t id[32]);
 /* Returns true if this node's content may differ from the peer's although their version vectors
  * are equal: it is unreconciled, is installing, or lacks seals that the peer has. */
 bool msy_offers_are_open(const struct msy_mesh_space *space, const struct msy_channel *channel);

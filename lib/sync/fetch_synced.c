@@ -5,6 +5,7 @@
 #include "sync/fetch_image.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_offers.h"
+#include "sync/fetch_state.h"
 #include "sync/pace_metered.h"
 
 /* Returns true if a snapshot keeps the channel from counting as synced. A new certificate delays

@@ -82,6 +82,7 @@ static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if (link->state == MSY_LINK_LIVE) {
         msy_session_ping(mesh, link);
     }
+    msy_offers_again(mesh, link);
     msy_want_again(mesh, link);
     msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
 }
@@ -214,6 +215,7 @@ void msy_pace_round_on_meter(struct msy_mesh *mesh, const struct msy_mesh_event 
                                           interval may have been longer. */
         link->pace->terms.paused_ms = 0;
         msy_pace_metered_send_terms(mesh, link, 0, true);
+        msy_offers_again(mesh, link);
         msy_want_again(mesh, link);
         msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, mesh->now_ms);
         msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
@@ -242,6 +244,7 @@ meshsync_status msy_pace_round_on_terms(struct msy_mesh *mesh, struct msy_mesh_l
     link->pace->terms.again_ms = mesh->now_ms;
     link->pace->terms.paused_ms = 0;
     msy_advertise_flush(mesh, link); /* Lets the peer see what it can request. */
+    msy_offers_again(mesh, link);
     msy_want_again(mesh, link);
     return MESHSYNC_OK;
 }

@@ -7,7 +7,7 @@
 
 #include "log/log.h"
 #include "secure/crypto.h"
-#include "sync/compare_content_digest.h"
+#include "sync/compare_restart.h"
 #include "sync/serve.h"
 #include "sync/serve_catch_up.h"
 #include "sync/serve_push.h"

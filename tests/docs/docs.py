@@ -207,8 +207,9 @@ def limits(*headers):
                 known = {name: number for name, number, _ in found}
                 value = "".join(known.get(word, word) for word in re.split(r"(\w+)", value))
                 plain = re.sub(r"\(uint64_t\)|UINT64_C|(?<=\d)[uUlL]+", "", value)
-                if re.fullmatch(r"[\d\s()+*<-]+", plain):
-                    value = str(eval(plain))  # Safe: it has only digits and operators.
+                if re.fullmatch(r"[\d\s()+*/<-]+", plain):
+                    # Safe: it has only digits and operators.
+                    value = str(eval(plain.replace("/", "//")))
                 found.append((match.group(1), value, comment))
     return found
 

@@ -99,15 +99,18 @@ COMMANDS = {
     "peers": Command("peers"),
     "nodes": Command("nodes"),
     "space create": Command("space create new", probe="space compact new --dry-run", options={
-        "version": Option("2", "1", "3"), "compactable": Option(needs="--version 2")}),
+        "version": Option("2", "1", "9"), "compactable": Option(needs="--version 2")}),
     "space list": Command("space list"),
     "space info": Command("space info s"),
     "space join": Command("space join {ticket}", {"as": Option("a", "b", "")}),
     "space leave": Command("space leave s", {"erase": FLAG}, "space list"),
-    "space compact": Command("space compact v1", {"keep": SPAN, "dry-run": FLAG},
-                             hides=(("keep", "dry-run"),)),
+    "space compact": Command("space compact v1", {
+        "keep": SPAN, "dry-run": FLAG,
+        "force": Option(shown_by="tests/sim/test_signers.c MESHSYNC_COMPACT_FORCE")},
+        hides=(("keep", "dry-run"),)),
     "space upgrade": Command("space upgrade v1", {
-        "dry-run": FLAG, "anyway": Option(shown_by="tests/sim/test_upgrade.c UPGRADE_ANYWAY")}),
+        "dry-run": FLAG, "version": Option("2", "3", "9"),
+        "anyway": Option(shown_by="tests/sim/test_upgrade.c UPGRADE_ANYWAY")}),
     "space invite": Command("space invite s", probe="space invite s --list", options={
         "expires": Option("86400", "60", "soon"), "role": Option("reader", "writer", "king"),
         "uses": Option("3", "4", "many"), "mine": FLAG, "list": FLAG,
@@ -115,7 +118,8 @@ COMMANDS = {
     "access explain": Command("access explain s {guest} read"),
     "access grant": Command("access grant s {guest} admin", {"level": Option("3", "4", "1")}),
     "access revoke": Command("access revoke s {guest}", probe="space invite s --list", options={
-        "with-invited": FLAG, "withdraw-tickets": FLAG, "dry-run": FLAG}),
+        "with-invited": FLAG, "withdraw-tickets": FLAG, "dry-run": FLAG,
+        "stolen": Option(shown_by="tests/e2e/test_signers.py")}),
     "access replace": Command("access replace s {guest} " + "ab" * 32, {"withdraw-tickets": FLAG},
                               "space invite s --list"),
     "access recover": Command("access recover s {guest}", {"withdraw-tickets": FLAG},

@@ -9,7 +9,6 @@ import re
 
 # Pattern, and the standard term to write instead.
 RETIRED = {
-    r"roll calls?|roll-calls?": "live-set reconciliation",
     r"in doubt": "unreconciled",
     r"what lives": "the live values",
     r"for ever|for good(?=[.,;:)])": "forever, or permanently",

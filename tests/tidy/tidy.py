@@ -150,7 +150,7 @@ def declared_in_own_header(source, paths):
 
 # Call cycles.
 
-NAMES = re.compile(r"\b(?:msy|meshsync)_\w+")
+NAMES = re.compile(r"(?<!struct )\b(?:msy|meshsync)_\w+")  # A struct tag is not a call.
 
 
 @functools.cache

@@ -293,7 +293,7 @@ static PyObject *access_grant(PyObject *module, PyObject *args)
     return access_done(status, &error);
 }
 
-/* access_revoke(space, device, what): revokes a device. `what` has flags of enum meshsync_revoke. */
+/* access_revoke(space, device, what): revokes a device. `what` has meshsync_revoke flags. */
 static PyObject *access_revoke(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
