@@ -127,8 +127,7 @@ meshsync_status msy_history_last_lsn(struct msy_store_txn *txn, uint64_t *lsn)
         *lsn = msy_get_be64(value.data) > *lsn ? msy_get_be64(value.data) : *lsn;
         return MESHSYNC_OK;
     }
-    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND &&
-        status != MESHSYNC_E_STORE_CORRUPT) {
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
     uint64_t stub_lsn = 0;

@@ -10,10 +10,17 @@
 #include "replica/snapshot_sign.h"
 
 /* A damaged record must not fail the batch. The work is tried again after its repair. */
-static meshsync_status seal_tolerate(struct msy_space_state *space, meshsync_status status)
+static meshsync_status seal_tolerate(const struct msy_replica *replica,
+                                     struct msy_space_state *space, meshsync_status status)
 {
-    space->seal.retry = space->seal.retry || status == MESHSYNC_E_STORE_CORRUPT;
-    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+    if (status != MESHSYNC_E_STORE_CORRUPT) {
+        return status;
+    }
+    msy_log_write(replica->log, MSY_LOG_WARN, "replica",
+                  "a record of space %u is damaged: snapshots wait until it is repaired",
+                  space->first);
+    space->seal.retry = true;
+    return MESHSYNC_OK;
 }
 
 /* ---- The end of a batch ---- */
@@ -96,10 +103,10 @@ meshsync_status msy_seal_pass(struct msy_replica *replica, bool ticks)
             continue;
         }
         if (ticks || seal->controls != space->controls) {
-            status = seal_tolerate(space, seal_look(replica, space, ticks));
+            status = seal_tolerate(replica, space, seal_look(replica, space, ticks));
         }
         if (status == MESHSYNC_OK && (seal->announce || seal->deferred)) {
-            status = seal_tolerate(space, seal_announce(replica, space));
+            status = seal_tolerate(replica, space, seal_announce(replica, space));
         }
         if (seal->has_work || seal->considers) {
             msy_background_request(replica, MSY_JOB_SNAPSHOT);
@@ -125,7 +132,7 @@ static meshsync_status seal_work_on(struct msy_replica *replica, struct msy_spac
         status = msy_sign_unasked(replica, space, limiter, &seal->considers);
     }
     seal->considers = seal->considers && status == MESHSYNC_OK;
-    return seal_tolerate(space, status);
+    return seal_tolerate(replica, space, status);
 }
 
 meshsync_status msy_seal_work(struct msy_replica *replica, const struct msy_replica_event *event,

@@ -60,7 +60,31 @@ void fail_plan_at(struct fail_plan *plan, uint64_t n, uint32_t pick)
     plan->left = n;
     plan->pick = pick;
     plan->fired = false;
+    plan->warned = false;
     plan->counted = 0;
+}
+
+static void fail_note(void *user, int32_t level, const char *component, const char *message)
+{
+    struct fail_plan *plan = user;
+    (void)level;
+    (void)component;
+    plan->warned = plan->warned || (plan->fired && strstr(message, "damaged") != NULL);
+}
+
+const struct msy_log *fail_plan_log(struct fail_plan *plan)
+{
+    if (plan == NULL) {
+        return NULL;
+    }
+    plan->log = (struct msy_log){.fn = fail_note, .user = plan, .level_max = MSY_LOG_WARN};
+    return &plan->log;
+}
+
+bool fail_plan_tolerated(const struct fail_plan *plan, meshsync_status status)
+{
+    return status == MESHSYNC_OK && plan->warned && plan->status == MESHSYNC_E_STORE_CORRUPT &&
+           (plan->op == FAIL_GET || plan->op == FAIL_MOVE);
 }
 
 /* OK, or what the operation is to fail with. */

@@ -8,6 +8,8 @@
 
 #include "store/store.h"
 
+#include "base/logging.h"
+
 enum fail_op {
     FAIL_BEGIN = 0,
     FAIL_COMMIT = 1,
@@ -32,6 +34,8 @@ struct fail_plan {
     enum fail_op op;
     meshsync_status status;
     uint64_t fired_of[FAIL_OPS]; /* How often each operation failed, over the plan's life. */
+    bool warned;                 /* A warning was logged after the failure. */
+    struct msy_log log;          /* See fail_plan_log(). */
 };
 
 /* Takes over inner, which is closed with it. plan outlives it. */
@@ -39,6 +43,11 @@ struct msy_store *fail_store_open(struct msy_store *inner, struct fail_plan *pla
 struct msy_store *fail_store_inner(struct msy_store *store);
 /* A sum over all that a store holds, to see that nothing changed. */
 void fail_store_sum(struct msy_store *store, uint8_t sum[32]);
+/* Returns a log for the replica that notes warnings in the plan. Accepts NULL. */
+const struct msy_log *fail_plan_log(struct fail_plan *plan);
+/* Returns true if a read found damage, and the step logged a warning instead of failing. Upkeep
+ * does so, because damage must not stop commits. */
+bool fail_plan_tolerated(const struct fail_plan *plan, meshsync_status status);
 /* Readies the plan for one failure at operation n from now. */
 void fail_plan_at(struct fail_plan *plan, uint64_t n, uint32_t pick);
 const char *fail_op_name(enum fail_op op);

@@ -19,6 +19,7 @@ static void kit_machine(struct kit *kit)
 {
     struct msy_replica_options options = {.alloc = &kit->alloc,
                                           .store = kit->store,
+                                          .log = kit->log,
                                           .identity = kit->identity,
                                           .entropy = msy_prng_entropy(&kit->prng),
                                           .clock_ahead_ms_max = 60000};
@@ -39,6 +40,7 @@ void kit_open(struct kit *kit, uint8_t seed, struct fail_plan *plan)
 {
     uint8_t bytes[MSY_SIGN_SEED_BYTES];
     kit_begin(kit, seed);
+    kit->log = fail_plan_log(plan);
     memset(bytes, seed, sizeof bytes);
     assert_int_equal(msy_identity_new(bytes, &kit->identity, NULL), MESHSYNC_OK);
     assert_int_equal(msy_store_open_memory(&kit->alloc, &kit->store, NULL), MESHSYNC_OK);

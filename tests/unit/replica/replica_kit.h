@@ -11,6 +11,7 @@
 #include "state/state.h"
 
 struct kit {
+    const struct msy_log *log;
     struct msy_alloc alloc;
     struct msy_identity *identity; /* Owned, unless this is a clone. */
     bool is_clone;

@@ -412,7 +412,7 @@ static struct msy_replica_effect try(struct kit *kit, struct msy_replica_event *
     meshsync_status status =
         msy_replica_step(kit->machine, event, 1, kit->now_ms, NULL, NULL, &kit->effects);
     plan.armed = false;
-    if (!fired && plan.fired) {
+    if (!fired && plan.fired && !fail_plan_tolerated(&plan, status)) {
         assert_int_equal(status, plan.status);
         fail_store_sum(kit->store, after);
         assert_memory_equal(before, after, sizeof before);
