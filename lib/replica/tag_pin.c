@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Keeps the table of pinned tags in step with the tag records, and schedules the work on it. */
+#include "replica/tag_pin.h"
+
 #include "base/error.h"
 #include "replica/background.h"
 #include "replica/common.h"

@@ -38,10 +38,10 @@ def compact(checks, node):
     checks.that(report.get("changes") and report["held_by"] is None, "nothing holds it", report)
 
 
-def join(checks, place, name, hub):
+def join(checks, place, name, hub, role="writer"):
     node = place.node(name)
     node.run("init")
-    ticket = hub.json("space", "invite", "lab", "--role", "writer").one()["ticket"]
+    ticket = hub.json("space", "invite", "lab", "--role", role).one()["ticket"]
     checks.that(node.start(), f"{name} runs")
     must(checks, node, "space", "join", "-", data=ticket + "\n")
     checks.that(converged([hub, node], "lab", 60), f"{name} joins")
@@ -92,11 +92,16 @@ def test(checks):
 
         checks.that(converged([hub, edge], "lab", 60), "the undo reaches the hub")
         must(checks, hub, "erase", "lab", "notes", "private")
-        late = join(checks, place, "late", hub)
+        late = join(checks, place, "late", hub, "member")
         for node in (hub, edge, late):
             checks.that(until(lambda node=node: "gone" in (out := node.run(*READS[0]).out)
                               and SECRET not in out, 60), "the tag has all but the erased value")
             checks.that(node.run(*READS[-1]).code != 0, "and no longer matches its digest")
+            backup = node.folder + ".backup"
+            checks.that(until(lambda node=node: node.run("erase", "lab").code == 0, 60), "it ends")
+            must(checks, node, "backup", backup)
+            with open(backup, "rb") as file:
+                checks.that(SECRET.encode() not in file.read(), "the store lacks the value")
 
         write(checks, edge, put("revoked", "seen"))
         edge_id = edge.json("id").one()["id"]
@@ -105,10 +110,10 @@ def test(checks):
         write(checks, edge, put("revoked", "unseen"))
         must(checks, hub, "access", "revoke", "lab", edge_id)
         checks.equal(late.stop(), 0, "the last node stops")
-        checks.that(late.start(peers=[edge.address]) and converged([edge, late], "lab", 60),
+        checks.that(late.start(peers=[edge.address()]) and converged([edge, late], "lab", 60),
                     "it gets a write that the revocation will exclude")
         must(checks, late, "tag", "lab", "v3")
-        checks.that(hub.start(peers=[late.address]) and converged([hub, late], "lab", 60),
+        checks.that(hub.start(peers=[late.address()]) and converged([hub, late], "lab", 60),
                     "the revocation arrives")
         for _ in range(2):
             for node in (hub, late):
