@@ -176,6 +176,7 @@ TESTS := \
     tests/unit/replica/test_install_faults.c \
     tests/unit/replica/test_install_schedules.c \
     tests/unit/replica/test_pending.c \
+    tests/unit/replica/test_pinned_tags.c \
     tests/unit/replica/test_scan.c \
     tests/unit/replica/test_space_version_2.c \
     tests/unit/replica/test_spaces.c \

@@ -44,9 +44,8 @@ static meshsync_status pins_first(struct msy_store_txn *txn, meshsync_bytes from
 
 static meshsync_status pins_parse_slot(meshsync_bytes value, struct msy_slot *slot)
 {
-    if (value.len < PINS_SLOT_HEAD || value.data[0] < MSY_SLOT_SNAPSHOT ||
-        value.data[0] > MSY_SLOT_TAG || value.data[1] < MSY_SLOT_BUILDING ||
-        value.data[1] > MSY_SLOT_RELEASING ||
+    if (value.len < PINS_SLOT_HEAD || value.data[0] != MSY_SLOT_SNAPSHOT ||
+        value.data[1] < MSY_SLOT_BUILDING || value.data[1] > MSY_SLOT_RELEASING ||
         msy_cert_parse(msy_bytes(value.data + PINS_SLOT_HEAD, value.len - PINS_SLOT_HEAD),
                        &slot->cert) != MESHSYNC_OK) {
         return MESHSYNC_E_STORE_CORRUPT;

@@ -20,7 +20,7 @@ enum {
     MSY_PIN_PREFIX_BYTES = 9
 };
 
-enum msy_slot_kind { MSY_SLOT_SNAPSHOT = 1, MSY_SLOT_TAG = 2 };
+enum msy_slot_kind { MSY_SLOT_SNAPSHOT = 1 };
 enum msy_slot_state {
     MSY_SLOT_BUILDING = 1, /* The rows are being computed. */
     MSY_SLOT_STAGED = 2,   /* The rows are being downloaded or installed. */

@@ -29,26 +29,6 @@ meshsync_status msy_tag_job(struct msy_replica *replica, struct msy_tag_job **ou
     return job != NULL ? msy_writeset_flush_leaves(&replica->set) : MESHSYNC_E_NO_MEMORY;
 }
 
-void msy_tags_close(struct msy_replica *replica)
-{
-    struct msy_tag_job *job = replica->tagging;
-    if (job == NULL) {
-        return;
-    }
-    struct msy_buf *bufs[] = {&job->table, &job->rows, &job->item, &job->scratch, &job->change};
-    for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
-        msy_buf_fini(bufs[i]);
-    }
-    msy_cut_fini(&job->own.cut);
-    msy_cut_fini(&job->carried.cut);
-    msy_cut_fini(&job->fetched.cut);
-    msy_pathlog_fini(&job->pathlog);
-    msy_change_fini(&job->parsed);
-    msy_vector_fini(&job->vector);
-    msy_free(replica->alloc, job, sizeof *job);
-    replica->tagging = NULL;
-}
-
 meshsync_status msy_tag_job_change(struct msy_tag_job *job, uint32_t space, uint64_t lsn,
                                    struct msy_pathlog_change **change)
 {

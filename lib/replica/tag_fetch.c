@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Receives a tag that this node cannot compute. A peer's rows are staged, and reach the archive only
- * once the tag that they describe matches its digest.
+ * Receives a tag that this node cannot compute. A peer's rows are staged, and reach the archive
+ * only once the tag that they describe matches its digest.
  *
  *     IDLE ---> RECEIVING ---> CHECKING ---> DROPPING ---> IDLE
  *                   +---------------------------^

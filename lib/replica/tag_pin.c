@@ -355,7 +355,7 @@ meshsync_status msy_tags_event(struct msy_replica *replica, struct msy_space_sta
         (void)msy_fail(&error, status, "a pinned tag is damaged: verify the space");
         status = MESHSYNC_OK;
     }
-    return status == MESHSYNC_OK && own
+    return status == MESHSYNC_OK && (own || page.serial == MSY_PAGE_SERIAL_ANSWERED)
                ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, 0, NULL, &error)
                : status;
 }
@@ -467,4 +467,24 @@ meshsync_status msy_tags_carry_over(struct msy_replica *replica, uint32_t old,
     job->carried_space = copy->number;
     job->carried_fingerprint = fingerprint;
     return pin_offer(job, old, copy);
+}
+
+void msy_tags_close(struct msy_replica *replica)
+{
+    struct msy_tag_job *job = replica->tagging;
+    if (job == NULL) {
+        return;
+    }
+    struct msy_buf *bufs[] = {&job->table, &job->rows, &job->item, &job->scratch, &job->change};
+    for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
+        msy_buf_fini(bufs[i]);
+    }
+    msy_cut_fini(&job->own.cut);
+    msy_cut_fini(&job->carried.cut);
+    msy_cut_fini(&job->fetched.cut);
+    msy_pathlog_fini(&job->pathlog);
+    msy_change_fini(&job->parsed);
+    msy_vector_fini(&job->vector);
+    msy_free(replica->alloc, job, sizeof *job);
+    replica->tagging = NULL;
 }

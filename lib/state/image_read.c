@@ -32,7 +32,6 @@ static meshsync_status read_find_slot(struct image_reader *reader, const uint8_t
         if (slot.state == MSY_SLOT_HELD &&
             memcmp(slot.cert.digest, digest, sizeof slot.cert.digest) == 0) {
             reader->newest_ms = msy_hlc_ms(slot.cert.hlc);
-            reader->planned = slot.kind == MSY_SLOT_TAG; /* A tag has no EXTRA rows. */
             return MESHSYNC_OK;
         }
     }

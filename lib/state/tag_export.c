@@ -108,7 +108,7 @@ static meshsync_status export_open_tag(struct export_server *at, int which, cons
                                             : status;
 }
 
-/* Opens the base. If this node lacks the base tag, the reply starts the download again without it. */
+/* Opens the base. If this node lacks the base tag, the reply restarts the download without it. */
 static meshsync_status export_open_base(struct export_server *at, struct msy_tag_page *page)
 {
     struct msy_tag_source *base = at->sources[1];

@@ -29,7 +29,7 @@ static meshsync_status restore_sort(const struct msy_undo_path *at, const struct
     return status;
 }
 
-/* Sets *same if both leaves have the same values in the same order, whoever wrote them. */
+/* Sets *same if both leaves have the same values in the same order, ignoring their authors. */
 static meshsync_status restore_same(const struct msy_undo_path *at,
                                     const struct msy_sibling_order *now,
                                     const struct msy_sibling_order *then, bool *same)

@@ -95,6 +95,9 @@ enum msy_page_base {
     MSY_BASE_OWN = 3   /* What this node has pinned so far. Never sent. */
 };
 
+/* The serial of a page that the replica must answer, because a blocked caller submitted it. */
+#define MSY_PAGE_SERIAL_ANSWERED UINT64_MAX
+
 struct msy_tag_page {
     enum msy_page_type type;
     enum msy_page_base base;
