@@ -174,6 +174,18 @@ static meshsync_status pin_review(struct msy_tag_job *job, struct msy_space_stat
     return status;
 }
 
+/* Damage must not fail the batch. The tags are reviewed again after its repair. */
+static meshsync_status pin_tolerate(const struct msy_replica *replica,
+                                    const struct msy_space_state *space, meshsync_status status)
+{
+    if (status != MESHSYNC_E_STORE_CORRUPT) {
+        return status;
+    }
+    msy_log_write(replica->log, MSY_LOG_WARN, "replica",
+                  "a record of space %u is damaged: its tags are not pinned yet", space->first);
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_tags_pass(struct msy_replica *replica, bool ticks)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -190,7 +202,7 @@ meshsync_status msy_tags_pass(struct msy_replica *replica, bool ticks)
             msy_store_has_compacted(replica->txn)) {
             status = msy_tag_job(replica, &job);
             status = status == MESHSYNC_OK ? pin_review(job, space, 0, &changed) : status;
-            status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+            status = pin_tolerate(replica, space, status);
         }
         if (tags->has_work) {
             msy_background_request(replica, MSY_JOB_TAGS);
@@ -312,7 +324,7 @@ meshsync_status msy_tags_work(struct msy_replica *replica, const struct msy_repl
             space->tags.has_work = false;
             /* After damage, the next tick looks again. */
             space->tags.fingerprint = status == MESHSYNC_E_END ? space->tags.fingerprint : 0;
-            return MESHSYNC_OK;
+            return status == MESHSYNC_E_END ? MESHSYNC_OK : pin_tolerate(replica, space, status);
         }
         space = pin_enough(event) ? NULL : space;
     }

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs a release's own examples and tests against the current library, meshnode and Python package,
 to check that programs written for the release still work.
-usage: old_programs.py RELEASE examples|cli|python"""
+usage: old_programs.py RELEASE examples|cli|python|integrations"""
 
 import glob
 import os
@@ -29,8 +29,9 @@ PYTHON_CORRECTED = (
     "test_old_changes_are_forgotten",
     # It checks the bytes that 0.2 stored for a row. test_rows_of_release_0_2 reads those bytes.
     "(test_vectors and test_rows)")
-# Messages that a release's tests match and that have since been reworded, as (released fragment,
-# current fragment). The current fragment is substituted, so that the assertion still applies.
+# Messages and results that a release's tests expect and that have since changed on purpose, as
+# (released fragment, current fragment). The current fragment is substituted, so that the rest of
+# the test still applies.
 REWORDED = {
     ("0.2", "tests/e2e/rights.py"): [('says="no id"', 'says="not a device ID"')],
     ("0.2", "tests/e2e/versions.py"): [("as its maker had it", "matches its creator's data")],
@@ -52,6 +53,15 @@ REWORDED = {
     ("0.2", "bindings/python/tests/test_tables.py"): [
         ("5 is no str", "5 is not a valid str"), ('match="added"', 'match="count"'),
         ('{"other": int}', '{"count": str}')],
+    ("0.2", "bindings/python/tests/test_integrations.py"): [
+        # Files may now exceed 4 MiB, so both writes succeed.
+        ('pytest.raises(ms.Limit, match="over 4 MiB.*in parts")',
+         '__import__("contextlib").nullcontext()'),
+        ('cat("lab/t/full")) == 4 << 20', 'cat("lab/t/full")) == (4 << 20) + 2'),
+        ('match="which node"', 'match="no node given"'),
+        # A transaction now reads its own writes. It still commits nothing before it ends.
+        ('assert not files.exists("lab/new/a")',
+         'assert files.exists("lab/new/a") and space.version == before')],
 }
 
 
@@ -124,18 +134,30 @@ def cli(release):
     return all([run_e2e(tree, name, MESHNODE=f"{BUILD}/meshnode") for name in CLI_TESTS[release]])
 
 
+def run_python(arguments, cwd, **env):
+    return run([sys.executable, *arguments], cwd, PYTHONPATH=f"{BUILD}/python",
+               PATH=f"{BUILD}:{os.environ['PATH']}", **env)
+
+
+def run_pytest(tree, names, **env):
+    tests = [f"bindings/python/tests/test_{name}.py" for name in names]
+    return run_python(["-m", "pytest", "-q", "-p", "no:cacheprovider", *tests,
+                       "-k", f"not ({' or '.join(PYTHON_CORRECTED)})"], tree, **env)
+
+
 def python(release):
     tree = reworded_tree(release)
-    tests = [f"bindings/python/tests/test_{name}.py" for name in PYTHON_TESTS]
-    env = {"PYTHONPATH": f"{BUILD}/python", "PATH": f"{BUILD}:{os.environ['PATH']}",
-           "MESHSYNC_WITHOUT": "torch polars pandas pyarrow"}
     with tempfile.TemporaryDirectory() as folder:
-        return all([run([sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *tests,
-                         "-k", f"not ({' or '.join(PYTHON_CORRECTED)})"],
-                        tree, **env),
-                    run([sys.executable, f"{tree}/examples/hello.py"], folder, **env)])
+        return all([run_pytest(tree, PYTHON_TESTS, MESHSYNC_WITHOUT="torch polars pandas pyarrow"),
+                    run_python([f"{tree}/examples/hello.py"], folder)])
+
+
+def integrations(release):
+    """Needs a Python that has fsspec, MLflow and OpenLineage."""
+    return run_pytest(reworded_tree(release), ["integrations"], MESHSYNC_WITH_ALL="1")
 
 
 if __name__ == "__main__":
-    part = {"examples": examples, "cli": cli, "python": python}[sys.argv[2]]
+    part = {"examples": examples, "cli": cli, "python": python,
+            "integrations": integrations}[sys.argv[2]]
     sys.exit(0 if part(sys.argv[1]) else 1)
