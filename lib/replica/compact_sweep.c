@@ -289,7 +289,10 @@ static meshsync_status sweep_leaf(struct msy_compact_step *at)
     if (status == MESHSYNC_OK && owner != 0 && !msy_image_op_is_permanent(name, path)) {
         status = msy_watermarks_read(at->replica->txn, at->space->number, owner, &watermark);
     }
-    if (status == MESHSYNC_OK && watermark.lsn != 0) {
+    /* An install leaves empty leaves that no delete will lead the watermark to. */
+    const uint64_t last_lsn = at->own->leaf.last_lsn;
+    later = last_lsn >= watermark.lsn && last_lsn < watermark.past;
+    if (status == MESHSYNC_OK && watermark.lsn != 0 && !later) {
         status = msy_compact_drop_leaf(at, key, watermark.lsn, &later);
     }
     sweep->flags |= later ? MSY_SWEEP_HAS_LEAVES : 0;

@@ -195,17 +195,21 @@ static void compact_until(struct lab *lab, uint32_t at, uint32_t collection, boo
     }
 }
 
-/* The floors that a replica has, or is to get. */
+/* Lists the watermarks that a replica has, or is to get. */
 static uint32_t floors_of(struct lab *lab, uint32_t at, uint32_t floors[1 + LAB_COLLECTIONS])
 {
     struct msy_store_txn *txn = begin(lab, at, MSY_TXN_READ);
-    struct msy_policy policy = {.name = ""};
+    const uint32_t space = lab->replicas[at].space;
     uint32_t count = 1;
     floors[0] = MSY_WATERMARKS_SHARED;
-    while (count <= LAB_COLLECTIONS &&
-           msy_policy_next_history(txn, lab->replicas[at].space, &policy, &floors[count]) ==
-               MESHSYNC_OK) {
-        count += 1;
+    for (uint32_t i = 0; i < LAB_COLLECTIONS; i++) {
+        const meshsync_bytes name = msy_key_name(lab_table[i].name);
+        struct msy_policy policy;
+        bool has = false; /* A watermark outlives a policy that is excluded later. */
+        if (msy_control_number(txn, space, name, &floors[count]) == MESHSYNC_OK) {
+            must(lab, msy_watermarks_has(txn, space, floors[count], &has), "a watermark");
+            count += has || msy_policy_find(txn, space, name, &policy) == MESHSYNC_OK ? 1 : 0;
+        }
     }
     msy_store_abort(txn);
     return count;
